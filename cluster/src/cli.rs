@@ -4,6 +4,7 @@ mod bench;
 mod by_hand;
 mod check;
 mod groups;
+mod image;
 mod maelstrom;
 mod node;
 mod plan;
@@ -12,6 +13,7 @@ mod runs;
 mod shard;
 mod system;
 mod transactions;
+mod watch;
 
 pub use bench::{
     BenchArgs, BenchCheckArgs, BenchDiskArgs, BenchNetworkArgs, BenchSimArgs, BenchTyped,
@@ -19,6 +21,7 @@ pub use bench::{
 };
 pub use by_hand::{BreakTyped, MembersTyped, OnCluster};
 pub use check::{CheckArgs, HistoryModel};
+pub use image::ImageTyped;
 pub use maelstrom::{LatencyDist, MaelstromArgs, MaelstromTyped};
 pub use node::{
     BalancerArgs, ClientArgs, CompanionArgs, NodeArgs, NodeTyped, OnDamageTyped, ServerArgs,
@@ -29,6 +32,7 @@ pub use runs::{CrashArgs, RunArgs, SelftestArgs, SeriesArgs, ShrinkArgs};
 pub use shard::Shard;
 pub use system::SystemTyped;
 pub use transactions::{Output, TransactionArgs};
+pub use watch::WatchArgs;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -97,6 +101,8 @@ pub enum Typed {
         /// The cluster's name; needed when several run
         cluster: Option<String>,
     },
+    /// Show a running cluster or a saved run on a page, and break the cluster with the mouse
+    Watch(WatchArgs),
     /// Run a command where a node of a running cluster is, with this terminal and its exit code
     Exec(ExecArgs),
     /// Show what the nodes of a cluster reported
@@ -118,6 +124,9 @@ pub enum Typed {
     /// List the systems that can be run, and check descriptions of your own
     #[command(subcommand)]
     System(SystemTyped),
+    /// Pull, list and remove the container images that systems are run from
+    #[command(subcommand)]
+    Image(ImageTyped),
     /// Run programs that are written for Maelstrom: nodes that read and write JSON lines
     #[command(subcommand)]
     Maelstrom(MaelstromTyped),
@@ -174,6 +183,12 @@ pub struct UpArgs {
     /// Return once the cluster is ready, and leave it running
     #[arg(short = 'd', long)]
     pub detach: bool,
+    /// Show the cluster on a page, as `paxosctl watch` does
+    #[arg(long)]
+    pub watch: bool,
+    /// Of a Compose file: the services that are the servers, as in kv1,kv2,kv3; the others run beside them
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', conflicts_with = "servers")]
+    pub services: Vec<String>,
     /// Another name than the plan's, to run a plan twice side by side
     #[arg(long)]
     pub name: Option<String>,

@@ -7,6 +7,7 @@ mod container;
 mod disk;
 mod enter;
 mod host;
+pub mod image;
 mod init;
 mod interface;
 mod link;

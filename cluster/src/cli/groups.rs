@@ -23,10 +23,10 @@ fn groups() -> Vec<(&'static str, Vec<String>)> {
             "Run plans and judge what happened",
             words("run validate plan check report shrink crash export schema"),
         ),
-        ("Systems under test", words("system maelstrom")),
+        ("Systems under test", words("system image maelstrom")),
         (
             "A cluster that stays",
-            words("up down ps exec logs log chat"),
+            words("up down ps watch exec logs log chat"),
         ),
         (
             "Break its nodes and links by hand",

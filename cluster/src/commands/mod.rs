@@ -11,6 +11,7 @@ mod down;
 mod exec;
 mod export;
 mod github;
+mod image;
 mod judge;
 mod log_compare;
 mod log_dump;
@@ -31,6 +32,7 @@ mod system;
 mod timeline;
 mod up;
 mod validate;
+mod watch;
 mod words;
 
 pub use bench::serve_in_host;
@@ -72,6 +74,7 @@ pub fn execute(typed: Cli) -> Result<Exit, Failure> {
         Typed::Heal { on } => by_hand::heal(&clusters, on.cluster.as_deref()),
         Typed::Members(typed) => by_hand::members(&clusters, typed),
         Typed::Ps { cluster } => ps::ps(&clusters, cluster.as_deref()),
+        Typed::Watch(typed) => watch::watch(clusters, typed),
         Typed::Exec(exec) => exec::exec(&clusters, exec),
         Typed::Logs(logs) => logs::logs(&clusters, &logs),
         Typed::Chat(chat) => chat::chat(chat, clusters),
@@ -89,6 +92,7 @@ pub fn execute(typed: Cli) -> Result<Exit, Failure> {
             plan_export::export(&clusters, cluster, output.as_deref())
         }
         Typed::System(typed) => system::system(typed),
+        Typed::Image(typed) => image::image(typed),
         Typed::Log(LogTyped::Compare { dirs }) => log_compare::log_compare(&dirs),
         Typed::Log(LogTyped::Dump { node_dir }) => log_dump::log_dump(&node_dir),
         Typed::Crash(typed) => crash::crash(typed),

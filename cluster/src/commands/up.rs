@@ -52,10 +52,7 @@ pub struct UpRequest {
 
 impl UpRequest {
     pub(super) fn new(typed: UpArgs, clusters: Clusters) -> Result<UpRequest, Failure> {
-        let mut plan = match typed.on {
-            Some(_) => subject::load_described(&typed.plan)?,
-            None => subject::load(&typed.plan)?,
-        };
+        let mut plan = subject::meant(&typed)?;
         if plan.system.maelstrom().is_some() {
             return Err(Failure::Usage(format!(
                 "programs written for Maelstrom get their messages from the command that started them, and \

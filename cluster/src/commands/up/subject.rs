@@ -6,8 +6,20 @@ use paxosctl_chaos::plan::{self, Plan};
 use paxosctl_chaos::system::{self, builtin, builtins};
 
 use super::kept::plan_of;
+use crate::cli::UpArgs;
 use crate::exit::Failure;
 use crate::plans::{self, BuiltIn};
+
+/// What `up` was told to start.
+///
+/// # Errors
+/// Those of [`load`].
+pub(super) fn meant(typed: &UpArgs) -> Result<Plan, Failure> {
+    match typed.on {
+        Some(_) => load_described(&typed.plan),
+        None => load(&typed.plan),
+    }
+}
 
 /// The plan that is meant; for a system, or a file that describes one, three servers of it.
 ///

@@ -1,0 +1,6 @@
+//! The arguments of `watch`.
+
+use clap::Args;
+
+#[derive(Debug, Args)]
+pub struct WatchArgs {}
