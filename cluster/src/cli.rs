@@ -174,7 +174,7 @@ pub enum Typed {
 #[derive(Debug, Args)]
 pub struct UpArgs {
     /// A plan, whose traffic and faults are left out: a YAML file or a name that `plan list` shows; or
-    /// a system: etcd, or a file that describes one
+    /// a system: etcd, a file that describes one, or a Compose file
     #[arg(value_parser = PlanParser, hide_possible_values = true)]
     pub plan: PathBuf,
     /// So many servers instead of the plan's; 3 without a plan
@@ -187,7 +187,12 @@ pub struct UpArgs {
     #[arg(long)]
     pub watch: bool,
     /// Of a Compose file: the services that are the servers, as in kv1,kv2,kv3; the others run beside them
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', conflicts_with = "servers")]
+    #[arg(
+        long,
+        value_name = "NAMES",
+        value_delimiter = ',',
+        conflicts_with = "servers"
+    )]
     pub services: Vec<String>,
     /// Another name than the plan's, to run a plan twice side by side
     #[arg(long)]
@@ -221,6 +226,9 @@ pub struct ExecArgs {
     /// The command and its arguments, such as: -- etcdctl get x
     #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
     pub command: Vec<OsString>,
+    /// Of a node with an image: run a program of this machine there, not one of the image
+    #[arg(long)]
+    pub host: bool,
     /// The cluster's name; needed when several run
     #[arg(long)]
     pub cluster: Option<String>,

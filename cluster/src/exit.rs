@@ -70,6 +70,7 @@ impl From<described::StartError> for Failure {
     fn from(error: described::StartError) -> Failure {
         match error {
             described::StartError::Interrupted { signal } => Failure::Interrupted { signal },
+            described::StartError::Image(failure) => *failure,
             other => Failure::Cluster(other.to_string()),
         }
     }

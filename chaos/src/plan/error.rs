@@ -191,10 +191,14 @@ impl Errors {
 
     /// Records a mistake and what to do about it. Both may quote the plan as it is.
     pub fn add_help(&mut self, place: Place, text: impl Into<String>, help: impl Into<String>) {
+        self.add_lines(place, text.into(), message(&help.into()));
+    }
+
+    /// The same with a help that may have several lines, and is harmless to a terminal.
+    pub fn add_lines(&mut self, place: Place, text: String, help: String) {
         self.count += 1;
         if self.found.len() < MOST_TOLD {
-            let (text, help) = (message(&text.into()), message(&help.into()));
-            self.found.push((place, text, Some(help)));
+            self.found.push((place, message(&text), Some(help)));
         }
     }
 

@@ -49,6 +49,7 @@ use error::{Errors, FileId};
 pub use error::{PlanError, PlanErrors};
 pub use expect::{AckLatency, Expect, LeastTraffic};
 pub use load::Load;
+pub use lower::FirstFiles;
 pub use missing::nearest;
 pub use scale::{LARGEST_SCALE, SMALLEST_SCALE};
 pub use shell::joined;
@@ -124,6 +125,28 @@ pub fn load_description(path: &Path) -> Result<Description, PlanErrors> {
 /// Everything that is wrong with it, at once.
 pub fn parse_description(path: &Path, text: &str) -> Result<Description, PlanErrors> {
     lower::description(path, text, false)
+}
+
+/// Whether the file at `path` is a Compose file.
+pub fn is_compose(path: &Path) -> bool {
+    let text = text_of(path, "the file").unwrap_or_default();
+    let root = yaml::read(&text, &mut Errors::new(path, &text));
+    // One with a slip is known by its name.
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    root.map_or(name.contains("compose"), |root| lower::is_compose(&root))
+}
+
+/// Reads and checks the Compose file at `path`, and writes a description of it for the working directory. Its `services`
+/// are the servers, or without any those that probably are; without a `name` the system is called as the project is.
+///
+/// # Errors
+/// Everything that is wrong with it or cannot be had, at once.
+pub fn describe_compose(
+    path: &Path,
+    services: &[String],
+    name: Option<&str>,
+) -> Result<FirstFiles, PlanErrors> {
+    lower::first_files(path, &text_of(path, "the Compose file")?, services, name)
 }
 
 impl BuiltIn {

@@ -11,6 +11,15 @@ const A_SHELL: &str =
 
 /// The words of a command: quotes and `\` as in POSIX's "Shell Command Language", 2.2.
 pub(super) fn split(text: &str) -> Result<Vec<String>, Wrong> {
+    split_as(text, true)
+}
+
+/// The same as Compose does it: what only a shell understands is text.
+pub(super) fn split_plainly(text: &str) -> Result<Vec<String>, Wrong> {
+    split_as(text, false)
+}
+
+fn split_as(text: &str, is_strict: bool) -> Result<Vec<String>, Wrong> {
     let letters: Vec<char> = text.chars().collect();
     let mut words: Vec<String> = Vec::new();
     // The word that is not over yet.
@@ -20,7 +29,7 @@ pub(super) fn split(text: &str) -> Result<Vec<String>, Wrong> {
         match letter {
             '\'' | '"' => {
                 let word = word.get_or_insert_default();
-                at = quoted(&letters, at, word)?;
+                at = quoted(&letters, at, word, is_strict)?;
                 continue;
             }
             '\\' if at + 1 < letters.len() => {
@@ -30,7 +39,7 @@ pub(super) fn split(text: &str) -> Result<Vec<String>, Wrong> {
                     word.get_or_insert_default().push(letters[at]);
                 }
             }
-            '\n' => {
+            '\n' if is_strict => {
                 words.extend(word.take());
                 let more = letters[at..].iter().position(|next| !next.is_whitespace());
                 if let Some(more) = more.filter(|_| !words.is_empty()) {
@@ -46,7 +55,10 @@ pub(super) fn split(text: &str) -> Result<Vec<String>, Wrong> {
             }
             blank if blank.is_whitespace() => words.extend(word.take()),
             _ => {
-                if let Some(wrong) = needs_a_shell(&letters, at, word.is_none(), words.is_empty()) {
+                if is_strict
+                    && let Some(wrong) =
+                        needs_a_shell(&letters, at, word.is_none(), words.is_empty())
+                {
                     return Err(wrong);
                 }
                 word.get_or_insert_default().push(letter);
@@ -59,7 +71,12 @@ pub(super) fn split(text: &str) -> Result<Vec<String>, Wrong> {
 }
 
 /// Adds what stands in the quotes that open at `open`, and answers what comes behind them.
-fn quoted(letters: &[char], open: usize, word: &mut String) -> Result<usize, Wrong> {
+fn quoted(
+    letters: &[char],
+    open: usize,
+    word: &mut String,
+    is_strict: bool,
+) -> Result<usize, Wrong> {
     let quote = letters[open];
     let mut at = open + 1;
     while let Some(&letter) = letters.get(at) {
@@ -70,7 +87,7 @@ fn quoted(letters: &[char], open: usize, word: &mut String) -> Result<usize, Wro
                 at += 1;
                 word.extend(next.filter(|next| **next != '\n'));
             }
-            '$' | '`' if quote == '"' => {
+            '$' | '`' if quote == '"' && is_strict => {
                 if let Some(wrong) = expansion(letters, at) {
                     let help = "a shell that you start sees it in single quotes: sh -c 'echo $X'";
                     return Err(Wrong {

@@ -47,6 +47,13 @@ pub(super) struct Text {
 }
 
 impl Text {
+    /// Makes it another text than was typed.
+    pub fn replace(&mut self, text: String) {
+        if text != self.text {
+            (self.text, self.offset) = (text, None);
+        }
+    }
+
     pub fn typed(&self) -> &str {
         self.typed.as_deref().unwrap_or(&self.text)
     }

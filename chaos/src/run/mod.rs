@@ -112,7 +112,20 @@ pub fn command(plan: &Plan, seed: u64, world: World) -> String {
     if plan.time_scale != 1.0 {
         command = format!("{command} --time-scale {}", plan.time_scale);
     }
-    command
+    command + &image_options(plan)
+}
+
+/// What a command needs to run a plan with the same images, each with a space before it.
+pub fn image_options(plan: &Plan) -> String {
+    let images = plan
+        .system
+        .description()
+        .into_iter()
+        .flat_map(|system| system.images());
+    let pinned = images.filter(|image| image.contains("@sha256:"));
+    pinned
+        .map(|image| format!(" --image {}", quoted(&image)))
+        .collect()
 }
 
 /// The result of a run whose cluster could not be started or acted on.

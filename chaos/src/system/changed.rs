@@ -76,7 +76,7 @@ impl Description {
                     unmarked = Some(Unmarked(word.clone()));
                 }
                 Some(word) => program.clone_into(word),
-                None => {}
+                None => unmarked = Some(Unmarked("image".to_owned())),
             }
         });
         for Command(words) in self.each_prepare() {

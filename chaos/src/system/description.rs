@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Maelstrom;
 use super::changed::marked as marked_in;
-use super::{Claim, Sessions};
+use super::{Claim, Container, Service, Sessions, Until};
 use crate::workload::Model;
 
 /// A program with its arguments, split as a shell does, with placeholders.
@@ -37,6 +37,9 @@ pub struct Description {
     pub servers: Recipe,
     /// What is different at single servers, by name.
     pub only: BTreeMap<String, Changes>,
+    /// What runs beside the servers, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub beside: BTreeMap<String, Service>,
     pub lists: BTreeMap<String, ListText>,
     /// Run at s1 when all servers are ready, again and again until it exits 0.
     pub once_ready: Option<Command>,
@@ -96,19 +99,54 @@ pub struct Recipe {
     pub files_once: Vec<FileText>,
     /// Written before each start.
     pub files: Vec<FileText>,
-    /// One or several processes.
+    /// One or several processes. In an image, an empty command means the image's own.
     pub start: Vec<Process>,
     /// Instead of `start` from the second time on.
     pub restart: Option<Vec<Process>>,
     pub env: BTreeMap<String, String>,
     /// The server that must be ready before this one is prepared and started.
     pub after: Option<String>,
-    /// All of these must succeed.
+    /// Further nodes that it waits for.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub waits_for: BTreeMap<String, Until>,
+    /// All of these must succeed. Without any, its image tells.
     pub ready: Vec<Ready>,
     pub ready_within: Duration,
     /// What asks the processes that were started to end in order; else all that runs gets SIGTERM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stop: Option<StopSignal>,
+    #[serde(default, skip_serializing_if = "Container::is_empty")]
+    pub container: Container,
+}
+
+impl Recipe {
+    /// What is not said is empty.
+    pub(crate) fn of(said: Changes, ready_within: Duration) -> Recipe {
+        let of_image = Process {
+            name: String::new(),
+            command: Command(Vec::new()),
+        };
+        Recipe {
+            prepare: said.prepare.unwrap_or_default(),
+            files_once: said.files_once.unwrap_or_default(),
+            files: said.files.unwrap_or_default(),
+            start: said.start.unwrap_or(vec![of_image]),
+            restart: said.restart,
+            env: said.env.unwrap_or_default(),
+            after: said.after,
+            waits_for: said.waits_for,
+            ready: said.ready.unwrap_or_default(),
+            ready_within,
+            stop: said.stop,
+            container: said.container,
+        }
+    }
+
+    /// The nodes that it waits for.
+    pub fn awaits(&self) -> impl Iterator<Item = (&String, Until)> {
+        let others = self.waits_for.iter().map(|(node, until)| (node, *until));
+        others.chain(self.after.iter().map(|server| (server, Until::Ready)))
+    }
 }
 
 /// A signal that stops a server in order.
@@ -138,6 +176,16 @@ impl StopSignal {
         ("SIGUSR1", StopSignal::User1),
         ("SIGUSR2", StopSignal::User2),
     ];
+
+    /// As images and Compose files write one: `SIGINT`, `int` or `2`.
+    pub fn named(typed: &str) -> Option<StopSignal> {
+        let typed = typed.trim().to_uppercase();
+        let mut all = StopSignal::NAMES
+            .into_iter()
+            .zip(["15", "2", "3", "1", "10", "12"]);
+        let found = all.find(|((name, _), number)| [name, &name[3..], number].contains(&&*typed));
+        found.map(|((_, signal), _)| signal)
+    }
 }
 
 /// What is different at one server.
@@ -150,7 +198,52 @@ pub struct Changes {
     pub restart: Option<Vec<Process>>,
     pub env: Option<BTreeMap<String, String>>,
     pub after: Option<String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub waits_for: BTreeMap<String, Until>,
     pub ready: Option<Vec<Ready>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop: Option<StopSignal>,
+    #[serde(default, skip_serializing_if = "Container::is_empty")]
+    pub container: Container,
+}
+
+impl Changes {
+    /// Takes over what `other` says. Variables and what is waited for add up.
+    pub(crate) fn change(&mut self, other: Changes) {
+        self.prepare = other.prepare.or(self.prepare.take());
+        self.files_once = other.files_once.or(self.files_once.take());
+        self.files = other.files.or(self.files.take());
+        self.start = other.start.or(self.start.take());
+        self.restart = other.restart.or(self.restart.take());
+        if let Some(env) = other.env {
+            self.env.get_or_insert_default().extend(env);
+        }
+        self.after = other.after.or(self.after.take());
+        self.waits_for.extend(other.waits_for);
+        self.ready = other.ready.or(self.ready.take());
+        self.stop = other.stop.or(self.stop);
+        self.container.change(other.container);
+    }
+}
+
+impl From<Recipe> for Changes {
+    /// What is empty is not said.
+    fn from(recipe: Recipe) -> Changes {
+        let is_said = |all: &Vec<Process>| all.iter().any(|process| !process.command.0.is_empty());
+        Changes {
+            prepare: Some(recipe.prepare).filter(|all| !all.is_empty()),
+            files_once: Some(recipe.files_once).filter(|all| !all.is_empty()),
+            files: Some(recipe.files).filter(|all| !all.is_empty()),
+            start: Some(recipe.start).filter(is_said),
+            restart: recipe.restart,
+            env: Some(recipe.env).filter(|all| !all.is_empty()),
+            after: recipe.after,
+            waits_for: recipe.waits_for,
+            ready: Some(recipe.ready).filter(|all| !all.is_empty()),
+            stop: recipe.stop,
+            container: recipe.container,
+        }
+    }
 }
 
 /// A file in the server's directory.
@@ -186,6 +279,8 @@ pub enum Ready {
     Prints(String),
     /// This exits 0.
     Run(Command),
+    /// Others reach it at a port: the one that its clients or its image name, or after a while any.
+    Listens,
 }
 
 /// A GET that is answered with a status of 200 to 299, and with `contains` in it if that is given.
@@ -205,35 +300,27 @@ pub struct Leader {
 }
 
 impl Description {
-    /// How this server is run.
+    /// How this server is run, or this service beside them.
     pub fn recipe(&self, server: &str) -> Recipe {
-        let mut recipe = self.servers.clone();
-        let Some(changes) = self.only.get(server).cloned() else {
-            return recipe;
+        let mut recipe = match self.beside.get(server) {
+            Some(service) => Recipe::of(service.how.clone(), self.servers.ready_within),
+            None => {
+                let mut all = Changes::from(self.servers.clone());
+                all.change(self.only.get(server).cloned().unwrap_or_default());
+                Recipe::of(all, self.servers.ready_within)
+            }
         };
-        if let Some(prepare) = changes.prepare {
-            recipe.prepare = prepare;
-        }
-        if let Some(files) = changes.files_once {
-            recipe.files_once = files;
-        }
-        if let Some(files) = changes.files {
-            recipe.files = files;
-        }
-        if let Some(start) = changes.start {
-            recipe.start = start;
-        }
-        recipe.restart = changes.restart.or(recipe.restart);
-        if let Some(env) = changes.env {
-            recipe.env.extend(env);
-        }
-        recipe.after = changes.after.or(recipe.after);
-        if let Some(ready) = changes.ready {
-            recipe.ready = ready;
-        }
         // A server cannot wait for itself.
         recipe.after = recipe.after.filter(|after| after != server);
+        recipe.waits_for.remove(server);
         recipe
+    }
+
+    /// The recipe of all servers, and each other one that it has.
+    pub fn recipes(&self) -> impl Iterator<Item = Recipe> {
+        let others = self.only.keys().chain(self.beside.keys());
+        let others = others.map(|node| self.recipe(node));
+        [self.servers.clone()].into_iter().chain(others)
     }
 
     /// Where a program is: one with a `/` in its name lies beside the description.
@@ -260,31 +347,24 @@ impl Description {
 
     /// The programs that its commands run, where they are to be found in `PATH`.
     pub(crate) fn programs(&self) -> BTreeSet<String> {
-        let servers = &self.servers;
-        let only = || self.only.values();
-        let processes = [Some(&servers.start), servers.restart.as_ref()].into_iter();
-        let processes =
-            processes.chain(only().flat_map(|at| [at.start.as_ref(), at.restart.as_ref()]));
-        let prepare = [Some(&servers.prepare)].into_iter();
-        let prepare = prepare.chain(only().map(|at| at.prepare.as_ref()));
-        let ready = [Some(&servers.ready)].into_iter();
-        let ready = ready.chain(only().map(|at| at.ready.as_ref()));
-        let ready = ready.flatten().flatten().filter_map(|ready| match ready {
-            Ready::Run(command) => Some(command),
-            _ => None,
-        });
         let leader = self.leader.as_ref().map(|leader| &leader.run);
         let questions = [self.once_ready.as_ref(), leader, self.position.as_ref()];
-        let commands = processes
-            .flatten()
-            .flatten()
-            .map(|process| &process.command)
-            .chain(prepare.flatten().flatten())
-            .chain(ready)
-            .chain(questions.into_iter().flatten())
-            .chain(self.steps.values())
-            .chain([&self.client]);
-        let commands: Vec<&Command> = commands.collect();
+        let commands = questions.into_iter().flatten().chain(self.steps.values());
+        let mut commands: Vec<Command> = commands.chain([&self.client]).cloned().collect();
+        for recipe in self.recipes() {
+            let processes = recipe
+                .start
+                .into_iter()
+                .chain(recipe.restart.into_iter().flatten());
+            let processes = processes.filter(|_| recipe.container.image.is_none());
+            commands.extend(processes.map(|process| process.command));
+            commands.extend(recipe.prepare);
+            commands.extend(recipe.ready.into_iter().filter_map(|ready| match ready {
+                Ready::Run(command) => Some(command),
+                _ => None,
+            }));
+        }
+        commands.retain(|command| command.in_image().is_none());
         let marked = commands.iter().flat_map(|command| &command.0);
         let marked = marked.flat_map(|word| marked_in(word));
         let programs = commands.iter().filter_map(|command| command.0.first());

@@ -31,6 +31,19 @@ servers:
   # within: 60s                                # the longest time until then
   # stop: SIGINT                               # what ends one in order, if not SIGTERM
 
+  # From a container image: `start` takes the place of its command, and may be left out, as may `ready`.
+  # image: redis:7                             # or ./redis.tar, ./layout, docker:NAME, podman:NAME
+  # volumes: [/data]                           # what lies on the server's disk, if the image does not say it
+  # mounts: {/etc/kv.conf: ./kv.conf, /scripts: "./scripts:ro"}
+  # entrypoint: /usr/bin/kv                    # these three in place of the image's
+  # workdir: /data
+  # user: kv
+  # ids: many                                  # if its programs become other users
+  # ready: {run: "exec kv ping"}               # with `exec`, a command runs in the image
+
+# compose: docker-compose.yml                  # then servers: [kv1, kv2, kv3] names the services that they are
+# beside: {init: {image: kv, start: "kv found {servers:7000}", after: {s1: ready}, runs: once}}
+# only: {s1: {hostname: kv1, names: [kv1.local], address: 172.20.0.11}}    # how others find an image's node
 # only: {s1: {start: "./kv --first …"}}        # what is different at single servers
 # lists: {peers: {each: "{name}={ip}:7000", join: ","}}     # then {peers} is s1=10.77.0.1:7000,…
 # once_ready: "./kv create-table t"            # once, at s1, until it succeeds

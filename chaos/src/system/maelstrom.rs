@@ -290,6 +290,7 @@ impl Description {
                 ..Recipe::default()
             },
             only: BTreeMap::new(),
+            beside: BTreeMap::new(),
             lists: BTreeMap::new(),
             once_ready: None,
             leader: None,

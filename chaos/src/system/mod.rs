@@ -4,6 +4,7 @@ mod answers;
 mod builtin;
 mod changed;
 mod claim;
+mod container;
 mod description;
 mod maelstrom;
 mod places;
@@ -15,12 +16,13 @@ pub use answers::{Answer, Answers, Has, Statuses};
 pub use builtin::{BuiltIn, builtin, builtins};
 pub use changed::Unmarked;
 pub use claim::{Claim, Sessions};
+pub use container::{Container, Ids, Mount, Mounted, Runs, Service, Until};
 pub use description::{
     Changes, Command, Crash, Description, FileText, Http, Leader, ListText, Need, Process, Ready,
     Recipe, StopSignal,
 };
 pub use maelstrom::{Logged, Maelstrom, ServerNames, Spread, Topology, Workload};
-pub use places::{Host, Places};
+pub use places::{Host, Places, literal};
 pub use speakers::{COMMON_OPTIONS, SPEAKERS, Speaker};
 
 use crate::verb::Who;
@@ -94,6 +96,14 @@ impl System {
     /// How its servers are run, where they are written for Maelstrom.
     pub fn maelstrom(&self) -> Option<&Maelstrom> {
         self.description()?.maelstrom.as_ref()
+    }
+
+    /// The same as [`System::description`], to be changed.
+    pub fn description_mut(&mut self) -> Option<&mut Description> {
+        match self {
+            System::Chat => None,
+            System::Described(description) => Some(description),
+        }
     }
 
     /// The description of a system that is not the chat.

@@ -3,6 +3,14 @@
 use super::Description;
 use crate::workload::Model;
 
+/// The placeholder for `{`.
+const BRACE: &str = "brace";
+
+/// The text that is this one when its placeholders are filled in: `${i}` in a script from elsewhere means none.
+pub fn literal(text: &str) -> String {
+    text.replace('{', &format!("{{{BRACE}}}"))
+}
+
 /// A node as texts name it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
@@ -88,6 +96,9 @@ impl Places<'_> {
                     let each = self.servers.iter();
                     let each = each.map(|server| self.fill_at(&list.each, server, depth + 1));
                     return Ok(Some(each.collect::<Result<Vec<_>, _>>()?.join(&list.join)));
+                }
+                if word == BRACE {
+                    return Ok(Some("{".to_owned()));
                 }
                 if let Some(name) = word.strip_suffix(".ip") {
                     let server = self.servers.iter().find(|server| server.name == name);

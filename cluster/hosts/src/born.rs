@@ -17,6 +17,7 @@ use nix::unistd::{dup2_stdin, getegid, geteuid};
 
 use super::channel::Channel;
 use super::init;
+use super::instance::Ranges;
 use super::orders::Reply;
 use super::refused::{Step, Trouble};
 use super::tracer;
@@ -30,14 +31,14 @@ const NOT_ROOT: u32 = 1000;
 
 /// Makes namespaces and a first process in them. Standard input is the channel to the owner. If the host has a
 /// tracer, this process stays as that; `has_clock` says whether it also gives programs a clock.
-pub(super) fn bear(has_clock: Option<bool>) -> i32 {
+pub(super) fn bear(has_clock: Option<bool>, has_many_ids: bool) -> i32 {
     close_inherited();
     forget_signals();
     let Ok(channel) = take_channel() else {
         return FAILURE;
     };
     let root = geteuid().is_root();
-    if let Err(trouble) = part() {
+    if let Err(trouble) = part(has_many_ids) {
         let _ = channel.send(&Reply::Trouble(trouble), &[]);
         return FAILURE;
     }
@@ -94,15 +95,24 @@ fn take_channel() -> nix::Result<Channel> {
 }
 
 /// Parts from the machine's users, processes, mounts, network and names.
-fn part() -> Result<(), Trouble> {
-    let (user, group) = (geteuid().as_raw(), getegid().as_raw());
+fn part(has_many_ids: bool) -> Result<(), Trouble> {
     let all = CloneFlags::CLONE_NEWUSER
         | CloneFlags::CLONE_NEWPID
         | CloneFlags::CLONE_NEWNS
         | CloneFlags::CLONE_NEWNET
         | CloneFlags::CLONE_NEWUTS
         | CloneFlags::CLONE_NEWIPC;
-    unshare(all).map_err(|errno| Trouble::new(Step::Namespaces, "", errno))?;
+    // Its owner has told why there are none.
+    part_users(all, has_many_ids.then(Ranges::of_user).and_then(Result::ok))
+}
+
+/// Makes namespaces, among them one of users that has our id, and those that are `lent`.
+pub(super) fn part_users(flags: CloneFlags, lent: Option<Ranges>) -> Result<(), Trouble> {
+    if let Some(lent) = lent {
+        return lent.unshare(flags);
+    }
+    let (user, group) = (geteuid().as_raw(), getegid().as_raw());
+    unshare(flags).map_err(|errno| Trouble::new(Step::Namespaces, "", errno))?;
     for (file, text) in [
         ("setgroups", "deny".to_owned()),
         ("uid_map", format!("{} {user} 1", inside(user))),

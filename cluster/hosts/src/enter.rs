@@ -1,9 +1,10 @@
 //! Running a command in a host that another process started, with our own terminal.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::fd::AsFd;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::ExitStatus;
@@ -25,6 +26,8 @@ use crate::process::close_inherited;
 /// What shells say of a program that they did not find.
 const NOT_FOUND: i32 = 127;
 const NOT_STARTED: i32 = 126;
+/// Stands before the names of the command's variables on their way to it.
+const MARK: &str = "_";
 
 /// Runs a command in `dir` of the host whose first process is `init_pid`, and returns its exit code as
 /// a shell has it. Our input and outputs are its own, and Ctrl-C is for it alone.
@@ -37,6 +40,29 @@ pub fn enter(
     command: &[OsString],
     env: Vec<(OsString, OsString)>,
 ) -> Result<i32, Refused> {
+    enter_as(role::ENTER, init_pid, dir, command, env)
+}
+
+/// As [`enter`], for a command and a directory of the host's image.
+///
+/// # Errors
+/// The host is gone, or is another user's.
+pub fn enter_image(
+    init_pid: u32,
+    dir: &Path,
+    command: &[OsString],
+    env: Vec<(OsString, OsString)>,
+) -> Result<i32, Refused> {
+    enter_as(role::ENTER_IMAGE, init_pid, dir, command, env)
+}
+
+fn enter_as(
+    role: &str,
+    init_pid: u32,
+    dir: &Path,
+    command: &[OsString],
+    env: Vec<(OsString, OsString)>,
+) -> Result<i32, Refused> {
     let failed = |doing: &str, error: io::Error| {
         Refused::Other(format!(
             "cannot {doing} the host of process {init_pid}: {error}"
@@ -44,7 +70,11 @@ pub fn enter(
     };
     fs::metadata(namespace(init_pid, "user")).map_err(|error| failed("enter", error))?;
     // Only a process of one thread can become another user.
-    let child = role::command(role::ENTER).and_then(|mut again| {
+    let child = role::command(role).and_then(|mut again| {
+        // Variables such as `LD_PRELOAD` are for the command, and not for this program.
+        let env = env
+            .into_iter()
+            .map(|(name, value)| ([OsStr::new(MARK), &name].join(OsStr::new("")), value));
         again
             .arg(init_pid.to_string())
             .arg(dir)
@@ -60,10 +90,10 @@ pub fn enter(
 }
 
 /// The other process: `arguments` are those after its role.
-pub(super) fn inside(arguments: Vec<OsString>) -> i32 {
+pub(super) fn inside(arguments: Vec<OsString>, is_in_image: bool) -> i32 {
     close_inherited();
     let _ = set_pdeathsig(Signal::SIGKILL);
-    match go(arguments) {
+    match go(arguments, is_in_image) {
         Ok(status) => code(status),
         Err(trouble) => {
             let refused = trouble.on(&Machine::here());
@@ -71,23 +101,29 @@ pub(super) fn inside(arguments: Vec<OsString>) -> i32 {
             let _ = writeln!(io::stderr(), "{}", no_command(&format!("error: {refused}")));
             match refused {
                 Refused::NoProgram { .. } => NOT_FOUND,
+                _ if trouble.step == Step::ProgramOfImage => NOT_FOUND,
                 _ => NOT_STARTED,
             }
         }
     }
 }
 
-fn go(arguments: Vec<OsString>) -> Result<ExitStatus, Trouble> {
+fn go(arguments: Vec<OsString>, is_in_image: bool) -> Result<ExitStatus, Trouble> {
     let talk = |errno| Trouble::new(Step::Talk, "", errno);
     let mut arguments = arguments.into_iter();
     let init = arguments
         .next()
         .and_then(|init| init.to_str()?.parse().ok());
     let init: u32 = init.ok_or(talk(nix::errno::Errno::EINVAL))?;
+    let unmarked = |(name, value): (OsString, OsString)| {
+        let name = name.as_bytes().strip_prefix(MARK.as_bytes())?;
+        Some((OsStr::from_bytes(name).to_owned(), value))
+    };
     let start = Start {
         dir: arguments.next().unwrap_or_default(),
         argv: arguments.collect(),
-        env: std::env::vars_os().collect(),
+        env: std::env::vars_os().filter_map(unmarked).collect(),
+        is_in_image,
     };
     // With the users come the rights to the others; with the files, another /proc.
     let kinds = ["user", "ipc", "pid", "net", "uts", "mnt"].map(|kind| namespace(init, kind));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::net::{Ipv4Addr, SocketAddrV4, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -18,9 +18,9 @@ use nix::sys::socket::{getsockopt, sockopt};
 use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, pipe2};
 use paxosctl_tables::monotonic;
-use paxosctl_tables::name::of_directory;
 
 use super::channel::{Channel, Received};
+use super::instance::Instance;
 use super::network::Network;
 use super::orders::{End, Reply, Request, Setup, Start};
 use super::refused::{Machine, Refused, Trouble};
@@ -43,7 +43,7 @@ pub struct HostSpec {
     pub disk: Option<Disk>,
     /// Whether its programs have a wall clock of their own, which [`Host::set_clock`] sets.
     pub has_clock: bool,
-    /// The names and addresses of all hosts of the network.
+    /// The names and addresses of all hosts of the network. One may have several names, and several the same.
     pub names: Vec<(String, Ipv4Addr)>,
     /// The directories of other hosts, which its programs can read by the short names that these have for them.
     pub dirs: Vec<(String, PathBuf)>,
@@ -147,10 +147,22 @@ impl Host {
     /// [`Refused::Machine`] if the machine lets none be made. Or the directory is not there, its disk is that of
     /// another one or cannot be mounted, or another host of the network has the name or the address.
     pub fn start(network: &Network, spec: &HostSpec) -> Result<Host, Refused> {
+        Host::start_with(network, spec, None)
+    }
+
+    /// The same for a host that can also run programs of an image: [`Host::run_in_image`].
+    ///
+    /// # Errors
+    /// As above; or the image lacks the user, what it is to mount is not there, or the machine lends no ids.
+    pub fn start_with(
+        network: &Network,
+        spec: &HostSpec,
+        image: Option<&Instance>,
+    ) -> Result<Host, Refused> {
         let failed = |error: io::Error| {
             Refused::Other(format!("cannot start the host {}: {error}", spec.name))
         };
-        let setup = setup(spec)?;
+        let setup = Setup::of(spec, image)?;
         let disk = spec.disk.as_ref();
         if disk.is_some_and(|disk| disk.dir() != setup.dir) {
             let text = "its directory is not that of its disk";
@@ -159,15 +171,17 @@ impl Host {
         let (channel, other) = Channel::pair().map_err(|errno| failed(errno.into()))?;
         let (ends, told) =
             pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK).map_err(|errno| failed(errno.into()))?;
-        let words = match (spec.has_clock, disk) {
-            (true, _) => &[&*spec.name, role::TRACER_WITH_CLOCK][..],
-            (false, Some(_)) => &[&*spec.name, role::TRACER],
-            (false, None) => &[&*spec.name],
+        let traced = match spec.has_clock {
+            true => Some(role::TRACER_WITH_CLOCK),
+            false => disk.map(|_| role::TRACER),
         };
-        let mut child = (network.spawn(role::HOST, words, other)).map_err(failed)?;
+        let ids = image.filter(|image| image.has_many_ids);
+        let words = [Some(&*spec.name), traced, ids.map(|_| role::MANY_IDS)];
+        let words: Vec<&str> = words.into_iter().flatten().collect();
+        let mut child = (network.spawn(role::HOST, &words, other)).map_err(failed)?;
         let born = channel.receive::<Reply>();
         let mut tracer = None;
-        if words.len() > 1 {
+        if traced.is_some() {
             tracer = Some(Tracer(child));
         } else {
             child.wait().map_err(failed)?;
@@ -184,7 +198,7 @@ impl Host {
             }
         };
         let lives = channel
-            .send(&Request::Live(setup), &[told.as_fd()])
+            .send(&Request::Live(Box::new(setup)), &[told.as_fd()])
             .and_then(|()| channel.receive::<Reply>());
         drop(told);
         let lives = match (lives.map_err(failed)?, disk) {
@@ -240,6 +254,19 @@ impl Host {
     /// # Errors
     /// [`Refused::NoProgram`] if there is no such program; or it cannot be started.
     pub fn run(&mut self, program: Program) -> Result<Pid, Refused> {
+        self.start_program(program, false)
+    }
+
+    /// The same for a program of the host's image. Its directory is meant in there, and made if it is missing; its
+    /// environment is only what it is given, as a rule [`Instance::env`].
+    ///
+    /// # Errors
+    /// The host has no image, or that has no such program.
+    pub fn run_in_image(&mut self, program: Program) -> Result<Pid, Refused> {
+        self.start_program(program, true)
+    }
+
+    fn start_program(&mut self, program: Program, is_in_image: bool) -> Result<Pid, Refused> {
         let input = match program.stdin {
             Some(input) => input,
             None => File::open("/dev/null")
@@ -250,6 +277,7 @@ impl Host {
             argv: program.argv,
             env: program.env,
             dir: program.dir.into(),
+            is_in_image,
         };
         let files = [&input, &program.stdout, &program.stderr].map(AsFd::as_fd);
         let started = self.ask(&Request::Start(start), &files)?;
@@ -456,41 +484,6 @@ impl Drop for First {
     fn drop(&mut self) {
         self.end(None);
     }
-}
-
-fn setup(spec: &HostSpec) -> Result<Setup, Refused> {
-    let whole = |path: &Path| {
-        let whole = fs::canonicalize(path).map(OsString::from);
-        whole.map_err(|error| Refused::Other(format!("cannot use {}: {error}", path.display())))
-    };
-    let mut names = spec.names.clone();
-    if !names.iter().any(|(name, _)| *name == spec.name) {
-        names.push((spec.name.clone(), spec.address));
-    }
-    for (name, _) in &mut names {
-        *name = of_directory(name);
-    }
-    Ok(Setup {
-        name: of_directory(&spec.name),
-        address: spec.address,
-        names,
-        dir: whole(&spec.dir)?,
-        has_disk: spec.disk.is_some(),
-        dirs: (spec.dirs.iter())
-            .map(|(name, dir)| (of_directory(name), dir.into()))
-            .collect(),
-        writable: spec
-            .writable
-            .iter()
-            .map(|dir| whole(dir))
-            .collect::<Result<_, _>>()?,
-        // Where somebody works below /tmp, plans name programs and files beside them.
-        seen: std::env::current_dir()
-            .into_iter()
-            .chain(spec.seen.iter().cloned())
-            .map(OsString::from)
-            .collect(),
-    })
 }
 
 fn told(reply: Received<Reply>) -> Result<Received<Reply>, Refused> {

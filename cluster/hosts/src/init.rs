@@ -22,6 +22,7 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, sethostname, setsid, write};
 
 use super::channel::{Channel, Received};
+use super::instance;
 use super::interface;
 use super::orders::{End, Reply, Request, Setup, Start};
 use super::place::{self, Covered, short_dir};
@@ -81,8 +82,10 @@ impl Init<'_> {
     ) -> Result<Init<'a>, Trouble> {
         let talk = |errno| Trouble::new(Step::Talk, "", errno);
         let pipe = files.into_iter().next().ok_or(talk(Errno::EBADF))?;
-        sethostname(&setup.name)
-            .map_err(|errno| Trouble::new(Step::Network, &setup.name, errno))?;
+        let image = setup.image.as_ref();
+        let name = image.and_then(|image| image.hostname.as_ref());
+        let name = name.unwrap_or(&setup.name);
+        sethostname(name).map_err(|errno| Trouble::new(Step::Network, name, errno))?;
         let covered = place::make(setup, |fuse| {
             let sent = channel.send(&Reply::Mounted, &[fuse.as_fd()]);
             sent.map_err(|error| Trouble::io(Step::Talk, "", &error))
@@ -91,6 +94,10 @@ impl Init<'_> {
         let device = interface::make(&Subnet::new(setup.address, others))?;
         if root {
             place::close_proc()?;
+        }
+        let dir = short_dir(&setup.name);
+        if let Some(image) = image {
+            instance::make(image, &dir)?;
         }
         // Nobody in here becomes somebody else.
         set_no_new_privs().map_err(talk)?;
@@ -106,7 +113,7 @@ impl Init<'_> {
         Ok(Init {
             channel,
             covered,
-            dir: short_dir(&setup.name),
+            dir,
             signals,
             pipe,
             untold: VecDeque::new(),
@@ -211,7 +218,8 @@ impl Init<'_> {
     fn start(&mut self, start: &Start, files: Vec<OwnedFd>) -> Result<(), Stop> {
         let [input, output, errors] = <[OwnedFd; 3]>::try_from(files)
             .map_err(|_| Trouble::new(Step::Talk, "", Errno::EBADF))?;
-        for (place, word) in start.argv.iter().enumerate() {
+        let words = start.argv.iter().enumerate();
+        for (place, word) in words.filter(|_| !start.is_in_image) {
             let word = Path::new(word);
             // Others may stand behind the first, as with `env` and `paxosctl serve`.
             if place == 0 || self.covered.has_program(word) {

@@ -9,6 +9,7 @@ mod enter;
 mod host;
 pub mod image;
 mod init;
+mod instance;
 mod interface;
 mod link;
 mod network;
@@ -26,8 +27,9 @@ mod switch;
 mod tracer;
 
 pub use disk::{Choice, Disk, Files, Flipped, Lost, Missing, Recording, Replay, Spare};
-pub use enter::enter;
+pub use enter::{enter, enter_image};
 pub use host::{Host, HostSpec, Program};
+pub use instance::{Access, Instance, Mount, remove_all};
 pub use link::{Count, LinkTraffic};
 pub use network::Network;
 pub use nix::{sys::signal::Signal, unistd::Pid};

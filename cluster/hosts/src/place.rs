@@ -283,7 +283,16 @@ fn make_devices(machine: &File) -> Result<(), Trouble> {
 /// What programs look up of the machine: names and users.
 fn make_files(setup: &Setup) -> Result<(), Trouble> {
     let mut hosts = "127.0.0.1\tlocalhost\n".to_owned();
-    for (name, address) in &setup.names {
+    // Programs that ask for the name of an address get the first.
+    let own = setup
+        .image
+        .as_ref()
+        .and_then(|image| image.hostname.clone());
+    for (name, address) in own
+        .map(|name| (name, setup.address))
+        .iter()
+        .chain(&setup.names)
+    {
         let _ = writeln!(hosts, "{address}\t{name}");
     }
     let (user, group) = (geteuid(), getegid());
@@ -358,7 +367,7 @@ fn in_memory(path: &Path, options: &str) -> Result<(), Trouble> {
         .map_err(|errno| Trouble::new(Step::Mount, path.display().to_string(), errno))
 }
 
-fn bind(from: &Path, to: &Path) -> Result<(), Trouble> {
+pub(super) fn bind(from: &Path, to: &Path) -> Result<(), Trouble> {
     let flags = MsFlags::MS_BIND | MsFlags::MS_REC;
     mount(Some(from), to, None::<&str>, flags, None::<&str>)
         .map_err(|errno| Trouble::new(Step::Mount, to.display().to_string(), errno))

@@ -6,13 +6,14 @@ use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nix::errno::Errno;
 use nix::sys::signal::SigSet;
 use nix::unistd::Pid;
 
+use super::instance;
 use super::orders::Start;
 use super::refused::{Step, Trouble};
 
@@ -27,12 +28,16 @@ pub(super) fn command(start: &Start, own: &Path) -> Command {
     };
     let mut argv = start.argv.iter();
     let mut command = Command::new(argv.next().cloned().unwrap_or_default());
-    command
-        .args(argv)
-        .env_clear()
-        .envs(["HOME", "TMPDIR"].map(|name| (name, dir)))
-        .envs(start.env.iter().map(|(name, value)| (name, value)))
-        .current_dir(dir);
+    command.args(argv).env_clear();
+    if start.is_in_image {
+        let dir = PathBuf::from(&start.dir);
+        // SAFETY: whoever starts programs in a host has one thread, so the child may do anything.
+        unsafe { command.pre_exec(move || instance::enter(&dir)) };
+    } else {
+        let homes = ["HOME", "TMPDIR"].map(|name| (name, dir));
+        command.envs(homes).current_dir(dir);
+    }
+    command.envs(start.env.iter().map(|(name, value)| (name, value)));
     // SAFETY: the call is one to the system alone.
     unsafe { command.pre_exec(|| Ok(SigSet::empty().thread_set_mask()?)) };
     command
@@ -52,6 +57,13 @@ pub(super) fn spawn(mut command: Command, start: &Start) -> Result<Pid, Trouble>
     let dir = Path::new(&start.dir);
     let trouble = |step, about: String| Err(Trouble::new(step, about, Errno::ENOENT));
     match error.kind() {
+        ErrorKind::NotFound if start.is_in_image => {
+            let mut places = places(&name, start).map(|path| instance::path_of(&path));
+            match places.any(|path| path.is_file()) {
+                true => trouble(Step::Interpreter, shown.into()),
+                false => trouble(Step::ProgramOfImage, shown.into()),
+            }
+        }
         ErrorKind::NotFound if !dir.is_dir() => trouble(Step::Directory, dir.display().to_string()),
         // Only a name without a slash is looked for in PATH.
         ErrorKind::NotFound if shown.contains('/') && dir.join(&name).exists() => {
@@ -59,14 +71,26 @@ pub(super) fn spawn(mut command: Command, start: &Start) -> Result<Pid, Trouble>
         }
         ErrorKind::NotFound => trouble(Step::Program, shown.into()),
         // Linux says so if it may not look into one of the directories, and found it in no other.
-        ErrorKind::PermissionDenied if !shown.contains('/') && !is_in_path(&name, start) => {
+        ErrorKind::PermissionDenied
+            if !shown.contains('/')
+                && !start.is_in_image
+                && !places(&name, start).any(|path| path.exists()) =>
+        {
             trouble(Step::Program, shown.into())
         }
         _ => Err(Trouble::io(Step::Program, shown, &error)),
     }
 }
 
-fn is_in_path(name: &OsStr, start: &Start) -> bool {
-    let path = start.env.iter().find(|(variable, _)| variable == "PATH");
-    path.is_some_and(|(_, path)| split_paths(path).any(|dir| dir.join(name).exists()))
+/// Where a program of this name is looked for.
+fn places(name: &OsStr, start: &Start) -> impl Iterator<Item = PathBuf> {
+    let path = start.env.iter().rfind(|(variable, _)| variable == "PATH");
+    let dirs: Vec<PathBuf> = match name.as_encoded_bytes().contains(&b'/') {
+        true => vec![start.dir.clone().into()],
+        false => path
+            .iter()
+            .flat_map(|(_, path)| split_paths(path))
+            .collect(),
+    };
+    dirs.into_iter().map(move |dir| dir.join(name))
 }

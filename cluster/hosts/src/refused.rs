@@ -60,6 +60,8 @@ pub(super) enum Step {
     Network,
     File,
     Program,
+    /// One that is missing there.
+    ProgramOfImage,
     Directory,
     /// What a script names in its first line, or what loads a program.
     Interpreter,
@@ -95,6 +97,9 @@ impl Trouble {
             Step::Program if errno == Errno::ENOENT => Refused::NoProgram {
                 program: plain(&self.about),
             },
+            Step::ProgramOfImage => {
+                Refused::Other(format!("the image has no program `{}`", plain(&self.about)))
+            }
             Step::Namespaces if errno == Errno::ENOSPC => {
                 let name = &machine.exhausted;
                 refused(
@@ -164,7 +169,7 @@ impl std::fmt::Display for Trouble {
             Step::Tun | Step::Disk => "use",
             Step::Network => "set up the host's network:",
             Step::File => "write",
-            Step::Program => "start",
+            Step::Program | Step::ProgramOfImage => "start",
             Step::Directory => "start a program in",
             Step::Interpreter => "find the interpreter of",
             Step::Clock => "give programs a clock of their own:",

@@ -14,15 +14,19 @@ use std::{fs, io};
 use nix::libc;
 use nix::sys::signal::{SigHandler, Signal, signal};
 
-use super::{born, enter};
+use super::{born, enter, instance};
 
 /// Hidden first arguments, after the program's name.
 pub const HOST: &str = "isolated-host";
 pub const ENTER: &str = "isolated-command";
+pub const ENTER_IMAGE: &str = "isolated-image-command";
+pub const REMOVE: &str = "isolated-removal";
 
 /// Tells [`HOST`] that the host has a tracer, or one that also gives programs a clock.
 pub const TRACER: &str = "with-tracer";
 pub const TRACER_WITH_CLOCK: &str = "with-clock";
+/// Tells it that the host has more user ids than ours.
+pub const MANY_IDS: &str = "with-many-ids";
 
 /// Whether Linux called [`before_main`].
 static IS_CALLED: AtomicBool = AtomicBool::new(false);
@@ -40,24 +44,30 @@ extern "C" fn before_main() {
     let line = fs::read("/proc/self/cmdline").unwrap_or_default();
     let mut words = line.split(|&byte| byte == 0).skip(1);
     let role = words.next().unwrap_or_default();
-    if role != HOST.as_bytes() && role != ENTER.as_bytes() {
+    let roles = [HOST, ENTER, ENTER_IMAGE, REMOVE];
+    let Some(role) = roles.into_iter().find(|known| known.as_bytes() == role) else {
         return;
-    }
+    };
     // As it is in every `main`: whoever writes to nobody gets an error.
     // SAFETY: to ignore a signal is no handler of ours.
     let _ = unsafe { signal(Signal::SIGPIPE, SigHandler::SigIgn) };
-    let code = if role == HOST.as_bytes() {
-        // The first is its name.
-        // Behind the last argument stands a zero, too.
-        let tracer = words.nth(1).filter(|told| !told.is_empty());
-        born::bear(tracer.map(|told| told == TRACER_WITH_CLOCK.as_bytes()))
-    } else {
-        let mut arguments: Vec<OsString> = words
-            .map(|word| OsString::from_vec(word.to_vec()))
-            .collect();
-        // Each argument ends with a zero, the last one, too.
-        arguments.pop();
-        enter::inside(arguments)
+    let mut arguments: Vec<OsString> = words
+        .map(|word| OsString::from_vec(word.to_vec()))
+        .collect();
+    // Each argument ends with a zero, the last one, too.
+    arguments.pop();
+    let code = match role {
+        HOST => {
+            // The first is its name.
+            let has = |word: &str| arguments.iter().skip(1).any(|told| told == word);
+            let has_clock = has(TRACER_WITH_CLOCK);
+            born::bear(
+                (has_clock || has(TRACER)).then_some(has_clock),
+                has(MANY_IDS),
+            )
+        }
+        REMOVE => instance::remove_with_ids(&arguments.pop().unwrap_or_default()),
+        _ => enter::inside(arguments, role == ENTER_IMAGE),
     };
     // SAFETY: nothing waits to be written, and what `main` would have to clean up was never there.
     unsafe { libc::_exit(code) }

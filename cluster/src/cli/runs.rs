@@ -28,6 +28,9 @@ pub struct RunArgs {
     /// how late messages come; not rates, and not what is expected of the cluster's own speed
     #[arg(long, value_name = "X", default_value_t = 1.0, value_parser = parse_time_scale)]
     pub time_scale: f64,
+    /// The digest that the name of an image is to mean, as a report says it; may be repeated
+    #[arg(long = "image", value_name = "NAME@DIGEST")]
+    pub images: Vec<String>,
     /// Simulate the cluster in virtual time instead of starting processes: the same state machines,
     /// plans, checks and reports, and the same run again from the same seed
     #[arg(long)]
@@ -95,6 +98,9 @@ pub struct CrashArgs {
     /// So many servers, which lose their power at the same time, or one while the others are killed
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
     pub servers: Option<u16>,
+    /// The digest that the name of an image is to mean, as a report says it; may be repeated
+    #[arg(long = "image", value_name = "NAME@DIGEST")]
+    pub images: Vec<String>,
     /// Where to save the recorded run and the disks that fail
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,

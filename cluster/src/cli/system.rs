@@ -25,9 +25,14 @@ pub enum SystemTyped {
     },
     /// Write a commented description, to say in it how your own system is run
     New {
-        /// What the system is called; NAME.yaml is written, if there is none
-        #[arg(default_value = "kv")]
-        name: String,
+        /// What the system is called; NAME.yaml is written, if there is none [default: kv, or the Compose project]
+        name: Option<String>,
+        /// Describe the services of this Compose file, and write a plan to start from, too
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["example", "store"])]
+        from: Option<PathBuf>,
+        /// Those of them that are the servers, as in kv1,kv2,kv3 [default: most of those with one image]
+        #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "from")]
+        services: Vec<String>,
         /// Write a small replicated server in Python instead, with its client, its description and plans
         /// that break it
         #[arg(long, conflicts_with = "name")]

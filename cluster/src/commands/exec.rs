@@ -1,10 +1,11 @@
-//! `exec`: a command where a node is: its network, its files, its processes.
+//! `exec`: a command where a node is: its network, its files, its processes. Of a node with an image, the files
+//! are the image's.
 
 use std::collections::BTreeMap;
 use std::env::vars_os;
 use std::ffi::{OsStr, OsString};
 
-use paxosctl_hosts::enter;
+use paxosctl_hosts::{enter, enter_image};
 
 use crate::cli::ExecArgs;
 use crate::exit::{Exit, Failure};
@@ -37,12 +38,24 @@ pub fn exec(clusters: &Clusters, typed: ExecArgs) -> Result<Exit, Failure> {
         return Err(keeper.confused());
     };
     drop(keeper);
-    match enter(
-        way.init_pid,
-        &way.dir,
-        &typed.command,
-        environment(vars_os(), way.env),
-    ) {
+    let ended = match way.image.filter(|_| !typed.host) {
+        Some((dir, env)) => {
+            let terminal = vars_os().filter(|(name, _)| name == "TERM");
+            enter_image(
+                way.init_pid,
+                &dir,
+                &typed.command,
+                terminal.chain(env).collect(),
+            )
+        }
+        None => enter(
+            way.init_pid,
+            &way.dir,
+            &typed.command,
+            environment(vars_os(), way.env),
+        ),
+    };
+    match ended {
         Ok(0) => Ok(Exit::Success),
         // It said itself what was wrong.
         Ok(code) => Err(Failure::Told {

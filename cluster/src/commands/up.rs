@@ -327,7 +327,8 @@ fn forget(dir: &Path) -> Result<(), Failure> {
     for entry in entries.flatten() {
         let path = entry.path();
         if path.is_dir() {
-            fs::remove_dir_all(&path).map_err(|error| Failure::file("remove", &path, error))?;
+            paxosctl_hosts::remove_all(&path)
+                .map_err(|error| Failure::file("remove", &path, error))?;
         } else if path.extension().is_some_and(|kind| kind == "json") || path.ends_with(SECRET_FILE)
         {
             fs::remove_file(&path).map_err(|error| Failure::file("remove", &path, error))?;

@@ -135,7 +135,7 @@ impl<'a> Attempts<'a> {
         self.number += 1;
         let dir = self.dir.join(self.number.to_string());
         // It may be there since an earlier life of this process, or of this number.
-        let _ = std::fs::remove_dir_all(&dir);
+        let _ = paxosctl_hosts::remove_all(&dir);
         dir
     }
 

@@ -68,6 +68,7 @@ impl Errand {
     pub fn start(
         sandbox: &mut Sandbox,
         within: Duration,
+        is_of_image: bool,
         program: impl FnOnce(OwnedFd, OwnedFd) -> Program,
     ) -> Result<Errand, Refused> {
         let failed = |error: String| Refused::Other(format!("cannot start a command: {error}"));
@@ -79,7 +80,7 @@ impl Errand {
         let stderr = stdout
             .try_clone()
             .map_err(|error| failed(error.to_string()))?;
-        let pid = sandbox.run(program(stdout, stderr))?;
+        let pid = sandbox.run_in(program(stdout, stderr), is_of_image)?;
         Ok(Errand {
             pid,
             output: output.into(),

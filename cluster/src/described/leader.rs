@@ -152,7 +152,7 @@ fn start(
         dir: map.data(OBSERVER),
         ..program(stdout, stderr)
     };
-    Errand::start(sandbox, ASKED_WITHIN, program).map_err(|error| error.to_string())
+    Errand::start(sandbox, ASKED_WITHIN, false, program).map_err(|error| error.to_string())
 }
 
 /// The server that most answers name; of several the one that led before, so that two that both take

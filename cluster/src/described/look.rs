@@ -20,13 +20,22 @@ impl Listens {
         Listens(all)
     }
 
-    /// What to say of a server that is to serve at this address.
-    fn help(&self, ip: Ipv4Addr, port: u16) -> Option<String> {
+    /// The ports at which others reach a server with this address.
+    pub fn ports(&self, ip: Ipv4Addr) -> Vec<u16> {
         let reached = |at: &&SocketAddr| match at.ip() {
             IpAddr::V4(at) => at == ip || at.is_unspecified(),
             IpAddr::V6(at) => at.is_unspecified(),
         };
-        if self.0.iter().filter(reached).any(|at| at.port() == port) {
+        self.0
+            .iter()
+            .filter(reached)
+            .map(SocketAddr::port)
+            .collect()
+    }
+
+    /// What to say of a server that is to serve at this address.
+    fn help(&self, ip: Ipv4Addr, port: u16) -> Option<String> {
+        if self.ports(ip).contains(&port) {
             return None;
         }
         if let Some(at) = self.0.iter().find(|at| at.port() == port) {
@@ -75,6 +84,7 @@ pub fn help(ready: &[Ready], listens: &Listens, ip: Ipv4Addr, is_silent: bool) -
     ready.iter().find_map(|ready| match ready {
         Ready::Tcp(port) => listens.help(ip, *port),
         Ready::Http(http) => listens.help(ip, http.port),
+        Ready::Listens => listens.help(ip, listens.0.first()?.port()),
         Ready::Prints(_) if is_silent => Some(FLUSH.to_owned()),
         Ready::Prints(_) | Ready::Run(_) => None,
     })

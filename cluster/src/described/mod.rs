@@ -2,14 +2,17 @@
 //! hosts of their own, clients that speak JSON lines, and a switch between all of them.
 
 mod actions;
+mod beside;
 mod client;
 mod clocks;
 mod disks;
 mod errand;
+mod image;
 mod leader;
 mod leaving;
 mod load;
 mod look;
+mod order;
 mod places;
 mod printed;
 mod programs;
@@ -27,6 +30,7 @@ mod waiting;
 mod worker;
 
 pub use client::NO_ANSWER;
+pub use image::{check_pinned, pin_images};
 pub use places::{forget_data, lay_data};
 pub use programs::{find_program, is_program, is_there, missing_programs, search_path};
 pub use start::{Disks, StartError};
@@ -77,6 +81,7 @@ pub struct Described {
     network: Network,
     interrupt: Interrupt,
     servers: Vec<Server>,
+    beside: Vec<beside::Service>,
     clients: Vec<Worker>,
     leads: Option<Leads>,
     /// Who leads, as it was told last.
@@ -153,6 +158,10 @@ impl Described {
                     status: ended.status,
                 }));
             }
+        }
+        for service in &mut self.beside {
+            // What it prints says why it fails; the servers' clients tell whether that matters.
+            let _ = service.go_on(&self.map, false);
         }
         self.look_at_leaving();
         let since = self.ready.unwrap_or_else(monotonic);

@@ -11,9 +11,10 @@ use paxosctl_chaos::schedule;
 use paxosctl_chaos::system::{Claim, Command, Description, Host as Place, Places};
 
 use paxosctl_chaos::workload::Model;
-use paxosctl_hosts::{HostSpec, Program, short_dir};
+use paxosctl_hosts::{HostSpec, Program, remove_all, short_dir};
 use paxosctl_node::ids::ServerId;
 
+use super::image::Images;
 use super::programs::{program_places, search_path};
 use crate::private;
 use crate::runtime::nth_address;
@@ -28,12 +29,18 @@ pub const OBSERVER: &str = "paxosctl";
 /// # Errors
 /// Some of it could not be removed.
 pub fn forget_data(plan: &Plan, nodes: &Path) -> std::io::Result<()> {
-    for server in plan.servers() {
-        for stored in [DATA, BESIDE_DATA] {
-            match std::fs::remove_dir_all(nodes.join(&server).join(stored)) {
-                Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
+    let services = plan
+        .system
+        .description()
+        .into_iter()
+        .flat_map(|system| system.beside.keys());
+    let all = plan.servers().into_iter().chain(services.cloned());
+    let stored = all
+        .flat_map(|node| [DATA, BESIDE_DATA, LAYER].map(|stored| nodes.join(&node).join(stored)));
+    for dir in stored.chain([nodes.join(SHARED)]) {
+        match remove_all(&dir) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
+            _ => {}
         }
     }
     Ok(())
@@ -44,19 +51,25 @@ pub fn forget_data(plan: &Plan, nodes: &Path) -> std::io::Result<()> {
 /// # Errors
 /// Something cannot be copied.
 pub fn lay_data(plan: &Plan, nodes: &Path, from: &Path) -> std::io::Result<()> {
-    for server in plan.servers() {
-        let data = nodes.join(&server).join(DATA);
-        private::make_dir(&data)?;
-        let copied = std::process::Command::new("cp")
-            .arg("-a")
-            .args([&from.join(&server).join("."), &data])
-            .output()?;
-        if !copied.status.success() {
-            let why = String::from_utf8_lossy(&copied.stderr).into_owned();
-            return Err(std::io::Error::other(why));
-        }
+    let mut servers = plan.servers().into_iter();
+    servers.try_for_each(|server| copy_into(&from.join(&server), &nodes.join(&server).join(DATA)))
+}
+
+/// Copies what lies in a directory into another one, which is made.
+pub(super) fn copy_into(from: &Path, to: &Path) -> std::io::Result<()> {
+    private::make_dir(to)?;
+    let mut copy = std::process::Command::new("cp");
+    let copied = copy
+        .args(["-a", "--no-preserve=ownership"])
+        .arg(from.join("."))
+        .arg(to)
+        .output()?;
+    match copied.status.success() {
+        true => Ok(()),
+        false => Err(std::io::Error::other(String::from_utf8_lossy(
+            &copied.stderr,
+        ))),
     }
-    Ok(())
 }
 
 /// Names and addresses of all nodes of a plan.
@@ -80,12 +93,18 @@ pub struct Map {
     pub awaited: Vec<(String, String)>,
     /// The servers that the plan gives to clients.
     own_servers: BTreeMap<String, ServerId>,
+    /// Those of the description, once they are there.
+    pub(super) images: Images,
 }
 
 /// A node's own directory, beside what it says.
 const DATA: &str = "data";
 /// Beside it, what the disk keeps that it lies on.
 const BESIDE_DATA: &str = "disk";
+/// And what it changed of its image.
+const LAYER: &str = "layer";
+/// Beside the nodes, the directories that several of their images have. No node can be called so.
+const SHARED: &str = ".shared";
 
 /// Which part of a client's work one of its processes has.
 #[derive(Debug, Clone, Copy)]
@@ -107,15 +126,18 @@ impl Share {
 pub type NoMeaning = String;
 
 impl Map {
-    /// Servers are 10.77.0.1 and so on, clients 10.77.1.1 and so on, in the order of the plan.
+    /// Servers are 10.77.0.1 and so on, clients 10.77.1.1 and so on, in the order of the plan; services 10.77.97.1.
     pub fn new(plan: &Plan, description: &Description, dir: &Path, seed: u64) -> Map {
-        let place = |name: String, part: u8, number: usize| Place {
-            name,
-            ip: nth_address(part, number).to_string(),
+        let place = |name: String, part: u8, number: usize| {
+            let ip = description.recipe(&name).container.address;
+            let ip = ip.unwrap_or(nth_address(part, number)).to_string();
+            Place { name, ip }
         };
         let servers = plan.servers().into_iter().enumerate();
         let clients = schedule::clients(plan).into_iter().enumerate();
         let mut others: Vec<Place> = clients.map(|(n, name)| place(name, 1, n)).collect();
+        let services = description.beside.keys().enumerate();
+        others.extend(services.map(|(n, name)| place(name.clone(), 97, n)));
         for (part, name) in [(98, READER), (99, OBSERVER)] {
             others.push(place(name.to_owned(), part, 0));
         }
@@ -136,6 +158,7 @@ impl Map {
             }),
             awaited: plan.awaited_texts(),
             own_servers: plan.cluster.own_servers.clone(),
+            images: Images::new(),
         }
     }
 
@@ -149,6 +172,25 @@ impl Map {
         all.find(|place| place.name == name)
     }
 
+    pub fn is_server(&self, name: &str) -> bool {
+        self.servers.iter().any(|server| server.name == name)
+    }
+
+    /// The names that the description gives a node, beside its own.
+    pub fn other_names(&self, node: &str) -> Vec<String> {
+        let only = self.description.only.get(node);
+        let own = only.or(self
+            .description
+            .beside
+            .get(node)
+            .map(|service| &service.how));
+        let all = Some(&self.description.servers.container).filter(|_| self.is_server(node));
+        let containers = own.map(|own| &own.container).into_iter().chain(all);
+        let names =
+            containers.flat_map(|container| container.hostname.iter().chain(&container.names));
+        names.cloned().collect()
+    }
+
     /// The name of the server that a program means by a name, an address or a number.
     pub fn server_meant(&self, printed: &str) -> Option<String> {
         let printed = printed.trim();
@@ -157,7 +199,12 @@ impl Map {
         let number = printed.parse::<usize>().ok();
         let mut servers = self.servers.iter().enumerate();
         let found = servers.find(|(place, server)| {
-            server.name == host || server.ip == host || number == Some(place + 1)
+            let is_named = server.name == host
+                || self
+                    .other_names(&server.name)
+                    .iter()
+                    .any(|name| name == host);
+            is_named || server.ip == host || number == Some(place + 1)
         });
         found.map(|(_, server)| server.name.clone())
     }
@@ -218,20 +265,44 @@ impl Map {
         self.dir(node).join(BESIDE_DATA)
     }
 
+    /// Where it keeps what it changes of its image.
+    pub fn layer(&self, node: &str) -> PathBuf {
+        self.dir(node).join(LAYER)
+    }
+
+    /// Where the directories lie that several nodes have in their images.
+    pub fn shared(&self) -> PathBuf {
+        self.dir.join(SHARED)
+    }
+
     /// A node's host. Commands about one server may run where another one is, or none, so all see the same.
     pub fn host_spec(&self, node: &str) -> Option<HostSpec> {
         let address = |place: &Place| place.ip.parse().ok();
         let all = self.servers.iter().chain(&self.others);
+        let mut names = Vec::new();
+        for place in all {
+            let ip = address(place)?;
+            names.extend(
+                self.other_names(&place.name)
+                    .into_iter()
+                    .map(|name| (name, ip)),
+            );
+        }
+        // A Compose file may mean another node by `s2` than we do.
+        let own = self.servers.iter().chain(&self.others);
+        let own = own.filter(|place| names.iter().all(|(name, _)| *name != place.name));
+        let own: Vec<_> = own
+            .filter_map(|place| Some((place.name.clone(), address(place)?)))
+            .collect();
+        names.extend(own);
+        names.dedup();
         Some(HostSpec {
-            names: all
-                .filter_map(|place| Some((place.name.clone(), address(place)?)))
-                .collect(),
+            names,
             dirs: (self.servers.iter())
                 .map(|server| (server.name.clone(), self.data(&server.name)))
                 .collect(),
             seen: program_places(&self.description),
-            has_clock: self.clocks.is_some()
-                && self.servers.iter().any(|server| server.name == node),
+            has_clock: self.clocks.is_some() && self.is_server(node),
             ..HostSpec::new(node, address(self.node(node)?)?, &self.data(node))
         })
     }
@@ -286,7 +357,18 @@ impl Map {
     /// # Errors
     /// A variable that it needs is not set.
     pub fn env(&self, node: &str) -> Result<Vec<(OsString, OsString)>, NoMeaning> {
-        let mut env = vec![("PATH".into(), search_path())];
+        let mut variables = self.variables(node)?;
+        if self.description.recipe(node).container.image.is_some() {
+            // These mean the files of the image.
+            variables
+                .retain(|(name, _)| name != "PATH" && !name.as_encoded_bytes().starts_with(b"LD_"));
+        }
+        Ok([vec![("PATH".into(), search_path())], variables].concat())
+    }
+
+    /// The variables that the description sets for a node.
+    pub(super) fn variables(&self, node: &str) -> Result<Vec<(OsString, OsString)>, NoMeaning> {
+        let mut env = Vec::new();
         for (name, text) in &self.description.recipe(node).env {
             env.push((name.into(), self.fill(text, node, Share::WHOLE)?.into()));
         }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use paxosctl_chaos::system::{Command, Http, Ready};
 
 use super::errand::Errand;
+use super::look::Listens;
 use super::places::Map;
 use super::server::Server;
 use super::start::pause;
@@ -21,6 +22,8 @@ const ANSWERED_WITHIN: Duration = Duration::from_millis(500);
 const CONNECTED_WITHIN: Duration = Duration::from_millis(50);
 /// What a server does while it is asked takes at most a fifth of the time.
 const PAUSES: u32 = 4;
+/// A server that listens only at other ports than expected for so long was probably told to.
+const ELSEWHERE_FOR: Duration = Duration::from_secs(3);
 /// As much of an answer is looked at, in bytes.
 const LOOKED_AT: u64 = 1 << 20;
 
@@ -34,6 +37,7 @@ pub struct Asking {
     begun: Option<Duration>,
     asked: Duration,
     again_at: Duration,
+    listens_since: Option<Duration>,
     /// What the last question was answered.
     pub last: String,
 }
@@ -68,9 +72,11 @@ impl Asking {
     pub fn alone(server: &Server, map: &Map) -> Asking {
         let conditions = server.recipe.ready.iter();
         let open = conditions.flat_map(|ready| match ready {
-            Ready::Run(Command(words)) if words.iter().any(|word| names_all(word, map)) => {
-                words.iter().flat_map(|word| ports(word)).collect()
-            }
+            Ready::Run(Command(words)) if words.iter().any(|word| names_all(word, map)) => words
+                .iter()
+                .flat_map(|word| ports(word))
+                .map(Ready::Tcp)
+                .collect(),
             ready => vec![ready.clone()],
         });
         Asking {
@@ -122,6 +128,7 @@ impl Asking {
                     self.question = Some(Question::Http(begun));
                     Ok(false)
                 }
+                Ready::Listens => self.listens(server, map),
                 Ready::Prints(text) => match server.printed(text).is_some() {
                     true => Ok(true),
                     false => Err(format!("it did not print `{text}` yet")),
@@ -133,6 +140,27 @@ impl Asking {
                     Ok(false)
                 }
             },
+        }
+    }
+
+    /// Whether it listens where its clients or its image expect it, or has done so elsewhere for a while.
+    fn listens(&mut self, server: &Server, map: &Map) -> Result<bool, String> {
+        let open =
+            Listens::of(server.sandbox.host.init_pid()).ports(*address(server, map, 0)?.ip());
+        let exposed = server
+            .instance
+            .iter()
+            .filter_map(|instance| instance.image.config.tcp_ports.first());
+        let of_clients = map.description.client.0.iter().flat_map(|word| ports(word));
+        let expected: Vec<u16> = of_clients.chain(exposed.copied()).collect();
+        if open.is_empty() {
+            return Err("it listens nowhere yet".to_owned());
+        }
+        let since = *self.listens_since.get_or_insert_with(monotonic);
+        let is_there = expected.is_empty() || expected.iter().any(|port| open.contains(port));
+        match is_there || monotonic() >= since + ELSEWHERE_FOR {
+            true => Ok(true),
+            false => Err(format!("it does not listen at port {} yet", expected[0])),
         }
     }
 
@@ -219,10 +247,10 @@ fn names_all(word: &str, map: &Map) -> bool {
 }
 
 /// The ports that a word has of all servers.
-fn ports(word: &str) -> Vec<Ready> {
+fn ports(word: &str) -> Vec<u16> {
     let ports = word.split(ALL_SERVERS).skip(1);
     let ports = ports.filter_map(|rest| rest.split('}').next()?.parse().ok());
-    ports.map(Ready::Tcp).collect()
+    ports.collect()
 }
 
 #[cfg(test)]
@@ -232,7 +260,7 @@ mod tests {
     #[test]
     fn a_question_to_all_servers_tells_at_which_ports_one_serves() {
         let word = "--sentinels={servers:26379},{servers:6379}";
-        assert_eq!(ports(word), [Ready::Tcp(26379), Ready::Tcp(6379)]);
-        assert_eq!(ports("{ip}:7000"), []);
+        assert_eq!(ports(word), [26379, 6379]);
+        assert!(ports("{ip}:7000").is_empty());
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::ffi::OsString;
 use std::fs;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
@@ -12,14 +13,15 @@ use nix::sys::signal::Signal;
 use nix::unistd::Pid;
 use paxosctl_chaos::system::{Command, FileText, Process, Ready, Recipe, StopSignal, Unmarked};
 use paxosctl_chaos::under_test::Ending;
-use paxosctl_hosts::{Disk, Network};
+use paxosctl_hosts::{Disk, Instance, Network, Program};
 
 use super::clocks::WrongClock;
 use super::errand::Errand;
+use super::image;
 use super::places::{Map, Share};
-use super::printed::{Output, Words};
+use super::printed::{Output, Words, last_lines};
 use super::sandbox::Sandbox;
-use super::start::StartError;
+use super::start::{LAST_LINES, StartError};
 use super::status::ProcessStatus;
 use crate::clock::monotonic;
 use crate::private;
@@ -38,6 +40,8 @@ pub struct Server {
     pub struck: BTreeMap<String, u64>,
     pub clock: WrongClock,
     pub recipe: Recipe,
+    /// Its image, if it has one.
+    pub instance: Option<Instance>,
     /// In the order in which they are started.
     programs: Vec<Running>,
     /// What prepares it, and how much of that is done.
@@ -92,11 +96,14 @@ impl Server {
         let data = map.data(name);
         let file = |error| StartError::File(data.clone(), error);
         private::make_dir(&data).map_err(file)?;
-        let disk = match map.has_disks {
+        let disk = match map.has_disks && map.is_server(name) {
             true => Some(Disk::new(&data, &map.beside_data(name)).map_err(file)?),
             false => None,
         };
-        let mut sandbox = Sandbox::start_on(disk.as_ref(), name, map, network)?;
+        let mut recipe = map.description.recipe(name);
+        let instance = image::instance(name, &recipe, map)?;
+        image::complete(&mut recipe, instance.as_ref());
+        let mut sandbox = Sandbox::start_on(disk.as_ref(), instance.as_ref(), name, map, network)?;
         let clock = WrongClock::new(name, map);
         clock.give_to(&mut sandbox.host)?;
         Ok(Server {
@@ -105,7 +112,8 @@ impl Server {
             clock,
             disk,
             struck: BTreeMap::new(),
-            recipe: map.description.recipe(name),
+            recipe,
+            instance,
             programs: Vec::new(),
             prepared: 0,
             preparing: None,
@@ -164,10 +172,62 @@ impl Server {
         map: &Map,
         within: Duration,
     ) -> Result<Errand, StartError> {
-        let program = map
-            .program(command, &self.name)
+        let program = self.program(command, command.in_image(), map)?;
+        let is_of_image = command.in_image().is_some();
+        Ok(Errand::start(
+            &mut self.sandbox,
+            within,
+            is_of_image,
+            program,
+        )?)
+    }
+
+    /// A command as it is run here; `of_image` are its words if it is to run in the image.
+    fn program(
+        &self,
+        command: &Command,
+        of_image: Option<&[String]>,
+        map: &Map,
+    ) -> Result<Box<dyn FnOnce(OwnedFd, OwnedFd) -> Program>, StartError> {
+        let name = &self.name;
+        let Some(words) = of_image else {
+            return Ok(Box::new(
+                map.program(command, name)
+                    .map_err(StartError::Description)?,
+            ));
+        };
+        let lacks = |what| StartError::Description(format!("{name} has no {what}"));
+        let instance = self
+            .instance
+            .as_ref()
+            .ok_or_else(|| lacks("image for `exec`"))?;
+        words
+            .first()
+            .ok_or_else(|| lacks("command: its image says none, so write `start`"))?;
+        let argv = words
+            .iter()
+            .map(|word| map.fill(word, name, Share::WHOLE).map(OsString::from));
+        let argv = argv
+            .collect::<Result<_, _>>()
             .map_err(StartError::Description)?;
-        Ok(Errand::start(&mut self.sandbox, within, program)?)
+        let (dir, env) = image::surroundings(name, &self.recipe, instance, map)?;
+        Ok(Box::new(|stdout, stderr| Program {
+            argv,
+            env,
+            dir,
+            stdin: None,
+            stdout,
+            stderr,
+        }))
+    }
+
+    /// The words that start one of its processes in its image; none without an image.
+    pub fn words_in_image(&self, process: &Process) -> Option<Vec<String>> {
+        Some(image::start_words(
+            &process.command,
+            &self.recipe,
+            self.instance.as_ref()?,
+        ))
     }
 
     /// What it wrote so far cannot be lost any more, and is what `roll_back` brings back.
@@ -194,7 +254,8 @@ impl Server {
     pub fn renew_host(&mut self, map: &Map, network: &Network) -> Result<(), StartError> {
         if self.sandbox.host.is_lost() {
             self.sandbox.host.end();
-            self.sandbox = Sandbox::start_on(self.disk.as_ref(), &self.name, map, network)?;
+            let (disk, instance) = (self.disk.as_ref(), self.instance.as_ref());
+            self.sandbox = Sandbox::start_on(disk, instance, &self.name, map, network)?;
             self.clock.give_to(&mut self.sandbox.host)?;
         }
         Ok(())
@@ -246,10 +307,11 @@ impl Server {
             Ok((output, end.try_clone()?, end))
         };
         let (output, stdout, stderr) = open().map_err(|error| StartError::File(path, error))?;
-        let program = map
-            .program(&process.command, &self.name)
-            .map_err(StartError::Description)?;
-        let pid = self.sandbox.run(program(stdout, stderr))?;
+        let words = self.words_in_image(&process);
+        let program = self.program(&process.command, words.as_deref(), map)?;
+        let pid = self
+            .sandbox
+            .run_in(program(stdout, stderr), words.is_some())?;
         self.programs.push(Running {
             name: process.name,
             pid,
@@ -300,6 +362,14 @@ impl Server {
         let processes = self.recipe.start.iter();
         processes
             .map(|process| self.words(&process.name, map))
+            .collect()
+    }
+
+    /// The last lines that its processes printed.
+    pub fn last_words(&self, map: &Map) -> Vec<String> {
+        let files = self.all_words(map).into_iter();
+        files
+            .flat_map(|path| last_lines(&path, LAST_LINES))
             .collect()
     }
 
@@ -454,6 +524,7 @@ impl Server {
             description.run_as(process, program)?;
         }
         self.recipe = description.recipe(&self.name);
+        image::complete(&mut self.recipe, self.instance.as_ref());
         Ok(())
     }
 }

@@ -10,19 +10,19 @@ use paxosctl_chaos::under_test::Machines;
 use paxosctl_chaos::verb::Does;
 use paxosctl_hosts::{Network, Refused};
 
+use super::beside::Service;
 use super::errand::Done;
 use super::leader::Leads;
 use super::load::Source;
 use super::places::Map;
-use super::printed::last_lines;
 use super::programs::{is_there, missing_programs, missing_text};
 use super::reading::Reading;
-use super::ready::Asking;
 use super::server::Server;
 use super::waiting::{Late, Telling, still_waiting};
 use super::worker::{Numbers, Worker};
-use super::{Described, reads::Reads, times};
+use super::{Described, image, reads::Reads, times};
 use crate::clock::monotonic;
+use crate::exit::Failure;
 use crate::hits::Hits;
 use crate::interrupt::Interrupt;
 use crate::processes::Processes;
@@ -48,6 +48,9 @@ pub enum StartError {
     Refused(#[from] Refused),
     #[error("{0}")]
     Description(String),
+    /// An image cannot be had, or does not fit.
+    #[error(transparent)]
+    Image(Box<Failure>),
     #[error("{}: {}", .0.display(), .1)]
     File(PathBuf, #[source] std::io::Error),
     #[error("{node}: {step} failed ({}){}", .done.status, quoted(&tail(.done)))]
@@ -56,11 +59,12 @@ pub enum StartError {
         step: &'static str,
         done: Done,
     },
-    #[error("{node} ended before it was ready ({status}){}", quoted(.last_lines))]
+    #[error("{node} ended before it was ready ({status}){}{}", quoted(.last_lines), helped(*.help))]
     Ended {
         node: String,
         status: String,
         last_lines: Vec<String>,
+        help: Option<&'static str>,
     },
     #[error("{what}{}: {why}{}", after(*.within), quoted(.last_lines))]
     NotReady {
@@ -74,6 +78,10 @@ pub enum StartError {
     Interrupted { signal: i32 },
 }
 
+fn helped(help: Option<&str>) -> String {
+    help.map_or(String::new(), |help| format!("\n  = help: {help}"))
+}
+
 fn after(within: Duration) -> String {
     match within.as_secs() {
         0 => String::new(),
@@ -84,15 +92,6 @@ fn after(within: Duration) -> String {
 /// How long to wait until something is asked for again that has not been there for so long.
 pub(super) fn pause(waited: Duration) -> Duration {
     (waited / 8).clamp(ASK_SOON, ASK_EVERY)
-}
-
-/// Servers on their way up.
-#[derive(Debug)]
-pub struct Starting {
-    begun: Duration,
-    /// Whether each of them serves, from when its programs were started.
-    pub asking: Vec<Option<Asking>>,
-    pub ready: Vec<bool>,
 }
 
 fn tail(done: &Done) -> Vec<String> {
@@ -144,7 +143,7 @@ impl Described {
                 cluster.run_once_ready(telling)?;
             }
             Disks::Lived => {
-                cluster.servers.iter_mut().for_each(Server::has_lived);
+                cluster.has_lived();
                 cluster.start_servers(telling)?;
             }
         }
@@ -184,6 +183,7 @@ impl Described {
         let mut missing = missing_programs(description);
         for fault in &plan.faults {
             if let Does::Upgrade(program) = fault.verb.does()
+                && description.images().is_empty()
                 && !is_there(&program)
             {
                 missing.push(Need {
@@ -196,12 +196,18 @@ impl Described {
             return Err(StartError::Missing(missing));
         }
         let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
-        let map = Map::new(plan, description, &dir, seed);
+        let mut map = Map::new(plan, description, &dir, seed);
+        map.images =
+            image::get(plan, description).map_err(|failure| StartError::Image(failure.into()))?;
         let network = Network::start(seed)?;
         let servers = map.servers.iter();
         let servers = servers
             .map(|place| Server::new(&place.name, &map, &network))
             .collect::<Result<Vec<Server>, StartError>>()?;
+        let beside = description.beside.iter();
+        let beside = beside
+            .map(|(name, service)| Service::new(name, service.runs, &map, &network))
+            .collect::<Result<Vec<Service>, StartError>>()?;
         Ok(Described {
             workload: plan.workload,
             loads: super::load::count(plan),
@@ -209,6 +215,7 @@ impl Described {
             network,
             interrupt,
             servers,
+            beside,
             clients: Vec::new(),
             leads: None,
             told_leader: None,
@@ -224,90 +231,6 @@ impl Described {
             settling: None,
             numbers: Numbers::default(),
         })
-    }
-
-    pub(super) fn start_servers(&mut self, telling: &mut Telling) -> Result<(), StartError> {
-        let mut starting = Starting {
-            begun: monotonic(),
-            asking: self.servers.iter().map(|_| None).collect(),
-            ready: vec![false; self.servers.len()],
-        };
-        while !self.start_more(&mut starting)? {
-            telling.look(|| self.late(&starting));
-            std::thread::sleep(pause(monotonic() - starting.begun));
-        }
-        Ok(())
-    }
-
-    /// Takes the next steps towards running servers; whether all are ready. Each server is prepared and
-    /// started as soon as the one before it is ready, if it must wait for one; all others at the same
-    /// time.
-    ///
-    /// # Errors
-    /// One of them does not come up.
-    fn start_more(&mut self, starting: &mut Starting) -> Result<bool, StartError> {
-        self.check_interrupt()?;
-        self.check_alive()?;
-        let Starting {
-            begun,
-            asking,
-            ready,
-        } = starting;
-        for place in 0..self.servers.len() {
-            if ready[place] {
-                continue;
-            }
-            let after = self.servers[place].recipe.after.clone();
-            let after = after.and_then(|after| self.place(&after).ok());
-            if after.is_some_and(|after| !ready[after]) {
-                continue;
-            }
-            let server = &mut self.servers[place];
-            match &mut asking[place] {
-                None => {
-                    if server.prepare(&self.map)? {
-                        asking[place] = Some(Asking::of(server));
-                        server.launch(&self.map, None)?;
-                    }
-                }
-                Some(asking) => {
-                    ready[place] = asking.ask(server, &self.map);
-                    let within = server.recipe.ready_within;
-                    if !ready[place] && monotonic() > *begun + within {
-                        return Err(StartError::NotReady {
-                            what: format!("{} is not ready", server.name),
-                            why: asking.last.clone(),
-                            within,
-                            last_lines: self.words_of(place),
-                        });
-                    }
-                }
-            }
-        }
-        Ok(ready.iter().all(|ready| *ready))
-    }
-
-    pub(super) fn words_of(&self, place: usize) -> Vec<String> {
-        let words = self.servers[place].all_words(&self.map);
-        words
-            .iter()
-            .flat_map(|path| last_lines(path, LAST_LINES))
-            .collect()
-    }
-
-    /// # Errors
-    /// A server ended.
-    fn check_alive(&mut self) -> Result<(), StartError> {
-        for server in &mut self.servers {
-            if let Some(ended) = server.pump(&self.map).into_iter().next() {
-                return Err(StartError::Ended {
-                    node: ended.node,
-                    status: ended.status,
-                    last_lines: last_lines(&ended.words, LAST_LINES),
-                });
-            }
-        }
-        Ok(())
     }
 
     pub(super) fn check_interrupt(&self) -> Result<(), StartError> {

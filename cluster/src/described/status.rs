@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::Described;
+use super::server::Server;
+use super::{Described, image};
 use crate::clock::monotonic;
 use crate::interrupt::Interrupt;
 use crate::runtime::Identity;
@@ -65,6 +66,9 @@ pub struct WayIn {
     pub dir: PathBuf,
     /// Where its programs are looked for, and what the description sets.
     pub env: Vec<(OsString, OsString)>,
+    /// The directory and the environment of the programs of its image, if it has one.
+    #[serde(default)]
+    pub image: Option<(PathBuf, Vec<(OsString, OsString)>)>,
 }
 
 impl ServerStatus {
@@ -103,18 +107,36 @@ impl Described {
         self.map.root()
     }
 
-    /// None if there is no such server.
+    /// None if there is no such server or service.
     ///
     /// # Errors
     /// A variable that the description needs is not set.
     pub fn way_in(&self, node: &str) -> Result<Option<WayIn>, String> {
-        let Some(server) = self.servers.iter().find(|server| server.name == node) else {
+        let all = || {
+            self.servers
+                .iter()
+                .chain(self.beside.iter().map(|service| &service.server))
+        };
+        let is_called = |server: &&Server| {
+            self.map
+                .other_names(&server.name)
+                .iter()
+                .any(|name| name == node)
+        };
+        let Some(server) = all()
+            .find(|server| server.name == node)
+            .or_else(|| all().find(is_called))
+        else {
             return Ok(None);
         };
+        let node = &server.name;
+        let image = server.instance.as_ref();
+        let image = image.map(|image| image::surroundings(node, &server.recipe, image, &self.map));
         Ok(Some(WayIn {
             init_pid: server.sandbox.host.init_pid(),
             dir: self.map.data(node),
             env: self.map.env(node)?,
+            image: image.transpose().map_err(|error| error.to_string())?,
         }))
     }
 

@@ -10,11 +10,10 @@ use paxosctl_chaos::plan::{self, Cluster, Plan};
 use paxosctl_chaos::system::{Description, System};
 use paxosctl_chaos::under_test::{Action, Change, Observation, Op, Target};
 use paxosctl_chaos::workload::{Model, Operation, Outcome, Return};
-use paxosctl_hosts::{Files, Recording};
+use paxosctl_hosts::{Files, Recording, remove_all};
 use paxosctl_node::text::message;
 
 use super::places::{Map, Share};
-use super::server::Server;
 use super::start::StartError;
 use super::waiting::{Late, Telling};
 use super::{Described, monotonic};
@@ -101,7 +100,7 @@ impl Trial {
             put.map_err(|error| StartError::File(data, error))?;
         }
         let mut trial = Trial::on(plan, description, dir, interrupt)?;
-        trial.system.servers.iter_mut().for_each(Server::has_lived);
+        trial.system.has_lived();
         Ok(trial)
     }
 
@@ -128,11 +127,16 @@ impl Trial {
     pub fn put(&mut self, disks: &[Files]) -> Result<(), StartError> {
         self.kill_servers();
         for (server, files) in self.system.servers.iter_mut().zip(disks) {
-            server.has_lived();
             let data = self.system.map.data(&server.name);
             let put = empty(&data).and_then(|()| files.write(&data));
             put.map_err(|error| StartError::File(data, error))?;
+            if server.instance.is_some() {
+                // Its volumes are other directories now.
+                server.sandbox.host.end();
+                server.renew_host(&self.system.map, &self.system.network)?;
+            }
         }
+        self.system.has_lived();
         Ok(())
     }
 
@@ -146,8 +150,8 @@ impl Trial {
 
     /// What its servers said last, each line harmless to a terminal.
     pub fn last_words(&self) -> Vec<String> {
-        let places = 0..self.system.servers.len();
-        let words = places.flat_map(|place| self.system.words_of(place));
+        let servers = self.system.servers.iter();
+        let words = servers.flat_map(|server| server.last_words(&self.system.map));
         words.map(|line| message(&line)).collect()
     }
 
@@ -159,16 +163,28 @@ impl Trial {
 
     /// The command of a server's first process, as it is run.
     pub fn command(&self, server: &str) -> String {
-        let recipe = self.system.map.description.recipe(server);
-        let argv = recipe.start.first().map(|process| {
-            let argv = self.system.map.argv(&process.command, server, Share::WHOLE);
-            let words = argv.unwrap_or_default();
-            let quoted = |word: &OsString| match word.to_string_lossy() {
-                word if word.contains([' ', '\'']) => format!("{word:?}"),
-                word => word.into_owned(),
-            };
-            words.iter().map(quoted).collect::<Vec<_>>().join(" ")
-        });
+        let map = &self.system.map;
+        let found = self
+            .system
+            .servers
+            .iter()
+            .find(|known| known.name == server);
+        let argv = found
+            .and_then(|found| Some((found, found.recipe.start.first()?)))
+            .map(|(found, process)| {
+                let filled =
+                    |word: &String| map.fill(word, server, Share::WHOLE).map(OsString::from);
+                let argv = match found.words_in_image(process) {
+                    Some(words) => words.iter().map(filled).collect(),
+                    None => map.argv(&process.command, server, Share::WHOLE),
+                };
+                let words = argv.unwrap_or_default();
+                let quoted = |word: &OsString| match word.to_string_lossy() {
+                    word if word.contains([' ', '\'']) => format!("{word:?}"),
+                    word => word.into_owned(),
+                };
+                words.iter().map(quoted).collect::<Vec<_>>().join(" ")
+            });
         argv.unwrap_or_default()
     }
 
@@ -346,7 +362,7 @@ impl Trial {
         let mut any = false;
         for node in &nodes {
             // What cannot be removed is in nobody's way.
-            let _ = fs::remove_dir_all(map.data(node));
+            let _ = [map.data(node), map.layer(node)].map(|dir| remove_all(&dir));
             let files = fs::read_dir(map.dir(node)).into_iter().flatten().flatten();
             let mut lengths = files.map(|file| file.metadata().map_or(0, |file| file.len()));
             any |= lengths.any(|length| length > 0);
@@ -393,7 +409,7 @@ fn empty(dir: &Path) -> io::Result<()> {
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
         match entry.file_type()?.is_dir() {
-            true => fs::remove_dir_all(entry.path())?,
+            true => remove_all(&entry.path())?,
             false => fs::remove_file(entry.path())?,
         }
     }
@@ -402,7 +418,8 @@ fn empty(dir: &Path) -> io::Result<()> {
 
 /// A plan that says nothing but which system.
 fn plan_of(description: &Description) -> Plan {
-    let text = format!("version: 1\ncluster: {{servers: {SERVERS}, clients: [{CLIENT}]}}\n");
+    let servers = description.counted().unwrap_or(SERVERS);
+    let text = format!("version: 1\ncluster: {{servers: {servers}, clients: [{CLIENT}]}}\n");
     let plan = plan::parse(Path::new("try.yaml"), &text).expect("a sound plan");
     Plan {
         system: System::Described(Box::new(description.clone())),

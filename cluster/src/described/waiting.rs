@@ -5,7 +5,7 @@ use std::time::Duration;
 use paxosctl_node::text::message;
 
 use super::look::{self, Listens};
-use super::start::Starting;
+use super::order::Starting;
 use super::{Described, monotonic};
 
 /// Something that is not ready yet.
@@ -72,10 +72,16 @@ impl Described {
     pub(super) fn late(&self, starting: &Starting) -> Vec<Late> {
         let asking = starting.asking.iter().zip(&starting.ready).enumerate();
         let open = asking.filter(|(_, (_, is_ready))| !**is_ready);
-        open.filter_map(|(place, (asking, _))| {
+        let servers = open.filter_map(|(place, (asking, _))| {
             Some(self.late_server(place, &asking.as_ref()?.last))
-        })
-        .collect()
+        });
+        let services = self.beside.iter().filter_map(|service| {
+            Some(Late {
+                last_lines: service.server.last_words(&self.map),
+                ..Late::new(&service.server.name, service.lacks()?)
+            })
+        });
+        servers.chain(services).collect()
     }
 
     fn late_server(&self, place: usize, why: &str) -> Late {
@@ -87,7 +93,7 @@ impl Described {
         let ip = ip.and_then(|node| node.ip.parse().ok());
         let listens = Listens::of(server.sandbox.host.init_pid());
         Late {
-            last_lines: self.words_of(place),
+            last_lines: server.last_words(&self.map),
             help: ip.and_then(|ip| look::help(&server.recipe.ready, &listens, ip, is_silent)),
             ..Late::new(&server.name, why)
         }

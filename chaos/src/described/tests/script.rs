@@ -201,6 +201,7 @@ impl Made {
 
 fn plan(model: Model, claim: Claim) -> Plan {
     let description = Description {
+        beside: Default::default(),
         used: None,
         name: "toy".to_owned(),
         about: String::new(),

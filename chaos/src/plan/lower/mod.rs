@@ -35,7 +35,9 @@ use crate::name::{self, is_of_word};
 use crate::system::{Claim, Description, ServerNames, System};
 use crate::workload::Model;
 use scripts::Script;
+pub use system::FirstFiles;
 use system::Origin;
+pub(super) use system::{first_files, is_compose};
 pub(super) use work::{usual_keys, usual_mix};
 
 /// The largest cluster: what one machine runs with a disk and a process a server.
@@ -140,6 +142,10 @@ impl Lowering {
             length: 1,
             ..root.place
         };
+        if is_compose(root) {
+            self.refuse_compose(start, path, "a plan");
+            return None;
+        }
         if is_a_description(root) {
             let help = format!(
                 "a plan names it, as system: {0}; `paxosctl system check {0}` checks it",
@@ -163,6 +169,7 @@ impl Lowering {
             false => self.cluster(raw.cluster, start),
         };
         self.subject(&raw, path);
+        self.check_count(&raw, cluster.as_ref());
         let claims = self.claims_of_plan(&raw);
         if let Some(system) = &self.system {
             abilities::check(root, system, &mut self.errors);

@@ -10,7 +10,7 @@ use crate::notation;
 use crate::plan::error::did_you_mean;
 use crate::plan::raw::{RawPlan, Typed, add_unknown_key};
 use crate::plan::yaml::{self, Content, Node};
-use crate::plan::{abilities, files, json};
+use crate::plan::{Cluster, abilities, files, json};
 use crate::system::{self, Command, Description, Speaker, System, Unmarked};
 use crate::workload::Model;
 
@@ -55,6 +55,23 @@ impl Lowering {
             let name = self.system.as_ref().map_or("it", |system| system.name());
             let message = format!("{name} has no {} to offer", model.word());
             let help = format!("its description names {}", offered.join(", "));
+            self.errors.add_help(typed.value.place, message, help);
+        }
+    }
+
+    /// A system that describes each of its servers has no others.
+    pub(super) fn check_count(&mut self, raw: &RawPlan, cluster: Option<&Cluster>) {
+        let description = self.system.as_ref().and_then(System::description);
+        if let (Some(counted), Some(cluster), Some(typed)) = (
+            description.and_then(Description::counted),
+            cluster,
+            raw.cluster,
+        ) && counted != cluster.servers
+        {
+            let message = format!("the system has {counted} servers, not {}", cluster.servers);
+            let help = format!(
+                "write cluster: {{servers: {counted}}}, or choose other services in its description"
+            );
             self.errors.add_help(typed.value.place, message, help);
         }
     }
@@ -140,9 +157,10 @@ impl Lowering {
 
     /// `{use: etcd, program: ./bin/etcd, reads: serializable}`
     fn changed(&mut self, typed: Typed, path: &Path) -> Option<Description> {
-        const KEYS: [&str; 7] = [
+        const KEYS: [&str; 8] = [
             "use",
             "program",
+            "image",
             "arguments",
             "env",
             "files",
@@ -179,7 +197,25 @@ impl Lowering {
                         }
                     }
                 }
-                "env" => description.servers.env.extend(self.env(*typed, &texts)),
+                "image" => {
+                    let image = self.text(*typed).map(|image| self.image_beside(image));
+                    let only = description.only.values_mut().map(|at| &mut at.container);
+                    let only = only.filter(|container| container.image.is_some());
+                    only.for_each(|container| container.image.clone_from(&image));
+                    if description.counted().is_none() {
+                        description.servers.container.image = image;
+                    }
+                }
+                "env" => {
+                    let env = self.env(*typed, &texts);
+                    if description.counted().is_some() {
+                        // All that is said of them stands there.
+                        for at in description.only.values_mut() {
+                            at.env.get_or_insert_default().extend(env.clone());
+                        }
+                    }
+                    description.servers.env.extend(env);
+                }
                 "sessions" => description.sessions = self.sessions(*typed).unwrap_or_default(),
                 "crash" => {
                     let crash = self.crash(*typed, description.crash);
@@ -317,6 +353,18 @@ impl Lowering {
         absolute(&beside).display().to_string()
     }
 
+    /// Where an image is that the plan names.
+    fn image_beside(&self, image: &str) -> String {
+        let image = image.trim();
+        match image.starts_with('.') || image.contains(".tar") || image.ends_with(".tgz") {
+            true => self.beside(&format!(
+                "{}{image}",
+                if image.starts_with('/') { "" } else { "./" }
+            )),
+            false => image.to_owned(),
+        }
+    }
+
     /// `{use: etcd, program: /home/ann/etcd}`: the same for plans that are written elsewhere.
     fn used(&self, pairs: &[(&str, Typed)]) -> String {
         let pairs = pairs.iter().map(|(key, typed)| {
@@ -329,6 +377,9 @@ impl Lowering {
                 *program = self
                     .beside(program.as_str().unwrap_or_default().trim())
                     .into();
+            }
+            if let ("image", Some(image)) = (*key, value.as_str()) {
+                value = self.image_beside(image).into();
             }
             format!("{key}: {}", json::written(&value))
         });

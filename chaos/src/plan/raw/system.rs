@@ -7,6 +7,7 @@ keys! {
         servers: "servers", only: "only", lists: "lists", once_ready: "once_ready",
         leader: "leader", position: "position", steps: "do", clients: "clients",
         workloads: "workloads", claims: "claims", crash: "crash", sessions: "sessions",
+        compose: "compose", beside: "beside",
     }
 }
 
@@ -14,7 +15,10 @@ keys! {
     /// How one server is run: what `servers` says of all, and what is different at one of them.
     RawChanges, "an entry of `only`", free: false, {
         start: "start", restart: "restart", prepare: "prepare", files: "files",
-        files_once: "files_once", env: "env", after: "after", ready: "ready",
+        files_once: "files_once", env: "env", after: "after", ready: "ready", stop: "stop",
+        image: "image", entrypoint: "entrypoint", volumes: "volumes", mounts: "mounts",
+        user: "user", workdir: "workdir", ids: "ids", hostname: "hostname", names: "names",
+        address: "address",
     }
 }
 

@@ -6,8 +6,8 @@ use crate::notation::show_duration;
 use crate::plan::Plan;
 use crate::plan::shell::joined;
 use crate::system::{
-    Changes, Command, Crash, Description, FileText, Logged, Maelstrom, Process, Ready, Recipe,
-    Sessions, Spread, StopSignal, System, Topology, builtin,
+    Changes, Command, Container, Crash, Description, FileText, Ids, Logged, Maelstrom, Mounted,
+    Process, Ready, Recipe, Runs, Sessions, Spread, StopSignal, System, Topology, Until, builtin,
 };
 
 /// `system`, `workload` and `claims`; nothing for the chat.
@@ -102,6 +102,7 @@ fn of_description(description: &Description) -> String {
         needs,
         servers,
         only,
+        beside,
         lists,
         once_ready,
         leader,
@@ -135,6 +136,15 @@ fn of_description(description: &Description) -> String {
     let only = only.iter();
     let only = only.map(|(server, changes)| (server, of_changes(changes).flow()));
     put_map(&mut map, "only", only);
+    let beside = beside.iter().map(|(name, service)| {
+        let mut map = of_changes(&service.how);
+        map.put_some(
+            "runs",
+            service.runs.and_then(|runs| name_in(&Runs::NAMES, runs)),
+        );
+        (name, map.flow())
+    });
+    put_map(&mut map, "beside", beside);
     map.put_some("once_ready", once_ready.as_ref().map(command));
     let run = |command_line: &Command| format!("{{run: {}}}", command(command_line));
     map.put_some("leader", leader.as_ref().map(|leader| run(&leader.run)));
@@ -179,34 +189,8 @@ fn command(Command(words): &Command) -> String {
 }
 
 fn of_recipe(recipe: &Recipe) -> Map {
-    let Recipe {
-        prepare,
-        files_once,
-        files,
-        start,
-        restart,
-        env,
-        after,
-        ready,
-        ready_within,
-        stop,
-    } = recipe.clone();
-    let changes = Changes {
-        prepare: Some(prepare).filter(|all| !all.is_empty()),
-        files_once: Some(files_once).filter(|all| !all.is_empty()),
-        files: Some(files).filter(|all| !all.is_empty()),
-        start: Some(start),
-        restart,
-        env: Some(env).filter(|all| !all.is_empty()),
-        after,
-        ready: Some(ready),
-    };
-    let mut map = of_changes(&changes);
-    map.put("within", show_duration(ready_within));
-    map.put_some(
-        "stop",
-        stop.and_then(|stop| name_in(&StopSignal::NAMES, stop)),
-    );
+    let mut map = of_changes(&recipe.clone().into());
+    map.put("within", show_duration(recipe.ready_within));
     map
 }
 
@@ -224,12 +208,63 @@ fn of_changes(changes: &Changes) -> Map {
         changes.restart.as_ref().map(|all| processes(all)),
     );
     map.put_some("env", changes.env.as_ref().map(|all| texts(all.iter())));
-    map.put_some("after", changes.after.clone());
+    let mut awaited = changes.waits_for.clone();
+    match &changes.after {
+        Some(server) if awaited.is_empty() => map.put("after", server),
+        after => awaited.extend(after.clone().map(|server| (server, Until::Ready))),
+    }
+    let awaited = awaited.iter();
+    let awaited = awaited
+        .filter_map(|(node, until)| Some((node, name_in(&Until::NAMES, *until)?.to_owned())));
+    put_map(&mut map, "after", awaited);
     let ready = changes.ready.as_ref().map(|all| {
         let all: Vec<String> = all.iter().map(of_ready).collect();
         format!("[{}]", all.join(", "))
     });
     map.put_some("ready", ready);
+    map.put_some(
+        "stop",
+        changes
+            .stop
+            .and_then(|stop| name_in(&StopSignal::NAMES, stop)),
+    );
+    map.append(&of_container(&changes.container));
+    map
+}
+
+fn of_container(container: &Container) -> Map {
+    let Container {
+        image,
+        entrypoint,
+        volumes,
+        mounts,
+        user,
+        workdir,
+        ids,
+        hostname,
+        names,
+        address,
+    } = container;
+    let mut map = Map::default();
+    for (key, text) in [
+        ("image", image),
+        ("user", user),
+        ("workdir", workdir),
+        ("hostname", hostname),
+    ] {
+        map.put_some(key, text.as_deref().map(quoted));
+    }
+    for (key, all) in [("volumes", volumes), ("names", names)] {
+        map.put_some(key, (!all.is_empty()).then(|| list(&Vec::from_iter(all))));
+    }
+    let mounts = mounts.iter().map(|(to, mount)| {
+        let ending = name_in(&Mounted::ENDINGS, mount.how).unwrap_or_default();
+        (to, quoted(&format!("{}{ending}", mount.from)))
+    });
+    put_map(&mut map, "mounts", mounts);
+    map.put_some("entrypoint", entrypoint.as_ref().map(command));
+    map.put_some("ids", ids.and_then(|ids| name_in(&Ids::NAMES, ids)));
+    map.put_some("address", address.map(|address| address.to_string()));
     map
 }
 
@@ -275,6 +310,7 @@ fn of_ready(ready: &Ready) -> String {
             map.put("http", inner.flow());
         }
         Ready::Prints(text) => map.put("prints", quoted(text)),
+        Ready::Listens => map.put("tcp", "any"),
         Ready::Run(run) => map.put("run", command(run)),
     }
     map.flow()

@@ -31,31 +31,53 @@ pub fn install(clock: bool, syncs: bool) -> nix::Result<(OwnedFd, bool)> {
     if syncs {
         reported.extend([libc::SYS_sync, libc::SYS_syncfs].map(|call| (call, Vec::new())));
     }
-    let mut filter = filter(reported);
-    match install_with(libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV, &mut filter) {
-        Err(Errno::EINVAL) => Ok((install_with(0, &mut filter)?, false)),
+    let mut filter = filter(AUDIT_ARCH, reported, REPORT);
+    let mut listen = |flags| {
+        let listener = install_with(flags | libc::SECCOMP_FILTER_FLAG_NEW_LISTENER, &mut filter)?;
+        // SAFETY: it was opened just now.
+        Ok(unsafe { OwnedFd::from_raw_fd(listener as i32) })
+    };
+    match listen(libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV) {
+        Err(Errno::EINVAL) => Ok((listen(0)?, false)),
         result => Ok((result?, true)),
     }
 }
 
-fn install_with(flags: c_ulong, filter: &mut [sock_filter]) -> nix::Result<OwnedFd> {
+/// From now on these calls do nothing and succeed, for this thread and all that it starts. No tracer is needed for that.
+///
+/// # Errors
+/// The machine does not allow it.
+pub fn pretend(calls: &[i64]) -> nix::Result<()> {
+    let calls = calls.iter().map(|call| (*call, Vec::new())).collect();
+    // Or Linux would slow the program down against attacks on the processor.
+    let flags = libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+    // This needs nothing that the tracer has to be taught.
+    let arch = if cfg!(target_arch = "aarch64") {
+        0xc000_00b7
+    } else {
+        AUDIT_ARCH
+    };
+    install_with(
+        flags,
+        &mut filter(arch, calls, answer(libc::SECCOMP_RET_ERRNO)),
+    )
+    .map(drop)
+}
+
+fn install_with(flags: c_ulong, filter: &mut [sock_filter]) -> nix::Result<libc::c_long> {
     let program = sock_fprog {
         len: filter.len() as u16,
         filter: filter.as_mut_ptr(),
     };
-    let flags = flags | libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
     // SAFETY: the program lives as long as the call.
-    let listener = unsafe {
+    Errno::result(unsafe {
         libc::syscall(
             libc::SYS_seccomp,
             libc::SECCOMP_SET_MODE_FILTER,
             flags,
             &program,
         )
-    };
-    let listener = Errno::result(listener)?;
-    // SAFETY: it was opened just now.
-    Ok(unsafe { OwnedFd::from_raw_fd(listener as i32) })
+    })
 }
 
 /// A call with what its arguments must be to be reported: one of these, and so on.
@@ -107,9 +129,9 @@ fn of_clocks() -> Vec<Reported> {
     reported
 }
 
-/// All else is allowed.
-fn filter(reported: Vec<Reported>) -> Vec<sock_filter> {
-    let mut filter = vec![load(ARCH), skip(BPF_EQUAL, AUDIT_ARCH, 1, 0), ALLOW];
+/// These calls meet `verdict`; all else is allowed.
+fn filter(arch: u32, reported: Vec<Reported>, verdict: sock_filter) -> Vec<sock_filter> {
+    let mut filter = vec![load(ARCH), skip(BPF_EQUAL, arch, 1, 0), ALLOW];
     filter.push(load(NUMBER));
     for (call, conditions) in reported {
         let mut part: Vec<sock_filter> = Vec::new();
@@ -122,7 +144,7 @@ fn filter(reported: Vec<Reported>) -> Vec<sock_filter> {
             }
             part.push(ALLOW);
         }
-        part.push(REPORT);
+        part.push(verdict);
         filter.push(skip(BPF_EQUAL, call as u32, 0, part.len() as u8));
         filter.append(&mut part);
     }

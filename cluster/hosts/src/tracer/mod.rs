@@ -34,6 +34,7 @@ use nix::unistd::{ForkResult, fork};
 use super::channel::Channel;
 use super::refused::{Step, Trouble};
 use answers::Tracer;
+pub(super) use filter::pretend;
 use page::Page;
 use processor::Vdso;
 #[cfg(not(target_arch = "x86_64"))]

@@ -12,7 +12,7 @@ use paxosctl_chaos::evidence;
 use paxosctl_chaos::history::Line;
 use paxosctl_chaos::plan::Plan;
 use paxosctl_chaos::report::{CheckResult, Verdict, plain};
-use paxosctl_chaos::run::{self as run_loop, RunOutcome, quoted};
+use paxosctl_chaos::run::{self as run_loop, RunOutcome, image_options, quoted};
 use paxosctl_chaos::system::Description;
 use paxosctl_chaos::workload::Model;
 use serde_json::json;
@@ -24,7 +24,7 @@ use super::words::count;
 use crate::cli::CrashArgs;
 use crate::clock::monotonic;
 use crate::crash::{Budget, Ground, Recorded, Scratch, Told, Tried, subject, try_disks};
-use crate::described::{Described, Disks};
+use crate::described::{Described, Disks, check_pinned, pin_images};
 use crate::exit::{Exit, Failure};
 use crate::interrupt::Interrupt;
 use crate::output::note;
@@ -48,13 +48,15 @@ pub fn crash(typed: CrashArgs) -> Result<Exit, Failure> {
         true => Some(RunDir::open(&typed.system)?),
         false => None,
     };
-    let plan = match &saved {
+    let mut plan = match &saved {
         Some(dir) => judge::saved_plan(dir)?,
         None => subject(
             super::up::subject::load_described(&typed.system)?,
             typed.servers,
         ),
     };
+    check_pinned([&plan].into_iter(), &typed.images)?;
+    pin_images(&mut plan, &typed.images)?;
     let description = plan.system.description();
     let Some(description) = description.filter(|known| known.maelstrom.is_none()) else {
         return Err(Failure::Usage(
@@ -63,6 +65,13 @@ pub fn crash(typed: CrashArgs) -> Result<Exit, Failure> {
                 .into(),
         ));
     };
+    if let Some(what) = description.stores_elsewhere() {
+        return Err(Failure::Usage(format!(
+            "only the servers' own disks are recorded, and not {}; a service that only founds the cluster is \
+             left out with beside: {{NAME: {{runs: once}}}}",
+            plain(&what)
+        )));
+    }
     if plan.workload == Model::Mutex {
         let why = "a lock ends with its holder, and is nothing that a disk must keep: try another workload";
         return Err(Failure::Usage(why.into()));
@@ -114,7 +123,7 @@ pub fn crash(typed: CrashArgs) -> Result<Exit, Failure> {
     let servers = typed.servers.map(|servers| format!(" --servers {servers}"));
     let lasts = Some(typed.lasts).filter(|lasts| *lasts != USUALLY);
     let lasts = lasts.map(|lasts| format!(" --for {}s", lasts.as_secs_f64()));
-    let options = [servers, lasts].map(Option::unwrap_or_default).concat();
+    let options = [servers, lasts].map(Option::unwrap_or_default).concat() + &image_options(&plan);
     let mut judged = judge::saved_run(&dir, &plan)?;
     let system = quoted(&typed.system.display().to_string());
     judged.result.command = format!("paxosctl crash {system} --seed {seed}{options}");

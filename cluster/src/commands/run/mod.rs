@@ -31,6 +31,7 @@ use super::shrink;
 use super::timeline;
 use super::up::refuse_if_up;
 use crate::cli::{ProgressKind, RunArgs};
+use crate::described::{check_pinned, pin_images};
 use crate::exit::{Exit, Failure};
 use crate::interrupt::Interrupt;
 use crate::keeper::{Stay, apart};
@@ -111,7 +112,10 @@ impl RunRequest {
                         if typed.sim { "--sim" } else { "--both" }
                     ));
                 }
-                Ok(written) => {
+                Ok(mut written) => {
+                    if !typed.dry_run && problems.is_empty() {
+                        pin_images(&mut written, &typed.images)?;
+                    }
                     let written = Arc::new(written.scaled(typed.time_scale));
                     // Who looks for new violations has seen what the plan's own seed does.
                     let own = written.seed.filter(|_| typed.series.lasts.is_none());
@@ -142,6 +146,7 @@ impl RunRequest {
             return Err(Failure::Usage(problems.join("\n")));
         }
         let plans: Vec<Arc<Plan>> = firsts.iter().map(|first| first.written.clone()).collect();
+        check_pinned(plans.iter().map(|plan| &**plan), &typed.images)?;
         let mut runs_before: BTreeMap<(Arc<str>, &str), u64> = BTreeMap::new();
         for (first, called) in firsts.iter_mut().zip(runs::called(&plans)) {
             // A plan may be named twice.

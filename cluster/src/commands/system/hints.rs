@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use paxosctl_chaos::system::{Command, Description};
+use paxosctl_chaos::system::{Command, Description, Mounted};
 
 /// What programs print, and what that means for one that runs in a host of its own.
 const KNOWN: [(&str, &str); 5] = [
@@ -22,6 +22,10 @@ const OWN_ADDRESS: &str = "every node has an address of its own: {ip}";
 
 /// What helps, if the text tells.
 pub fn hint(description: &Description, printed: &str) -> Option<String> {
+    if !description.images().is_empty() {
+        // Its programs write where they like, and see nothing beside the description.
+        return None;
+    }
     if let Some(file) = beside(description, printed) {
         return Some(format!(
             "`{file}` lies beside the description, and programs run in the node's own directory: \
@@ -35,6 +39,7 @@ pub fn hint(description: &Description, printed: &str) -> Option<String> {
 /// The commands that are run at each node from the start.
 fn commands(description: &Description) -> impl Iterator<Item = &Command> {
     let starts = description.servers.start.iter();
+    let starts = starts.filter(|_| description.servers.container.image.is_none());
     let starts = starts.map(|process| &process.command);
     starts
         .chain(&description.servers.prepare)
@@ -65,7 +70,18 @@ pub fn one_for_all(description: &Description) -> Option<String> {
 
 /// The files beside the description that its commands need, and that are not there.
 pub fn missing_files(description: &Description) -> BTreeSet<PathBuf> {
-    let mut files = BTreeSet::new();
+    let mounts = description
+        .recipes()
+        .flat_map(|recipe| recipe.container.mounts.into_values());
+    let mounts = mounts.filter(|mount| mount.how != Mounted::Shared);
+    let mounts = mounts.map(|mount| {
+        description
+            .here
+            .join(mount.from)
+            .components()
+            .collect::<PathBuf>()
+    });
+    let mut files: BTreeSet<PathBuf> = mounts.filter(|path| !path.exists()).collect();
     for Command(words) in commands(description) {
         let program = words.first().filter(|word| word.contains('/'));
         let named = words.iter().filter_map(|word| word.strip_prefix("{here}/"));

@@ -25,7 +25,13 @@ pub fn system(typed: SystemTyped) -> Result<Exit, Failure> {
         SystemTyped::Show { name } => show(&name),
         SystemTyped::New { example: true, .. } => new::worked(),
         SystemTyped::New { store: true, .. } => new::store(),
-        SystemTyped::New { name, .. } => new::new(&name),
+        SystemTyped::New {
+            name,
+            from: Some(file),
+            services,
+            ..
+        } => new::composed(&file, &services, name.as_deref()),
+        SystemTyped::New { name, .. } => new::new(name.as_deref().unwrap_or("kv")),
         SystemTyped::Check { file, tried } => check::check(&file, tried),
     }
 }

@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::path::Path;
 
+use paxosctl_chaos::plan::describe_compose;
 use paxosctl_chaos::report::plain;
 use paxosctl_chaos::system::EXAMPLE;
 
@@ -22,8 +23,7 @@ pub const WORKED: &[(&str, &str)] =
 /// Some lines around a library, and their description.
 const STORE: &[(&str, &str)] = own!["store.py" "store.yaml"];
 
-/// Writes a commented description of this name.
-pub fn new(name: &str) -> Result<Exit, Failure> {
+fn check_name(name: &str) -> Result<(), Failure> {
     let is_word = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
     if name.is_empty() || name.starts_with('-') || !name.chars().all(is_word) {
         return Err(Failure::Usage(format!(
@@ -31,11 +31,34 @@ pub fn new(name: &str) -> Result<Exit, Failure> {
             plain(name)
         )));
     }
+    Ok(())
+}
+
+/// Writes a commented description of this name.
+pub fn new(name: &str) -> Result<Exit, Failure> {
+    check_name(name)?;
     let file = format!("{name}.yaml");
     write_all(&[(&file, &description(name))])?;
     note(&format!(
         "\nSay in it how a server is started and how clients reach it; then `paxosctl system check --try \
          {file}` says what does not work yet."
+    ));
+    Ok(Exit::Success)
+}
+
+/// Writes a description of a Compose file, and a plan for it.
+pub fn composed(compose: &Path, services: &[String], name: Option<&str>) -> Result<Exit, Failure> {
+    name.map(check_name).transpose()?;
+    let first = describe_compose(compose, services, name);
+    let first = first.map_err(|errors| Failure::Usage(errors.to_string()))?;
+    let (file, plan) = (
+        format!("{}.yaml", first.name),
+        format!("{}-kill.yaml", first.name),
+    );
+    write_all(&[(&file, &first.description), (&plan, &first.plan)])?;
+    note(&format!(
+        "\nLook in {file} whether the servers and the clients are the right ones. `paxosctl system check --try \
+         {file}` says what does not work yet, and `paxosctl run {plan}` kills a server."
     ));
     Ok(Exit::Success)
 }

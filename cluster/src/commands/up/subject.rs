@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use paxosctl_chaos::plan::{self, Plan};
-use paxosctl_chaos::system::{self, builtin, builtins};
+use paxosctl_chaos::system::{self, Changes, Description, builtin, builtins};
 
 use super::kept::plan_of;
 use crate::cli::UpArgs;
 use crate::exit::Failure;
+use crate::output::note;
 use crate::plans::{self, BuiltIn};
 
 /// What `up` was told to start.
@@ -15,10 +16,44 @@ use crate::plans::{self, BuiltIn};
 /// # Errors
 /// Those of [`load`].
 pub(super) fn meant(typed: &UpArgs) -> Result<Plan, Failure> {
+    if !typed.services.is_empty() || plan::is_compose(&typed.plan) {
+        return composed(&typed.plan, &typed.services);
+    }
     match typed.on {
         Some(_) => load_described(&typed.plan),
         None => load(&typed.plan),
     }
+}
+
+/// A plan that says nothing but that these services of a Compose file are the servers. Tells what they are called.
+fn composed(file: &Path, services: &[String]) -> Result<Plan, Failure> {
+    let first = plan::describe_compose(file, services, None).map_err(usage)?;
+    let path = Path::new(file.file_name().unwrap_or_default());
+    let description = plan::parse_description(path, &first.description).map_err(usage)?;
+    let called = |(server, how): (&String, &Changes)| {
+        Some(format!("{server} is {}", how.container.hostname.as_ref()?))
+    };
+    let mut names: Vec<String> = description.only.iter().filter_map(called).collect();
+    names.extend(
+        description
+            .beside
+            .keys()
+            .map(|name| format!("{name} runs beside them")),
+    );
+    note(&names.join(", "));
+    of_description(description, file)
+}
+
+/// Three servers of a system, or as many as it has.
+fn of_description(description: Description, path: &Path) -> Result<Plan, Failure> {
+    let counted = description.counted();
+    let mut plan = plan_of(description, path)?;
+    plan.cluster.servers = counted.unwrap_or(plan.cluster.servers);
+    Ok(plan)
+}
+
+fn usage(errors: plan::PlanErrors) -> Failure {
+    Failure::Usage(errors.to_string())
 }
 
 /// The plan that is meant; for a system, or a file that describes one, three servers of it.
@@ -26,10 +61,9 @@ pub(super) fn meant(typed: &UpArgs) -> Result<Plan, Failure> {
 /// # Errors
 /// There is nothing of that name, or it has mistakes; all of them are told.
 pub(in crate::commands) fn load(typed: &Path) -> Result<Plan, Failure> {
-    let usage = |errors: plan::PlanErrors| Failure::Usage(errors.to_string());
     if let Some(file) = plans::file(typed) {
         if is_description(&file) {
-            return plan_of(plan::load_description(&file).map_err(usage)?, &file);
+            return of_description(plan::load_description(&file).map_err(usage)?, &file);
         }
     } else if typed == Path::new(system::BuiltIn::CHAT.name) {
         return plan::parse(typed, "version: 1\ncluster: {servers: 3}").map_err(usage);
@@ -71,5 +105,5 @@ fn is_description(file: &Path) -> bool {
     let text = std::fs::read(file).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let has = |key: &str| text.lines().any(|line| line.starts_with(key));
-    has("servers:") && !has("cluster:")
+    (has("servers:") || has("only:")) && !has("cluster:")
 }

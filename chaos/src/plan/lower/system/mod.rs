@@ -1,21 +1,26 @@
 //! Descriptions of systems: how their servers are run, and how clients reach them.
 
 mod commands;
+mod compose;
+mod container;
 mod placeholders;
 mod recipe;
 mod speaks;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+pub use compose::FirstFiles;
+pub(in crate::plan) use compose::{first_files, is_compose};
 pub(super) use placeholders::Known;
 use placeholders::{Use, is_free};
+use recipe::Told;
 
 use super::{Lowering, MOST_SERVERS, name_by_file};
 use crate::plan::error::{Place, near_or_all};
 use crate::plan::raw::{RawCrash, RawDescription, RawList, Typed, is_a_plan};
 use crate::plan::yaml::{Content, Node};
-use crate::system::{Command, Crash, Description, Leader, ListText, Need};
+use crate::system::{Changes, Command, Crash, Description, Leader, ListText, Need, Recipe};
 use crate::workload::Model;
 
 /// Where a description stands.
@@ -48,6 +53,10 @@ impl Lowering {
             self.errors.add_help(start, message, help);
             return None;
         }
+        if is_compose(root) {
+            self.refuse_compose(start, origin.path, "the description of a system");
+            return None;
+        }
         let raw = RawDescription::read(root, &mut self.errors)?;
         if (origin.is_file || raw.version.is_some()) && !raw.is_meant("version") {
             self.version(raw.version, start, "description");
@@ -56,15 +65,38 @@ impl Lowering {
             Some(name) => self.title(name, "a system"),
             None => name_by_file(origin.path, "system"),
         };
+        let here = self.here(raw.here, origin);
+        let composed = match raw.compose {
+            Some(file) => self.compose(file, raw.servers, &here),
+            None => Some(Default::default()),
+        };
+        let is_composed = composed.is_some();
+        let compose::Composed {
+            servers: mut only,
+            mut beside,
+        } = composed.unwrap_or_default();
+        let mut services = names_in(raw.beside);
+        services.extend(beside.keys().cloned());
         let known = Known {
-            lists: self.list_names(raw.lists),
+            lists: names_in(raw.lists),
+            services,
             servers: self.names.servers,
             port: raw.clients.and_then(|clients| self.port_of(clients)),
         };
         let lists = self.lists(raw.lists, &known);
-        let servers = match raw.servers {
-            Some(servers) => self.recipe(servers, &known),
-            None if raw.is_meant("servers") => None,
+        let changed = self.only(raw.only, &known);
+        let has_image = |changes: &Changes| changes.container.image.is_some();
+        let told = match raw.compose {
+            Some(_) => Told::Compose,
+            None if !changed.is_empty() && changed.values().all(has_image) => Told::Only,
+            None => Told::Servers,
+        };
+        let mut servers = match raw.servers {
+            Some(servers) => self.recipe(servers, &known, told),
+            None if raw.is_meant("servers") || told == Told::Compose => None,
+            None if told == Told::Only => {
+                Some(Recipe::of(Changes::default(), recipe::READY_WITHIN))
+            }
             None => {
                 let help = "say how one is started, and when it serves: servers: {start: \"./kv \
                             --listen {ip}:7000\", ready: {tcp: 7000}}";
@@ -72,7 +104,20 @@ impl Lowering {
                 None
             }
         };
-        let only = self.only(raw.only, &known);
+        if let Some(all) = servers.as_mut().filter(|_| told == Told::Compose) {
+            // What the description says of all servers goes before the Compose file.
+            let nothing = Recipe::of(Changes::default(), all.ready_within);
+            let all = Changes::from(std::mem::replace(all, nothing));
+            only.values_mut()
+                .for_each(|server| server.change(all.clone()));
+        }
+        for (server, changes) in changed {
+            if told != Told::Compose || only.contains_key(&server) {
+                only.entry(server).or_default().change(changes);
+            }
+        }
+        // What a Compose file with mistakes has is not known.
+        self.services(raw.beside.filter(|_| is_composed), &known, &mut beside);
         let client = match raw.clients {
             Some(clients) => self.client_command(clients, &known),
             None if raw.is_meant("clients") => None,
@@ -98,10 +143,11 @@ impl Lowering {
             about: raw
                 .about
                 .map_or(String::new(), |about| self.one_line(about)),
-            here: self.here(raw.here, origin),
+            here,
             needs: Vec::new(),
             servers: servers?,
             only,
+            beside,
             lists,
             once_ready,
             leader: leader.map(|run| Leader { run }),
@@ -120,11 +166,15 @@ impl Lowering {
                 .unwrap_or_default(),
             maelstrom: None,
         };
+        if let Some(counted) = description.counted() {
+            description.crash.servers = counted;
+        }
+        self.check_images(&description, &raw);
         description.share_options();
         description.needs = self.needs(raw.needs);
         description.add_needs();
         self.check_order(&description, raw.only.or(raw.servers));
-        Some(description)
+        is_composed.then_some(description)
     }
 
     /// What power cuts are tried with; what is not said stays.
@@ -182,15 +232,6 @@ impl Lowering {
             }
         }
         needs
-    }
-
-    fn list_names(&mut self, typed: Option<Typed>) -> Vec<String> {
-        let entries = match typed.map(|typed| &typed.value.content) {
-            Some(Content::Map(entries)) => entries.as_slice(),
-            _ => &[],
-        };
-        let names = entries.iter().filter_map(|(key, _)| key.text());
-        names.map(str::to_owned).collect()
     }
 
     fn lists(&mut self, typed: Option<Typed>, known: &Known) -> BTreeMap<String, ListText> {
@@ -277,19 +318,19 @@ impl Lowering {
 
     /// Servers that wait for each other never start.
     fn check_order(&mut self, description: &Description, typed: Option<Typed>) {
-        let all = || (1..=self.names.servers).map(|n| format!("s{n}"));
+        let all = (1..=self.names.servers).map(|n| format!("s{n}"));
         let waits_for_itself = |first: &String| {
-            let mut after = description.recipe(first).after;
-            for _ in all() {
-                match after {
-                    Some(server) if server == *first => return true,
-                    Some(server) => after = description.recipe(&server).after,
-                    None => return false,
-                }
+            let (mut open, mut awaited) = (vec![first.clone()], BTreeSet::new());
+            while let Some(node) = open.pop() {
+                let recipe = description.recipe(&node);
+                let others = recipe.awaits().map(|(other, _)| other.clone());
+                open.extend(others.filter(|other| awaited.insert(other.clone())));
             }
-            false
+            awaited.contains(first)
         };
-        let first = all().find(waits_for_itself);
+        let first = all
+            .chain(description.beside.keys().cloned())
+            .find(waits_for_itself);
         if let (Some(server), Some(typed)) = (first, typed) {
             self.errors.add_help(
                 typed.key.place,
@@ -298,6 +339,14 @@ impl Lowering {
             );
         }
     }
+}
+
+/// The keys of a map.
+fn names_in(typed: Option<Typed>) -> Vec<String> {
+    let entries = typed
+        .into_iter()
+        .flat_map(|typed| compose::entries(typed.value));
+    entries.map(|(name, _)| name.to_owned()).collect()
 }
 
 /// The path from the root of the file system, so that it holds wherever the plan is run.

@@ -47,6 +47,8 @@ const PEERS: &str =
 pub(in crate::plan::lower) struct Known {
     /// The description's own lists.
     pub lists: Vec<String>,
+    /// What runs beside its servers.
+    pub services: Vec<String>,
     pub servers: u16,
     /// Where clients speak, if they use a speaker: what other questions are asked at, too.
     pub port: Option<(String, String)>,
@@ -57,6 +59,7 @@ impl Known {
     pub fn of(description: &Description, servers: u16) -> Known {
         Known {
             lists: description.lists.keys().cloned().collect(),
+            services: description.beside.keys().cloned().collect(),
             servers,
             port: None,
         }
@@ -181,7 +184,7 @@ mod tests {
         let known = Known {
             lists: vec!["peers".into()],
             servers: 3,
-            port: None,
+            ..Known::default()
         };
         let wrongs = near_misses(text, &known, of).into_iter();
         wrongs

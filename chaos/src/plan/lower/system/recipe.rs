@@ -12,7 +12,7 @@ use crate::plan::yaml::Content;
 use crate::system::{Changes, FileText, Http, Ready, Recipe, StopSignal};
 
 /// How long a server may take to serve if nothing else is said.
-const READY_WITHIN: Duration = Duration::from_secs(60);
+pub(super) const READY_WITHIN: Duration = Duration::from_secs(60);
 
 /// What `servers` must say, and what helps where it does not.
 const NEEDED: [(&str, &str); 2] = [
@@ -27,39 +27,52 @@ const NEEDED: [(&str, &str); 2] = [
     ),
 ];
 
+/// What tells how the servers are run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Told {
+    Servers,
+    /// It gives each of them an image.
+    Only,
+    /// `servers` says which of its services they are.
+    Compose,
+}
+
 impl Lowering {
-    pub(super) fn recipe(&mut self, typed: Typed, known: &Known) -> Option<Recipe> {
-        let keys = [RawChanges::KEYS, &["within", "stop"]].concat();
+    pub(super) fn recipe(&mut self, typed: Typed, known: &Known, told: Told) -> Option<Recipe> {
+        let usual = match told {
+            Told::Compose => 2 * READY_WITHIN,
+            Told::Servers | Told::Only => READY_WITHIN,
+        };
+        if told == Told::Compose && !typed.value.is_map() {
+            return Some(Recipe::of(Changes::default(), usual));
+        }
+        let services = &["services"][..usize::from(told == Told::Compose)];
+        let keys = [RawChanges::KEYS, &["within"], services].concat();
         let sorted = Sorted::read(typed.value, "`servers`", &keys, false, &mut self.errors)?;
-        for (key, help) in NEEDED {
-            if sorted.get(key).is_none() && !sorted.meant.contains(&key) {
-                let message = format!("`{key}` is missing in `servers`");
-                self.errors.add_help(typed.key.place, message, help);
+        let has = |key| sorted.get(key).is_some() || sorted.meant.contains(&key);
+        let is_enough = told != Told::Servers || has("image");
+        for (key, help) in NEEDED
+            .into_iter()
+            .filter(|(key, _)| !is_enough && !has(key))
+        {
+            let message = format!("`{key}` is missing in `servers`");
+            self.errors.add_help(typed.key.place, message, help);
+        }
+        for key in ["address", "hostname"] {
+            if let Some(typed) = sorted.get(key) {
+                let help = format!("each has its own: only: {{s1: {{{key}: …}}}}");
+                (self.errors).add_help(
+                    typed.key.place,
+                    format!("one `{key}` for all servers"),
+                    help,
+                );
             }
         }
-        let within = match sorted.get("within") {
-            Some(within) => self.positive_duration(within),
-            None => Some(READY_WITHIN),
-        };
-        let stop = sorted.get("stop").and_then(|stop| {
-            let help =
-                "write the signal that ends it in order, as SIGINT; a fault that kills is `kill`";
-            let what = "no signal that stops a server in order";
-            self.one_of(stop, &StopSignal::NAMES, what, help)
-        });
+        let within = sorted.get("within");
+        let within = within.map_or(Some(usual), |within| self.positive_duration(within));
         let all = self.changes(&RawChanges::of(sorted), known);
-        Some(Recipe {
-            prepare: all.prepare.unwrap_or_default(),
-            files_once: all.files_once.unwrap_or_default(),
-            files: all.files.unwrap_or_default(),
-            start: all.start?,
-            restart: all.restart,
-            env: all.env.unwrap_or_default(),
-            after: all.after,
-            ready: all.ready?,
-            ready_within: within?,
-            stop,
-        })
+        let is_whole = is_enough || all.start.is_some() && all.ready.is_some();
+        is_whole.then_some(Recipe::of(all, within?))
     }
 
     /// `only: {s1: {…}}`
@@ -85,7 +98,8 @@ impl Lowering {
         only
     }
 
-    fn changes(&mut self, raw: &RawChanges, known: &Known) -> Changes {
+    pub(super) fn changes(&mut self, raw: &RawChanges, known: &Known) -> Changes {
+        let awaited = raw.after.filter(|typed| typed.value.is_map());
         Changes {
             prepare: raw
                 .prepare
@@ -97,9 +111,18 @@ impl Lowering {
             env: raw.env.map(|typed| self.env(typed, known)),
             after: raw
                 .after
+                .filter(|_| awaited.is_none())
                 .and_then(|typed| self.server(typed))
                 .map(|server| server.to_string()),
             ready: raw.ready.and_then(|typed| self.ready(typed, known)),
+            waits_for: awaited.map_or(BTreeMap::new(), |typed| self.waits_for(typed, known)),
+            stop: raw.stop.and_then(|stop| {
+                let help =
+                    "write the signal that ends it in order, as SIGINT; a fault that kills is `kill`";
+                let what = "no signal that stops a server in order";
+                self.one_of(stop, &StopSignal::NAMES, what, help)
+            }),
+            container: self.container(raw, known),
         }
     }
 
@@ -179,6 +202,7 @@ impl Lowering {
         let pairs = self.pairs(typed, "ready: {tcp: 7000}");
         for (key, typed) in &pairs {
             let ready = match *key {
+                "tcp" if typed.value.text() == Some("any") => Some(Ready::Listens),
                 "tcp" => self.port(*typed).map(Ready::Tcp),
                 "http" => self.http(*typed).map(Ready::Http),
                 "prints" => self.text(*typed).map(|text| Ready::Prints(text.to_owned())),

@@ -31,6 +31,18 @@ pub(super) const OF_KEYS: &[(&str, &str, &str)] = &[
         "every server has an address of its own: write the same port in `start` and `ready`",
     ),
     ("`servers`", "timeout", "write `within`"),
+    ("`servers`", "working_dir", "write `workdir`"),
+    ("`servers`", "depends_on", "write `after`"),
+    (
+        "`servers`",
+        "ports",
+        "leave it out: every server has an address of its own",
+    ),
+    (
+        "a description",
+        "image",
+        "it belongs inside: servers: {image: …}",
+    ),
     ("`servers`", "cmd", "write `start`"),
     ("`servers`", "init", "write `prepare`"),
     ("`servers`", "health", "write `ready`"),
@@ -80,7 +92,8 @@ pub(in crate::plan) fn is_a_plan(root: &Node) -> bool {
 
 /// Whether somebody gave the description of a system where a plan is read.
 pub(in crate::plan) fn is_a_description(root: &Node) -> bool {
-    has(root, "servers", &["start", "ready"]) && !has(root, "cluster", &[])
+    let is_one = has(root, "servers", &["start", "ready", "image"]) || has(root, "compose", &[]);
+    is_one && !has(root, "cluster", &[])
 }
 
 /// What was probably meant by something that is no map where a map of keys is read.

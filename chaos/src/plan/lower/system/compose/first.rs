@@ -1,0 +1,157 @@
+//! From a Compose file alone to a description and a plan to start from.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::file::{File, entries, entry, text};
+use crate::plan::PlanErrors;
+use crate::plan::error::{FileId, Place};
+use crate::plan::lower::Lowering;
+use crate::plan::written::quoted;
+use crate::plan::yaml::Node;
+
+/// Parts of the names of services that set a system up or look at it, often with the servers' own image.
+const HELPERS: [&str; 10] = [
+    "init",
+    "setup",
+    "bootstrap",
+    "creat",
+    "config",
+    "cli",
+    "migrat",
+    "sentinel",
+    "proxy",
+    "test",
+];
+
+/// Parts of the names of images whose language paxosctl speaks, and a workload that these have.
+const SPOKEN: [(&str, &str, &str); 10] = [
+    ("etcd", "etcd", "register"),
+    ("redis", "redis", "set"),
+    ("valkey", "redis", "set"),
+    ("keydb", "redis", "set"),
+    ("nats", "nats", "log"),
+    ("postgres", "postgres", "set"),
+    ("mariadb", "mariadb", "set"),
+    ("galera", "mariadb", "set"),
+    ("zookeeper", "zookeeper", "register"),
+    ("rabbitmq", "rabbitmq", "queue"),
+];
+
+/// What makes a system under test of a Compose file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FirstFiles {
+    /// Of the system.
+    pub name: String,
+    /// The text of `NAME.yaml`.
+    pub description: String,
+    /// The text of a plan that lies beside it.
+    pub plan: String,
+}
+
+fn plan(system: &str, servers: usize) -> String {
+    format!(
+        "version: 1\nsystem: {system}\ncluster: {{servers: {servers}}}\n\
+         traffic: [{{at: 0s, for: 12s, load: {{clients: 4, rate: 100/s}}}}]\n\
+         faults:\n  - {{at: 3s, kill: s1, restart_after: 2s}}\n"
+    )
+}
+
+/// Whether somebody gave a Compose file where a plan or a description is read.
+pub(in crate::plan) fn is_compose(root: &Node) -> bool {
+    let mut services = entry(root, "services")
+        .into_iter()
+        .flat_map(|all| entries(all.value));
+    let is_service = |(key, _): (&str, _)| ["image", "build", "<<", "extends"].contains(&key);
+    services.any(|(_, service)| entries(service.value).any(is_service))
+        && entry(root, "clients").is_none()
+}
+
+/// The services that are probably the servers: most of those that have one image.
+fn probable_servers<'a>(file: &'a File, lowering: &mut Lowering) -> Vec<&'a str> {
+    let mut by_image: BTreeMap<&str, (u64, Vec<&str>)> = BTreeMap::new();
+    let services = file.running(&[]);
+    let is_helper =
+        |name: &str| file.is_awaited(name) || HELPERS.iter().any(|part| name.contains(part));
+    let all_help = services.iter().all(|(name, _)| is_helper(name));
+    for (name, service) in services
+        .into_iter()
+        .filter(|(name, _)| all_help || !is_helper(name))
+    {
+        let (count, names) = by_image
+            .entry(text(service.value, "image").unwrap_or_default())
+            .or_default();
+        *count += lowering.replicas(service.value).unwrap_or_default();
+        names.push(name);
+    }
+    by_image.into_values().max().unwrap_or_default().1
+}
+
+/// The services `chosen` are the servers, or without any those that probably are. `name` is that of the project if not given.
+pub(in crate::plan) fn first_files(
+    path: &Path,
+    source: &str,
+    chosen: &[String],
+    name: Option<&str>,
+) -> Result<FirstFiles, PlanErrors> {
+    let mut lowering = Lowering::new(path, source);
+    let file = lowering.compose_text(path, FileId::PLAN, source);
+    let files = file.and_then(|file| {
+        let Some(services) = entry(&file.root, "services") else {
+            let message = "this is no Compose file: it has no `services`";
+            lowering.errors.add_help(file.root.place, message, "name one, as docker-compose.yml");
+            return None;
+        };
+        let chosen = match chosen {
+            [] => probable_servers(&file, &mut lowering),
+            chosen => chosen.iter().map(|name| name.trim()).collect(),
+        };
+        let place = services.key.place;
+        let placed: Vec<(&str, Place)> = chosen.iter().map(|name| (*name, place)).collect();
+        let composed = lowering.nodes_of(&file, &placed, place)?;
+        let image = composed.servers.get("s1")?.container.image.as_deref()?;
+        let name = name.map_or_else(|| file.project(), str::to_owned);
+        let clients = match SPOKEN.iter().find(|(part, ..)| image.contains(part)) {
+            Some((_, speaks, workload)) => format!("clients: {{speaks: {speaks}}}\nworkloads: [{workload}]"),
+            None => "clients: {run: \"./client {server:7000}\"}\n\
+                     # clients: {speaks: http, port: 8080, read: \"GET /{key}\", write: \"PUT /{key} {value}\"}\n\
+                     workloads: [register]"
+                .to_owned(),
+        };
+        let chosen: Vec<String> = chosen.into_iter().map(quoted).collect();
+        let description = format!(
+            "version: 1\nname: {}\ncompose: {}\n\n\
+             # These services become s1, s2 and so on; the others run beside them.\n\
+             servers: [{}]\n\
+             # servers: {{services: [{2}], ready: {{tcp: 7000}}, within: 300s, volumes: [/data], ids: many}}\n\n\
+             # How clients act; `port: 7000` where it is not the usual one.\n{clients}\n\n\
+             # Or durable: what was acknowledged stays, and reads may be stale.\nclaims: linearizable\n",
+            quoted(&name),
+            quoted(&path.display().to_string()),
+            chosen.join(", "),
+        );
+        let plan = plan(&format!("{name}.yaml"), composed.servers.len());
+        Some(FirstFiles { name, description, plan })
+    });
+    lowering.errors.finish(files)
+}
+
+impl Lowering {
+    /// Says what to do with a Compose file that was given in place of `what`: `a plan`.
+    pub(in crate::plan::lower) fn refuse_compose(&mut self, place: Place, path: &Path, what: &str) {
+        let file = paxosctl_node::text::message(&path.display().to_string());
+        let plan: String = plan("kv.yaml", 3)
+            .lines()
+            .map(|line| format!("\n    {line}"))
+            .collect();
+        let help = format!(
+            "`paxosctl up {file}` starts it, to be broken by hand. For runs, `paxosctl system new kv --from {file}` \
+             writes a description that says how clients act, and a plan to start from:\n{plan}"
+        );
+        self.errors.add_lines(
+            place,
+            format!("this is a Compose file, and not {what}"),
+            help,
+        );
+    }
+}

@@ -1,0 +1,204 @@
+//! Variables in Compose files, `${X:-y}`, and the files that set them.
+//!
+//! <https://docs.docker.com/reference/compose-file/interpolation/>
+
+use std::collections::BTreeMap;
+
+/// Finds the value of a variable.
+pub(super) type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+/// As many defaults may stand in each other.
+const DEEPEST: u8 = 16;
+
+fn is_of_name(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || letter == '_'
+}
+
+/// A text with the values of its variables; one that is not set is empty.
+///
+/// # Errors
+/// A variable is demanded and not set, or a brace is not closed.
+pub(super) fn fill(text: &str, lookup: Lookup) -> Result<String, String> {
+    fill_at(text, lookup, 0)
+}
+
+fn fill_at(text: &str, lookup: Lookup, depth: u8) -> Result<String, String> {
+    let (mut filled, mut rest) = (String::new(), text);
+    while let Some((before, behind)) = rest.split_once('$') {
+        filled.push_str(before);
+        let length = behind
+            .find(|letter| !is_of_name(letter))
+            .unwrap_or(behind.len());
+        rest = if let Some(inside) = behind.strip_prefix('{') {
+            let end = closing(inside).filter(|_| depth < DEEPEST);
+            let end = end.ok_or("`${` is not closed")?;
+            filled += &braced(&inside[..end], lookup, depth + 1)?;
+            &inside[end + 1..]
+        } else if length == 0 || behind.starts_with(|letter: char| letter.is_ascii_digit()) {
+            filled.push('$');
+            behind.strip_prefix('$').unwrap_or(behind)
+        } else {
+            filled += &lookup(&behind[..length]).unwrap_or_default();
+            &behind[length..]
+        };
+    }
+    Ok(filled + rest)
+}
+
+/// Where the brace is that closes one before this text.
+fn closing(text: &str) -> Option<usize> {
+    let mut open = 1;
+    text.find(|letter| {
+        open += i32::from(letter == '{') - i32::from(letter == '}');
+        open == 0
+    })
+}
+
+/// What stands in `${…}`.
+fn braced(inside: &str, lookup: Lookup, depth: u8) -> Result<String, String> {
+    let length = inside
+        .find(|letter| !is_of_name(letter))
+        .unwrap_or(inside.len());
+    let (name, rest) = inside.split_at(length);
+    // With a colon, an empty variable counts as none.
+    let how = rest.strip_prefix(':').unwrap_or(rest);
+    let value = lookup(name).filter(|value| how == rest || !value.is_empty());
+    let other = || fill_at(how.get(1..).unwrap_or_default(), lookup, depth);
+    match (how.chars().next().filter(|_| !name.is_empty()), value) {
+        (None, value) if rest.is_empty() && !name.is_empty() => Ok(value.unwrap_or_default()),
+        (Some('-' | '?'), Some(value)) => Ok(value),
+        (Some('-'), None) | (Some('+'), Some(_)) => other(),
+        (Some('+'), None) => Ok(String::new()),
+        (Some('?'), None) => {
+            let text = format!("the variable {name} is not set: {}", other()?);
+            Err(text.trim_end_matches([':', ' ']).to_owned())
+        }
+        _ => Err(format!("`${{{inside}}}` is no variable")),
+    }
+}
+
+/// The variables of a file such as `.env`. Values may name variables of `outer`, and earlier ones.
+///
+/// # Errors
+/// The number of a line that sets none, from 1, and why.
+pub(super) fn of_file(
+    text: &str,
+    outer: Lookup,
+) -> Result<BTreeMap<String, String>, (usize, String)> {
+    let mut all = BTreeMap::new();
+    let mut lines = text.lines().zip(1..);
+    while let Some((line, number)) = lines.next() {
+        let line = line.trim_start();
+        let line = line.strip_prefix("export ").unwrap_or(line);
+        if line.trim().is_empty() || line.starts_with('#') {
+            continue;
+        }
+        let (name, value) = match line.split_once(['=', ':']) {
+            Some((name, value)) => (name.trim(), Some(value.trim_start())),
+            None => (line.trim(), None),
+        };
+        if name.is_empty() || name.contains(char::is_whitespace) {
+            return Err((number, format!("`{name}` cannot name a variable")));
+        }
+        let lookup = |name: &str| outer(name).or_else(|| all.get(name).cloned());
+        let value = match value.map(|value| (value.chars().next(), value)) {
+            None => outer(name).map(Ok),
+            Some((Some(quote @ ('"' | '\'')), value)) => {
+                let more = lines.by_ref().map(|(line, _)| line);
+                let text =
+                    quoted(quote, &value[1..], more).ok_or("a quote is not closed".to_owned());
+                Some(text.and_then(|text| {
+                    if quote == '"' {
+                        fill(&text, &lookup)
+                    } else {
+                        Ok(text)
+                    }
+                }))
+            }
+            Some((_, value)) => {
+                let value = value.split(" #").next().unwrap_or(value);
+                Some(fill(value.trim_end(), &lookup))
+            }
+        };
+        let value = value.transpose().map_err(|why| (number, why))?;
+        all.extend(value.map(|value| (name.to_owned(), value)));
+    }
+    Ok(all)
+}
+
+/// What stands before the closing quote, which may be on a later line.
+fn quoted<'a>(quote: char, first: &'a str, more: impl Iterator<Item = &'a str>) -> Option<String> {
+    let mut text = String::new();
+    for line in [first].into_iter().chain(more) {
+        let mut letters = line.chars();
+        while let Some(letter) = letters.next() {
+            match (letter, (letter == '\\').then(|| letters.next()).flatten()) {
+                _ if letter == quote => return Some(text),
+                (_, Some(next)) if next == quote => text.push(next),
+                (_, Some('n')) if quote == '"' => text.push('\n'),
+                (_, Some('t')) if quote == '"' => text.push('\t'),
+                (_, Some('\\')) if quote == '"' => text.push('\\'),
+                (_, Some('$')) if quote == '"' => text.push_str("$$"),
+                (_, next) => text.extend([letter].into_iter().chain(next)),
+            }
+        }
+        text.push('\n');
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lookup(name: &str) -> Option<String> {
+        let set = [("A", "a"), ("EMPTY", "")]
+            .into_iter()
+            .find(|(known, _)| *known == name);
+        set.map(|(_, value)| value.to_owned())
+    }
+
+    #[test]
+    fn variables_are_filled_in_as_compose_does_it() {
+        for (text, filled) in [
+            ("$A-${A}x $B.", "a-ax ."),
+            ("$$A $${A} 5$ $1 $(date)", "$A ${A} 5$ $1 $(date)"),
+            ("${B:-y} ${EMPTY:-y} [${EMPTY-y}] ${A:-y}", "y y [] a"),
+            ("${A:+y} [${EMPTY:+y}] ${EMPTY+y} [${B+y}]", "y [] y []"),
+            ("${B:-${C:-$A}é} ${A:?${B:?never}}", "aé a"),
+        ] {
+            assert_eq!(fill(text, &lookup).as_deref(), Ok(filled), "{text}");
+        }
+        for (text, error) in [
+            ("${B:?say it}", "the variable B is not set: say it"),
+            ("${EMPTY:?}", "the variable EMPTY is not set"),
+            ("${A", "`${` is not closed"),
+            ("${A%x}", "`${A%x}` is no variable"),
+            ("${}", "`${}` is no variable"),
+        ] {
+            assert_eq!(fill(text, &lookup), Err(error.to_owned()), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_file_of_variables_is_read_as_compose_does_it() {
+        let text = "# note\r\n\r\nexport B = b=c # note\r\nC=\"$B\\n\\$A \\\"x\\\"\" # note\nD='$A\\n\ntwo'\nA\nE\nF=a#b";
+        let all = of_file(text, &lookup).expect("a sound file");
+        let all: Vec<(&str, &str)> = all
+            .iter()
+            .map(|(name, value)| (&**name, &**value))
+            .collect();
+        let expected = [
+            ("A", "a"),
+            ("B", "b=c"),
+            ("C", "b=c\n$A \"x\""),
+            ("D", "$A\\n\ntwo"),
+            ("F", "a#b"),
+        ];
+        assert_eq!(all, expected);
+        assert_eq!(
+            of_file("A=1\nB=\"x\n", &lookup),
+            Err((2, "a quote is not closed".into()))
+        );
+    }
+}

@@ -1,0 +1,130 @@
+//! What the services of a Compose file mount.
+//!
+//! Every run begins anew, and changes no file of the machine. So what a service stores goes to its node's disk, wherever
+//! the file would have it.
+
+use std::fs;
+use std::os::unix::fs::FileTypeExt;
+use std::path::Path;
+
+use super::file::{File, entry, items, text};
+use crate::plan::lower::Lowering;
+use crate::plan::yaml::Node;
+use crate::system::{Container, Mount, Mounted};
+
+/// An item of `volumes`, `configs` or `secrets`.
+#[derive(Debug)]
+pub(super) struct Volume {
+    /// A whole path, a name, or nothing.
+    from: String,
+    to: String,
+    is_read_only: bool,
+}
+
+impl Volume {
+    fn is_path(&self) -> bool {
+        self.from.starts_with('/')
+    }
+
+    /// Adds it to a service; `others` are those of all other services.
+    pub fn add_to<'a>(&self, container: &mut Container, others: impl Iterator<Item = &'a Volume>) {
+        let path = Path::new(&self.from);
+        let is_file = self.is_path() && path.is_file();
+        let mut same = others.filter(|other| other.from == self.from && !self.from.is_empty());
+        let is_shared = !is_file && same.any(|other| !(other.is_read_only && self.is_read_only));
+        let has_files = is_file
+            || self.is_path() && fs::read_dir(path).is_ok_and(|mut all| all.next().is_some());
+        let how = match (is_shared, has_files, self.is_read_only) {
+            (true, ..) => Mounted::Shared,
+            (false, true, true) => Mounted::ReadOnly,
+            (false, true, false) => Mounted::Copied,
+            (false, false, _) => {
+                container.volumes.insert(self.to.clone());
+                return;
+            }
+        };
+        let from = self.from.clone();
+        container
+            .mounts
+            .insert(self.to.clone(), Mount { from, how });
+    }
+}
+
+impl Lowering {
+    pub(super) fn volumes(&mut self, service: &Node, file: &File) -> Vec<Volume> {
+        let mut all = Vec::new();
+        for item in items(service, "volumes") {
+            let (from, to, is_read_only) = match item
+                .text()
+                .map(|text| text.split(':').collect::<Vec<_>>())
+                .as_deref()
+            {
+                Some([to]) => ("", *to, false),
+                Some([from, to, modes @ ..]) => {
+                    let mut modes = modes.iter().flat_map(|modes| modes.split(','));
+                    (*from, *to, modes.any(|mode| mode == "ro"))
+                }
+                _ if text(item, "type") == Some("tmpfs") => continue,
+                _ => {
+                    let part = |key| text(item, key).unwrap_or_default();
+                    (part("source"), part("target"), part("read_only") == "true")
+                }
+            };
+            let from = match from.starts_with(['.', '/', '~']) || text(item, "type") == Some("bind")
+            {
+                true => self.mounted_path(from, item, file),
+                false => Some(from.to_owned()),
+            };
+            let both = from.zip(self.path_in_image_at(to, item));
+            all.extend(both.map(|(from, to)| Volume {
+                from,
+                to,
+                is_read_only,
+            }));
+        }
+        for (key, below) in [("configs", "/"), ("secrets", "/run/secrets")] {
+            for item in items(service, key) {
+                let name = item.text().or(text(item, "source")).unwrap_or_default();
+                let declared = entry(&file.root, key).and_then(|all| entry(all.value, name));
+                let Some(from) = declared.and_then(|declared| text(declared.value, "file")) else {
+                    let help =
+                        format!("only files can be had: {key}: {{{name}: {{file: ./{name}.txt}}}}");
+                    self.errors
+                        .add_help(item.place, format!("`{name}` names no file"), help);
+                    continue;
+                };
+                let to = Path::new(below).join(text(item, "target").unwrap_or(name));
+                let (from, to) = (
+                    self.mounted_path(from, item, file),
+                    to.display().to_string(),
+                );
+                all.extend(from.map(|from| Volume {
+                    from,
+                    to,
+                    is_read_only: true,
+                }));
+            }
+        }
+        all
+    }
+
+    /// The whole path. A directory that is not there is an empty one, as for Docker.
+    fn mounted_path(&mut self, typed: &str, item: &Node, file: &File) -> Option<String> {
+        let path = file.path(typed);
+        let is_socket = path.extension().is_some_and(|ending| ending == "sock");
+        let (why, help) = match fs::metadata(&path).map(|found| found.file_type()) {
+            found if is_socket || found.as_ref().is_ok_and(FileTypeExt::is_socket) => (
+                "is a socket of the machine, which no node reaches",
+                "remove it, or take the service out with `profiles`",
+            ),
+            Err(_) if path.extension().is_some() && !typed.ends_with('/') => (
+                "is not there",
+                "the path is relative to the Compose file; a directory that is to be made ends with /",
+            ),
+            _ => return Some(path.display().to_string()),
+        };
+        self.errors
+            .add_help(item.place, format!("{} {why}", path.display()), help);
+        None
+    }
+}

@@ -1,0 +1,113 @@
+//! Files of an image, whose links mean its own root and not the machine's.
+
+use std::ffi::OsString;
+use std::fs::{self, File, Permissions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+
+use nix::errno::Errno;
+
+/// As many links are followed in one path, as Linux does.
+const MOST_LINKS: usize = 40;
+
+/// Where a path leads that is meant within `root`, without a link in it. What it names need not be there.
+///
+/// # Errors
+/// Its links go round in a circle.
+pub fn within(root: &Path, path: &Path) -> io::Result<PathBuf> {
+    let parts = |path: &Path| -> Vec<OsString> { path.iter().rev().map(Into::into).collect() };
+    let (mut open, mut inside, mut links) = (parts(path), PathBuf::new(), 0);
+    while let Some(part) = open.pop() {
+        match part.as_encoded_bytes() {
+            b"/" => inside.clear(),
+            b"." => {}
+            b".." => drop(inside.pop()),
+            _ => match fs::read_link(root.join(&inside).join(&part)) {
+                Ok(_) if links == MOST_LINKS => return Err(Errno::ELOOP.into()),
+                Ok(target) => {
+                    links += 1;
+                    open.extend(parts(&target));
+                }
+                Err(_) => inside.push(part),
+            },
+        }
+    }
+    Ok(root.join(inside))
+}
+
+/// Makes a directory within `root` with those above it, or an empty file, unless it is there. Returns where it is.
+pub fn make_within(root: &Path, path: &Path, is_dir: bool) -> io::Result<PathBuf> {
+    let place = within(root, path)?;
+    if is_dir {
+        fs::create_dir_all(&place)?;
+    } else if !place.exists() {
+        fs::create_dir_all(place.parent().unwrap_or(root))?;
+        File::create_new(&place)?;
+    }
+    Ok(place)
+}
+
+/// Copies a file, or a directory with its files and links, to where nothing is. What is `durable` is synced.
+pub fn copy(from: &Path, to: &Path, durable: bool) -> io::Result<()> {
+    let found = fs::symlink_metadata(from)?;
+    if found.is_symlink() {
+        return symlink(fs::read_link(from)?, to);
+    } else if found.is_dir() {
+        fs::create_dir(to)?;
+        for entry in fs::read_dir(from)? {
+            let entry = entry?;
+            copy(&entry.path(), &to.join(entry.file_name()), durable)?;
+        }
+    } else if found.is_file() {
+        io::copy(&mut File::open(from)?, &mut File::create_new(to)?)?;
+    } else {
+        return Ok(());
+    }
+    // It is ours now, and has to be removed one day.
+    let ours = if found.is_dir() { 0o700 } else { 0o400 };
+    let mode = found.permissions().mode() & 0o1777 | ours;
+    fs::set_permissions(to, Permissions::from_mode(mode))?;
+    match durable {
+        true => File::open(to)?.sync_all(),
+        false => Ok(()),
+    }
+}
+
+/// Removes a file or link, if there is one.
+pub fn clear(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_link_leads_out_of_the_root() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let root = dir.path();
+        fs::create_dir(root.join("var")).expect("a directory");
+        for (link, target) in [
+            ("var/run", "/run"),
+            ("var/up", "../../../etc"),
+            ("var/lock", "run/lock"),
+            ("circle", "circle"),
+        ] {
+            symlink(target, root.join(link)).expect("a link");
+        }
+        for (path, meant) in [
+            ("/var/run/x", "run/x"),
+            ("/var/up/passwd", "etc/passwd"),
+            ("var/./lock", "run/lock"),
+            ("/../../var", "var"),
+        ] {
+            let found = within(root, Path::new(path)).expect(path);
+            assert_eq!(found, root.join(meant), "{path}");
+        }
+        assert!(within(root, Path::new("/circle")).is_err());
+    }
+}

@@ -1,0 +1,185 @@
+//! More user ids than our own: those that the machine lends us in `/etc/subuid` and `/etc/subgid`.
+
+use std::ffi::OsStr;
+use std::io::{self, ErrorKind, Read};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::{fs, io::Write};
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::sched::{CloneFlags, unshare};
+use nix::sys::wait::{WaitStatus, waitpid};
+use nix::unistd::{ForkResult, Pid, User, fork, getegid, geteuid};
+
+use crate::born::inside;
+use crate::refused::{Refused, Step, Trouble};
+use crate::role;
+
+/// As many ids are taken: all that images use.
+const COUNT: u32 = 65_536;
+/// The first one that root takes where the files give it none. No tool hands out such high ones.
+const OF_ROOT: u32 = 1 << 30;
+const MAPPERS: [&str; 2] = ["/usr/bin/newuidmap", "/usr/bin/newgidmap"];
+
+/// The first of [`COUNT`] user ids, and of as many group ids. A host knows them by the same numbers.
+#[derive(Debug, Clone, Copy)]
+pub struct Ranges([u32; 2]);
+
+impl Ranges {
+    /// # Errors
+    /// The machine lends us none; the text has the command that helps.
+    pub fn of_user() -> Result<Ranges, Refused> {
+        let uid = geteuid();
+        let name = User::from_uid(uid).ok().flatten();
+        let name = name.map_or(uid.to_string(), |user| user.name);
+        let firsts = ["/etc/subuid", "/etc/subgid"].map(|file| {
+            let text = fs::read_to_string(file).unwrap_or_default();
+            first_id(&text, [&name, &uid.to_string()]).or(uid.is_root().then_some(OF_ROOT))
+        });
+        let lacks = |what: &str, help: &str| {
+            let text = format!("the image is to have many users, and {what}; `{help}` helps");
+            Err(Refused::Other(text))
+        };
+        let [Some(users), Some(groups)] = firsts else {
+            let ids = "1000000000-1000065535";
+            let help = format!("sudo usermod --add-subuids {ids} --add-subgids {ids} {name}");
+            return lacks(&format!("this machine lends {name} no ids"), &help);
+        };
+        if !uid.is_root() && !MAPPERS.iter().all(|path| Path::new(path).exists()) {
+            return lacks("`newuidmap` is missing", "sudo apt-get install -y uidmap");
+        }
+        Ok(Ranges([users, groups]))
+    }
+
+    /// Makes namespaces, among them one of users that has our id and these. To be called with one thread.
+    pub(crate) fn unshare(self, flags: CloneFlags) -> Result<(), Trouble> {
+        let failed = |errno| Trouble::new(Step::Users, "to the ids that are lent", errno);
+        let (mut parted, mut tell) = io::pipe().map_err(|_| failed(Errno::EMFILE))?;
+        let ours = Pid::this();
+        // Only a process that stays outside can write the maps.
+        // SAFETY: this process has one thread.
+        let child = match unsafe { fork() }.map_err(failed)? {
+            ForkResult::Parent { child } => child,
+            ForkResult::Child => {
+                drop(tell);
+                let mapped = parted.read_exact(&mut [0]).and_then(|()| self.map(ours));
+                // SAFETY: nothing waits to be written.
+                unsafe { libc::_exit(mapped.is_err().into()) }
+            }
+        };
+        unshare(flags).map_err(|errno| Trouble::new(Step::Namespaces, "", errno))?;
+        let _ = tell.write_all(&[0]);
+        match waitpid(child, None).map_err(failed)? {
+            WaitStatus::Exited(_, 0) => Ok(()),
+            _ => Err(failed(Errno::EINVAL)),
+        }
+    }
+
+    fn map(self, pid: Pid) -> io::Result<()> {
+        let own = [geteuid().as_raw(), getegid().as_raw()];
+        for (kind, file) in ["uid_map", "gid_map"].into_iter().enumerate() {
+            let (own, first) = (own[kind], self.0[kind]);
+            let map = format!("{} {own} 1\n{first} {first} {COUNT}\n", inside(own));
+            if geteuid().is_root() {
+                fs::write(format!("/proc/{pid}/{file}"), map)?;
+                continue;
+            }
+            let mut mapper = Command::new(MAPPERS[kind]);
+            mapper.arg(pid.to_string()).args(map.split_whitespace());
+            if !mapper.status()?.success() {
+                return Err(ErrorKind::PermissionDenied.into());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The first id of a range that is large enough, in lines such as `ann:100000:65536`.
+fn first_id(text: &str, names: [&str; 2]) -> Option<u32> {
+    text.lines().find_map(|line| {
+        let mut fields = line.trim().split(':');
+        fields.next().filter(|name| names.contains(name))?;
+        let (first, count) = (fields.next()?, fields.next()?);
+        (count.parse::<u32>().ok()? >= COUNT).then(|| first.parse().ok())?
+    })
+}
+
+/// The map of an image's users within a host whose own map is `of_host`: `own` is ours, and if the host has more ids,
+/// all others up to 65,535 are these.
+pub(super) fn map_of_image(of_host: &str, own: u32) -> String {
+    let lines = of_host.lines().filter_map(|line| {
+        let mut numbers = line.split_whitespace().map(|word| word.parse::<u32>().ok());
+        Some((numbers.next()??, numbers.nth(1)??))
+    });
+    let mut ranges = Vec::new();
+    for (first, count) in lines {
+        if count == 1 {
+            ranges.push((own, first, 1));
+            continue;
+        }
+        ranges.push((0, first, own.min(count)));
+        if own < count {
+            ranges.push((own + 1, first + own + 1, count - own - 1));
+        }
+    }
+    let ranges = ranges.into_iter().filter(|(.., count)| *count > 0);
+    ranges
+        .map(|(id, of_host, count)| format!("{id} {of_host} {count}\n"))
+        .collect()
+}
+
+/// The number that a host has for an id of an image with this map.
+pub(super) fn in_host(map: &str, id: u32) -> Option<u32> {
+    map.lines().find_map(|line| {
+        let mut numbers = line.split(' ').map(|word| word.parse::<u32>().ok());
+        let (first, of_host, count) = (numbers.next()??, numbers.next()??, numbers.next()??);
+        (id.checked_sub(first)? < count).then(|| of_host + (id - first))
+    })
+}
+
+/// Removes a directory with all in it, also what programs of an image left to other users or without permissions.
+///
+/// # Errors
+/// It is not there, or something in it is somebody else's.
+pub fn remove_all(dir: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(dir) {
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            let mut again = role::command(role::REMOVE)?;
+            let status = again.arg(dir).stdin(Stdio::null()).status()?;
+            status.success().then_some(()).ok_or(error)
+        }
+        result => result,
+    }
+}
+
+/// The process that [`remove_all`] starts: in a namespace of users, permissions do not count for files of those.
+pub(crate) fn remove_with_ids(dir: &OsStr) -> i32 {
+    let parted = crate::born::part_users(CloneFlags::CLONE_NEWUSER, Ranges::of_user().ok());
+    (parted.is_err() || fs::remove_dir_all(dir).is_err()).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_counts_if_it_is_ours_and_large_enough() {
+        let text = "bob:100000:65536\nann:200000:1000\n1001:300000:65536\n";
+        assert_eq!(first_id(text, ["ann", "1001"]), Some(300_000));
+        assert_eq!(first_id(text, ["ann", "1002"]), None);
+    }
+
+    #[test]
+    fn we_are_the_user_of_the_image_and_all_others_are_lent() {
+        let one = "      1000          0          1\n";
+        assert_eq!(map_of_image(one, 999), "999 1000 1\n");
+        let many = "1000 1000 1\n100000 100000 65536\n";
+        let map = map_of_image(many, 999);
+        assert_eq!(map, "999 1000 1\n0 100000 999\n1000 101000 64536\n");
+        let ids = [0, 999, 1000, 65_536].map(|id| in_host(&map, id));
+        assert_eq!(ids, [Some(100_000), Some(1000), Some(101_000), None]);
+        assert_eq!(map_of_image(many, 0), "0 1000 1\n1 100001 65535\n");
+        assert_eq!(map_of_image(many, 70_000), "70000 1000 1\n0 100000 65536\n");
+    }
+}

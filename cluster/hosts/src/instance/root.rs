@@ -1,0 +1,279 @@
+//! How the first process of a host makes the root file system of an image, and how programs get into it.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, ErrorKind, Read, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{PermissionsExt, chown, lchown};
+use std::path::{Path, PathBuf};
+
+use nix::libc;
+use nix::mount::{MsFlags, mount};
+use nix::sched::{CloneFlags, setns, unshare};
+use nix::sys::signal::{Signal, kill};
+use nix::sys::stat::{Mode, umask};
+use nix::sys::wait::waitpid;
+use nix::unistd::{ForkResult, Gid, Uid, chroot, fork, pause, setgid, setgroups, setuid};
+
+use super::files::{clear, copy, make_within, within};
+use super::ids::{in_host, map_of_image};
+use super::users::User;
+use super::{Access, Root};
+use crate::place::bind;
+use crate::refused::{Step, Trouble};
+use crate::tracer::pretend;
+
+/// In the host: the image's files, the namespace of its users, and with many ids the user that programs begin as.
+const FILES: &str = "/run/.image/files";
+const USERS: &str = "/run/.image/users";
+const FIRST_USER: &str = "/run/.image/first-user";
+
+/// As in every container, whatever ours is.
+const UMASK: Mode = Mode::from_bits_truncate(0o022);
+
+/// What entry points call whoever they run as, and what cannot succeed with one id.
+const PRETENDED: &[i64] = &[
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_chown,
+    #[cfg(target_arch = "x86_64")]
+    libc::SYS_lchown,
+    libc::SYS_fchown,
+    libc::SYS_fchownat,
+    libc::SYS_setgroups,
+];
+
+/// Where a file of the image is for the other programs of its host.
+pub fn path_of(path: &Path) -> PathBuf {
+    within(Path::new(FILES), path).unwrap_or_default()
+}
+
+/// Makes it within a host that is complete otherwise, and whose directory is `dir`. To be called with one thread.
+pub fn make(root: &Root, dir: &Path) -> Result<(), Trouble> {
+    let before = umask(UMASK);
+    let made = mount_all(root, dir);
+    umask(before);
+    made
+}
+
+fn mount_all(root: &Root, dir: &Path) -> Result<(), Trouble> {
+    let files = Path::new(FILES);
+    let at = |path: &Path| {
+        let about = format!("{} in the image", path.display());
+        move |error: io::Error| Trouble::io(Step::Mount, about, &error)
+    };
+    let is_new = stack(root).map_err(at(Path::new("/")))?;
+    let owners = Owners::make(root).map_err(|error| Trouble::io(Step::Users, "", &error))?;
+    if is_new {
+        owners.give(Path::new("/"));
+    }
+    for path in [
+        Path::new("/proc"),
+        Path::new("/sys"),
+        Path::new("/dev"),
+        dir,
+    ] {
+        bind(path, &make_within(files, path, true).map_err(at(path))?)?;
+    }
+    write_names().map_err(at(Path::new("/etc")))?;
+    let volumes = root.volumes.iter();
+    let volumes = volumes.filter(|path| root.mounts.iter().all(|mount| mount.to != **path));
+    let mut all: Vec<_> = volumes.map(|path| (path, None)).collect();
+    all.extend(root.mounts.iter().map(|mount| (&mount.to, Some(mount))));
+    // Each before those below it.
+    all.sort_by_key(|(path, _)| *path);
+    all.dedup();
+    let mut has_new_volume = false;
+    for (path, mount) in all {
+        let is_dir = mount.is_none_or(|mount| mount.from.is_dir());
+        let place = make_within(files, path, is_dir).map_err(at(path))?;
+        match mount {
+            Some(mount) if mount.access != Access::Copy => bind(&mount.from, &place)?,
+            // Without a mount, so that programs can rename another file over it, as Redis does.
+            Some(mount) if !is_dir => {
+                if is_new || has_new_volume && is_in_volume(path, root) {
+                    let copied = clear(&place).and_then(|()| copy(&mount.from, &place, true));
+                    copied.map_err(at(path))?;
+                }
+            }
+            _ => {
+                let first = mount.map_or(&place, |mount| &mount.from);
+                let (volume, is_new) = volume(dir, path, first).map_err(at(path))?;
+                bind(&volume, &place)?;
+                if is_new && mount.is_none() {
+                    owners.give(path);
+                }
+                has_new_volume |= is_new;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn is_in_volume(path: &Path, root: &Root) -> bool {
+    let mounts = root.mounts.iter().map(|mount| &mount.to);
+    let mut dirs = root.volumes.iter().chain(mounts);
+    dirs.any(|dir| dir != path && path.starts_with(dir))
+}
+
+/// Mounts the layer above the image, or a copy of the image where Linux cannot: before 5.11, and on some file
+/// systems. Returns whether the layer is new.
+fn stack(root: &Root) -> io::Result<bool> {
+    let [upper, work, whole] = ["upper", "work", "copy"].map(|name| root.layer.join(name));
+    let is_new = !upper.exists();
+    fs::create_dir_all(FILES)?;
+    if !whole.exists() {
+        // `volatile` leaves a mark there against being mounted again.
+        let _ = fs::remove_dir_all(&work);
+        fs::create_dir_all(&upper)?;
+        fs::create_dir_all(&work)?;
+        // By numbers, because a path may have commas and colons in it.
+        let dirs = [
+            File::open(&root.lower)?,
+            File::open(&upper)?,
+            File::open(&work)?,
+        ];
+        let [lower, upper, work_dir] = dirs.each_ref().map(|dir| dir.as_raw_fd());
+        // Without `volatile`, the end of a host would wait until the machine's whole disk is written out.
+        let options = format!(
+            "lowerdir=/proc/self/fd/{lower},upperdir=/proc/self/fd/{upper},workdir=/proc/self/fd/{work_dir},\
+             userxattr,volatile"
+        );
+        let (kind, flags) = (Some("overlay"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV);
+        let mounted = mount(kind, FILES, kind, flags, Some(&*options));
+        // Linux makes it without permissions, which would keep people from removing the run.
+        let _ = fs::set_permissions(work.join("work"), Permissions::from_mode(0o700));
+        if mounted.is_ok() {
+            return Ok(is_new);
+        }
+        let part = root.layer.join("part");
+        let _ = fs::remove_dir_all(&part);
+        copy(&root.lower, &part, false)?;
+        fs::rename(&part, &whole)?;
+    }
+    let flags = MsFlags::MS_BIND;
+    mount(Some(&whole), FILES, None::<&str>, flags, None::<&str>)?;
+    Ok(is_new)
+}
+
+/// The directory of a volume, and whether it was made just now, as a copy of `first`. That is durable: it was there
+/// before any program ran.
+fn volume(dir: &Path, path: &Path, first: &Path) -> io::Result<(PathBuf, bool)> {
+    let volume = within(dir, path)?;
+    // A volume above it may have brought it along.
+    if volume.exists() {
+        return Ok((volume, false));
+    }
+    fs::create_dir_all(volume.parent().unwrap_or(dir))?;
+    copy(first, &volume, true)?;
+    Ok((volume, true))
+}
+
+/// The host's own files about names take the place of the image's, which may be links.
+fn write_names() -> io::Result<()> {
+    let etc = make_within(Path::new(FILES), Path::new("/etc"), true)?;
+    let of_host = |name| {
+        (
+            name,
+            fs::read(Path::new("/etc").join(name)).unwrap_or_default(),
+        )
+    };
+    let hostname = nix::unistd::gethostname()?.into_encoded_bytes();
+    for (name, text) in [
+        of_host("hosts"),
+        ("hostname", [&hostname[..], b"\n"].concat()),
+        ("resolv.conf", Vec::new()),
+        // Several hosts may have one name.
+        ("host.conf", b"multi on\n".to_vec()),
+    ] {
+        let path = etc.join(name);
+        clear(&path)?;
+        fs::write(&path, text)?;
+        fs::set_permissions(&path, Permissions::from_mode(0o644))?;
+    }
+    Ok(())
+}
+
+/// The files that belong to others than root and us, with the numbers that the host has for those.
+struct Owners<'a>(Vec<(&'a Path, Option<u32>, Option<u32>)>);
+
+impl Owners<'_> {
+    /// Makes the namespace of the image's users.
+    fn make(root: &Root) -> io::Result<Owners<'_>> {
+        let users = map_of_image(&fs::read_to_string("/proc/self/uid_map")?, root.own.0);
+        let groups = map_of_image(&fs::read_to_string("/proc/self/gid_map")?, root.own.1);
+        let (mut parted, mut tell) = io::pipe()?;
+        // SAFETY: this process has one thread.
+        let ForkResult::Parent { child } = (unsafe { fork() })? else {
+            let errno = unshare(CloneFlags::CLONE_NEWUSER).err();
+            let _ = tell.write_all(&errno.map_or(0, |errno| errno as i32).to_ne_bytes());
+            loop {
+                pause();
+            }
+        };
+        let mut keep = || -> io::Result<()> {
+            let mut errno = [0; 4];
+            parted.read_exact(&mut errno)?;
+            if errno != [0; 4] {
+                return Err(io::Error::from_raw_os_error(i32::from_ne_bytes(errno)));
+            }
+            fs::write(format!("/proc/{child}/uid_map"), &users)?;
+            fs::write(format!("/proc/{child}/gid_map"), &groups)?;
+            File::create(USERS)?;
+            let (namespace, none) = (format!("/proc/{child}/ns/user"), None::<&str>);
+            Ok(mount(
+                Some(&*namespace),
+                USERS,
+                none,
+                MsFlags::MS_BIND,
+                none,
+            )?)
+        };
+        let kept = keep();
+        kill(child, Signal::SIGKILL)?;
+        waitpid(child, None)?;
+        kept?;
+        let Some(many) = &root.many else {
+            return Ok(Owners(Vec::new()));
+        };
+        let first = postcard::to_stdvec(&many.first).map_err(io::Error::other)?;
+        fs::write(FIRST_USER, first)?;
+        let owners = many.owners.iter();
+        let owners = owners
+            .map(|(path, user, group)| (&**path, in_host(&users, *user), in_host(&groups, *group)));
+        Ok(Owners(owners.collect()))
+    }
+
+    /// Gives what lies below a directory of the image to its owners. A disk that can be broken knows only one.
+    fn give(&self, below: &Path) {
+        for (path, user, group) in self.0.iter().filter(|(path, ..)| path.starts_with(below)) {
+            let _ = match (path.parent(), path.file_name()) {
+                (Some(dir), Some(name)) => lchown(path_of(dir).join(name), *user, *group),
+                _ => chown(FILES, *user, *group),
+            };
+        }
+    }
+}
+
+/// Takes this process of a host into its image, and to `dir` there, which is made if it is missing. To be called with
+/// one thread, right before a program is started.
+pub fn enter(dir: &Path) -> io::Result<()> {
+    let first: Option<User> = match fs::read(FIRST_USER) {
+        Ok(bytes) => Some(postcard::from_bytes(&bytes).map_err(io::Error::other)?),
+        Err(error) if error.kind() == ErrorKind::NotFound => None,
+        Err(error) => return Err(error),
+    };
+    setns(File::open(USERS)?, CloneFlags::CLONE_NEWUSER)?;
+    chroot(FILES)?;
+    umask(UMASK);
+    std::env::set_current_dir("/")?;
+    fs::create_dir_all(dir)?;
+    std::env::set_current_dir(dir)?;
+    let Some(User {
+        uid, gid, groups, ..
+    }) = first
+    else {
+        return Ok(pretend(PRETENDED)?);
+    };
+    setgroups(&groups.into_iter().map(Gid::from_raw).collect::<Vec<_>>())?;
+    setgid(Gid::from_raw(gid))?;
+    Ok(setuid(Uid::from_raw(uid))?)
+}

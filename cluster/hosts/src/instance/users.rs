@@ -1,0 +1,99 @@
+//! The users of an image, as its `/etc/passwd` and `/etc/group` have them.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use paxosctl_text::plain;
+use serde::{Deserialize, Serialize};
+
+use super::files::within;
+use crate::refused::Refused;
+
+/// As much of either file is read, in bytes.
+const MOST_BYTES: u64 = 1 << 20;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct User {
+    pub uid: u32,
+    pub gid: u32,
+    /// The further groups that name it as a member.
+    pub groups: Vec<u32>,
+    pub home: String,
+}
+
+impl User {
+    /// `redis`, `999`, or either with a group behind a colon. A number need not stand in the files.
+    ///
+    /// # Errors
+    /// The image has no user or group of that name.
+    pub fn named(root: &Path, typed: &str) -> Result<User, Refused> {
+        let id = |name: &str, file: &str, what: &str| {
+            let listed = || {
+                let mut rows = rows(root, file).into_iter();
+                rows.find(|row| row[0] == name)?[2].parse().ok()
+            };
+            let unknown = || Refused::Other(format!("the image has no {what} `{}`", plain(name)));
+            name.parse().ok().or_else(listed).ok_or_else(unknown)
+        };
+        let (user, group) = typed.split_once(':').unwrap_or((typed, ""));
+        let gid = (!group.is_empty()).then(|| id(group, "/etc/group", "group"));
+        let uid = id(user, "/etc/passwd", "user")?;
+        Ok(User::numbered(root, uid, gid.transpose()?))
+    }
+
+    /// In its own group unless another is given.
+    pub fn numbered(root: &Path, uid: u32, gid: Option<u32>) -> User {
+        let mut users = rows(root, "/etc/passwd").into_iter();
+        let row = users.find(|row| row[2].parse() == Ok(uid));
+        let field = |place: usize| row.as_ref().and_then(|row| row.get(place));
+        let groups = rows(root, "/etc/group").into_iter();
+        let groups = groups.filter(|group| {
+            let mut members = group[3].split(',');
+            field(0).is_some_and(|name| members.any(|member| member == name))
+        });
+        User {
+            uid,
+            gid: gid.or_else(|| field(3)?.parse().ok()).unwrap_or(0),
+            groups: groups.filter_map(|group| group[2].parse().ok()).collect(),
+            home: field(5).map_or("/", String::as_str).to_owned(),
+        }
+    }
+}
+
+/// The lines that have four fields or more; none without the file.
+fn rows(root: &Path, file: &str) -> Vec<Vec<String>> {
+    let mut bytes = Vec::new();
+    let opened = within(root, Path::new(file)).and_then(File::open);
+    let _ = opened.and_then(|file| file.take(MOST_BYTES).read_to_end(&mut bytes));
+    let text = String::from_utf8_lossy(&bytes);
+    let rows = text.lines();
+    let rows = rows.map(|line| line.split(':').map(str::to_owned).collect::<Vec<_>>());
+    rows.filter(|row| row.len() >= 4).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn users_are_named_as_docker_has_it() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let etc = dir.path().join("etc");
+        fs::create_dir(&etc).expect("a directory");
+        let passwd = "root:x:0:0::/root:/bin/sh\nkv:x:999:998::/home/kv:/bin/sh\n";
+        fs::write(etc.join("passwd"), passwd).expect("a file");
+        fs::write(etc.join("group"), "kv:x:998:\nssl:x:7:www,kv\n").expect("a file");
+        let named = |typed| {
+            let user = User::named(dir.path(), typed).map_err(|error| error.to_string())?;
+            Ok::<_, String>((user.uid, user.gid, user.groups, user.home))
+        };
+        assert_eq!(named("kv"), Ok((999, 998, vec![7], "/home/kv".into())));
+        assert_eq!(named("999:ssl"), Ok((999, 7, vec![7], "/home/kv".into())));
+        assert_eq!(named("1234"), Ok((1234, 0, vec![], "/".into())));
+        assert_eq!(named("ann"), Err("the image has no user `ann`".into()));
+        assert_eq!(named("kv:x"), Err("the image has no group `x`".into()));
+    }
+}

@@ -1,0 +1,131 @@
+//! Services beside the servers. No fault means them and no check judges them; one that fails is started again.
+
+use std::fs;
+use std::time::Duration;
+
+use paxosctl_chaos::system::{Ready, Runs};
+use paxosctl_hosts::Network;
+
+use super::places::Map;
+use super::ready::Asking;
+use super::server::{Ended, Server};
+use super::start::StartError;
+use crate::clock::monotonic;
+
+/// How long after a failure it is started again.
+const AGAIN_AFTER: Duration = Duration::from_secs(1);
+/// As often it may fail at the start while no server is late.
+const MOST_FAILURES: u32 = 3;
+/// One that neither ends nor listens counts as ready after this time, or after the second if it is known to stay.
+const PATIENCE: [Duration; 2] = [Duration::from_secs(30), Duration::from_secs(1)];
+/// In its directory once it has ended well, so that it is not run again over what servers stored.
+const DONE: &str = "done";
+
+/// A service.
+#[derive(Debug)]
+pub struct Service {
+    pub server: Server,
+    runs: Option<Runs>,
+    state: State,
+    failures: u32,
+}
+
+#[derive(Debug)]
+enum State {
+    /// It is started at that time, if those that it waits for are there.
+    Due(Duration),
+    Starting(Asking),
+    Serves,
+    Done,
+}
+
+impl Service {
+    /// Makes its directory and its host.
+    pub fn new(
+        name: &str,
+        runs: Option<Runs>,
+        map: &Map,
+        network: &Network,
+    ) -> Result<Service, StartError> {
+        Ok(Service {
+            server: Server::new(name, map, network)?,
+            runs,
+            state: State::Due(Duration::ZERO),
+            failures: 0,
+        })
+    }
+
+    /// The servers have what they stored in an earlier life.
+    pub fn has_lived(&mut self, map: &Map) {
+        self.server.has_lived();
+        if self.runs == Some(Runs::Once) || map.dir(&self.server.name).join(DONE).exists() {
+            self.state = State::Done;
+        }
+    }
+
+    pub fn is_started(&self) -> bool {
+        !matches!(self.state, State::Due(_))
+    }
+
+    pub fn is_ready(&self) -> bool {
+        matches!(self.state, State::Serves | State::Done)
+    }
+
+    /// What it lacks, if it runs and is not ready.
+    pub fn lacks(&self) -> Option<&str> {
+        match &self.state {
+            State::Due(at) if !at.is_zero() => Some("it failed, and is started again"),
+            State::Starting(_) if self.runs == Some(Runs::Once) => Some("it has not ended yet"),
+            State::Starting(_) if self.patience().is_some() => Some(
+                "it neither ends nor listens; if it is to stay so, say `restart: always` in a Compose file, or \
+                 `runs: always` in the description",
+            ),
+            State::Starting(asking) => Some(&asking.last),
+            State::Due(_) | State::Serves | State::Done => None,
+        }
+    }
+
+    /// How long it is waited for, if nothing says what shows that it serves.
+    fn patience(&self) -> Option<Duration> {
+        let is_unsaid = self.server.recipe.ready == [Ready::Listens];
+        is_unsaid.then_some(PATIENCE[usize::from(self.runs == Some(Runs::Always))])
+    }
+
+    /// Starts it if it is due, and notes what became of it. Returns its end if it has failed too often, of which only
+    /// the times count when it `has_no_excuse`.
+    ///
+    /// # Errors
+    /// It cannot be started.
+    pub fn go_on(&mut self, map: &Map, has_no_excuse: bool) -> Result<Option<Ended>, StartError> {
+        if let Some(ended) = self.server.pump(map).pop() {
+            // One that left others behind has ended well, too.
+            if ["exit 0", "gone"].contains(&ended.status.as_str()) {
+                let done = map.dir(&self.server.name).join(DONE);
+                self.state = State::Done;
+                return fs::write(&done, "")
+                    .map(|()| None)
+                    .map_err(|error| StartError::File(done, error));
+            }
+            self.state = State::Due(monotonic() + AGAIN_AFTER);
+            self.failures += u32::from(has_no_excuse);
+            return Ok(Some(ended).filter(|_| self.failures >= MOST_FAILURES));
+        }
+        let patience = self.patience();
+        match &mut self.state {
+            State::Due(at) if monotonic() >= *at && self.server.prepare(map)? => {
+                *at = monotonic() + AGAIN_AFTER;
+                self.server.launch(map, None)?;
+                self.state = State::Starting(Asking::of(&self.server));
+            }
+            State::Starting(asking) if self.runs != Some(Runs::Once) => {
+                let is_over =
+                    patience.is_some_and(|patience| monotonic() > self.server.since + patience);
+                if is_over || asking.ask(&mut self.server, map) {
+                    self.state = State::Serves;
+                }
+            }
+            State::Due(_) | State::Starting(_) | State::Serves | State::Done => {}
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,254 @@
+//! Nodes that are run from container images: what an image says fills what the description leaves out.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use paxosctl_chaos::name::of_directory;
+use paxosctl_chaos::plan::Plan;
+use paxosctl_chaos::report::plain;
+use paxosctl_chaos::system::{
+    Command, Description, Ids, Mounted, Ready, Recipe, StopSignal, literal,
+};
+use paxosctl_hosts::image::Image;
+use paxosctl_hosts::{Access, Instance, Mount};
+
+use super::places::{Map, copy_into};
+use super::start::StartError;
+use crate::exit::Failure;
+use crate::{images, private};
+
+/// Images by what a description calls them.
+pub(super) type Images = BTreeMap<String, Image>;
+
+/// What programs print that tried to become another user, which one id does not allow.
+const CHANGES_USER: [&str; 9] = [
+    "failed switching to",
+    "setuid",
+    "setgid",
+    "setresuid",
+    "setresgid",
+    "seteuid",
+    "setegid",
+    "set user id",
+    "set group id",
+];
+
+/// Gets the images of a plan, and has it name each with its digest: all its runs, and all that repeat them, have the same.
+/// Those that are `pinned` already, as `redis:7@sha256:…`, count in place of what their names mean now.
+///
+/// # Errors
+/// An image cannot be had, or does not allow what the plan does.
+pub fn pin_images(plan: &mut Plan, pinned: &[String]) -> Result<(), Failure> {
+    let Some(description) = plan.system.description_mut() else {
+        return Ok(());
+    };
+    for name in description.images_mut() {
+        let given = pinned
+            .iter()
+            .find(|image| without_digest(image) == without_digest(name));
+        *name = given.unwrap_or(name).clone();
+    }
+    let description = description.clone();
+    let images = get(plan, &description)?;
+    for name in plan
+        .system
+        .description_mut()
+        .into_iter()
+        .flat_map(Description::images_mut)
+    {
+        *name = format!("{}@{}", without_digest(name), images[name].digest);
+    }
+    Ok(())
+}
+
+/// Refuses an image of `--image` that is none of these plans'.
+///
+/// # Errors
+/// It would change nothing.
+pub fn check_pinned<'a>(
+    plans: impl Iterator<Item = &'a Plan>,
+    pinned: &[String],
+) -> Result<(), Failure> {
+    let descriptions = plans.filter_map(|plan| plan.system.description());
+    let used: Vec<String> = descriptions.flat_map(Description::images).collect();
+    let is_used = |image: &&String| {
+        used.iter()
+            .any(|name| without_digest(name) == without_digest(image))
+    };
+    pinned
+        .iter()
+        .find(|image| !is_used(image))
+        .map_or(Ok(()), |image| {
+            Err(Failure::Usage(format!(
+                "no image `{}` is run: --image says which digest a name means; another image is \
+             system: {{use: kv.yaml, image: …}} in the plan",
+                plain(without_digest(image))
+            )))
+        })
+}
+
+fn without_digest(name: &str) -> &str {
+    name.split_once("@sha256:").map_or(name, |(name, _)| name)
+}
+
+/// All images of a description, pulled if they are missing.
+///
+/// # Errors
+/// One cannot be had, or does not allow what the plan does.
+pub(super) fn get(plan: &Plan, description: &Description) -> Result<Images, Failure> {
+    if let Some(counted) = description
+        .counted()
+        .filter(|counted| *counted != plan.cluster.servers)
+    {
+        let name = plain(&description.name);
+        return Err(Failure::Usage(format!(
+            "{name} has {counted} servers, not {}",
+            plan.cluster.servers
+        )));
+    }
+    let mut images = Images::new();
+    for name in description.images() {
+        images.insert(name.clone(), images::get(&name, &description.here)?);
+    }
+    for server in plan.servers().iter().filter(|_| plan.needs_disks()) {
+        let container = description.recipe(server).container;
+        let Some(name) = &container.image else {
+            continue;
+        };
+        let is_own = |path: &&String| {
+            let mount = container.mounts.get(path.trim_end_matches('/'));
+            mount.is_none_or(|mount| mount.how == Mounted::Copied)
+        };
+        if !images[name]
+            .config
+            .volumes
+            .iter()
+            .chain(&container.volumes)
+            .any(|path| is_own(&path))
+        {
+            return Err(Failure::Usage(format!(
+                "the image `{}` of {server} has no volume of its own, so no fault of a disk would meet what it \
+                 stores: say where that is, below `servers` in the description: volumes: [/path]",
+                plain(without_digest(name))
+            )));
+        }
+    }
+    Ok(images)
+}
+
+/// The image as a node has it, with the directories that it needs; none for a node without one.
+///
+/// # Errors
+/// The directories cannot be made.
+pub(super) fn instance(
+    node: &str,
+    recipe: &Recipe,
+    map: &Map,
+) -> Result<Option<Instance>, StartError> {
+    let container = &recipe.container;
+    let Some(image) = container
+        .image
+        .as_ref()
+        .and_then(|name| map.images.get(name))
+    else {
+        return Ok(None);
+    };
+    let layer = map.layer(node);
+    private::make_dir(&layer).map_err(|error| StartError::File(layer.clone(), error))?;
+    let mut instance = Instance::new(image.clone(), &layer);
+    instance
+        .volumes
+        .extend(container.volumes.iter().map(PathBuf::from));
+    instance.user = container.user.clone().or(instance.user);
+    instance.hostname.clone_from(&container.hostname);
+    instance.has_many_ids = container.ids == Some(Ids::Many);
+    for (to, mount) in &container.mounts {
+        let path = map.description.here.join(&mount.from);
+        let (from, access) = match mount.how {
+            Mounted::Copied => (path, Access::Copy),
+            Mounted::ReadOnly => (path, Access::Read),
+            Mounted::Shared => (shared(&mount.from, &path, map)?, Access::Write),
+        };
+        instance.mounts.push(Mount {
+            from,
+            to: to.into(),
+            access,
+        });
+    }
+    Ok(Some(instance))
+}
+
+/// The directory that several nodes mount. It begins as a copy of `first`, if that is meant and there.
+fn shared(name: &str, first: &Path, map: &Map) -> Result<PathBuf, StartError> {
+    let dir = map.shared().join(of_directory(name));
+    let made = match name.contains('/') && first.is_dir() && !dir.exists() {
+        true => copy_into(first, &dir),
+        false => private::make_dir(&dir),
+    };
+    made.map_err(|error| StartError::File(dir.clone(), error))?;
+    Ok(dir)
+}
+
+/// Fills in how a node is stopped, and what shows that it serves, where its description does not say it.
+pub(super) fn complete(recipe: &mut Recipe, instance: Option<&Instance>) {
+    let config = instance.map(|instance| &instance.image.config);
+    let signal = config.and_then(|config| config.stop_signal.as_deref());
+    recipe.stop = recipe.stop.or(signal.and_then(StopSignal::named));
+    if recipe.ready.is_empty() {
+        let check = config
+            .and_then(|config| config.health_check.as_ref())
+            .map(|words| {
+                let words = words.iter().map(|word| literal(word));
+                Ready::Run(Command(
+                    ["exec".to_owned()].into_iter().chain(words).collect(),
+                ))
+            });
+        recipe.ready.push(check.unwrap_or(Ready::Listens));
+    }
+}
+
+/// The words that start a node: the entry point, and behind it the description's command or else the image's.
+pub(super) fn start_words(command: &Command, recipe: &Recipe, instance: &Instance) -> Vec<String> {
+    let config = &instance.image.config;
+    let of_image = |words: &[String]| words.iter().map(|word| literal(word)).collect::<Vec<_>>();
+    match (&recipe.container.entrypoint, command.0.as_slice()) {
+        (Some(Command(entrypoint)), words) => [entrypoint, words].concat(),
+        (None, []) => [of_image(&config.entrypoint), of_image(&config.command)].concat(),
+        (None, words) => [&of_image(&config.entrypoint), words].concat(),
+    }
+}
+
+/// Where the programs of a node's image run, and their environment.
+///
+/// # Errors
+/// The image lacks the user, or a variable that the description needs is not set.
+pub(super) fn surroundings(
+    node: &str,
+    recipe: &Recipe,
+    instance: &Instance,
+    map: &Map,
+) -> Result<(PathBuf, Vec<(OsString, OsString)>), StartError> {
+    let mut env = vec![(
+        "HOSTNAME".into(),
+        instance.hostname.as_deref().unwrap_or(node).into(),
+    )];
+    env.extend(instance.env()?);
+    env.extend(map.variables(node).map_err(StartError::Description)?);
+    let dir = recipe
+        .container
+        .workdir
+        .as_ref()
+        .or(instance.image.config.working_dir.as_ref());
+    Ok((Path::new("/").join(dir.map_or("", String::as_str)), env))
+}
+
+/// What helps a node that ended with these words, if they tell that it wanted to be another user.
+pub(super) fn help(instance: Option<&Instance>, last_lines: &[String]) -> Option<&'static str> {
+    instance.filter(|instance| !instance.has_many_ids)?;
+    let words = last_lines.concat().to_lowercase();
+    CHANGES_USER.iter().any(|sign| words.contains(sign)).then_some(
+        "the image changes its user: below `servers` in the description, `user: NAME` starts it as that one, and \
+         `ids: many` lets it have several",
+    )
+}

@@ -1,0 +1,387 @@
+//! Servers that are run from container images, by descriptions and by Compose files.
+
+mod support;
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+
+use serde_json::json;
+use support::hosts::{Lan, is_installed};
+use support::images::{Layer, TestImage};
+use support::{Output, Place, finish, wait_until};
+
+/// The user that owns nothing.
+const NOBODY: u32 = 65_534;
+
+/// A directory with a cache of its own. Whatever is up there is ended with it.
+struct Site {
+    place: Place,
+    /// Who runs the commands, if not we.
+    user: Option<u32>,
+}
+
+impl Site {
+    /// None where hosts cannot be made or images not be built.
+    fn new() -> Option<Site> {
+        let is_possible = is_installed("busybox") && is_installed("redis-server");
+        let place = Lan::of(1).filter(|_| is_possible).map(|_| Place::new())?;
+        Some(Site { place, user: None })
+    }
+
+    /// The same for an ordinary user.
+    fn of_nobody() -> Option<Site> {
+        let mut site = Site::new()?;
+        let is_open =
+            |device| fs::metadata(device).is_ok_and(|it| it.permissions().mode() & 0o006 == 0o006);
+        if nix::unistd::geteuid().is_root() && is_open("/dev/net/tun") {
+            let path = site.place.path();
+            fs::copy(env!("CARGO_BIN_EXE_paxosctl"), path.join("paxosctl")).expect("a copy");
+            std::os::unix::fs::chown(path, Some(NOBODY), Some(NOBODY)).expect("given away");
+            site.user = Some(NOBODY);
+        }
+        Some(site)
+    }
+
+    fn image(&self, name: &str, image: &TestImage) {
+        image.save(&self.place.path().join(name));
+    }
+
+    fn run(&self, arguments: &[&str]) -> Output {
+        let mut command = self.place.command(arguments);
+        if let Some(user) = self.user {
+            command = Command::new(self.place.path().join("paxosctl"));
+            command
+                .args(arguments)
+                .current_dir(self.place.path())
+                .uid(user)
+                .gid(user);
+            command
+                .stdin(Stdio::null())
+                .stdout(Stdio::piped())
+                .stderr(Stdio::piped());
+        }
+        command.env("PAXOSCTL_IMAGES", self.place.path().join("cache"));
+        finish(command.spawn().expect("paxosctl starts"))
+    }
+
+    /// What a command printed that succeeds; its words have no spaces.
+    #[track_caller]
+    fn does(&self, line: &str) -> String {
+        let output = self.run(&line.split(' ').collect::<Vec<_>>());
+        output.expect_code(0);
+        output.stdout + &output.stderr
+    }
+
+    /// What a line for a shell prints in the image of a node.
+    #[track_caller]
+    fn at(&self, node: &str, line: &str) -> String {
+        let output = self.run(&["exec", node, "--", "sh", "-ec", line]);
+        output.expect_code(0).stdout.trim_end().to_owned()
+    }
+
+    /// What a command says that ends with this code.
+    #[track_caller]
+    fn refuses(&self, line: &str, code: i32) -> String {
+        let output = self.run(&line.split(' ').collect::<Vec<_>>());
+        output.expect_code(code);
+        output.stdout + &output.stderr
+    }
+
+    /// `kv.yaml`, with this below `servers`.
+    fn describe(&self, servers: &str) {
+        let text = format!(
+            "version: 1\nservers: {servers}\nclients: {{speaks: redis}}\nworkloads: [set]\nclaims: durable"
+        );
+        self.place.file("kv.yaml", &text);
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        self.run(&["down", "--all"]);
+    }
+}
+
+/// A server that says who it is, and how it was started and stopped.
+fn teller() -> TestImage {
+    let entry = "#!/bin/sh\nchown -R 7:7 /data || exit 9\necho \"$(id -u) $PWD $GREETING $*\" > /said\n\
+                 trap 'echo by SIGUSR1 > /data/stopped; exit' USR1\ntouch /healthy\nsleep 1000 & wait\n";
+    let layer = Layer::new()
+        .program("entry", entry)
+        .file(
+            "etc/passwd",
+            "root:x:0:0::/root:/bin/sh\nkv:x:999:999::/home/kv:/bin/sh\nlog:x:101:101::/:/bin/sh\n",
+        )
+        .file("etc/group", "root:x:0:\nkv:x:999:\nlog:x:101:\n")
+        .symlink("data", "/var/lib/kv")
+        .owned_by(101, 101)
+        .dir("var/log/kv", 0o700)
+        .owned_by(999, 999)
+        .dir("var/lib/kv", 0o700)
+        .file("var/lib/kv/first", "of the image\n");
+    TestImage::busybox()
+        .layer(layer)
+        .with("Entrypoint", json!(["/entry"]))
+        .with("Cmd", json!(["usual", "{ip}"]))
+        .with("Env", json!(["PATH=/bin", "GREETING=hello"]))
+        .with("WorkingDir", json!("/work"))
+        .with("Volumes", json!({"/data": {}}))
+        .with("StopSignal", json!("SIGUSR1"))
+        .with(
+            "Healthcheck",
+            json!({"Test": ["CMD-SHELL", "test -e /healthy"]}),
+        )
+}
+
+#[test]
+fn what_an_image_says_fills_what_a_description_leaves_out_for_an_ordinary_user() {
+    let Some(site) = Site::of_nobody() else {
+        return;
+    };
+    site.image("kv.tar", &teller());
+    site.place.file("kv.conf", "mine\n");
+    site.describe(
+        "{image: ./kv.tar, mounts: {/etc/kv.conf: ./kv.conf, /etc/fixed: './kv.conf:ro'}}\n\
+         only: {s2: {start: 'other {name}', env: {GREETING: hi}, user: log}}\n\
+         do: {mark: 'exec touch /marked'}",
+    );
+    site.does("up kv.yaml -d --servers 2");
+    assert_eq!(
+        site.at("s1", "cat /said /data/first"),
+        "999 /work hello usual {ip}\nof the image"
+    );
+    assert_eq!(
+        site.at("s2", "cat /said; echo $HOME $(hostname)"),
+        "101 /work hi other s2\n/ s2"
+    );
+    // The machine's tools are there on request, and not otherwise.
+    assert!(
+        site.refuses("exec s1 -- bash -c true", 127)
+            .contains("the image has no program `bash`")
+    );
+    assert_eq!(site.does("exec --host s1 -- ls /run/s1/data"), "first\n");
+
+    site.at("s1", "echo changed > /etc/new; mv /etc/new /etc/kv.conf; rm -r /var/log; mkdir /var/log; chmod 0 /var/log");
+    site.at("s1", "! echo changed > /etc/fixed");
+    site.does("stop s1");
+    site.does("heal");
+    assert_eq!(
+        site.at("s1", "cat /data/stopped /etc/kv.conf"),
+        "by SIGUSR1\nchanged"
+    );
+    assert_eq!(site.at("s2", "cat /etc/kv.conf; ls /var/log"), "mine\nkv");
+    assert_eq!(
+        fs::read_to_string(site.place.path().join("kv.conf")).expect("it stays"),
+        "mine\n"
+    );
+
+    site.does("down");
+    site.does("up kv.yaml -d --servers 2");
+    assert_eq!(site.at("s1", "cat /etc/kv.conf"), "changed");
+    site.does("down");
+    site.does("up kv.yaml -d --servers 1 --fresh");
+    assert_eq!(site.at("s1", "cat /etc/kv.conf; ls /data/"), "mine\nfirst");
+}
+
+#[test]
+fn faults_of_machines_meet_an_image_and_its_volumes() {
+    let Some(site) = Site::new() else { return };
+    site.image("kv.tar", &teller());
+    site.describe("{image: ./kv.tar}");
+    site.does("up kv.yaml -d --servers 1 --disk breakable");
+    site.at(
+        "s1",
+        "echo a > /data/synced; sync; echo b > /data/not; echo c > /outside",
+    );
+    site.does("power-off s1");
+    site.does("heal");
+    assert_eq!(site.at("s1", "ls /data/; cat /outside"), "first\nsynced\nc");
+    site.does("wipe s1");
+    site.does("heal");
+    assert_eq!(site.at("s1", "ls /data/"), "first");
+    let now = || site.at("s1", "date +%s").parse::<i64>().expect("a number");
+    let before = now();
+    site.does("clock s1 --jump +10h");
+    assert!((36_000..39_000).contains(&(now() - before)));
+}
+
+#[test]
+fn a_run_finds_what_a_power_cut_takes_and_names_the_digest() {
+    let Some(site) = Site::new() else { return };
+    let redis = TestImage::redis();
+    site.image("redis.tar", &redis);
+    let plan = "version: 1\nsystem: kv.yaml\ncluster: {servers: 1}\n\
+                traffic: [{at: 0s, for: 3s, load: {clients: 2, rate: 50/s}}]\n\
+                faults: [{when: {acked: 20}, power_off: s1, restart_after: 100ms}]";
+    site.place.file("plan.yaml", plan);
+    let start = "redis-server --protected-mode no --appendonly yes --appendfsync";
+    site.describe(&format!("{{image: ./redis.tar, start: {start} no}}"));
+    let told = site.refuses("run plan.yaml --seed 1", 1);
+    let again = format!(
+        "paxosctl run plan.yaml --seed 1 --image ./redis.tar@{}",
+        redis.id()
+    );
+    assert!(told.contains(&again), "{told}");
+
+    // That command has the image of then, whatever the name means now.
+    site.image("redis.tar", &TestImage::busybox());
+    site.describe(&format!("{{image: ./redis.tar, start: {start} always}}"));
+    site.does(again.trim_start_matches("paxosctl "));
+    let told = site.refuses("run plan.yaml", 2);
+    assert!(
+        told.contains("has no volume") && told.contains("volumes: [/path]"),
+        "{told}"
+    );
+    assert!(
+        site.refuses("run quickstart --image redis@sha256:0", 2)
+            .contains("no image `redis` is run")
+    );
+}
+
+#[test]
+fn an_image_that_changes_users_is_told_what_helps_and_runs_with_many_ids() {
+    let Some(site) = Site::new() else { return };
+    let both = "su kv -c 'touch /data/kv' && su log -c 'touch /var/log/kv/log; ! touch /data/log' && \
+                touch /healthy && sleep 1000";
+    site.image(
+        "kv.tar",
+        &teller().with("Entrypoint", json!(["sh", "-c", both])),
+    );
+    site.describe("{image: ./kv.tar, user: root}");
+    let told = site.refuses("up kv.yaml -d --servers 1", 3);
+    assert!(told.contains("`ids: many` lets it have several"), "{told}");
+    site.describe("{image: ./kv.tar, ids: many}");
+    if nix::unistd::geteuid().is_root() {
+        site.does("up kv.yaml -d --servers 1");
+        assert_eq!(
+            site.at("s1", "id -u; stat -c %U /data/kv /var/log/kv/log"),
+            "0\nkv\nlog"
+        );
+    }
+    if let Some(site) = Site::of_nobody().filter(|site| site.user.is_some()) {
+        site.image("kv.tar", &teller());
+        site.describe("{image: ./kv.tar, ids: many}");
+        assert!(
+            site.refuses("up kv.yaml -d", 3)
+                .contains("sudo usermod --add-subuids")
+        );
+    }
+}
+
+const COMPOSE: &str = r#"
+name: shop
+x-redis: &redis
+  image: ${IMAGE:-./redis.tar}
+  restart: unless-stopped
+  command: redis-server /etc/redis.conf
+  healthcheck: {test: [CMD, redis-cli, ping], interval: 30s}
+services:
+  secret:
+    image: ./redis.tar
+    command: sh -c 'for i in 7; do echo $${i} >> /out/secret; done'
+    volumes: [keys:/out]
+  main:
+    <<: *redis
+    ports: ["6379:6379"]
+    networks: {back: {ipv4_address: 192.168.7.2}}
+    volumes: [./redis.conf:/etc/redis.conf, ./data:/data, keys:/keys:ro]
+    depends_on: {secret: {condition: service_completed_successfully}}
+  replica:
+    <<: *redis
+    command: [redis-server, --protected-mode, "no", --replicaof, main, "6379"]
+    deploy: {replicas: 2}
+    depends_on: {main: {condition: service_healthy}}
+  fill:
+    image: ./redis.tar
+    command: sh -c 'redis-cli -h main incr filled && redis-cli -h shop-replica-2 ping'
+    depends_on: {replica: {condition: service_healthy}}
+  cache:
+    image: ./redis.tar
+    command: redis-server --port 7000 --protected-mode no
+    restart: always
+"#;
+
+#[test]
+fn a_compose_file_is_started_broken_by_hand_and_described() {
+    let Some(site) = Site::of_nobody() else {
+        return;
+    };
+    site.image("redis.tar", &TestImage::redis());
+    site.place.file(
+        "redis.conf",
+        "protected-mode no\nappendonly yes\nrepl-diskless-sync-delay 0\n",
+    );
+    site.place.file("docker-compose.yml", COMPOSE);
+    let up = "up docker-compose.yml -d --services main,replica";
+    assert!(
+        site.does(up)
+            .contains("s1 is main, s2 is shop-replica-1, s3 is shop-replica-2")
+    );
+    assert_eq!(
+        site.at(
+            "main",
+            "cat /keys/secret; redis-cli get filled; hostname -i"
+        ),
+        "7\n1\n192.168.7.2"
+    );
+    wait_until("the replica has it", || {
+        (site.at("s3", "redis-cli get filled") == "1").then_some(())
+    });
+    site.does("partition s1|rest");
+    site.at("s2", "! timeout 1 redis-cli -h main ping");
+    site.does("heal");
+    assert_eq!(site.at("s2", "redis-cli -h main ping"), "PONG");
+    // A service that fails comes back by itself.
+    site.at("cache", "killall -9 redis-server");
+    let pings = || {
+        site.run(&[
+            "exec",
+            "s1",
+            "redis-cli",
+            "-h",
+            "cache",
+            "-p",
+            "7000",
+            "ping",
+        ])
+        .code()
+            == 0
+    };
+    wait_until("the service is back", || pings().then_some(()));
+    site.does("down");
+    // What has founded the cluster is not run again.
+    site.does(up);
+    assert_eq!(
+        site.at("s1", "cat /keys/secret; redis-cli get filled"),
+        "7\n1"
+    );
+    site.does("down");
+    assert!(!site.place.path().join("data").exists());
+
+    assert!(
+        site.refuses("run docker-compose.yml", 2)
+            .contains("system new kv --from docker-compose.yml")
+    );
+    site.does("system new --from docker-compose.yml --services main,replica");
+    let plan = fs::read_to_string(site.place.path().join("shop-kill.yaml")).expect("a plan");
+    site.does("validate shop-kill.yaml");
+    assert!(plan.contains("cluster: {servers: 3}"), "{plan}");
+    assert!(
+        site.refuses("crash shop.yaml", 2)
+            .contains("what the service `cache` stores")
+    );
+}
+
+#[test]
+fn a_service_that_keeps_failing_ends_the_start_with_its_words() {
+    let Some(site) = Site::new() else { return };
+    site.image("kv.tar", &teller());
+    site.describe("{image: ./kv.tar}\nbeside: {init: {image: ./kv.tar, entrypoint: '', start: \"sh -c 'echo no luck; exit 5'\", runs: once}}");
+    let told = site.refuses("up kv.yaml -d --servers 1", 3);
+    assert!(
+        told.contains("init ended before it was ready (exit 5)\n  | no luck"),
+        "{told}"
+    );
+}
