@@ -8,6 +8,7 @@ mod crash;
 pub mod described;
 pub mod exit;
 mod hits;
+pub mod images;
 pub mod interrupt;
 mod keeper;
 mod locks;

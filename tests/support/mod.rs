@@ -6,6 +6,7 @@
 pub mod browser;
 pub mod fake;
 pub mod hosts;
+pub mod images;
 pub mod live;
 pub mod machine;
 pub mod saved;

@@ -1,0 +1,202 @@
+//! The cache of images: when a name is looked up, and when it is fetched.
+
+use std::path::{Path, PathBuf};
+
+use super::error::some_of;
+use super::fetch::Fetch;
+use super::source::Origin;
+use super::store::{Record, Store};
+use super::{Cause, Image, ImageError, Progress, Result, Source, Tell, archive, variable};
+
+/// The fewest digits by which [`Cache::remove`] knows a digest.
+const FEWEST_DIGITS: usize = 6;
+
+/// A directory of unpacked images. Any number of threads and processes of one user may use it at once.
+#[derive(Debug, Clone)]
+pub struct Cache {
+    store: Store,
+}
+
+/// An image in the cache, under one of its names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Listed {
+    /// Where it came from, as [`Source::parse`] takes it.
+    pub name: String,
+    /// As [`Image::digest`].
+    pub digest: String,
+    /// Whether the name alone means this image. Otherwise it must be pinned with the digest.
+    pub is_current: bool,
+    /// Of the files in all its layers.
+    pub size_bytes: u64,
+}
+
+impl Cache {
+    /// The cache in `$PAXOSCTL_IMAGES`, else in `paxosctl/images` below `$XDG_CACHE_HOME` or `~/.cache`.
+    ///
+    /// # Errors
+    /// Not one of these variables is set, nor `HOME`.
+    pub fn of_user() -> Result<Cache, ImageError> {
+        let caches = variable("XDG_CACHE_HOME").filter(|dir| dir.starts_with('/'));
+        let caches = caches.or_else(|| Some(variable("HOME")? + "/.cache"));
+        let dir = variable("PAXOSCTL_IMAGES").or_else(|| Some(caches? + "/paxosctl/images"));
+        dir.map(Cache::at).ok_or_else(|| {
+            Cause::Cache.because("there is no place for images: set HOME or PAXOSCTL_IMAGES")
+        })
+    }
+
+    /// The cache in `dir`, which is made when the first image comes.
+    pub fn at(dir: impl Into<PathBuf>) -> Cache {
+        let dir = dir.into();
+        let dir = std::path::absolute(&dir).unwrap_or(dir);
+        Cache {
+            store: Store { dir },
+        }
+    }
+
+    /// Where it lies, as an absolute path.
+    pub fn dir(&self) -> &Path {
+        &self.store.dir
+    }
+
+    /// The image, from the cache if it is there. A name that was pulled stays what it was then; a file
+    /// or an engine's image is read again if it changed.
+    ///
+    /// # Errors
+    /// The image cannot be had. The cache has the same images as before.
+    pub fn get(
+        &self,
+        source: &Source,
+        tell: &(dyn Fn(Progress) + Sync),
+    ) -> Result<Image, ImageError> {
+        let image = self.obtain(source, false, tell);
+        image.map_err(|error| error.about(source))
+    }
+
+    /// The image as its source has it now. What the name meant before stays, under its digest.
+    ///
+    /// # Errors
+    /// As for [`Cache::get`].
+    pub fn pull(
+        &self,
+        source: &Source,
+        tell: &(dyn Fn(Progress) + Sync),
+    ) -> Result<Image, ImageError> {
+        let image = self.obtain(source, true, tell);
+        image.map_err(|error| error.about(source))
+    }
+
+    /// All images by name; those of one name with the newest first.
+    ///
+    /// # Errors
+    /// The cache cannot be read.
+    pub fn list(&self) -> Result<Vec<Listed>, ImageError> {
+        let mut records = self.store.records()?;
+        records.reverse();
+        records.sort_by_key(|record| (record.name.clone(), !record.is_current));
+        // An image may be removed meanwhile.
+        let listed = records.into_iter().filter_map(|record| {
+            Some(Listed {
+                size_bytes: self.store.size_bytes(&record.id).ok()?,
+                name: record.name,
+                digest: record.digest,
+                is_current: record.is_current,
+            })
+        });
+        Ok(listed.collect())
+    }
+
+    /// Removes all images of a name, or the image with a digest, of which the first 6 digits are
+    /// enough. Returns what was removed. Files that another name shares stay.
+    ///
+    /// # Errors
+    /// The cache has no such image, or it is in use. Nothing is removed then.
+    pub fn remove(&self, typed: &str) -> Result<Vec<Listed>, ImageError> {
+        let all = self.list()?;
+        let mut found = match Source::parse(typed, Path::new(".")) {
+            Ok(source) => named(&all, &source),
+            Err(_) => Vec::new(),
+        };
+        let digits = typed.trim_start_matches("sha256:");
+        if found.is_empty() && digits.len() >= FEWEST_DIGITS {
+            let start = format!("sha256:{digits}");
+            found.extend(all.into_iter().filter(|it| it.digest.starts_with(&start)));
+            if found.iter().any(|it| it.digest != found[0].digest) {
+                let digests = some_of(found.into_iter().map(|it| it.digest));
+                return Err(Cause::Name.because(format!("`{typed}` can mean {digests}")));
+            }
+        }
+        if found.is_empty() {
+            return Err(Cause::Name.because(format!(
+                "the cache has no image `{typed}`; `paxosctl image list` shows what it has"
+            )));
+        }
+        self.store.remove(|record| {
+            let is_it = |it: &Listed| it.name == record.name && it.digest == record.digest;
+            found.iter().any(is_it)
+        })?;
+        Ok(found)
+    }
+
+    fn obtain(&self, source: &Source, anew: bool, tell: Tell) -> Result<Image> {
+        let cached = || match anew && source.pin.is_none() {
+            true => Ok(None),
+            false => self.cached(source),
+        };
+        if let Some(image) = cached()? {
+            return Ok(image);
+        }
+        let stamp = stamp(&source.origin)?;
+        let work = self.store.work(&source.origin.to_string(), tell)?;
+        // Another process may have got it during the wait.
+        if let Some(image) = cached()? {
+            return Ok(image);
+        }
+        tell(Progress::Reading);
+        let fetch = Fetch {
+            store: &self.store,
+            work: &work,
+            source,
+            stamp,
+            tell,
+        };
+        let image = fetch.run();
+        if !matches!(&image, Err(error) if error.cause == Cause::Unreachable) {
+            work.drop_downloads();
+        }
+        image
+    }
+
+    fn cached(&self, source: &Source) -> Result<Option<Image>> {
+        let name = source.origin.to_string();
+        let mut records = self.store.records()?.into_iter();
+        let record = match &source.pin {
+            Some(pin) => records.find(|record| record.digest == *pin),
+            None => match records.find(|record| record.is_current && record.name == name) {
+                Some(record) if record.stamp == stamp(&source.origin)? => Some(record),
+                _ => None,
+            },
+        };
+        match record {
+            Some(record) => self.store.open(&Record { name, ..record }),
+            None => Ok(None),
+        }
+    }
+}
+
+/// Text that changes when a local source does.
+fn stamp(origin: &Origin) -> Result<Option<String>> {
+    match origin {
+        Origin::File { path, .. } => archive::stamp(path).map(Some),
+        _ => Ok(None),
+    }
+}
+
+/// What a source means among the cached images.
+fn named(all: &[Listed], source: &Source) -> Vec<Listed> {
+    let name = source.origin.to_string();
+    let is_meant = |it: &&Listed| match &source.pin {
+        Some(pin) => it.digest == *pin,
+        None => it.name == name,
+    };
+    all.iter().filter(is_meant).cloned().collect()
+}

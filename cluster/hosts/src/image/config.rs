@@ -1,0 +1,172 @@
+//! The configuration of an image: how it is run, and which layers it has.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use super::manifest::{Platform, for_others, parse};
+use super::{Cause, Result};
+
+/// Twice what Docker can run.
+const MOST_LAYERS: usize = 256;
+
+/// What an image says about running it. What it leaves out or empty is empty or `None` here.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Config {
+    /// Names and values, in the image's order.
+    pub env: Vec<(String, String)>,
+    /// The program and its first arguments.
+    pub entrypoint: Vec<String>,
+    /// Further arguments, or the program if there is no entry point.
+    pub command: Vec<String>,
+    /// `user` or `user:group`, as names or numbers.
+    pub user: Option<String>,
+    /// Where the program starts.
+    pub working_dir: Option<String>,
+    /// The directories that hold its data, sorted.
+    pub volumes: Vec<String>,
+    /// As the image writes it: `SIGINT`, `INT` or `2`.
+    pub stop_signal: Option<String>,
+    /// A program with arguments that succeeds while the server is well.
+    pub health_check: Option<Vec<String>>,
+    /// The exposed TCP ports, ascending.
+    pub tcp_ports: Vec<u16>,
+}
+
+#[derive(Deserialize)]
+struct Raw {
+    #[serde(flatten)]
+    platform: Platform,
+    config: Option<RawConfig>,
+    rootfs: RawLayers,
+}
+
+#[derive(Deserialize)]
+struct RawLayers {
+    diff_ids: Option<Vec<String>>,
+}
+
+/// Docker writes `null` for what is not set.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct RawConfig {
+    env: Option<Vec<String>>,
+    entrypoint: Option<Vec<String>>,
+    cmd: Option<Vec<String>>,
+    user: Option<String>,
+    working_dir: Option<String>,
+    volumes: Option<BTreeMap<String, IgnoredAny>>,
+    stop_signal: Option<String>,
+    healthcheck: Option<RawCheck>,
+    exposed_ports: Option<BTreeMap<String, IgnoredAny>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct RawCheck {
+    test: Option<Vec<String>>,
+}
+
+/// The digests of the uncompressed layers, of which the manifest names `layers`.
+///
+/// # Errors
+/// The image cannot be run on this machine, or has too many layers.
+pub(super) fn diff_ids(bytes: &[u8], layers: usize) -> Result<Vec<String>> {
+    let raw: Raw = parse("configuration", bytes)?;
+    let diff_ids = raw.rootfs.diff_ids.unwrap_or_default();
+    let listed = diff_ids.len();
+    if !raw.platform.fits() {
+        Err(for_others([&raw.platform]))
+    } else if layers > MOST_LAYERS {
+        let words = format!("it has {layers} layers, more than the limit of {MOST_LAYERS}");
+        Err(Cause::Content.because(words))
+    } else if layers != listed {
+        let words = format!("its manifest has {layers} layers, its configuration {listed}");
+        Err(Cause::Content.because(words))
+    } else {
+        Ok(diff_ids)
+    }
+}
+
+impl Config {
+    pub(super) fn parse(bytes: &[u8]) -> Result<Config> {
+        let raw: Raw = parse("configuration", bytes)?;
+        let raw = raw.config.unwrap_or_default();
+        let said = |text: Option<String>| text.filter(|text| !text.is_empty());
+        let env = raw.env.iter().flatten();
+        let env = env.filter_map(|line| line.split_once('='));
+        let ports = raw.exposed_ports.unwrap_or_default().into_keys();
+        let mut tcp_ports: Vec<u16> = ports
+            .filter_map(|port| port.trim_end_matches("/tcp").parse().ok())
+            .collect();
+        tcp_ports.sort_unstable();
+        tcp_ports.dedup();
+        Ok(Config {
+            env: env.map(|(key, value)| (key.into(), value.into())).collect(),
+            entrypoint: raw.entrypoint.unwrap_or_default(),
+            command: raw.cmd.unwrap_or_default(),
+            user: said(raw.user),
+            working_dir: said(raw.working_dir),
+            volumes: raw.volumes.unwrap_or_default().into_keys().collect(),
+            stop_signal: said(raw.stop_signal),
+            health_check: raw.healthcheck.and_then(|check| program(&check.test?)),
+            tcp_ports,
+        })
+    }
+}
+
+fn program(test: &[String]) -> Option<Vec<String>> {
+    match test.split_first()? {
+        (_, []) => None,
+        (kind, words) if kind == "CMD" => Some(words.to_vec()),
+        (kind, words) if kind == "CMD-SHELL" => {
+            Some(vec!["/bin/sh".into(), "-c".into(), words.join(" ")])
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn config(config: Value) -> Config {
+        let all = json!({"config": config, "rootfs": {}});
+        Config::parse(all.to_string().as_bytes()).unwrap()
+    }
+
+    #[test]
+    fn what_an_image_says_is_ready_to_use() {
+        let config = config(json!({
+            "Env": ["A=b=c", "D="],
+            "ExposedPorts": {"10000/tcp": {}, "53/udp": {}, "80": {}, "80/tcp": {}},
+            "Healthcheck": {"Test": ["CMD-SHELL", "kv ping || exit 1"], "Interval": 5},
+            "Volumes": {"/data": {}},
+        }));
+        let env = [("A".into(), "b=c".into()), ("D".into(), String::new())];
+        assert_eq!(config.env, env);
+        assert_eq!(config.tcp_ports, [80, 10000]);
+        assert_eq!(config.volumes, ["/data"]);
+        let check = config.health_check.unwrap();
+        assert_eq!(check, ["/bin/sh", "-c", "kv ping || exit 1"]);
+    }
+
+    #[test]
+    fn null_and_empty_say_nothing() {
+        let nothing = json!({"Env": null, "User": "", "Healthcheck": {"Test": ["NONE"]}});
+        assert_eq!(config(nothing), Config::default());
+        assert_eq!(config(Value::Null), Config::default());
+    }
+
+    #[test]
+    fn images_that_cannot_be_run_are_refused() {
+        let refusal = |text: &str, layers| diff_ids(text.as_bytes(), layers).unwrap_err().words;
+        let foreign = r#"{"os": "linux", "architecture": "sparc", "rootfs": {}}"#;
+        assert!(refusal(foreign, 0).ends_with("only for linux/sparc"));
+        assert!(refusal(r#"{"rootfs": {}}"#, 1).ends_with("its configuration 0"));
+        assert!(refusal(r#"{"rootfs": {}}"#, 257).ends_with("limit of 256"));
+    }
+}

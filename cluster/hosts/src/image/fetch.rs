@@ -1,0 +1,61 @@
+//! Brings an image from its source into the cache.
+
+use super::archive::Archive;
+use super::config::diff_ids;
+use super::source::{Origin, Source};
+use super::store::{Record, Store, Work};
+use super::stream::{Blob, digest_of};
+use super::unpack::unpack;
+use super::{Cause, Image, Result, Tell};
+
+/// One attempt to get an image.
+pub(super) struct Fetch<'a> {
+    pub store: &'a Store,
+    pub work: &'a Work,
+    pub source: &'a Source,
+    /// The state of the source before it is read.
+    pub stamp: Option<String>,
+    pub tell: Tell<'a>,
+}
+
+impl Fetch<'_> {
+    pub fn run(&self) -> Result<Image> {
+        let scratch = self.work.scratch();
+        let (config, layers) = match &self.source.origin {
+            Origin::File { path, tag } => Archive::open(path, &scratch)?.image(tag.as_deref())?,
+            _ => return Err(Cause::Refused.because("only files and layouts can be read")),
+        };
+        self.add(digest_of(&config), &config, layers.len(), || Ok(layers))
+    }
+
+    /// `layers` is called only if the cache does not have the image under another name.
+    fn add(
+        &self,
+        digest: String,
+        config: &[u8],
+        count: usize,
+        layers: impl FnOnce() -> Result<Vec<Blob>>,
+    ) -> Result<Image> {
+        if self.source.pin.as_ref().is_some_and(|pin| *pin != digest) {
+            return Err(Cause::Refused.because(format!(
+                "the cache has no image with that digest, and the source now holds {digest}"
+            )));
+        }
+        let diff_ids = diff_ids(config, count)?;
+        let id = digest_of(config);
+        let held = self.store.hold(&id)?;
+        if held.is_none() {
+            let unpacked = unpack(&layers()?, &diff_ids, &self.work.root(), self.tell)?;
+            self.work.drop_downloads();
+            self.work.complete(config, unpacked)?;
+        }
+        let record = Record {
+            name: self.source.origin.to_string(),
+            digest,
+            id,
+            is_current: self.source.pin.is_none(),
+            stamp: self.stamp.clone(),
+        };
+        self.store.add(record, self.work)
+    }
+}

@@ -1,0 +1,244 @@
+//! Streams of bytes: their digests, their compression and their limits.
+
+use std::cell::Cell;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
+use std::path::PathBuf;
+
+use flate2::bufread::MultiGzDecoder;
+use paxosctl_text::clip;
+use ring::digest::{Context, SHA256};
+use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
+use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
+
+use super::{Cause, Result};
+
+/// The most that an image may take, packed or unpacked.
+pub(super) const MOST_BYTES: u64 = 32 << 30;
+pub(super) const TOO_LARGE: &str = "it is larger than the limit of 32 GiB";
+/// The most files, directories and links in all layers together.
+const MOST_ENTRIES: u64 = 2_000_000;
+/// The most that names and attributes of one entry may take. They are read into memory.
+const MOST_HEADER_BYTES: u64 = 1 << 20;
+/// The most that a manifest, a configuration or another JSON document may take.
+const MOST_DOCUMENT_BYTES: u64 = 16 << 20;
+
+pub(super) const BUFFER_BYTES: usize = 128 << 10;
+
+/// `sha256:…`, as manifests name these bytes.
+pub fn digest_of(bytes: &[u8]) -> String {
+    let mut digest = Digest::new();
+    digest.add(bytes);
+    digest.text()
+}
+
+/// The digits of a digest, which are safe as a file name and in a URL.
+pub(super) fn hex_of(digest: &str) -> Result<&str> {
+    let is_hex = |hex: &&str| hex.bytes().all(|c| matches!(c, b'0'..=b'9' | b'a'..=b'f'));
+    let hex = digest.strip_prefix("sha256:").filter(is_hex);
+    hex.filter(|hex| hex.len() == 64).ok_or_else(|| {
+        Cause::Content.because(format!("`{}` is no SHA-256 digest", clip(digest, 80)))
+    })
+}
+
+pub(super) struct Digest(Context);
+
+impl Digest {
+    pub fn new() -> Digest {
+        Digest(Context::new(&SHA256))
+    }
+
+    pub fn add(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    pub fn text(self) -> String {
+        let sum = self.0.finish();
+        let hex = sum.as_ref().iter().map(|byte| format!("{byte:02x}"));
+        format!("sha256:{}", hex.collect::<String>())
+    }
+}
+
+/// A part of a file.
+#[derive(Debug, Clone)]
+pub(super) struct Blob {
+    pub path: PathBuf,
+    pub offset: u64,
+    pub size_bytes: u64,
+}
+
+impl Blob {
+    pub fn open(&self) -> io::Result<impl Read + use<>> {
+        let mut file = File::open(&self.path)?;
+        file.seek(SeekFrom::Start(self.offset))?;
+        Ok(file.take(self.size_bytes))
+    }
+}
+
+/// Shows all that is read to a function, which can end the reading with an error.
+pub(super) struct Watched<R, F>(pub R, pub F);
+
+impl<R: Read, F: FnMut(&[u8]) -> io::Result<()>> Read for Watched<R, F> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.0.read(buffer)?;
+        (self.1)(&buffer[..length])?;
+        Ok(length)
+    }
+}
+
+impl<R: Seek, F> Seek for Watched<R, F> {
+    fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
+        self.0.seek(to)
+    }
+}
+
+/// Counts what is read of the tar archives of one image, and fails beyond the limits.
+#[derive(Default)]
+pub(super) struct Limits {
+    bytes: Cell<u64>,
+    entries: Cell<u64>,
+    /// Where the header that is being read began.
+    header: Cell<Option<u64>>,
+}
+
+impl Limits {
+    pub fn watch<R>(&self, reader: R) -> Watched<R, impl FnMut(&[u8]) -> io::Result<()>> {
+        Watched(reader, |bytes: &[u8]| self.count(bytes.len() as u64))
+    }
+
+    fn count(&self, bytes: u64) -> io::Result<()> {
+        let bytes = self.bytes.get() + bytes;
+        self.bytes.set(bytes);
+        match self.header.get() {
+            _ if bytes > MOST_BYTES => Err(io::Error::other(TOO_LARGE)),
+            Some(start) if bytes - start > MOST_HEADER_BYTES => Err(io::Error::other(
+                "the name and attributes of a file are longer than the limit of 1 MiB",
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// The next entry of an archive that is read through [`Limits::watch`]. The one before it must
+    /// have been read to its end, unless the archive can seek.
+    pub fn next<'a, R: Read>(
+        &self,
+        entries: &mut tar::Entries<'a, R>,
+    ) -> io::Result<Option<tar::Entry<'a, R>>> {
+        self.header.set(Some(self.bytes.get()));
+        let entry = entries.next().transpose()?;
+        self.header.set(None);
+        let Some(entry) = entry else { return Ok(None) };
+        self.entries.set(self.entries.get() + 1);
+        if self.entries.get() > MOST_ENTRIES {
+            return Err(io::Error::other(
+                "it has more files than the limit of 2,000,000",
+            ));
+        }
+        if entry.size() > MOST_BYTES - self.bytes.get() {
+            return Err(io::Error::other(TOO_LARGE));
+        }
+        // The holes of a sparse file are written without being read.
+        if entry.header().entry_type().is_gnu_sparse() {
+            self.count(entry.size())?;
+        }
+        Ok(Some(entry))
+    }
+}
+
+/// All of a JSON document.
+pub(super) fn document(reader: impl Read) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let length = reader
+        .take(MOST_DOCUMENT_BYTES + 1)
+        .read_to_end(&mut bytes)?;
+    match length as u64 > MOST_DOCUMENT_BYTES {
+        true => Err(io::Error::other("it is larger than the limit of 16 MiB")),
+        false => Ok(bytes),
+    }
+}
+
+pub(super) enum Compression {
+    Gzip,
+    Zstd,
+}
+
+/// By the first bytes, because media types are often wrong and archives have none.
+pub(super) fn compression(reader: &mut impl BufRead) -> io::Result<Option<Compression>> {
+    Ok(match reader.fill_buf()? {
+        [0x1f, 0x8b, ..] => Some(Compression::Gzip),
+        [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
+            Some(Compression::Zstd)
+        }
+        _ => None,
+    })
+}
+
+/// The stream without its compression, if it has one.
+pub(super) fn decompressed<'a>(reader: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
+    let mut reader = BufReader::with_capacity(BUFFER_BYTES, reader);
+    Ok(match compression(&mut reader)? {
+        Some(Compression::Gzip) => Box::new(MultiGzDecoder::new(reader)),
+        Some(Compression::Zstd) => Box::new(Frames(reader, FrameDecoder::new())),
+        None => Box::new(reader),
+    })
+}
+
+/// Decodes zstd of any number of frames. Podman's `zstd:chunked` has one for each file, and frames
+/// that are to be skipped.
+struct Frames<R>(R, FrameDecoder);
+
+impl<R: BufRead> Read for Frames<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let Frames(source, decoder) = self;
+        while decoder.can_collect() == 0 {
+            if !decoder.is_finished() {
+                let one = BlockDecodingStrategy::UptoBlocks(1);
+                let decoded = decoder.decode_blocks(&mut *source, one);
+                decoded.map_err(io::Error::other)?;
+            } else if source.fill_buf()?.is_empty() {
+                return Ok(0);
+            } else {
+                match decoder.reset(&mut *source) {
+                    Err(FrameDecoderError::ReadFrameHeaderError(
+                        ReadFrameHeaderError::SkipFrame { length, .. },
+                    )) => {
+                        io::copy(&mut source.take(length.into()), &mut io::sink())?;
+                    }
+                    other => other.map_err(io::Error::other)?,
+                }
+            }
+        }
+        decoder.read(buffer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ruzstd::encoding::{CompressionLevel, compress_to_vec};
+
+    use super::*;
+
+    #[test]
+    fn digests_are_sha256() {
+        let known = "sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
+        assert_eq!(digest_of(b"abc"), known);
+        assert_eq!(hex_of(known).unwrap(), &known[7..]);
+        assert!(hex_of(&known.replace("ba7", "../")).is_err());
+    }
+
+    #[test]
+    fn all_frames_of_zstd_are_read() {
+        let frame = |text: &[u8]| compress_to_vec(text, CompressionLevel::Fastest);
+        let skipped = vec![0x50, 0x2a, 0x4d, 0x18, 2, 0, 0, 0, 7, 7];
+        let frames = [frame(b"one "), skipped.clone(), frame(b"two"), skipped].concat();
+        let read = |bytes| decompressed(bytes).and_then(document);
+        assert_eq!(read(&frames[..]).unwrap(), b"one two");
+        assert!(read(&frames[..8]).is_err());
+    }
+
+    #[test]
+    fn an_endless_document_is_refused() {
+        let error = document(io::repeat(b' ')).unwrap_err();
+        assert!(error.to_string().contains("16 MiB"), "{error}");
+    }
+}

@@ -1,0 +1,234 @@
+//! The directory into which layers are unpacked, and out of which nothing leads.
+//!
+//! Symbolic links of the image are resolved here, with the tree as the root, and the kernel gets only
+//! paths without them. That is enough because no other process writes in the tree.
+
+use std::collections::{BTreeMap, HashSet};
+use std::ffi::OsStr;
+use std::fs::{self, File, Permissions};
+use std::io::{self, BufWriter, ErrorKind, Read};
+use std::ops::Bound;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Component, Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use tar::{Entry, EntryType};
+
+use super::Owner;
+use super::stream::BUFFER_BYTES;
+
+/// As many as Linux follows in one path.
+const MOST_LINKS: u32 = 40;
+/// Removing a tree takes an open file for each level.
+const MOST_LEVELS: usize = 200;
+
+/// Paths are relative to the root, and lead through no symbolic link.
+pub(super) struct Tree {
+    root: PathBuf,
+    owners: BTreeMap<PathBuf, (u32, u32)>,
+    /// What the current layer wrote, and the directories above. Its own whiteouts spare these.
+    fresh: HashSet<PathBuf>,
+}
+
+impl Tree {
+    pub fn create(root: &Path) -> io::Result<Tree> {
+        make_directory(root)?;
+        Ok(Tree {
+            root: root.into(),
+            owners: BTreeMap::new(),
+            fresh: HashSet::new(),
+        })
+    }
+
+    pub fn begin_layer(&mut self) {
+        self.fresh.clear();
+    }
+
+    pub fn owners(self) -> Vec<Owner> {
+        let owner = |(path, (uid, gid))| Owner {
+            path: Path::new("/").join::<PathBuf>(path),
+            uid,
+            gid,
+        };
+        self.owners.into_iter().map(owner).collect()
+    }
+
+    /// Applies an entry of a layer, as "Image Layer Filesystem Changeset" of the OCI specification says.
+    pub fn apply(&mut self, entry: &mut Entry<impl Read>) -> io::Result<()> {
+        if entry.header().entry_type().is_pax_global_extensions() {
+            return Ok(());
+        }
+        let path = self.locate(&entry.path()?)?;
+        let name = path.file_name().unwrap_or_default().as_bytes();
+        match name.strip_prefix(b".wh.") {
+            Some(b".wh..opq") => self.hide_below(&path.with_file_name("")),
+            Some(b"" | b"." | b"..") => Err(io::Error::other("the whiteout names no file")),
+            Some(name) => self.hide(&path.with_file_name(OsStr::from_bytes(name))),
+            None => self.write(path, entry),
+        }
+    }
+
+    fn write(&mut self, path: PathBuf, entry: &mut Entry<impl Read>) -> io::Result<()> {
+        let header = entry.header();
+        let kind = header.entry_type();
+        // Some programs leave these fields blank.
+        let id = |id: io::Result<u64>| u32::try_from(id.unwrap_or(0)).map_err(io::Error::other);
+        let mut owner = (id(header.uid())?, id(header.gid())?);
+        let modified = Duration::from_secs(header.mtime().unwrap_or(0).min(u32::MAX.into()));
+        let mode = header.mode()? & 0o1777;
+        let target = entry.link_name()?.unwrap_or_default().into_owned();
+        let is_directory = kind.is_dir() || (kind.is_file() && entry.path_bytes().ends_with(b"/"));
+        if path.as_os_str().is_empty() && !is_directory {
+            return Err(io::Error::other("the root must be a directory"));
+        }
+
+        self.make_parents(&path)?;
+        let real = self.root.join(&path);
+        let stays = is_directory && self.is_directory(&path);
+        if !stays {
+            self.remove(&path)?;
+        }
+        match kind {
+            _ if is_directory => {
+                if !stays {
+                    fs::create_dir(&real)?;
+                }
+                // Later layers write in it, and `rm -r` must be able to remove the cache.
+                fs::set_permissions(&real, Permissions::from_mode(mode | 0o700))?;
+            }
+            EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
+                let file = File::create_new(&real)?;
+                let mut file = BufWriter::with_capacity(BUFFER_BYTES, file);
+                io::copy(entry, &mut file)?;
+                let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
+                file.set_permissions(Permissions::from_mode(mode | 0o400))?;
+                file.set_modified(UNIX_EPOCH + modified)?;
+            }
+            EntryType::Symlink => symlink(target, &real)?,
+            EntryType::Link => {
+                let target = self.locate(&target)?;
+                // Of a symbolic link this links the link, not what it names.
+                fs::hard_link(self.root.join(&target), &real)?;
+                owner = self.owners.get(&target).copied().unwrap_or_default();
+            }
+            // Devices and pipes.
+            _ => return Ok(()),
+        }
+        match owner {
+            (0, 0) => self.owners.remove(&path),
+            _ => self.owners.insert(path.clone(), owner),
+        };
+        self.fresh.insert(path);
+        Ok(())
+    }
+
+    /// Where a name of the archive lies. A link at its end is not followed.
+    fn locate(&self, name: &Path) -> io::Result<PathBuf> {
+        if name.components().any(|part| part == Component::ParentDir) {
+            return Err(io::Error::other("`..` could lead out of the image"));
+        }
+        let mut path = PathBuf::new();
+        if let (Some(parent), Some(last)) = (name.parent(), name.file_name()) {
+            self.walk(&mut path, parent, &mut 0)?;
+            path.push(last);
+        }
+        match path.components().count() > MOST_LEVELS {
+            true => Err(io::Error::other(format!(
+                "it lies deeper than the limit of {MOST_LEVELS} directories"
+            ))),
+            false => Ok(path),
+        }
+    }
+
+    /// Moves `at` along `way`, as the kernel would after `chroot`.
+    fn walk(&self, at: &mut PathBuf, way: &Path, links: &mut u32) -> io::Result<()> {
+        for part in way.components() {
+            match part {
+                Component::RootDir => at.clear(),
+                Component::ParentDir => drop(at.pop()),
+                Component::CurDir | Component::Prefix(_) => {}
+                Component::Normal(name) => match fs::read_link(self.root.join(&at).join(name)) {
+                    Ok(_) if *links == MOST_LINKS => {
+                        return Err(io::Error::other("symbolic links lead in a circle"));
+                    }
+                    Ok(target) => {
+                        *links += 1;
+                        self.walk(at, &target, links)?;
+                    }
+                    Err(error) if is_absent(&error) || error.kind() == ErrorKind::InvalidInput => {
+                        at.push(name);
+                    }
+                    Err(error) => return Err(error),
+                },
+            }
+        }
+        Ok(())
+    }
+
+    fn is_directory(&self, path: &Path) -> bool {
+        fs::symlink_metadata(self.root.join(path)).is_ok_and(|about| about.is_dir())
+    }
+
+    /// A layer need not list the directories above its files.
+    fn make_parents(&mut self, path: &Path) -> io::Result<()> {
+        let Some(parent) = path.parent() else {
+            return Ok(());
+        };
+        if !self.is_directory(parent) {
+            self.make_parents(parent)?;
+            make_directory(&self.root.join(parent))?;
+        }
+        for above in parent.ancestors() {
+            if !self.fresh.insert(above.into()) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes what lower layers have at and below `path`.
+    fn hide(&mut self, path: &Path) -> io::Result<()> {
+        match self.fresh.contains(path) {
+            true => self.hide_below(path),
+            false => self.remove(path),
+        }
+    }
+
+    fn hide_below(&mut self, path: &Path) -> io::Result<()> {
+        if !self.is_directory(path) {
+            return Ok(());
+        }
+        let children = fs::read_dir(self.root.join(path))?;
+        let children = children.map(|child| Ok(path.join(child?.file_name())));
+        let children: Vec<PathBuf> = children.collect::<io::Result<_>>()?;
+        children.iter().try_for_each(|child| self.hide(child))
+    }
+
+    fn remove(&mut self, path: &Path) -> io::Result<()> {
+        let real = self.root.join(path);
+        match fs::symlink_metadata(&real) {
+            Ok(about) if about.is_dir() => fs::remove_dir_all(real)?,
+            Ok(_) => fs::remove_file(real)?,
+            Err(error) if is_absent(&error) => return Ok(()),
+            Err(error) => return Err(error),
+        }
+        let from_here = (Bound::Included(path), Bound::Unbounded);
+        let owned = self.owners.range::<Path, _>(from_here).map(|(key, _)| key);
+        let gone = owned.take_while(|key| key.starts_with(path));
+        for key in gone.cloned().collect::<Vec<_>>() {
+            self.owners.remove(&key);
+        }
+        Ok(())
+    }
+}
+
+fn is_absent(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
+}
+
+/// With the same mode under every umask.
+fn make_directory(path: &Path) -> io::Result<()> {
+    fs::create_dir(path)?;
+    fs::set_permissions(path, Permissions::from_mode(0o755))
+}

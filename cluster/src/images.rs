@@ -1,0 +1,146 @@
+//! Gets container images into the user's cache, while a person sees how far that is.
+
+use std::path::Path;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+use std::{fs, thread};
+
+use indicatif::{DecimalBytes, ProgressBar, ProgressStyle};
+use paxosctl_chaos::report::plain;
+use paxosctl_hosts::image::{Cache, Cause, Image, ImageError, Progress, Source};
+
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::output::{Stream, in_ci, note};
+
+/// How often a bar is drawn and Ctrl-C is looked for while nothing moves.
+const TICK: Duration = Duration::from_millis(100);
+
+/// The image that `typed` names, with paths relative to the directory `beside`. Shows progress on
+/// standard error, unless the image is cached.
+///
+/// # Errors
+/// [`Failure::Usage`] if the text names no image, [`Failure::Cluster`] if it cannot be had, and
+/// [`Failure::Interrupted`] if a signal came that this process handles.
+pub fn get(typed: &str, beside: &Path) -> Result<Image, Failure> {
+    shown(typed, beside, Cache::get)
+}
+
+/// The same, but as its source has it now.
+///
+/// # Errors
+/// As for [`get`].
+pub fn pull(typed: &str, beside: &Path) -> Result<Image, Failure> {
+    shown(typed, beside, Cache::pull)
+}
+
+impl From<ImageError> for Failure {
+    fn from(error: ImageError) -> Failure {
+        match error.cause {
+            Cause::Name => Failure::Usage(error.to_string()),
+            _ => Failure::Cluster(error.to_string()),
+        }
+    }
+}
+
+type Obtain = fn(&Cache, &Source, &(dyn Fn(Progress) + Sync)) -> Result<Image, ImageError>;
+
+fn shown(typed: &str, beside: &Path, obtain: Obtain) -> Result<Image, Failure> {
+    let (cache, source) = (Cache::of_user()?, Source::parse(typed, beside)?);
+    let (tell, told) = mpsc::channel();
+    // After a signal the thread ends with the process. The cache is made to survive that.
+    let worker = thread::spawn(move || obtain(&cache, &source, &|step| _ = tell.send(step)));
+    if let Ok(first) = told.recv() {
+        let interrupt = match handles_ctrl_c() {
+            true => Interrupt::install()?,
+            false => Interrupt::default(),
+        };
+        let mut display = Display::new(typed);
+        display.show(first);
+        loop {
+            interrupt.check()?;
+            match told.recv_timeout(TICK) {
+                Ok(step) => display.show(step),
+                Err(RecvTimeoutError::Timeout) => display.bar.tick(),
+                Err(RecvTimeoutError::Disconnected) => break,
+            }
+        }
+    }
+    let image = worker.join();
+    Ok(image.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?)
+}
+
+/// If it does not, Ctrl-C ends the process. A handler installed here would outlast the pull, and
+/// swallow later signals.
+fn handles_ctrl_c() -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
+    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    mask.is_some_and(|mask| mask >> (nix::libc::SIGINT - 1) & 1 == 1)
+}
+
+/// A bar where somebody watches, else a line for each stage.
+struct Display {
+    name: String,
+    bar: ProgressBar,
+    stage: &'static str,
+}
+
+impl Display {
+    fn new(typed: &str) -> Display {
+        Display {
+            name: plain(typed),
+            bar: match Stream::Err.is_terminal() && !in_ci() {
+                true => ProgressBar::new(1),
+                false => ProgressBar::hidden(),
+            },
+            stage: "",
+        }
+    }
+
+    fn show(&mut self, progress: Progress) {
+        let (stage, bytes) = match progress {
+            Progress::Waiting => ("waiting for another process that gets it", None),
+            Progress::Reading => ("reading", None),
+            Progress::Downloading {
+                done_bytes,
+                total_bytes,
+            } => ("downloading", Some((done_bytes, total_bytes))),
+            Progress::Unpacking {
+                done_bytes,
+                total_bytes,
+            } => ("unpacking", Some((done_bytes, total_bytes))),
+        };
+        if stage != self.stage {
+            self.stage = stage;
+            self.begin(bytes.map(|(_, total)| total));
+        }
+        self.bar.set_position(bytes.map_or(0, |(done, _)| done));
+    }
+
+    fn begin(&self, total_bytes: Option<u64>) {
+        let words = format!("image {}: {}", self.name, self.stage);
+        if self.bar.is_hidden() {
+            let size = total_bytes.map(|bytes| format!(" {}", DecimalBytes(bytes)));
+            return note(&(words + &size.unwrap_or_default()));
+        }
+        let template = match total_bytes {
+            Some(_) => "{bar:30} {decimal_bytes} of {decimal_total_bytes}  {wide_msg}",
+            None => "{spinner} {wide_msg}",
+        };
+        if let Ok(style) = ProgressStyle::with_template(template) {
+            self.bar.set_style(style.progress_chars("━╸─"));
+        }
+        self.bar.update(|state| {
+            state.set_len(total_bytes.unwrap_or(1));
+            state.set_pos(0);
+        });
+        self.bar.set_message(words);
+    }
+}
+
+impl Drop for Display {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+    }
+}
