@@ -193,7 +193,7 @@ fn faults_of_machines_meet_an_image_and_its_volumes() {
     site.does("up kv.yaml -d --servers 1 --disk breakable");
     site.at(
         "s1",
-        "echo a > /data/synced; sync; echo b > /data/not; echo c > /outside",
+        "echo a > /data/synced; sync /data/synced; echo b > /data/not; echo c > /outside",
     );
     site.does("power-off s1");
     site.does("heal");

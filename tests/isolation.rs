@@ -544,3 +544,22 @@ fn a_machine_that_refuses_says_what_to_change() {
 fn an_ordinary_user_has_hosts_too() {
     all_by_nobody();
 }
+
+#[test]
+fn a_host_keeps_its_boot_id_and_the_next_one_has_another() {
+    const FILE: &str = "/proc/sys/kernel/random/boot_id";
+    let Some(lan) = Lan::of(1) else { return };
+    let dir = lan.spec(1).dir;
+    let read = |host: &mut paxosctl_hosts::Host| {
+        let pid = shell(host, &dir, &format!("cat {FILE}"));
+        end(host, &dir, pid).1.lines().last().map(str::to_owned)
+    };
+    let mut host = lan.start(1);
+    let first = read(&mut host).expect("an id");
+    assert_eq!((first.len(), read(&mut host).as_ref()), (36, Some(&first)));
+    host.kill();
+    let second = read(&mut lan.start(1)).expect("an id");
+    let machine = std::fs::read_to_string(FILE).expect("an id");
+    let all = BTreeSet::from([&*first, &second, machine.trim()]);
+    assert_eq!(all.len(), 3, "{all:?}");
+}

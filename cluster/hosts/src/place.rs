@@ -1,6 +1,7 @@
 //! The file system of a host: the machine's own, which can be read, with private directories and files
 //! in some places.
 
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::fmt::Write;
 use std::fs::{self, File, Permissions};
@@ -109,6 +110,7 @@ pub(super) fn make(
         }
     }
     make_files(setup)?;
+    make_boot_id()?;
     umask(before);
     Ok(covered)
 }
@@ -284,16 +286,13 @@ fn make_devices(machine: &File) -> Result<(), Trouble> {
 fn make_files(setup: &Setup) -> Result<(), Trouble> {
     let mut hosts = "127.0.0.1\tlocalhost\n".to_owned();
     // Programs that ask for the name of an address get the first.
-    let own = setup
-        .image
-        .as_ref()
-        .and_then(|image| image.hostname.clone());
-    for (name, address) in own
-        .map(|name| (name, setup.address))
-        .iter()
-        .chain(&setup.names)
-    {
-        let _ = writeln!(hosts, "{address}\t{name}");
+    let own = setup.image.iter().flat_map(|image| image.hostname.clone());
+    let own = own.map(|name| (name, setup.address));
+    let mut written = BTreeSet::new();
+    for (name, address) in own.chain(setup.names.clone()) {
+        if written.insert((name.clone(), address)) {
+            let _ = writeln!(hosts, "{address}\t{name}");
+        }
     }
     let (user, group) = (geteuid(), getegid());
     let mut passwd = b"root:x:0:0:root:/root:/bin/sh\n".to_vec();
@@ -308,6 +307,22 @@ fn make_files(setup: &Setup) -> Result<(), Trouble> {
     private_file("resolv.conf", b"")?;
     private_file("passwd", &passwd)?;
     private_file("group", groups.as_bytes())
+}
+
+/// A new host is a machine that has just started. Stores such as LMDB trust what was never synced as long as this id
+/// stays the same, so with the machine's they would be accused of what a power cut took.
+fn make_boot_id() -> Result<(), Trouble> {
+    let (random, own) = (
+        Path::new("/proc/sys/kernel/random"),
+        Path::new("/dev/boot_id"),
+    );
+    let failed = |error| Trouble::io(Step::File, "boot_id", &error);
+    let Ok(id) = fs::read(random.join("uuid")) else {
+        return Ok(());
+    };
+    fs::write(own, id).map_err(failed)?;
+    bind(own, &random.join("boot_id"))?;
+    fs::remove_file(own).map_err(failed)
 }
 
 /// Puts a private file in the place of one in `/etc`.

@@ -98,6 +98,9 @@ pub struct CrashArgs {
     /// So many servers, which lose their power at the same time, or one while the others are killed
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
     pub servers: Option<u16>,
+    /// Try up to N disks at the same time [default: four per processor core]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub jobs: Option<u16>,
     /// The digest that the name of an image is to mean, as a report says it; may be repeated
     #[arg(long = "image", value_name = "NAME@DIGEST")]
     pub images: Vec<String>,

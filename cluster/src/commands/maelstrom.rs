@@ -35,6 +35,7 @@ pub fn test(typed: MaelstromArgs, clusters: Clusters) -> Result<Exit, Failure> {
         .and_then(|()| private::write(&path, &text))
         .map_err(|error| Failure::file("write", &path, error))?;
     let typed = RunArgs {
+        images: Vec::new(),
         plans: vec![path],
         seed: typed.seed,
         runs: typed.test_count,

@@ -295,7 +295,6 @@ impl Map {
             .filter_map(|place| Some((place.name.clone(), address(place)?)))
             .collect();
         names.extend(own);
-        names.dedup();
         Some(HostSpec {
             names,
             dirs: (self.servers.iter())

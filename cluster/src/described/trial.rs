@@ -130,11 +130,9 @@ impl Trial {
             let data = self.system.map.data(&server.name);
             let put = empty(&data).and_then(|()| files.write(&data));
             put.map_err(|error| StartError::File(data, error))?;
-            if server.instance.is_some() {
-                // Its volumes are other directories now.
-                server.sandbox.host.end();
-                server.renew_host(&self.system.map, &self.system.network)?;
-            }
+            // As after a power cut: nothing is left in its memory, and it has another boot id.
+            server.sandbox.host.end();
+            server.renew_host(&self.system.map, &self.system.network)?;
         }
         self.system.has_lived();
         Ok(())

@@ -168,6 +168,7 @@ impl Nodes {
             let down = silent.iter().find(|&&place| !self.nodes[place].is_up());
             if let Some(&place) = down {
                 return Err(StartError::Ended {
+                    help: None,
                     node: self.names[place].clone(),
                     status: self.last_end(place),
                     last_lines: self.nodes[place].last_words(),

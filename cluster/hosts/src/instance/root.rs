@@ -18,6 +18,7 @@ use super::files::{clear, copy, make_within, within};
 use super::ids::{in_host, map_of_image};
 use super::users::User;
 use super::{Access, Root};
+use crate::disk::set_extra;
 use crate::place::bind;
 use crate::refused::{Step, Trouble};
 use crate::tracer::pretend;
@@ -138,7 +139,9 @@ fn stack(root: &Root) -> io::Result<bool> {
              userxattr,volatile"
         );
         let (kind, flags) = (Some("overlay"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV);
-        let mounted = mount(kind, FILES, kind, flags, Some(&*options));
+        // Without extended attributes Linux mounts it all the same, and fails later.
+        let mounted = set_extra(&work, "user.paxosctl".as_ref(), b"", 0)
+            .and_then(|()| mount(kind, FILES, kind, flags, Some(&*options)));
         // Linux makes it without permissions, which would keep people from removing the run.
         let _ = fs::set_permissions(work.join("work"), Permissions::from_mode(0o700));
         if mounted.is_ok() {

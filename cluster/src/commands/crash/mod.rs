@@ -106,9 +106,10 @@ pub fn crash(typed: CrashArgs) -> Result<Exit, Failure> {
             recorded
         }
     };
+    let cores = thread::available_parallelism().map_or(1, |cores| cores.get());
     let budget = Budget {
         lasts: typed.lasts,
-        jobs: JOBS_A_CORE * thread::available_parallelism().map_or(1, |cores| cores.get()),
+        jobs: typed.jobs.map_or(JOBS_A_CORE * cores, usize::from),
         seed,
     };
     let tried = crash.try_disks(&recorded, budget, &board);

@@ -38,6 +38,12 @@ const SPOKEN: [(&str, &str, &str); 10] = [
     ("rabbitmq", "rabbitmq", "queue"),
 ];
 
+/// For all other images.
+const OWN_CLIENTS: &str = r#"{run: "./client {server:7000}"}
+# clients: {speaks: http, port: 8080, read: "GET /{key}", write: "PUT /{key} {value}"}
+workloads: [register]
+claims: linearizable"#;
+
 /// What makes a system under test of a Compose file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FirstFiles {
@@ -111,21 +117,24 @@ pub(in crate::plan) fn first_files(
         let composed = lowering.nodes_of(&file, &placed, place)?;
         let image = composed.servers.get("s1")?.container.image.as_deref()?;
         let name = name.map_or_else(|| file.project(), str::to_owned);
-        let clients = match SPOKEN.iter().find(|(part, ..)| image.contains(part)) {
-            Some((_, speaks, workload)) => format!("clients: {{speaks: {speaks}}}\nworkloads: [{workload}]"),
-            None => "clients: {run: \"./client {server:7000}\"}\n\
-                     # clients: {speaks: http, port: 8080, read: \"GET /{key}\", write: \"PUT /{key} {value}\"}\n\
-                     workloads: [register]"
-                .to_owned(),
+        let (clients, asked) = match SPOKEN.iter().find(|(part, ..)| image.contains(part)) {
+            Some((_, speaks, workload)) => {
+                let claims = if *speaks == "etcd" { "linearizable" } else { "durable" };
+                let asked = format!("{{speaks: {speaks}}}");
+                (format!("{asked}\nworkloads: [{workload}]\nclaims: {claims}"), asked)
+            }
+            None => (OWN_CLIENTS.to_owned(), "{run: \"./ask {ip}:7000\"}".to_owned()),
         };
         let chosen: Vec<String> = chosen.into_iter().map(quoted).collect();
         let description = format!(
             "version: 1\nname: {}\ncompose: {}\n\n\
              # These services become s1, s2 and so on; the others run beside them.\n\
              servers: [{}]\n\
-             # servers: {{services: [{2}], ready: {{tcp: 7000}}, within: 300s, volumes: [/data], ids: many}}\n\n\
-             # How clients act; `port: 7000` where it is not the usual one.\n{clients}\n\n\
-             # Or durable: what was acknowledged stays, and reads may be stale.\nclaims: linearizable\n",
+             # servers: {{services: [{2}], ready: {asked}, within: 300s, volumes: [/data], ids: many}}\n\
+             # leader: {asked}\n\n\
+             # How clients act, with `port: 7000` if it is not the usual one, and what they are promised: linearizable, or\n\
+             # durable (what was acknowledged stays, and reads may be stale).\n\
+             clients: {clients}\n",
             quoted(&name),
             quoted(&path.display().to_string()),
             chosen.join(", "),
