@@ -9,6 +9,8 @@ pub mod hosts;
 pub mod images;
 pub mod live;
 pub mod machine;
+pub mod puller;
+pub mod registry;
 pub mod saved;
 pub mod second;
 

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::error::some_of;
 use super::fetch::Fetch;
-use super::source::Origin;
+use super::source::{Engine, Origin};
 use super::store::{Record, Store};
 use super::{Cause, Image, ImageError, Progress, Result, Source, Tell, archive, variable};
 
@@ -59,7 +59,8 @@ impl Cache {
     }
 
     /// The image, from the cache if it is there. A name that was pulled stays what it was then; a file
-    /// or an engine's image is read again if it changed.
+    /// or an engine's image is read again if it changed. A name that cannot be pulled is taken from
+    /// a local engine that holds it.
     ///
     /// # Errors
     /// The image cannot be had. The cache has the same images as before.
@@ -137,28 +138,43 @@ impl Cache {
         Ok(found)
     }
 
+    /// A name that no registry hands out may have been built here.
     fn obtain(&self, source: &Source, anew: bool, tell: Tell) -> Result<Image> {
-        let cached = || match anew && source.pin.is_none() {
-            true => Ok(None),
-            false => self.cached(source),
-        };
-        if let Some(image) = cached()? {
-            return Ok(image);
+        if !anew {
+            for source in [source.clone()].into_iter().chain(in_engines(source)) {
+                if let Ok(Some(image)) = self.cached(&source) {
+                    return Ok(image);
+                }
+            }
         }
-        let stamp = stamp(&source.origin)?;
+        self.fetch(source, anew, tell).or_else(|error| {
+            let is_absent = matches!(error.cause, Cause::Refused | Cause::Unreachable);
+            let is_held = |built: &Source| {
+                is_absent && matches!(self.cached(source), Ok(None)) && stamp(&built.origin).is_ok()
+            };
+            match in_engines(source).into_iter().find(is_held) {
+                Some(built) => self.fetch(&built, anew, tell),
+                None => Err(error),
+            }
+        })
+    }
+
+    fn fetch(&self, source: &Source, anew: bool, tell: Tell) -> Result<Image> {
         let work = self.store.work(&source.origin.to_string(), tell)?;
-        // Another process may have got it during the wait.
-        if let Some(image) = cached()? {
+        // Another process may have got it during the wait. A digest means the same image for ever.
+        if (!anew || source.pin.is_some())
+            && let Some(image) = self.cached(source)?
+        {
             return Ok(image);
         }
-        tell(Progress::Reading);
         let fetch = Fetch {
             store: &self.store,
             work: &work,
             source,
-            stamp,
+            stamp: stamp(&source.origin)?,
             tell,
         };
+        tell(Progress::Reading);
         let image = fetch.run();
         if !matches!(&image, Err(error) if error.cause == Cause::Unreachable) {
             work.drop_downloads();
@@ -168,15 +184,16 @@ impl Cache {
 
     fn cached(&self, source: &Source) -> Result<Option<Image>> {
         let name = source.origin.to_string();
-        let mut records = self.store.records()?.into_iter();
-        let record = match &source.pin {
-            Some(pin) => records.find(|record| record.digest == *pin),
-            None => match records.find(|record| record.is_current && record.name == name) {
-                Some(record) if record.stamp == stamp(&source.origin)? => Some(record),
-                _ => None,
-            },
+        let is_fresh = |record: &Record| match stamp(&source.origin) {
+            Ok(stamp) => stamp == record.stamp,
+            // An engine need not run for what was taken from it.
+            Err(error) => error.cause == Cause::Unreachable,
         };
-        match record {
+        let is_meant = |record: &Record| match &source.pin {
+            Some(pin) => record.digest == *pin,
+            None => record.is_current && record.name == name && is_fresh(record),
+        };
+        match self.store.records()?.into_iter().find(is_meant) {
             Some(record) => self.store.open(&Record { name, ..record }),
             None => Ok(None),
         }
@@ -186,17 +203,31 @@ impl Cache {
 /// Text that changes when a local source does.
 fn stamp(origin: &Origin) -> Result<Option<String>> {
     match origin {
+        Origin::Registry(_) => Ok(None),
         Origin::File { path, .. } => archive::stamp(path).map(Some),
-        _ => Ok(None),
+        Origin::Engine(engine, name) => engine.id(name).map(Some),
     }
+}
+
+/// A plain name as the name of an image in each engine.
+fn in_engines(source: &Source) -> Vec<Source> {
+    let (Origin::Registry(name), None) = (&source.origin, &source.pin) else {
+        return Vec::new();
+    };
+    let held = |engine| Source {
+        origin: Origin::Engine(engine, name.clone()),
+        pin: None,
+    };
+    vec![held(Engine::Docker), held(Engine::Podman)]
 }
 
 /// What a source means among the cached images.
 fn named(all: &[Listed], source: &Source) -> Vec<Listed> {
-    let name = source.origin.to_string();
+    let mut names = vec![source.origin.to_string()];
+    names.extend(in_engines(source).iter().map(Source::to_string));
     let is_meant = |it: &&Listed| match &source.pin {
         Some(pin) => it.digest == *pin,
-        None => it.name == name,
+        None => names.contains(&it.name),
     };
     all.iter().filter(is_meant).cloned().collect()
 }

@@ -2,6 +2,9 @@
 
 use super::archive::Archive;
 use super::config::diff_ids;
+use super::download::download;
+use super::manifest::Manifest;
+use super::registry::Registry;
 use super::source::{Origin, Source};
 use super::store::{Record, Store, Work};
 use super::stream::{Blob, digest_of};
@@ -23,9 +26,20 @@ impl Fetch<'_> {
         let scratch = self.work.scratch();
         let (config, layers) = match &self.source.origin {
             Origin::File { path, tag } => Archive::open(path, &scratch)?.image(tag.as_deref())?,
-            _ => return Err(Cause::Refused.because("only files and layouts can be read")),
+            Origin::Engine(engine, name) => {
+                Archive::copy(engine.export(name)?, &scratch)?.image(None)?
+            }
+            Origin::Registry(name) => return self.pull(&Registry::new(name)),
         };
         self.add(digest_of(&config), &config, layers.len(), || Ok(layers))
+    }
+
+    fn pull(&self, registry: &Registry) -> Result<Image> {
+        let (digest, Manifest { config, layers }) =
+            registry.manifest(self.source.pin.as_deref())?;
+        self.add(digest, &config, layers.len(), || {
+            download(registry, &layers, &self.work.downloads(), self.tell)
+        })
     }
 
     /// `layers` is called only if the cache does not have the image under another name.

@@ -6,14 +6,19 @@
 mod archive;
 mod cache;
 mod config;
+mod download;
+mod engine;
 mod error;
 mod fetch;
+mod login;
 mod manifest;
+mod registry;
 mod source;
 mod store;
 mod stream;
 mod tree;
 mod unpack;
+mod web;
 
 use std::fs::File;
 use std::path::PathBuf;

@@ -73,3 +73,6 @@ fn apply(layer: impl Read, tree: &mut Tree, limits: &Limits) -> io::Result<u64> 
     io::copy(&mut archive.into_inner(), &mut io::sink())?;
     Ok(size_bytes)
 }
+
+#[cfg(test)]
+mod tests;

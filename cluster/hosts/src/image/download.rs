@@ -1,0 +1,164 @@
+//! Downloads the layers of an image side by side, and goes on where a download broke off.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::path::Path;
+use std::sync::OnceLock;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::thread;
+use std::time::Duration;
+
+use super::error::in_cache;
+use super::manifest::{Descriptor, check};
+use super::registry::Registry;
+use super::stream::{BUFFER_BYTES, Blob, Digest, MOST_BYTES, TOO_LARGE, Watched, hex_of};
+use super::{Cause, ImageError, Progress, Result, Tell};
+
+const AT_ONCE: usize = 4;
+/// The waits after attempts in a row that brought a layer no further. Then the pull fails.
+const WAITS_MS: [u64; 2] = [200, 1000];
+
+struct Downloads<'a> {
+    registry: &'a Registry<'a>,
+    tell: Tell<'a>,
+    done_bytes: AtomicU64,
+    total_bytes: u64,
+    /// The first failure, which ends the other downloads.
+    failure: OnceLock<ImageError>,
+}
+
+/// Returns the layers as files in `dir`, checked against their digests.
+pub(super) fn download(
+    registry: &Registry,
+    layers: &[Descriptor],
+    dir: &Path,
+    tell: Tell,
+) -> Result<Vec<Blob>> {
+    let blob = |layer: &Descriptor| {
+        Ok(Blob {
+            path: dir.join(hex_of(&layer.digest)?),
+            offset: 0,
+            size_bytes: layer.size,
+        })
+    };
+    let blobs: Vec<Blob> = layers.iter().map(blob).collect::<Result<_>>()?;
+    let sizes = layers.iter().map(|layer| layer.size);
+    if sizes.fold(0, u64::saturating_add) > MOST_BYTES {
+        return Err(Cause::Content.because(TOO_LARGE));
+    }
+    // An image can have the same layer twice.
+    let wanted: BTreeMap<_, _> = layers.iter().map(|it| &it.digest).zip(&blobs).collect();
+    let mut wanted: Vec<_> = wanted.into_iter().collect();
+    wanted.sort_by_key(|(_, blob)| std::cmp::Reverse(blob.size_bytes));
+    let downloads = Downloads {
+        registry,
+        tell,
+        done_bytes: AtomicU64::new(wanted.iter().map(|(_, blob)| length(blob)).sum()),
+        total_bytes: wanted.iter().map(|(_, blob)| blob.size_bytes).sum(),
+        failure: OnceLock::new(),
+    };
+    downloads.advance(0);
+    let next = AtomicUsize::new(0);
+    thread::scope(|scope| {
+        for _ in 0..AT_ONCE {
+            scope.spawn(|| {
+                while downloads.failure.get().is_none()
+                    && let Some((digest, blob)) = wanted.get(next.fetch_add(1, Relaxed))
+                {
+                    if let Err(error) = downloads.layer(digest, blob) {
+                        let _ = downloads.failure.set(error);
+                    }
+                }
+            });
+        }
+    });
+    downloads.failure.into_inner().map_or(Ok(blobs), Err)
+}
+
+/// How many bytes of a layer are there.
+fn length(blob: &Blob) -> u64 {
+    fs::metadata(&blob.path).map_or(0, |about| about.len())
+}
+
+impl Downloads<'_> {
+    fn layer(&self, digest: &str, blob: &Blob) -> Result<()> {
+        let file = File::options().create(true).append(true).open(&blob.path);
+        let file = file.map_err(in_cache(&blob.path))?;
+        let is_resumed = length(blob) > 0;
+        self.complete(digest, blob, &file)?;
+        let mut found = Digest::new();
+        let stored = Watched(
+            blob.open().map_err(in_cache(&blob.path))?,
+            |bytes: &[u8]| {
+                found.add(bytes);
+                Ok(())
+            },
+        );
+        io::copy(&mut { stored }, &mut io::sink()).map_err(in_cache(&blob.path))?;
+        match check(digest, &found.text()) {
+            // What an earlier process left may be what is wrong.
+            Err(_) if is_resumed => {
+                self.empty(blob, &file)?;
+                self.layer(digest, blob)
+            }
+            checked => checked,
+        }
+    }
+
+    fn complete(&self, digest: &str, blob: &Blob, file: &File) -> Result<()> {
+        let (mut furthest, mut waits) = (length(blob), WAITS_MS.iter());
+        while length(blob) < blob.size_bytes {
+            let Err(error) = self.attempt(digest, blob, file) else {
+                continue;
+            };
+            if error.cause != Cause::Unreachable || self.failure.get().is_some() {
+                return Err(error);
+            }
+            if length(blob) > furthest {
+                (furthest, waits) = (length(blob), WAITS_MS.iter());
+            } else {
+                thread::sleep(Duration::from_millis(*waits.next().ok_or(error)?));
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks once for the rest of a layer.
+    fn attempt(&self, digest: &str, blob: &Blob, mut file: &File) -> Result<()> {
+        let response = self.registry.layer(digest, length(blob))?;
+        if response.status() != 206 {
+            self.empty(blob, file)?;
+        }
+        let missing = blob.size_bytes - length(blob);
+        let mut body = response.into_body().into_reader().take(missing);
+        let mut buffer = vec![0; BUFFER_BYTES];
+        let broke_off = |error| {
+            let what = "a download broke off, and the next pull goes on from there";
+            Cause::Unreachable.failed(what, &error)
+        };
+        while body.limit() > 0 {
+            let count = body.read(&mut buffer).map_err(broke_off)?;
+            if count == 0 || self.failure.get().is_some() {
+                return Err(broke_off(io::ErrorKind::UnexpectedEof.into()));
+            }
+            let written = file.write_all(&buffer[..count]);
+            written.map_err(in_cache(&blob.path))?;
+            self.advance(count as u64);
+        }
+        Ok(())
+    }
+
+    fn empty(&self, blob: &Blob, file: &File) -> Result<()> {
+        self.done_bytes.fetch_sub(length(blob), Relaxed);
+        file.set_len(0).map_err(in_cache(&blob.path))
+    }
+
+    fn advance(&self, bytes: u64) {
+        (self.tell)(Progress::Downloading {
+            done_bytes: self.done_bytes.fetch_add(bytes, Relaxed) + bytes,
+            total_bytes: self.total_bytes,
+        });
+    }
+}

@@ -1,0 +1,166 @@
+//! Logins for registries, as `docker login` and `podman login` keep them.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{ErrorKind, Write};
+use std::process::{Command, Stdio};
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use paxosctl_text::clip;
+use serde::Deserialize;
+
+use super::source::HUB;
+use super::{Cause, Result, variable};
+
+/// What Docker calls its own registry in this file, and towards credential helpers.
+const HUB_KEY: &str = "https://index.docker.io/v1/";
+
+/// A secret, which therefore cannot be printed.
+pub(super) enum Login {
+    /// The value of the header `Authorization`, made of user and password.
+    Basic(String),
+    /// An OAuth refresh token, which is exchanged for a token.
+    Identity(String),
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Settings {
+    auths: Option<BTreeMap<String, Saved>>,
+    creds_store: Option<String>,
+    cred_helpers: Option<BTreeMap<String, String>>,
+}
+
+/// An entry of `auths`, or the answer of a credential helper.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Saved {
+    auth: String,
+    #[serde(alias = "Username")]
+    username: String,
+    #[serde(alias = "Secret")]
+    password: String,
+    identitytoken: String,
+}
+
+/// The login for a registry, from the first file that has one.
+///
+/// # Errors
+/// A file or a credential helper that may have it cannot be used.
+pub(super) fn find(registry: &str) -> Result<Option<Login>> {
+    let docker = variable("DOCKER_CONFIG").or_else(|| Some(variable("HOME")? + "/.docker"));
+    let podman = || Some(variable("XDG_RUNTIME_DIR")? + "/containers/auth.json");
+    let files = [
+        docker.map(|dir| dir + "/config.json"),
+        variable("REGISTRY_AUTH_FILE").or_else(podman),
+    ];
+    for path in files.iter().flatten() {
+        let unusable = |why: String| Cause::Refused.because(format!("cannot read {path}: {why}"));
+        let bytes = match fs::read(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            other => other.map_err(|error| unusable(error.to_string()))?,
+        };
+        // The parser's own words may quote a secret.
+        let settings: Settings = serde_json::from_slice(&bytes)
+            .map_err(|error| unusable(format!("line {} is wrong", error.line())))?;
+        if let Some(login) = settings.login(registry)? {
+            return Ok(Some(login));
+        }
+    }
+    Ok(None)
+}
+
+impl Settings {
+    fn login(self, registry: &str) -> Result<Option<Login>> {
+        let helper = entry(self.cred_helpers, registry).or(self.creds_store);
+        let saved = entry(self.auths, registry).and_then(Saved::login);
+        let Some(helper) = helper.filter(|helper| !helper.is_empty()) else {
+            return Ok(saved);
+        };
+        match ask(&helper, if registry == HUB { HUB_KEY } else { registry }) {
+            Ok(None) | Err(_) if saved.is_some() => Ok(saved),
+            answer => answer,
+        }
+    }
+}
+
+/// Keys are hosts, or URLs of them.
+fn entry<T>(entries: Option<BTreeMap<String, T>>, registry: &str) -> Option<T> {
+    let mut entries = entries?;
+    let is_for_it = |key: &String| {
+        let url = key.split_once("://").map(|(_, rest)| rest);
+        match url.and_then(|url| url.split('/').next()).unwrap_or(key) {
+            "index.docker.io" | "registry-1.docker.io" => registry == HUB,
+            host => host == registry,
+        }
+    };
+    let key = entries.keys().find(|key| is_for_it(key))?.clone();
+    entries.remove(registry).or_else(|| entries.remove(&key))
+}
+
+/// `None` if the helper knows no login for the server.
+fn ask(helper: &str, server: &str) -> Result<Option<Login>> {
+    let program = format!("docker-credential-{helper}");
+    let failed = |why: &str| Cause::Refused.because(format!("{program} failed: {why}"));
+    let mut command = Command::new(&program);
+    command.arg("get").stdin(Stdio::piped());
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let output = command.spawn().and_then(|mut child| {
+        // A helper need not read what it is asked.
+        let _ = child
+            .stdin
+            .take()
+            .map(|mut input| write!(input, "{server}"));
+        child.wait_with_output()
+    });
+    let output = output.map_err(|error| failed(&error.to_string()))?;
+    if output.status.success() {
+        let saved = serde_json::from_slice(&output.stdout).map(Saved::login);
+        return saved.map_err(|_| failed("its answer is no login"));
+    }
+    match String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).trim() {
+        words if words.contains("credentials not found") => Ok(None),
+        words => Err(failed(&clip(words, 200))),
+    }
+}
+
+impl Saved {
+    fn login(self) -> Option<Login> {
+        let pair = format!("{}:{}", self.username, self.password);
+        let basic = |encoded: &str| Login::Basic(format!("Basic {encoded}"));
+        Some(match self {
+            _ if !self.identitytoken.is_empty() => Login::Identity(self.identitytoken),
+            _ if self.username == "<token>" => Login::Identity(self.password),
+            _ if !self.auth.is_empty() => basic(self.auth.trim()),
+            _ if !self.password.is_empty() => basic(&BASE64_STANDARD.encode(pair)),
+            _ => return None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_login_is_found_for_its_own_registry_only() {
+        let text = r#"{"auths": {
+            "https://index.docker.io/v1/": {"auth": "aHViOng="},
+            "a.test:5000": {"username": "ann", "password": "x"},
+            "https://b.test": {"auth": "MDAwOg==", "identitytoken": "refresh"},
+            "c.test": {}
+        }}"#;
+        let secret = |registry| {
+            let settings: Settings = serde_json::from_str(text).unwrap();
+            let login = settings.login(registry).unwrap();
+            login.map(|(Login::Basic(secret) | Login::Identity(secret))| secret)
+        };
+        assert_eq!(secret(HUB).unwrap(), "Basic aHViOng=");
+        assert_eq!(secret("a.test:5000").unwrap(), "Basic YW5uOng=");
+        assert_eq!(secret("b.test").unwrap(), "refresh");
+        for other in ["a.test", "c.test", "b.test.evil.test"] {
+            assert_eq!(secret(other), None, "{other}");
+        }
+    }
+}

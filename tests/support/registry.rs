@@ -1,0 +1,234 @@
+//! A registry on loopback and a container engine on a socket, which serve the images of tests.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::TcpListener;
+use std::os::unix::net::UnixListener;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::thread;
+
+use serde_json::{Value, json};
+
+use super::images::{Blobs, INDEX, Packing, TestImage, saved};
+
+#[derive(Debug, Clone)]
+pub struct Request {
+    /// With the query.
+    pub path: String,
+    /// By their names in small letters.
+    headers: BTreeMap<String, String>,
+    pub body: String,
+}
+
+impl Request {
+    /// Empty if there is no such header.
+    pub fn header(&self, name: &str) -> &str {
+        self.headers.get(name).map_or("", String::as_str)
+    }
+
+    fn read(stream: impl Read) -> Option<Request> {
+        let mut reader = BufReader::new(stream);
+        let mut lines = (&mut reader).lines().map_while(Result::ok);
+        let path = lines.next()?.split(' ').nth(1)?.to_owned();
+        let headers = lines.map_while(|line| {
+            let (name, value) = line.split_once(": ")?;
+            Some((name.to_lowercase(), value.to_owned()))
+        });
+        let headers: BTreeMap<_, _> = headers.collect();
+        let length = headers.get("content-length").map_or(Ok(0), |it| it.parse());
+        let body = io::read_to_string(reader.take(length.ok()?)).ok()?;
+        Some(Request {
+            path,
+            headers,
+            body,
+        })
+    }
+}
+
+pub struct Reply {
+    pub status: u16,
+    headers: String,
+    pub body: Vec<u8>,
+    /// After how many bytes of the body it ends, and whether the connection then stays open.
+    end: Option<(usize, bool)>,
+}
+
+impl Reply {
+    pub fn new(status: u16, body: impl Into<Vec<u8>>) -> Reply {
+        Reply {
+            status,
+            headers: String::new(),
+            body: body.into(),
+            end: None,
+        }
+    }
+
+    pub fn header(mut self, name: &str, value: &str) -> Reply {
+        self.headers += &format!("{name}: {value}\r\n");
+        self
+    }
+
+    /// The connection is closed after this many bytes of the body.
+    pub fn breaks_after(mut self, bytes: usize) -> Reply {
+        self.end = Some((bytes, false));
+        self
+    }
+
+    /// Nothing comes after this many bytes of the body, until the client goes away.
+    pub fn stalls_after(mut self, bytes: usize) -> Reply {
+        self.end = Some((bytes, true));
+        self
+    }
+
+    fn send(self, mut stream: impl Read + Write) -> io::Result<()> {
+        let (status, headers, length) = (self.status, self.headers, self.body.len());
+        let head = format!(
+            "HTTP/1.1 {status} -\r\n{headers}Content-Length: {length}\r\nConnection: close\r\n\r\n"
+        );
+        let (sent, stalls) = self.end.unwrap_or((length, false));
+        stream.write_all(head.as_bytes())?;
+        stream.write_all(&self.body[..sent.min(length)])?;
+        if stalls {
+            io::copy(&mut stream, &mut io::sink())?;
+        }
+        Ok(())
+    }
+}
+
+/// Gets a request with the reply of a sound registry, and returns what is sent instead.
+type Change = Arc<dyn Fn(&Request, Reply) -> Reply + Send + Sync>;
+
+#[derive(Default)]
+struct Held {
+    blobs: Blobs,
+    /// Digests by `repository:tag`.
+    tags: BTreeMap<String, String>,
+    requests: Vec<Request>,
+    change: Option<Change>,
+}
+
+/// Serves until the tests end.
+pub struct Registry {
+    /// `127.0.0.1:PORT`
+    pub host: String,
+    held: Arc<Mutex<Held>>,
+}
+
+impl Registry {
+    pub fn start() -> Registry {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+        let registry = Registry {
+            host: listener.local_addr().expect("an address").to_string(),
+            held: Arc::default(),
+        };
+        let held = registry.held.clone();
+        thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                let held = held.clone();
+                thread::spawn(move || {
+                    let request = Request::read(&stream)?;
+                    let (mut reply, change) = held.lock().unwrap().answer(&request);
+                    if let Some(change) = change {
+                        reply = change(&request, reply);
+                    }
+                    reply.send(&stream).ok()
+                });
+            }
+        });
+        registry
+    }
+
+    /// Serves an image as `repository:tag`. Returns the name by which it is pulled.
+    pub fn push(&self, name: &str, image: &TestImage, packing: Packing) -> String {
+        let manifest = image.add_to(&mut self.held.lock().unwrap().blobs, packing);
+        self.tag(name, &manifest)
+    }
+
+    /// The same for a list of images for different machines.
+    pub fn push_list(&self, name: &str, images: &[&TestImage], packing: Packing) -> String {
+        let index = {
+            let blobs = &mut self.held.lock().unwrap().blobs;
+            let all: Vec<_> = images.iter().map(|it| it.add_to(blobs, packing)).collect();
+            let index = json!({"schemaVersion": 2, "mediaType": INDEX, "manifests": all});
+            blobs.add(INDEX, index.to_string().into_bytes())
+        };
+        self.tag(name, &index)
+    }
+
+    fn tag(&self, name: &str, descriptor: &Value) -> String {
+        let digest = descriptor["digest"].as_str().expect("a digest").into();
+        self.held.lock().unwrap().tags.insert(name.into(), digest);
+        format!("{}/{name}", self.host)
+    }
+
+    /// What `repository:tag` means now.
+    pub fn digest(&self, name: &str) -> String {
+        self.held.lock().unwrap().tags[name].clone()
+    }
+
+    /// From now on this function has the last word on each reply.
+    pub fn change(&self, change: impl Fn(&Request, Reply) -> Reply + Send + Sync + 'static) {
+        self.held.lock().unwrap().change = Some(Arc::new(change));
+    }
+
+    /// The requests so far whose path holds the text.
+    pub fn asked(&self, text: &str) -> Vec<Request> {
+        let mut requests = self.held.lock().unwrap().requests.clone();
+        requests.retain(|request| request.path.contains(text));
+        requests
+    }
+}
+
+impl Held {
+    fn answer(&mut self, request: &Request) -> (Reply, Option<Change>) {
+        self.requests.push(request.clone());
+        let path = request.path.trim_start_matches("/v2/");
+        let last = path.rsplit('/').next().unwrap_or_default();
+        let tagged = self.tags.get(&path.replace("/manifests/", ":"));
+        let range = request.header("range").strip_prefix("bytes=");
+        let from = range.and_then(|range| range.trim_end_matches('-').parse::<usize>().ok());
+        let reply = match (self.blobs.0.get(tagged.map_or(last, |it| it)), from) {
+            (Some(bytes), Some(from)) => Reply::new(206, &bytes[from..]),
+            (Some(bytes), None) => Reply::new(200, &bytes[..]),
+            (None, _) if path.is_empty() => Reply::new(200, "{}"),
+            (None, _) => Reply::new(404, r#"{"errors": [{"message": "manifest unknown"}]}"#),
+        };
+        (reply, self.change.clone())
+    }
+}
+
+/// Answers as Docker and Podman do, until the tests end.
+pub struct Engine {
+    images: Arc<Mutex<BTreeMap<String, TestImage>>>,
+}
+
+impl Engine {
+    pub fn start(socket: &Path) -> Engine {
+        let listener = UnixListener::bind(socket).expect("a socket");
+        let engine = Engine {
+            images: Arc::default(),
+        };
+        let images = engine.images.clone();
+        thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                let path = Request::read(&stream).expect("a request").path;
+                let asked = path.trim_start_matches("/images/").rsplit_once('/');
+                let (name, what) = asked.expect("a name");
+                let reply = match (images.lock().unwrap().get(name), what) {
+                    (Some(it), "json") => Reply::new(200, json!({"Id": it.id()}).to_string()),
+                    (Some(it), "get") => Reply::new(200, saved(&[(name, it)])),
+                    _ => Reply::new(404, r#"{"message": "No such image"}"#),
+                };
+                let _ = reply.send(&stream);
+            }
+        });
+        engine
+    }
+
+    /// As after `docker build -t NAME:TAG`.
+    pub fn hold(&self, name: &str, image: &TestImage) {
+        let mut images = self.images.lock().unwrap();
+        images.insert(name.into(), image.clone());
+    }
+}
