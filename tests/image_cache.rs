@@ -149,6 +149,38 @@ fn engines_hand_out_what_they_hold() {
 }
 
 #[test]
+fn a_run_gets_what_was_built_last_also_without_the_engine() {
+    // The library finds engines by the environment, so the test runs in a process of its own.
+    let Some(socket) = std::env::var_os("TEST_ENGINE") else {
+        let user = Puller::new();
+        let mut again = user.own(Command::new(std::env::current_exe().unwrap()));
+        again
+            .arg("a_run_gets_what_was_built_last")
+            .stdout(Stdio::piped());
+        let output = finish(
+            again
+                .env("TEST_ENGINE", user.at("docker.sock"))
+                .spawn()
+                .unwrap(),
+        );
+        return assert!(output.expect_code(0).stdout.contains("1 passed"));
+    };
+    let (docker, registry) = (Engine::start(socket.as_ref()), Registry::start());
+    let name = format!("{}/built:1", registry.host);
+    let source = Source::parse(&name, ".".as_ref()).unwrap();
+    let get = || Cache::of_user().unwrap().get(&source, &|_| {}).unwrap();
+    for built in [version("1"), version("2")] {
+        docker.hold(&name, &built);
+        assert_eq!(get().digest, built.id());
+    }
+    let asked = registry.asked("").len();
+    assert_eq!(get().digest, version("2").id());
+    fs::remove_file(socket).unwrap();
+    assert_eq!(get().digest, version("2").id());
+    assert_eq!(registry.asked("").len(), asked);
+}
+
+#[test]
 fn an_ordinary_user_unpacks_and_removes_closed_directories() {
     const NOBODY: u32 = 65_534;
     let user = Puller::new();

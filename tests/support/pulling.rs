@@ -287,6 +287,30 @@ fn a_killed_pull_is_resumed_and_leaves_nothing() {
 }
 
 #[test]
+fn what_a_killed_pull_left_goes_with_the_next_and_its_downloads_after_a_day() {
+    let scene = Scene::new();
+    let mut pull = scene.stalled_pull();
+    pull.kill().unwrap();
+    finish(pull);
+    version("2").save(&scene.user.at("other.tar"));
+    let script = "set -e; mkdir -p cache/images/$(printf %064d 0)/root
+        paxosctl image pull other.tar >&2; ls cache/work/*
+        touch -d '2 days ago' cache/work/*/downloads; paxosctl image pull other.tar >&2";
+    let output = finish(
+        scene
+            .user
+            .own(scene.user.place.shell(script))
+            .spawn()
+            .unwrap(),
+    );
+    assert_eq!(output.expect_code(0).stdout, "downloads\n");
+    assert_eq!(
+        (scene.user.count("work"), scene.user.count("images")),
+        (0, 1)
+    );
+}
+
+#[test]
 fn a_second_pull_waits_and_takes_over() {
     let scene = Scene::new();
     let mut first = scene.stalled_pull();

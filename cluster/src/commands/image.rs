@@ -9,13 +9,17 @@ use paxosctl_hosts::image::{Cache, Listed};
 use crate::cli::ImageTyped;
 use crate::exit::{Exit, Failure};
 use crate::images;
+use crate::interrupt::Interrupt;
 use crate::output::{note, print, show, wide_columns};
 
 pub(super) fn image(typed: ImageTyped) -> Result<Exit, Failure> {
     match typed {
         ImageTyped::Pull { images } => {
+            // So that Ctrl-C takes the bar away.
+            let interrupt = Interrupt::install()?;
             for typed in images {
                 let image = images::pull(&typed, Path::new("."))?;
+                interrupt.check()?;
                 show(&format!("{}\n", plain(&image.pinned)))?;
             }
         }

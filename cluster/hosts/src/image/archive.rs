@@ -121,9 +121,11 @@ impl Archive {
         };
         // Entries with the same names are one image for several platforms.
         let entries = index.manifests.unwrap_or_default();
-        let entries = tagged(entries, tag, names, |entry| match entry.has_platform() {
-            true => names(entry).join(" "),
-            false => entry.digest.clone(),
+        let entries = tagged(entries, tag, names, |entry| {
+            match entry.platform.is_some() {
+                true => names(entry).join(" "),
+                false => entry.digest.clone(),
+            }
         })?;
         let file = |digest: &str| hex_of(digest).map(|hex| format!("blobs/sha256/{hex}"));
         let manifest = Document::list(entries).resolve(|_, digest| self.read(&file(digest)?))?;

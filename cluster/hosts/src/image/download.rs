@@ -13,7 +13,7 @@ use std::time::Duration;
 use super::error::in_cache;
 use super::manifest::{Descriptor, check};
 use super::registry::Registry;
-use super::stream::{BUFFER_BYTES, Blob, Digest, MOST_BYTES, TOO_LARGE, Watched, hex_of};
+use super::stream::{BUFFER_BYTES, Blob, MOST_BYTES, TOO_LARGE, hex_of};
 use super::{Cause, ImageError, Progress, Result, Tell};
 
 const AT_ONCE: usize = 4;
@@ -88,16 +88,7 @@ impl Downloads<'_> {
         let file = file.map_err(in_cache(&blob.path))?;
         let is_resumed = length(blob) > 0;
         self.complete(digest, blob, &file)?;
-        let mut found = Digest::new();
-        let stored = Watched(
-            blob.open().map_err(in_cache(&blob.path))?,
-            |bytes: &[u8]| {
-                found.add(bytes);
-                Ok(())
-            },
-        );
-        io::copy(&mut { stored }, &mut io::sink()).map_err(in_cache(&blob.path))?;
-        match check(digest, &found.text()) {
+        match check(digest, &blob.digest().map_err(in_cache(&blob.path))?) {
             // What an earlier process left may be what is wrong.
             Err(_) if is_resumed => {
                 self.empty(blob, &file)?;

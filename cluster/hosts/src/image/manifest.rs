@@ -26,7 +26,7 @@ pub(super) struct Document {
 pub(super) struct Descriptor {
     pub digest: String,
     pub size: u64,
-    platform: Option<Platform>,
+    pub platform: Option<Platform>,
     pub annotations: Option<BTreeMap<String, String>>,
 }
 
@@ -58,12 +58,6 @@ pub(super) fn parse<T: DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T> 
         let error = clip(&error.to_string(), 200);
         Cause::Content.because(format!("its {what} cannot be read: {error}"))
     })
-}
-
-impl Descriptor {
-    pub fn has_platform(&self) -> bool {
-        self.platform.is_some()
-    }
 }
 
 impl Document {

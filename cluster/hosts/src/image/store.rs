@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 use super::error::in_cache;
 use super::stream::{digest_of, hex_of};
 use super::unpack::Unpacked;
-use super::{Cause, Config, Image, Owner, Progress, Result, Tell};
+use super::{Cause, Config, Image, ImageError, Owner, Progress, Result, Tell};
 
 /// How long the layers of a pull that broke off are kept.
 const DOWNLOADS_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
@@ -78,7 +78,7 @@ impl Store {
         Ok(records)
     }
 
-    fn damaged(&self) -> super::ImageError {
+    fn damaged(&self) -> ImageError {
         let dir = self.dir.display();
         Cause::Cache.because(format!("the image cache is damaged; remove {dir}"))
     }
@@ -135,7 +135,11 @@ impl Store {
         let dir = self.dir.join("work");
         let dir = dir.join(hex_of(&digest_of(name.as_bytes()))?);
         let work = loop {
-            make_private(&dir).map_err(in_cache(&dir))?;
+            match make_private(&dir) {
+                // Its last user removed it at this very moment.
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+                made => made.map_err(in_cache(&dir))?,
+            }
             let mut locked = lock(&dir, FlockArg::LockExclusiveNonblock);
             if is_busy(&locked) {
                 tell(Progress::Waiting);

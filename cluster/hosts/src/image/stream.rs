@@ -28,7 +28,7 @@ pub(super) const BUFFER_BYTES: usize = 128 << 10;
 /// `sha256:…`, as manifests name these bytes.
 pub fn digest_of(bytes: &[u8]) -> String {
     let mut digest = Digest::new();
-    digest.add(bytes);
+    digest.0.update(bytes);
     digest.text()
 }
 
@@ -48,8 +48,12 @@ impl Digest {
         Digest(Context::new(&SHA256))
     }
 
-    pub fn add(&mut self, bytes: &[u8]) {
-        self.0.update(bytes);
+    /// Adds all that is read.
+    pub fn watch(&mut self, reader: impl Read) -> impl Read {
+        Watched(reader, |bytes: &[u8]| {
+            self.0.update(bytes);
+            Ok(())
+        })
     }
 
     pub fn text(self) -> String {
@@ -72,6 +76,12 @@ impl Blob {
         let mut file = File::open(&self.path)?;
         file.seek(SeekFrom::Start(self.offset))?;
         Ok(file.take(self.size_bytes))
+    }
+
+    pub fn digest(&self) -> io::Result<String> {
+        let mut digest = Digest::new();
+        io::copy(&mut digest.watch(self.open()?), &mut io::sink())?;
+        Ok(digest.text())
     }
 }
 

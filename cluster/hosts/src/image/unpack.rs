@@ -40,10 +40,7 @@ pub(super) fn unpack(
             Ok(())
         });
         let mut digest = Digest::new();
-        let plain = Watched(decompressed(stored).map_err(failed)?, |bytes: &[u8]| {
-            digest.add(bytes);
-            Ok(())
-        });
+        let plain = digest.watch(decompressed(stored).map_err(failed)?);
         let plain = BufReader::with_capacity(BUFFER_BYTES, plain);
         size_bytes += apply(plain, &mut tree, &limits).map_err(failed)?;
         check(diff_id, &digest.text())?;

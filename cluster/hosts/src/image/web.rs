@@ -187,9 +187,12 @@ fn no_answer(uri: &Uri, error: &ureq::Error) -> ImageError {
     let words = clip(words.trim_start_matches("io: "), 200);
     let host = host(uri);
     if words.contains("certificate") {
-        return Cause::Refused.because(format!(
-            "{host} is not trusted ({words}); SSL_CERT_FILE names the certificates to trust"
-        ));
+        // Docker accepts such a certificate, and `openssl req -x509` makes it.
+        let help = match words.contains("CaUsedAsEndEntity") {
+            true => "its certificate must be made with basicConstraints=CA:FALSE",
+            false => "SSL_CERT_FILE names the certificates to trust",
+        };
+        return Cause::Refused.because(format!("{host} is not trusted ({words}); {help}"));
     }
     Cause::Unreachable.because(format!("cannot reach {host}: {words}"))
 }
