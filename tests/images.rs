@@ -189,8 +189,13 @@ fn what_an_image_says_fills_what_a_description_leaves_out_for_an_ordinary_user()
 fn faults_of_machines_meet_an_image_and_its_volumes() {
     let Some(site) = Site::new() else { return };
     site.image("kv.tar", &teller());
-    site.describe("{image: ./kv.tar}");
+    site.place.file("conf/a", "mine\n");
+    site.describe("{image: ./kv.tar, mounts: {/data/.conf: ./conf, /data/.b: ./conf/a}}");
     site.does("up kv.yaml -d --servers 1 --disk breakable");
+    site.at(
+        "s1",
+        "cd /data; echo changed | tee -a .b .conf/a; sync .b .conf/a",
+    );
     site.at(
         "s1",
         "echo a > /data/synced; sync /data/synced; echo b > /data/not; echo c > /outside",
@@ -198,9 +203,16 @@ fn faults_of_machines_meet_an_image_and_its_volumes() {
     site.does("power-off s1");
     site.does("heal");
     assert_eq!(site.at("s1", "ls /data/; cat /outside"), "first\nsynced\nc");
+    assert_eq!(
+        site.at("s1", "cat /data/.b /data/.conf/a"),
+        "mine\nchanged\nmine\nchanged"
+    );
     site.does("wipe s1");
     site.does("heal");
-    assert_eq!(site.at("s1", "ls /data/"), "first");
+    assert_eq!(
+        site.at("s1", "cd /data; ls; cat .b .conf/a"),
+        "first\nmine\nmine"
+    );
     let now = || site.at("s1", "date +%s").parse::<i64>().expect("a number");
     let before = now();
     site.does("clock s1 --jump +10h");

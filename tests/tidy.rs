@@ -1,5 +1,6 @@
 //! House rules that a machine can check.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -206,9 +207,9 @@ fn place(module: &str) -> usize {
     place.unwrap_or_else(|| panic!("{module} has no place in the order of modules"))
 }
 
-/// The sources of `chaos` without tests.
-fn chaos_without_tests() -> Vec<(String, String)> {
-    let mut files = sources("chaos/src");
+/// The sources below a directory without tests.
+fn without_tests(dir: &str) -> Vec<(String, String)> {
+    let mut files = sources(dir);
     files.retain(|(path, _)| !path.contains("tests"));
     // What a module's own tests use stands behind the code.
     for (_, text) in &mut files {
@@ -220,7 +221,7 @@ fn chaos_without_tests() -> Vec<(String, String)> {
 #[test]
 fn modules_do_not_use_each_other_in_circles() {
     let mut backwards = Vec::new();
-    for (path, text) in chaos_without_tests() {
+    for (path, text) in without_tests("chaos/src") {
         let module = path
             .trim_start_matches("chaos/src/")
             .trim_end_matches(".rs");
@@ -238,10 +239,59 @@ fn modules_do_not_use_each_other_in_circles() {
     assert_none(&backwards, "modules use others that stand behind them");
 }
 
+/// The modules at the top of a crate, each with the others that it names.
+fn uses(krate: &str) -> BTreeMap<String, BTreeSet<String>> {
+    let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    let dir = format!("{krate}/src/");
+    for (path, text) in without_tests(&dir) {
+        let path = path
+            .trim_start_matches(&dir)
+            .trim_end_matches(".rs")
+            .trim_end_matches("/mod");
+        let module = path.split('/').next().unwrap_or_default();
+        let code = text.lines().filter_map(|line| line.split("//").next());
+        let code = code.collect::<Vec<_>>().join(" ");
+        let code = code.replace(&"super::".repeat(path.split('/').count()), "crate::");
+        let used = code.split("crate::").skip(1).flat_map(|rest| {
+            let several = rest
+                .strip_prefix('{')
+                .and_then(|list| list.split('}').next());
+            let words = several
+                .unwrap_or(rest)
+                .split(',')
+                .take(several.map_or(1, str::len));
+            words.filter_map(|word| {
+                word.trim()
+                    .split(|c: char| !c.is_alphanumeric() && c != '_')
+                    .next()
+            })
+        });
+        let used = used.filter(|used| *used != module).map(str::to_owned);
+        all.entry(module.to_owned()).or_default().extend(used);
+    }
+    all
+}
+
+#[test]
+fn no_crate_has_a_circle_of_modules() {
+    for (krate, _) in CRATES {
+        // What uses none of the others, or is used by none, is in no circle.
+        let mut left = uses(krate);
+        while let Some(free) = left.iter().find_map(|(module, used)| {
+            let is_used = left.values().any(|others| others.contains(module));
+            let uses_any = used.iter().any(|other| left.contains_key(other));
+            (!is_used || !uses_any).then(|| module.clone())
+        }) {
+            left.remove(&free);
+        }
+        assert!(left.is_empty(), "in {krate} these use each other: {left:?}");
+    }
+}
+
 /// The general part of `chaos` knows the chat only as one of the systems.
 #[test]
 fn the_chat_is_known_in_one_place() {
-    let mut general = chaos_without_tests();
+    let mut general = without_tests("chaos/src");
     general.retain(|(path, _)| {
         !path.contains("chaos/src/chat/") && !path.ends_with("chaos/src/evidence.rs")
     });

@@ -1,16 +1,9 @@
 //! How a command ends: the exit codes that scripts and CI systems act on.
 
-use std::process::ExitCode;
-
 use paxosctl_chaos::chat::sim::NoSuchPlant;
 use paxosctl_chaos::under_test::TargetError;
 use paxosctl_hosts::Refused;
 use serde::{Deserialize, Serialize};
-
-use crate::described;
-use crate::ports::PortError;
-use crate::real::StartError;
-use crate::runtime::{Leftover, RuntimeError};
 
 /// How a command ended when it did what was asked. Of several the greatest counts: a violation outweighs everything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -66,37 +59,6 @@ impl Failure {
     }
 }
 
-impl From<described::StartError> for Failure {
-    fn from(error: described::StartError) -> Failure {
-        match error {
-            described::StartError::Interrupted { signal } => Failure::Interrupted { signal },
-            described::StartError::Image(failure) => *failure,
-            other => Failure::Cluster(other.to_string()),
-        }
-    }
-}
-
-impl From<StartError> for Failure {
-    fn from(error: StartError) -> Failure {
-        match error {
-            StartError::Interrupted { signal } => Failure::Interrupted { signal },
-            other => Failure::Cluster(format!("the cluster did not come up: {other}")),
-        }
-    }
-}
-
-impl From<RuntimeError> for Failure {
-    fn from(error: RuntimeError) -> Failure {
-        Failure::Cluster(error.to_string())
-    }
-}
-
-impl From<PortError> for Failure {
-    fn from(error: PortError) -> Failure {
-        Failure::Cluster(error.to_string())
-    }
-}
-
 impl From<Refused> for Failure {
     fn from(error: Refused) -> Failure {
         Failure::Cluster(error.to_string())
@@ -106,13 +68,6 @@ impl From<Refused> for Failure {
 impl From<TargetError> for Failure {
     fn from(error: TargetError) -> Failure {
         Failure::Cluster(error.to_string())
-    }
-}
-
-impl From<Vec<Leftover>> for Failure {
-    fn from(leftovers: Vec<Leftover>) -> Failure {
-        let lines: Vec<String> = leftovers.iter().map(ToString::to_string).collect();
-        Failure::Cluster(lines.join("\n"))
     }
 }
 
@@ -128,31 +83,6 @@ impl Exit {
             Exit::Success => 0,
             Exit::Violated => 1,
             Exit::Inconclusive => 4,
-        }
-    }
-}
-
-/// Says on standard error why a command failed, and turns the result into the exit code. After
-/// Ctrl-C the process ends here, by the signal.
-pub fn exit(result: Result<Exit, Failure>) -> ExitCode {
-    match result {
-        Ok(outcome) => ExitCode::from(outcome.code()),
-        Err(failure) => {
-            match &failure {
-                Failure::OutputClosed | Failure::Told { .. } => {}
-                // Plan errors begin with their own `error:` lines.
-                Failure::Usage(text) if text.starts_with("error") => {
-                    crate::output::note(text.trim_end());
-                }
-                Failure::Interrupted { .. } | Failure::Unfinished => {
-                    crate::output::note(&failure.to_string());
-                }
-                other => crate::output::note(&format!("error: {other}")),
-            }
-            if matches!(failure, Failure::Interrupted { signal } if signal == nix::libc::SIGINT) {
-                crate::interrupt::die_of_ctrl_c();
-            }
-            ExitCode::from(failure.code())
         }
     }
 }

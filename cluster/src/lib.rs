@@ -31,17 +31,44 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
+use exit::{Exit, Failure};
+
 /// The whole program: reads the command line, does what it says, and returns the exit code.
 pub fn main() -> ExitCode {
     if let Some(code) = maelstrom::guard_node().or_else(commands::serve_in_host) {
         return code;
     }
     match cli::Cli::try_parse() {
-        Ok(typed) => exit::exit(commands::execute(typed)),
+        Ok(typed) => end(commands::execute(typed)),
         Err(error) => {
             // Help and version are data; anything else is a usage error, exit 2.
             let _ = error.print();
             ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
+        }
+    }
+}
+
+/// Says on standard error why a command failed, and turns the result into the exit code. After
+/// Ctrl-C the process ends here, by the signal.
+fn end(result: Result<Exit, Failure>) -> ExitCode {
+    match result {
+        Ok(outcome) => ExitCode::from(outcome.code()),
+        Err(failure) => {
+            match &failure {
+                Failure::OutputClosed | Failure::Told { .. } => {}
+                // Plan errors begin with their own `error:` lines.
+                Failure::Usage(text) if text.starts_with("error") => {
+                    output::note(text.trim_end());
+                }
+                Failure::Interrupted { .. } | Failure::Unfinished => {
+                    output::note(&failure.to_string());
+                }
+                other => output::note(&format!("error: {other}")),
+            }
+            if matches!(failure, Failure::Interrupted { signal } if signal == nix::libc::SIGINT) {
+                interrupt::die_of_ctrl_c();
+            }
+            ExitCode::from(failure.code())
         }
     }
 }

@@ -13,6 +13,7 @@ use paxosctl_node::drive::Places;
 use paxosctl_node::ids::ServerId;
 use rand::{Rng, RngExt};
 
+use crate::exit::Failure;
 use crate::runtime::Hosts;
 
 /// The lowest port that is given out: below are well-known services.
@@ -286,6 +287,12 @@ fn ranges_outside((low, high): (u16, u16)) -> Vec<RangeInclusive<u16>> {
         return vec![LOWEST..=u16::MAX];
     }
     ranges
+}
+
+impl From<PortError> for Failure {
+    fn from(error: PortError) -> Failure {
+        Failure::Cluster(error.to_string())
+    }
 }
 
 #[cfg(test)]

@@ -7,11 +7,11 @@
 //! value, before its answer leaves; a leader records whose promises it counted before it proposes; and every
 //! life of a server begins with what its disk holds.
 
+use paxosctl_tables::link::LinkCount;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{Ballot, ClientId, ServerId, Slot};
 use crate::members::Members;
-use crate::wire::LinkCount;
 
 /// An event with its time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! What a description says of nodes that are run from container images, and of those that run beside the servers.
 
+use core::net::Ipv4Addr;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
 

@@ -4,20 +4,19 @@
 //! again for it. That process makes the namespaces, starts the first process in them, and ends. The
 //! first process becomes the child of the owner itself, which can wait for its end.
 
-use std::fs;
 use std::os::fd::{AsFd, FromRawFd, OwnedFd};
 
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
-use nix::sched::{CloneFlags, unshare};
+use nix::sched::CloneFlags;
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::{SigHandler, Signal, signal};
-use nix::unistd::{dup2_stdin, getegid, geteuid};
+use nix::unistd::{dup2_stdin, geteuid};
 
 use super::channel::Channel;
+use super::ids::{Ranges, part_users};
 use super::init;
-use super::instance::Ranges;
 use super::orders::Reply;
 use super::refused::{Step, Trouble};
 use super::tracer;
@@ -25,9 +24,6 @@ use crate::process::close_inherited;
 
 /// The exit code of a process that could not play its part.
 const FAILURE: i32 = 1;
-
-/// Programs such as PostgreSQL refuse to run as root, so root has this id in a host.
-const NOT_ROOT: u32 = 1000;
 
 /// Makes namespaces and a first process in them. Standard input is the channel to the owner. If the host has a
 /// tracer, this process stays as that; `has_clock` says whether it also gives programs a clock.
@@ -104,27 +100,4 @@ fn part(has_many_ids: bool) -> Result<(), Trouble> {
         | CloneFlags::CLONE_NEWIPC;
     // Its owner has told why there are none.
     part_users(all, has_many_ids.then(Ranges::of_user).and_then(Result::ok))
-}
-
-/// Makes namespaces, among them one of users that has our id, and those that are `lent`.
-pub(super) fn part_users(flags: CloneFlags, lent: Option<Ranges>) -> Result<(), Trouble> {
-    if let Some(lent) = lent {
-        return lent.unshare(flags);
-    }
-    let (user, group) = (geteuid().as_raw(), getegid().as_raw());
-    unshare(flags).map_err(|errno| Trouble::new(Step::Namespaces, "", errno))?;
-    for (file, text) in [
-        ("setgroups", "deny".to_owned()),
-        ("uid_map", format!("{} {user} 1", inside(user))),
-        ("gid_map", format!("{} {group} 1", inside(group))),
-    ] {
-        let path = format!("/proc/self/{file}");
-        fs::write(&path, text).map_err(|error| Trouble::io(Step::Users, &path, &error))?;
-    }
-    Ok(())
-}
-
-/// The number that a user or group of the owner's has in a host.
-pub(super) fn inside(id: u32) -> u32 {
-    if id == 0 { NOT_ROOT } else { id }
 }

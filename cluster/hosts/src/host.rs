@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
-use std::net::{Ipv4Addr, SocketAddrV4, TcpStream};
+use std::net::{SocketAddrV4, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::process::Child;
@@ -25,50 +25,11 @@ use super::network::Network;
 use super::orders::{End, Reply, Request, Setup, Start};
 use super::refused::{Machine, Refused, Trouble};
 use super::role;
+use super::spec::HostSpec;
 use super::subnet::Subnet;
 use super::tracer::{ClockSet, ClockSetting};
 use crate::disk::Disk;
 use crate::process::Identity;
-
-/// What a host is to be.
-#[derive(Debug, Clone)]
-pub struct HostSpec {
-    /// How link rules know it. Its host name is the same where that is one: letters, digits, `-` and `_`.
-    pub name: String,
-    /// Its address, which no other host of the network has.
-    pub address: Ipv4Addr,
-    /// Its own directory, which must exist: the home of its programs, which know it as [`super::short_dir`].
-    pub dir: PathBuf,
-    /// A disk that the directory lies on, if it is to lose its power, fail or be damaged.
-    pub disk: Option<Disk>,
-    /// Whether its programs have a wall clock of their own, which [`Host::set_clock`] sets.
-    pub has_clock: bool,
-    /// The names and addresses of all hosts of the network. One may have several names, and several the same.
-    pub names: Vec<(String, Ipv4Addr)>,
-    /// The directories of other hosts, which its programs can read by the short names that these have for them.
-    pub dirs: Vec<(String, PathBuf)>,
-    /// Further directories that its programs may write. They can read everything else that we can.
-    pub writable: Vec<PathBuf>,
-    /// Files and directories that they are to see even if these lie below `/tmp`, of which each host has its own.
-    pub seen: Vec<PathBuf>,
-}
-
-impl HostSpec {
-    /// A host on an ordinary directory that knows no other by its name.
-    pub fn new(name: &str, address: Ipv4Addr, dir: &Path) -> HostSpec {
-        HostSpec {
-            name: name.to_owned(),
-            address,
-            dir: dir.to_owned(),
-            disk: None,
-            has_clock: false,
-            names: Vec::new(),
-            dirs: Vec::new(),
-            writable: Vec::new(),
-            seen: Vec::new(),
-        }
-    }
-}
 
 /// A program to run in a host.
 #[derive(Debug)]

@@ -1,17 +1,20 @@
 #![doc = include_str!("../README.md")]
 #![warn(missing_docs)]
 
+mod before_main;
 mod born;
 mod channel;
 mod container;
 mod disk;
 mod enter;
 mod host;
+mod ids;
 pub mod image;
 mod init;
 mod instance;
 mod interface;
 mod link;
+mod mounts;
 mod network;
 mod orders;
 mod packet;
@@ -22,14 +25,16 @@ mod prompt;
 mod refused;
 mod role;
 mod segment;
+mod spec;
 mod subnet;
 mod switch;
 mod tracer;
 
 pub use disk::{Choice, Disk, Files, Flipped, Lost, Missing, Recording, Replay, Spare};
 pub use enter::{enter, enter_image};
-pub use host::{Host, HostSpec, Program};
-pub use instance::{Access, Instance, Mount, remove_all};
+pub use host::{Host, Program};
+pub use ids::remove_all;
+pub use instance::{Access, Instance, Mount};
 pub use link::{Count, LinkTraffic};
 pub use network::Network;
 pub use nix::{sys::signal::Signal, unistd::Pid};
@@ -39,4 +44,5 @@ pub use paxosctl_tables::machine::{
 };
 pub use place::short_dir;
 pub use refused::Refused;
+pub use spec::HostSpec;
 pub use tracer::{ClockSet, ClockSetting};

@@ -1,16 +1,12 @@
 //! What the owner of a host, the process that started it, asks of the first process of a host, and what it answers.
 
 use std::ffi::OsString;
-use std::fs;
 use std::net::{Ipv4Addr, SocketAddrV4};
-use std::path::{Path, PathBuf};
 
-use paxosctl_tables::name::of_directory;
 use serde::{Deserialize, Serialize};
 
-use super::host::HostSpec;
-use super::instance::{Access, Instance, Root};
-use super::refused::{Refused, Trouble};
+use super::instance::Root;
+use super::refused::Trouble;
 use super::tracer::{ClockSet, ClockSetting};
 
 /// Everything that a host is told of itself. Paths are whole and without links.
@@ -32,56 +28,6 @@ pub(super) struct Setup {
     pub seen: Vec<OsString>,
     /// The files of an image, for programs that are to run in it.
     pub image: Option<Root>,
-}
-
-impl Setup {
-    /// # Errors
-    /// A directory is not there, or the image cannot be had as it is asked for.
-    pub fn of(spec: &HostSpec, image: Option<&Instance>) -> Result<Setup, Refused> {
-        let whole = |path: &Path| {
-            let whole = fs::canonicalize(path).map(OsString::from);
-            whole.map_err(|error| Refused::Other(format!("cannot use {}: {error}", path.display())))
-        };
-        let mut names = spec.names.clone();
-        for (name, _) in &mut names {
-            // Names as `kv1.local` stay.
-            if !name.split('.').all(|label| of_directory(label) == label) {
-                *name = of_directory(name);
-            }
-        }
-        let own = of_directory(&spec.name);
-        if !names.iter().any(|(name, _)| *name == own) {
-            names.push((own.clone(), spec.address));
-        }
-        let image = image.map(|image| image.root(whole)).transpose()?;
-        let mut writable = spec.writable.clone();
-        // Where somebody works below /tmp, plans name programs and files beside them.
-        let mut seen: Vec<PathBuf> = std::env::current_dir().into_iter().collect();
-        seen.extend(spec.seen.iter().cloned());
-        if let Some(image) = &image {
-            writable.push(image.layer.clone());
-            seen.push(image.lower.clone());
-            for mount in &image.mounts {
-                match mount.access {
-                    Access::Write => writable.push(mount.from.clone()),
-                    Access::Read | Access::Copy => seen.push(mount.from.clone()),
-                }
-            }
-        }
-        Ok(Setup {
-            name: own,
-            address: spec.address,
-            names,
-            dir: whole(&spec.dir)?,
-            has_disk: spec.disk.is_some(),
-            dirs: (spec.dirs.iter())
-                .map(|(name, dir)| (of_directory(name), dir.into()))
-                .collect(),
-            writable: (writable.iter().map(|dir| whole(dir))).collect::<Result<_, _>>()?,
-            seen: seen.into_iter().map(OsString::from).collect(),
-            image,
-        })
-    }
 }
 
 /// A program and all that it gets beside its input and outputs.

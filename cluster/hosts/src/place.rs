@@ -2,7 +2,7 @@
 //! in some places.
 
 use std::collections::BTreeSet;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::fmt::Write;
 use std::fs::{self, File, Permissions};
 use std::io;
@@ -16,6 +16,7 @@ use nix::mount::{MsFlags, mount};
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::{getegid, geteuid};
 
+use super::mounts::{bind, change, in_memory, link_to, mount_point, open};
 use super::orders::Setup;
 use super::refused::{Step, Trouble};
 
@@ -353,46 +354,6 @@ fn private_file(name: &str, text: &[u8]) -> Result<(), Trouble> {
         Err(error) if name == "hosts" => Err(failed(&error)),
         Err(_) => Ok(()),
     }
-}
-
-/// A file or directory to mount something on.
-fn mount_point(path: &Path, dir: bool) -> Result<(), Trouble> {
-    let make = || {
-        if dir {
-            return fs::create_dir_all(path);
-        }
-        fs::create_dir_all(path.parent().unwrap_or(Path::new("/")))?;
-        File::create(path).map(drop)
-    };
-    make().map_err(|error| Trouble::io(Step::File, path.display().to_string(), &error))
-}
-
-/// Keeps what is at a path now, whatever is mounted over it.
-fn open(path: &Path) -> Result<File, Trouble> {
-    File::open(path).map_err(|error| Trouble::io(Step::Mount, path.display().to_string(), &error))
-}
-
-fn link_to(file: &File) -> PathBuf {
-    PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()))
-}
-
-fn in_memory(path: &Path, options: &str) -> Result<(), Trouble> {
-    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
-    mount(Some("tmpfs"), path, Some("tmpfs"), flags, Some(options))
-        .map_err(|errno| Trouble::new(Step::Mount, path.display().to_string(), errno))
-}
-
-pub(super) fn bind(from: &Path, to: &Path) -> Result<(), Trouble> {
-    let flags = MsFlags::MS_BIND | MsFlags::MS_REC;
-    mount(Some(from), to, None::<&str>, flags, None::<&str>)
-        .map_err(|errno| Trouble::new(Step::Mount, to.display().to_string(), errno))
-}
-
-/// Changes the flags of a mount.
-fn change(path: impl AsRef<OsStr>, flags: MsFlags) -> Result<(), Trouble> {
-    let path = path.as_ref();
-    mount(None::<&str>, path, None::<&str>, flags, None::<&str>)
-        .map_err(|errno| Trouble::new(Step::Mount, path.to_string_lossy(), errno))
 }
 
 #[cfg(test)]

@@ -347,3 +347,13 @@ impl Described {
         Ok(())
     }
 }
+
+impl From<StartError> for Failure {
+    fn from(error: StartError) -> Failure {
+        match error {
+            StartError::Interrupted { signal } => Failure::Interrupted { signal },
+            StartError::Image(failure) => *failure,
+            other => Failure::Cluster(other.to_string()),
+        }
+    }
+}

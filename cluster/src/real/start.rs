@@ -19,6 +19,7 @@ use super::node::Node;
 use super::{Incoming, RealTarget, spec::ClusterSpec};
 use crate::clock::monotonic;
 use crate::described::times::note_beginning;
+use crate::exit::Failure;
 use crate::hits::Hits;
 use crate::interrupt::Interrupt;
 use crate::ports::{PortError, Ports};
@@ -333,4 +334,13 @@ fn quoted(lines: &[String]) -> String {
     lines
         .iter()
         .fold("; last lines:".into(), |text, line| text + "\n  | " + line)
+}
+
+impl From<StartError> for Failure {
+    fn from(error: StartError) -> Failure {
+        match error {
+            StartError::Interrupted { signal } => Failure::Interrupted { signal },
+            other => Failure::Cluster(format!("the cluster did not come up: {other}")),
+        }
+    }
 }

@@ -34,6 +34,7 @@ use std::process::{Command, Stdio};
 use nix::fcntl::{FallocateFlags, fallocate};
 use paxosctl_hosts::Refused;
 
+use crate::exit::Failure;
 use crate::private;
 
 /// A node's events, one JSON object a line.
@@ -257,4 +258,10 @@ pub fn replace_file(path: &Path, bytes: &[u8]) -> Result<(), RuntimeError> {
             path: path.to_owned(),
             source,
         })
+}
+
+impl From<RuntimeError> for Failure {
+    fn from(error: RuntimeError) -> Failure {
+        Failure::Cluster(error.to_string())
+    }
 }

@@ -7,6 +7,7 @@ use nix::sys::signal::Signal;
 
 use super::{Process, RuntimeError, SIGNALLED_WITHIN};
 use crate::clock::monotonic;
+use crate::exit::Failure;
 
 /// How long a node may take to stop in order before it is killed.
 const GRACE: Duration = Duration::from_secs(1);
@@ -79,4 +80,11 @@ fn wait_until_empty(processes: &mut [Process], patience: Duration) -> bool {
 
 fn is_over(process: &mut Process) -> bool {
     process.ended().is_some() && process.identity().group_is_empty()
+}
+
+impl From<Vec<Leftover>> for Failure {
+    fn from(leftovers: Vec<Leftover>) -> Failure {
+        let lines: Vec<String> = leftovers.iter().map(ToString::to_string).collect();
+        Failure::Cluster(lines.join("\n"))
+    }
 }

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Kind, Links, Rule, Side, Table, Verdict};
+use paxosctl_tables::link::LinkCount;
+
 use crate::event::Event;
-use crate::wire::LinkCount;
 
 /// A node's own link table. It keeps the rules that act at this node, and the permanent ones.
 #[derive(Debug)]

@@ -50,7 +50,7 @@ use serve::{Mount, lock};
 pub(crate) use store::ALL_IS_WRITTEN;
 use store::{Owner, Store};
 
-use crate::born::inside;
+use crate::ids::inside;
 
 /// How long Linux may take to unmount a disk.
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -6,7 +6,6 @@
 //! that user without a change, and no rights are needed beyond our own.
 
 mod files;
-mod ids;
 mod root;
 mod users;
 
@@ -15,10 +14,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::ids::Ranges;
 use crate::image::Image;
 use crate::refused::Refused;
-pub use ids::remove_all;
-pub(crate) use ids::{Ranges, remove_with_ids};
 pub(crate) use root::{enter, make, path_of};
 use users::User;
 
@@ -32,7 +30,7 @@ pub struct Instance {
     /// What it is made of.
     pub image: Image,
     /// An empty directory for what programs change outside of volumes, or one that an earlier host left. Only
-    /// [`remove_all`] is sure to remove it.
+    /// [`remove_all`](crate::remove_all) is sure to remove it.
     pub layer: PathBuf,
     /// Directories that lie in the host's own directory, below the same path, and so on its disk. Each begins as a copy
     /// of what the image has there.

@@ -1,5 +1,6 @@
 //! How the first process of a host makes the root file system of an image, and how programs get into it.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::AsRawFd;
@@ -15,11 +16,11 @@ use nix::sys::wait::waitpid;
 use nix::unistd::{ForkResult, Gid, Uid, chroot, fork, pause, setgid, setgroups, setuid};
 
 use super::files::{clear, copy, make_within, within};
-use super::ids::{in_host, map_of_image};
 use super::users::User;
-use super::{Access, Root};
+use super::{Access, Mount, Root};
 use crate::disk::set_extra;
-use crate::place::bind;
+use crate::ids::{in_host, map_of_image};
+use crate::mounts::bind;
 use crate::refused::{Step, Trouble};
 use crate::tracer::pretend;
 
@@ -75,44 +76,64 @@ fn mount_all(root: &Root, dir: &Path) -> Result<(), Trouble> {
         bind(path, &make_within(files, path, true).map_err(at(path))?)?;
     }
     write_names().map_err(at(Path::new("/etc")))?;
-    let volumes = root.volumes.iter();
-    let volumes = volumes.filter(|path| root.mounts.iter().all(|mount| mount.to != **path));
-    let mut all: Vec<_> = volumes.map(|path| (path, None)).collect();
-    all.extend(root.mounts.iter().map(|mount| (&mount.to, Some(mount))));
-    // Each before those below it.
-    all.sort_by_key(|(path, _)| *path);
-    all.dedup();
-    let mut has_new_volume = false;
+    let volumes = root.volumes.iter().map(|path| (path, None));
+    let mounts = root.mounts.iter().map(|mount| (&mount.to, Some(mount)));
+    // Each before those below it, and a mount in place of a volume.
+    let all: BTreeMap<&PathBuf, Option<&Mount>> = volumes.chain(mounts).collect();
+    // The directories so far, each with whether it was made just now.
+    let mut made = vec![(Path::new("/"), is_new)];
     for (path, mount) in all {
-        let is_dir = mount.is_none_or(|mount| mount.from.is_dir());
-        let place = make_within(files, path, is_dir).map_err(at(path))?;
-        match mount {
-            Some(mount) if mount.access != Access::Copy => bind(&mount.from, &place)?,
-            // Without a mount, so that programs can rename another file over it, as Redis does.
-            Some(mount) if !is_dir => {
-                if is_new || has_new_volume && is_in_volume(path, root) {
-                    let copied = clear(&place).and_then(|()| copy(&mount.from, &place, true));
-                    copied.map_err(at(path))?;
-                }
+        let above = made.iter().rfind(|(dir, _)| path.starts_with(dir));
+        let is_in_new = above.is_some_and(|(_, is_new)| *is_new);
+        let is_in_volume = above.is_some_and(|(dir, _)| dir.parent().is_some());
+        let is_new = match mount {
+            Some(mount) if mount.access != Access::Copy => {
+                let place = make_within(files, path, mount.from.is_dir()).map_err(at(path))?;
+                bind(&mount.from, &place)?;
+                false
+            }
+            Some(mount) if !mount.from.is_dir() => {
+                copy_file(mount, is_in_new).map_err(at(path))?;
+                continue;
             }
             _ => {
-                let first = mount.map_or(&place, |mount| &mount.from);
-                let (volume, is_new) = volume(dir, path, first).map_err(at(path))?;
+                let volume = within(dir, path).map_err(at(path))?;
+                let is_new = !volume.exists() || is_in_volume && is_in_new;
+                let place = make_within(files, path, true).map_err(at(path))?;
+                if is_new {
+                    fill(&volume, &place, mount).map_err(at(path))?;
+                }
                 bind(&volume, &place)?;
                 if is_new && mount.is_none() {
                     owners.give(path);
                 }
-                has_new_volume |= is_new;
+                is_new
             }
-        }
+        };
+        made.push((path, is_new));
     }
     Ok(())
 }
 
-fn is_in_volume(path: &Path, root: &Root) -> bool {
-    let mounts = root.mounts.iter().map(|mount| &mount.to);
-    let mut dirs = root.volumes.iter().chain(mounts);
-    dirs.any(|dir| dir != path && path.starts_with(dir))
+/// Without a mount, so that programs can rename another file over it, as Redis does. What they left there stays.
+fn copy_file(mount: &Mount, is_in_new: bool) -> io::Result<()> {
+    if is_in_new || !path_of(&mount.to).exists() {
+        let place = make_within(Path::new(FILES), &mount.to, false)?;
+        clear(&place)?;
+        copy(&mount.from, &place, true)?;
+    }
+    Ok(())
+}
+
+/// Makes a volume as a copy of a mount, or of its `place` in the image, unless a volume above it has brought that along.
+/// It is durable: it was there before any program ran.
+fn fill(volume: &Path, place: &Path, mount: Option<&Mount>) -> io::Result<()> {
+    match (mount, volume.exists()) {
+        (None, true) => return Ok(()),
+        (Some(_), true) => fs::remove_dir_all(volume)?,
+        (_, false) => fs::create_dir_all(volume.parent().unwrap_or(volume))?,
+    }
+    copy(mount.map_or(place, |mount| &mount.from), volume, true)
 }
 
 /// Mounts the layer above the image, or a copy of the image where Linux cannot: before 5.11, and on some file
@@ -155,19 +176,6 @@ fn stack(root: &Root) -> io::Result<bool> {
     let flags = MsFlags::MS_BIND;
     mount(Some(&whole), FILES, None::<&str>, flags, None::<&str>)?;
     Ok(is_new)
-}
-
-/// The directory of a volume, and whether it was made just now, as a copy of `first`. That is durable: it was there
-/// before any program ran.
-fn volume(dir: &Path, path: &Path, first: &Path) -> io::Result<(PathBuf, bool)> {
-    let volume = within(dir, path)?;
-    // A volume above it may have brought it along.
-    if volume.exists() {
-        return Ok((volume, false));
-    }
-    fs::create_dir_all(volume.parent().unwrap_or(dir))?;
-    copy(first, &volume, true)?;
-    Ok((volume, true))
 }
 
 /// The host's own files about names take the place of the image's, which may be links.

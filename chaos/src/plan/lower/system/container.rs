@@ -1,5 +1,6 @@
 //! The keys that go with `image`, and the services beside the servers.
 
+use core::net::Ipv4Addr;
 use std::collections::BTreeMap;
 
 use super::placeholders::Known;
@@ -131,9 +132,9 @@ impl Lowering {
         Some(name.to_owned())
     }
 
-    pub(super) fn address(&mut self, typed: Typed) -> Option<std::net::Ipv4Addr> {
+    pub(super) fn address(&mut self, typed: Typed) -> Option<Ipv4Addr> {
         let text = self.text(typed)?;
-        let address = text.trim().parse::<std::net::Ipv4Addr>().ok();
+        let address = text.trim().parse::<Ipv4Addr>().ok();
         let address = address.filter(|address| matches!(address.octets()[0], 1..=126 | 128..=223));
         if address.is_none() {
             let message = format!("`{text}` is no address of a host");

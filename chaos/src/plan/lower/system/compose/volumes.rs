@@ -4,7 +4,6 @@
 //! the file would have it.
 
 use std::fs;
-use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
 use super::file::{File, entry, items, text};
@@ -112,9 +111,9 @@ impl Lowering {
     fn mounted_path(&mut self, typed: &str, item: &Node, file: &File) -> Option<String> {
         let path = file.path(typed);
         let is_socket = path.extension().is_some_and(|ending| ending == "sock");
-        let (why, help) = match fs::metadata(&path).map(|found| found.file_type()) {
-            found if is_socket || found.as_ref().is_ok_and(FileTypeExt::is_socket) => (
-                "is a socket of the machine, which no node reaches",
+        let (why, help) = match fs::metadata(&path).map(|found| found.is_file() || found.is_dir()) {
+            is_plain if is_socket || matches!(is_plain, Ok(false)) => (
+                "is a socket or a device of the machine, which no node reaches",
                 "remove it, or take the service out with `profiles`",
             ),
             Err(_) if path.extension().is_some() && !typed.ends_with('/') => (

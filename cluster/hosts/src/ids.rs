@@ -1,4 +1,4 @@
-//! More user ids than our own: those that the machine lends us in `/etc/subuid` and `/etc/subgid`.
+//! The user ids of a host: our own, and on request those that the machine lends us in `/etc/subuid` and `/etc/subgid`.
 
 use std::ffi::OsStr;
 use std::io::{self, ErrorKind, Read};
@@ -12,7 +12,6 @@ use nix::sched::{CloneFlags, unshare};
 use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, User, fork, getegid, geteuid};
 
-use crate::born::inside;
 use crate::refused::{Refused, Step, Trouble};
 use crate::role;
 
@@ -53,7 +52,7 @@ impl Ranges {
     }
 
     /// Makes namespaces, among them one of users that has our id and these. To be called with one thread.
-    pub(crate) fn unshare(self, flags: CloneFlags) -> Result<(), Trouble> {
+    fn unshare(self, flags: CloneFlags) -> Result<(), Trouble> {
         let failed = |errno| Trouble::new(Step::Users, "to the ids that are lent", errno);
         let (mut parted, mut tell) = io::pipe().map_err(|_| failed(Errno::EMFILE))?;
         let ours = Pid::this();
@@ -95,6 +94,32 @@ impl Ranges {
     }
 }
 
+/// Programs such as PostgreSQL refuse to run as root, so root has this id in a host.
+const NOT_ROOT: u32 = 1000;
+
+/// Makes namespaces, among them one of users that has our id, and those that are `lent`.
+pub fn part_users(flags: CloneFlags, lent: Option<Ranges>) -> Result<(), Trouble> {
+    if let Some(lent) = lent {
+        return lent.unshare(flags);
+    }
+    let (user, group) = (geteuid().as_raw(), getegid().as_raw());
+    unshare(flags).map_err(|errno| Trouble::new(Step::Namespaces, "", errno))?;
+    for (file, text) in [
+        ("setgroups", "deny".to_owned()),
+        ("uid_map", format!("{} {user} 1", inside(user))),
+        ("gid_map", format!("{} {group} 1", inside(group))),
+    ] {
+        let path = format!("/proc/self/{file}");
+        fs::write(&path, text).map_err(|error| Trouble::io(Step::Users, &path, &error))?;
+    }
+    Ok(())
+}
+
+/// The number that a user or group of the owner's has in a host.
+pub fn inside(id: u32) -> u32 {
+    if id == 0 { NOT_ROOT } else { id }
+}
+
 /// The first id of a range that is large enough, in lines such as `ann:100000:65536`.
 fn first_id(text: &str, names: [&str; 2]) -> Option<u32> {
     text.lines().find_map(|line| {
@@ -107,7 +132,7 @@ fn first_id(text: &str, names: [&str; 2]) -> Option<u32> {
 
 /// The map of an image's users within a host whose own map is `of_host`: `own` is ours, and if the host has more ids,
 /// all others up to 65,535 are these.
-pub(super) fn map_of_image(of_host: &str, own: u32) -> String {
+pub fn map_of_image(of_host: &str, own: u32) -> String {
     let lines = of_host.lines().filter_map(|line| {
         let mut numbers = line.split_whitespace().map(|word| word.parse::<u32>().ok());
         Some((numbers.next()??, numbers.nth(1)??))
@@ -130,7 +155,7 @@ pub(super) fn map_of_image(of_host: &str, own: u32) -> String {
 }
 
 /// The number that a host has for an id of an image with this map.
-pub(super) fn in_host(map: &str, id: u32) -> Option<u32> {
+pub fn in_host(map: &str, id: u32) -> Option<u32> {
     map.lines().find_map(|line| {
         let mut numbers = line.split(' ').map(|word| word.parse::<u32>().ok());
         let (first, of_host, count) = (numbers.next()??, numbers.next()??, numbers.next()??);
@@ -154,8 +179,8 @@ pub fn remove_all(dir: &Path) -> io::Result<()> {
 }
 
 /// The process that [`remove_all`] starts: in a namespace of users, permissions do not count for files of those.
-pub(crate) fn remove_with_ids(dir: &OsStr) -> i32 {
-    let parted = crate::born::part_users(CloneFlags::CLONE_NEWUSER, Ranges::of_user().ok());
+pub fn remove_with_ids(dir: &OsStr) -> i32 {
+    let parted = part_users(CloneFlags::CLONE_NEWUSER, Ranges::of_user().ok());
     (parted.is_err() || fs::remove_dir_all(dir).is_err()).into()
 }
 

@@ -1,0 +1,50 @@
+//! Single mounts, with errors that name their places.
+
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::os::fd::AsRawFd;
+use std::path::{Path, PathBuf};
+
+use nix::mount::{MsFlags, mount};
+
+use super::refused::{Step, Trouble};
+
+/// A file or directory to mount something on.
+pub fn mount_point(path: &Path, dir: bool) -> Result<(), Trouble> {
+    let make = || {
+        if dir {
+            return fs::create_dir_all(path);
+        }
+        fs::create_dir_all(path.parent().unwrap_or(Path::new("/")))?;
+        File::create(path).map(drop)
+    };
+    make().map_err(|error| Trouble::io(Step::File, path.display().to_string(), &error))
+}
+
+/// Keeps what is at a path now, whatever is mounted over it.
+pub fn open(path: &Path) -> Result<File, Trouble> {
+    File::open(path).map_err(|error| Trouble::io(Step::Mount, path.display().to_string(), &error))
+}
+
+pub fn link_to(file: &File) -> PathBuf {
+    PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()))
+}
+
+pub fn in_memory(path: &Path, options: &str) -> Result<(), Trouble> {
+    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
+    mount(Some("tmpfs"), path, Some("tmpfs"), flags, Some(options))
+        .map_err(|errno| Trouble::new(Step::Mount, path.display().to_string(), errno))
+}
+
+pub fn bind(from: &Path, to: &Path) -> Result<(), Trouble> {
+    let flags = MsFlags::MS_BIND | MsFlags::MS_REC;
+    mount(Some(from), to, None::<&str>, flags, None::<&str>)
+        .map_err(|errno| Trouble::new(Step::Mount, to.display().to_string(), errno))
+}
+
+/// Changes the flags of a mount.
+pub fn change(path: impl AsRef<OsStr>, flags: MsFlags) -> Result<(), Trouble> {
+    let path = path.as_ref();
+    mount(None::<&str>, path, None::<&str>, flags, None::<&str>)
+        .map_err(|errno| Trouble::new(Step::Mount, path.to_string_lossy(), errno))
+}
