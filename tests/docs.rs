@@ -41,6 +41,8 @@ const NOT_RUN: &[&str] = &[
     "maelstrom test",
     // The tests of `crash` try disks.
     "crash",
+    // No test reaches a public registry.
+    "image pull",
 ];
 
 fn root() -> &'static Path {
@@ -177,6 +179,17 @@ fn every_description_and_plan_of_the_tutorial_is_read() {
         count += 1;
     }
     assert!(count >= 3, "{count} blocks");
+}
+
+#[test]
+fn the_descriptions_of_images_are_read() {
+    let place = Place::new();
+    let all = blocks("docs/images.md", "yaml");
+    assert!(!all.is_empty());
+    for block in all {
+        place.file("kv.yaml", &block);
+        place.run(&["system", "check", "kv.yaml"]).expect_code(0);
+    }
 }
 
 #[test]
