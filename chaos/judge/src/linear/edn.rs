@@ -371,7 +371,17 @@ impl<R: BufRead> Reader<R> {
             .map_err(|_| self.error("text that is not UTF-8"))
     }
 
+    #[inline]
     fn skip_blank(&mut self) -> Result<(), EdnError> {
+        // Most often there is one space, or nothing.
+        self.at += usize::from(self.block.get(self.at) == Some(&b' '));
+        match self.block.get(self.at) {
+            Some(&byte) if byte != b';' && !self.is_blank(byte) => Ok(()),
+            _ => self.skip_more_blank(),
+        }
+    }
+
+    fn skip_more_blank(&mut self) -> Result<(), EdnError> {
         while let Some(byte) = self.peek()? {
             if byte == b';' {
                 while self.peek()?.is_some_and(|byte| !b"\r\n".contains(&byte)) {

@@ -30,7 +30,17 @@ pub struct Imported {
 /// # Errors
 /// It is no history of such operations.
 pub fn import(
-    input: impl BufRead,
+    mut input: impl BufRead,
+    workload: &Workload,
+    keys_in_values: Option<bool>,
+    memory_limit: usize,
+) -> Result<Imported, ImportError> {
+    import_any(&mut input, workload, keys_in_values, memory_limit)
+}
+
+/// Not generic, so that it is compiled once.
+fn import_any(
+    input: &mut dyn BufRead,
     workload: &Workload,
     keys_in_values: Option<bool>,
     memory_limit: usize,

@@ -14,7 +14,12 @@ use crate::history::{self, Gather, HistoryError, damaged};
 ///
 /// # Errors
 /// It cannot be read, or is damaged, with the line that is at fault.
-pub fn read(reader: impl Read + Send) -> Result<Evidence, HistoryError> {
+pub fn read(mut reader: impl Read + Send) -> Result<Evidence, HistoryError> {
+    read_any(&mut reader)
+}
+
+/// Not generic, so that it is compiled once, and with this crate's optimisation whatever the caller's is.
+fn read_any(reader: &mut (dyn Read + Send)) -> Result<Evidence, HistoryError> {
     history::read::<Builder>(reader)
 }
 

@@ -61,7 +61,7 @@ fn must_be_crossed(context: &Context, firing: &Firing) -> bool {
             | Change::FilesRemoved { node, .. }
             | Change::FilesRestored { node, .. }
             | Change::PowerLost { node, .. }
-            | Change::RolledBack { node } => node.split('/').next(),
+            | Change::RolledBack { node } => Some(crate::name::server_of(node)),
             _ => None,
         })
         .collect();

@@ -88,11 +88,11 @@ const HEAD: u64 = 1 << 16;
 ///   is an `:info` of a process that has called nothing.
 /// - Keys are named by `:key`, or every value is `[key value]`; which of both is found out.
 pub fn import(
-    input: impl BufRead,
+    mut input: impl BufRead,
     meaning: impl Into<Meaning>,
     memory_limit: usize,
 ) -> Result<History, ImportError> {
-    let file = read(input, memory_limit)?;
+    let file = read(&mut input, memory_limit)?;
     let mut meaning = meaning.into();
     if file.is_json {
         meaning.initial = meaning.initial.of_json();
@@ -109,9 +109,9 @@ struct File {
 }
 
 /// The form of a file, and the whole of it. UTF-8 is read piece by piece; a file in UTF-16 is held as a whole.
-pub(crate) fn recognised(mut input: impl BufRead) -> Result<(Form, impl BufRead), ImportError> {
+pub(crate) fn recognised(input: &mut dyn BufRead) -> Result<(Form, impl BufRead), ImportError> {
     let mut read = |head: &mut Vec<u8>, most: u64| {
-        let read = (&mut input).take(most).read_to_end(head);
+        let read = (&mut *input).take(most).read_to_end(head);
         read.map_err(|error| ImportError::new(1, format!("cannot be read: {error}"), ""))
     };
     let mut head = Vec::new();
@@ -142,7 +142,7 @@ fn no_text(error: NoText) -> ImportError {
     )
 }
 
-fn read(input: impl BufRead, memory_limit: usize) -> Result<File, ImportError> {
+fn read(input: &mut dyn BufRead, memory_limit: usize) -> Result<File, ImportError> {
     let (form, input) = recognised(input)?;
     let mut pairing = Pairing::new(form.slack());
     let mut take = |event: Event| {

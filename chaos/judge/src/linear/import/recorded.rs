@@ -33,7 +33,7 @@ pub(crate) struct Moment {
 /// # Errors
 /// It is no history, has other functions, or needs more memory than it may take.
 pub(crate) fn recorded(
-    input: impl BufRead,
+    input: &mut dyn BufRead,
     (model, functions): (&str, &[&str]),
     keys_in_values: Option<bool>,
     memory_limit: usize,

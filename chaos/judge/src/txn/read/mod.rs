@@ -18,7 +18,16 @@ use build::Builder;
 /// # Errors
 /// It is no history of such transactions, or needs more memory.
 pub fn read(
-    input: impl BufRead,
+    mut input: impl BufRead,
+    model: Model,
+    memory_limit: usize,
+) -> Result<History, ImportError> {
+    read_any(&mut input, model, memory_limit)
+}
+
+/// Not generic, so that it is compiled once, and with this crate's optimisation whatever the caller's is.
+fn read_any(
+    input: &mut dyn BufRead,
     model: Model,
     memory_limit: usize,
 ) -> Result<History, ImportError> {
