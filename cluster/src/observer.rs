@@ -2,12 +2,14 @@
 //!
 //! It asks a server of the chat how it is, and reads its log.
 
+use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 use paxosctl_node::drive::address_text;
-use paxosctl_node::ids::Slot;
+use paxosctl_node::ids::{ServerId, Slot};
+use paxosctl_node::link::Kind;
 use paxosctl_node::members::Wish;
 use paxosctl_node::value::Value;
 use paxosctl_node::wire::frame::{decode, encode};
@@ -173,6 +175,36 @@ impl Observer {
         self.ask(&ClientMessage::Wish(wish), members_in)
     }
 
+    /// How many messages of each kind the server's process sent to each peer.
+    ///
+    /// # Errors
+    /// It did not answer in time, or does not know the question: an earlier version of it runs.
+    pub fn sent(&mut self) -> Result<BTreeMap<(ServerId, Kind), u64>, ObserverError> {
+        self.ask(&ClientMessage::Sent, |answer| match answer {
+            ServerMessage::Sent(sent) => Some(sent.into_iter().collect()),
+            _ => None,
+        })
+    }
+
+    /// A page of chosen values from slot `first` on, and the last slot that is chosen.
+    ///
+    /// # Errors
+    /// It did not come in time.
+    pub fn slots(&mut self, first: Slot) -> Result<(Vec<Value>, Slot), ObserverError> {
+        self.ask(
+            &ClientMessage::Slots { from: first },
+            |answer| match answer {
+                // An answer to an earlier page that came twice is none to this one.
+                ServerMessage::Slots {
+                    from,
+                    values,
+                    chosen,
+                } if from == first => Some((values, chosen)),
+                _ => None,
+            },
+        )
+    }
+
     /// Every chosen value of the server's log, page by page, up to the last slot that was chosen
     /// when it was asked first.
     ///
@@ -183,17 +215,7 @@ impl Observer {
         let mut last: Option<Slot> = None;
         loop {
             let next = Slot(values.len() as u64 + 1);
-            let (page, chosen) = self.ask(&ClientMessage::Slots { from: next }, |answer| {
-                match answer {
-                    // An answer to an earlier page that came twice is none to this one.
-                    ServerMessage::Slots {
-                        from,
-                        values,
-                        chosen,
-                    } if from == next => Some((values, chosen)),
-                    _ => None,
-                }
-            })?;
+            let (page, chosen) = self.slots(next)?;
             let last = *last.get_or_insert(chosen);
             let missing = last.0 - values.len() as u64;
             if missing == 0 {

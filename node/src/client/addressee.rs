@@ -18,7 +18,8 @@ pub fn addressee(message: &ServerMessage) -> Option<ClientId> {
         ServerMessage::Status(_)
         | ServerMessage::Slots { .. }
         | ServerMessage::Standing { .. }
-        | ServerMessage::Members(_) => None,
+        | ServerMessage::Members(_)
+        | ServerMessage::Sent(_) => None,
     }
 }
 

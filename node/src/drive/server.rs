@@ -25,7 +25,7 @@ use super::room::Room;
 use super::{NodeError, Places, ServerConfig, links, places};
 use crate::event::Event;
 use crate::ids::{ConnId, ServerId};
-use crate::link::NodeLinks;
+use crate::link::{Kind, NodeLinks};
 use crate::log::LogError;
 use crate::server::{Output, Registration, Server, Start};
 use crate::wire::frame;
@@ -185,6 +185,7 @@ async fn serve(
         registration: Registration::default(),
         written: 0,
         syncs: 0,
+        sent: BTreeMap::new(),
         clients_talk_until: Duration::ZERO,
     };
     world.find_servers(&mut server, &first_places);
@@ -268,6 +269,8 @@ struct Shell {
     /// The last write known to be durable.
     written: u64,
     syncs: u64,
+    /// How many messages went to each peer, for observers.
+    sent: BTreeMap<(ServerId, Kind), u64>,
     /// By the time since the server's start.
     clients_talk_until: Duration,
 }
@@ -350,6 +353,7 @@ impl Shell {
         self.reporter.events(output.events);
         let speaks = !output.to_peers.is_empty() || !output.to_clients.is_empty();
         for (to, message) in output.to_peers {
+            *self.sent.entry((to, message.kind())).or_default() += 1;
             if let Some(outbox) = self.peers.outbox(to) {
                 outbox.send_one_of_many(message, &mut self.last_frames);
             }
@@ -359,6 +363,8 @@ impl Shell {
                 let links = |links: &mut NodeLinks| (links.generation(), links.counts());
                 (status.links, status.link_counts) = self.gate.with_links(links);
                 status.syncs = self.syncs;
+            } else if let ServerMessage::Sent(sent) = &mut message {
+                sent.extend(self.sent.clone());
             }
             if let Some(outbox) = self.clients.get(&conn) {
                 outbox.send(&message);

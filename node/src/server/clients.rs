@@ -60,6 +60,8 @@ impl Server {
                 let status = self.status();
                 self.answer(conn, ServerMessage::Status(Box::new(status)));
             }
+            // The shell counts what it sends, and fills that in.
+            ClientMessage::Sent => self.answer(conn, ServerMessage::Sent(Vec::new())),
             ClientMessage::Standing => {
                 let not_voting = self.standing();
                 self.answer(conn, ServerMessage::Standing { not_voting });

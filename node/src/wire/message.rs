@@ -176,6 +176,8 @@ pub enum ClientMessage {
     /// From an observer: the server is to see to it that the members become so, as long as it lives. That
     /// it joins itself it remembers on its disk. Answered like [`ClientMessage::Members`].
     Wish(Wish),
+    /// From an observer: how many messages the server sent to its peers.
+    Sent,
 }
 
 impl ClientMessage {
@@ -190,7 +192,8 @@ impl ClientMessage {
             | ClientMessage::Status
             | ClientMessage::Standing
             | ClientMessage::Members
-            | ClientMessage::Wish(_) => Kind::Session,
+            | ClientMessage::Wish(_)
+            | ClientMessage::Sent => Kind::Session,
         }
     }
 }
@@ -258,6 +261,8 @@ pub enum ServerMessage {
     Standing { not_voting: Option<String> },
     /// To an observer: the members as this server knows them.
     Members(MembersStatus),
+    /// To an observer: how many messages of each kind this process sent to each peer, lost ones too.
+    Sent(Vec<((ServerId, Kind), u64)>),
 }
 
 /// What a client asked of a server.
@@ -282,7 +287,8 @@ impl ServerMessage {
             | ServerMessage::GoElsewhere { .. }
             | ServerMessage::Status(_)
             | ServerMessage::Standing { .. }
-            | ServerMessage::Members(_) => Kind::Session,
+            | ServerMessage::Members(_)
+            | ServerMessage::Sent(_) => Kind::Session,
         }
     }
 }

@@ -96,6 +96,7 @@ pub(crate) fn to_server(message: &ClientMessage) -> (String, bool) {
         ClientMessage::Status => ("Status".into(), true),
         ClientMessage::Standing => ("Standing".into(), true),
         ClientMessage::Members => ("Members".into(), true),
+        ClientMessage::Sent => ("Sent".into(), true),
         ClientMessage::Wish(wish) => (format!("Wish that {wish}"), false),
         ClientMessage::Slots { from } => (format!("Slots from {from}"), true),
     }
@@ -130,6 +131,7 @@ pub(crate) fn to_client(message: &ServerMessage) -> (String, bool) {
         ServerMessage::Standing { .. } => ("Standing".into(), true),
         ServerMessage::Slots { .. } => ("Slots".into(), true),
         ServerMessage::Members(_) => ("Members".into(), true),
+        ServerMessage::Sent(_) => ("Sent".into(), true),
     }
 }
 
