@@ -33,7 +33,7 @@ pub(crate) fn facts(result: &RunResult) -> Vec<String> {
 }
 
 /// A violation in full after its message: what is held, from where on, when, and what was broken.
-pub(crate) fn explained(violation: &Violation) -> Vec<String> {
+pub fn explained(violation: &Violation) -> Vec<String> {
     let mut lines: Vec<String> = violation
         .values
         .iter()

@@ -20,24 +20,33 @@ use texts::{Printed, printed, saved_plan};
 
 pub use index::{Section, html_index, html_of_tables};
 
-/// The pieces of the script, in one scope, in this order.
-const SCRIPT: [&str; 11] = [
-    include_str!("page/data.js"),
+/// The script that draws charts over one time axis, for any page. It shares a scope with the page's own script, which
+/// defines `timeline`, `chosen` and `servers` before it, as `page/data.js` does.
+pub const DRAWING: &str = concat!(
+    include_str!("page/numbers.js"),
+    include_str!("page/shell.js"),
     include_str!("page/view.js"),
     include_str!("page/frame.js"),
     include_str!("page/faults.js"),
     include_str!("page/nodes.js"),
-    include_str!("page/operations.js"),
-    include_str!("page/latency.js"),
     include_str!("page/throughput.js"),
     include_str!("page/chosen.js"),
+);
+
+/// The pieces of the script, in one scope, in this order.
+const SCRIPT: [&str; 6] = [
+    include_str!("page/data.js"),
+    DRAWING,
+    include_str!("page/operations.js"),
+    include_str!("page/latency.js"),
     include_str!("page/text.js"),
     include_str!("page/main.js"),
 ];
 /// The columns of drawings in letters.
 const WIDTH: usize = 140;
 
-const STYLE: &str = include_str!("page/page.css");
+/// The style sheet, with the colours that [`DRAWING`] reads.
+pub const STYLE: &str = include_str!("page/page.css");
 const PAGE: &str = include_str!("page/page.html");
 
 /// The page of one run. Without a timeline, which a run that never began does not have, there are

@@ -3,15 +3,6 @@
 const charts = [];
 const FONT = "11.5px system-ui, -apple-system, 'Segoe UI', Roboto, sans-serif";
 
-function element(name, attributes, ...children) {
-  const made = document.createElement(name);
-  for (const [key, value] of Object.entries(attributes ?? {})) {
-    if (key === "class") made.className = value; else made.setAttribute(key, value);
-  }
-  made.append(...children);
-  return made;
-}
-
 // `height` may depend on the view. `draw(context, height)` returns what it drew, which the canvas
 // carries in its data attributes, and so does `above(context)`, which comes last; `tip(x, y)` the lines that explain a place.
 function addChart(chart) {

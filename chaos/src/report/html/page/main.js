@@ -1,6 +1,6 @@
 // Puts the page together, and lets it be looked at.
 
-const stack = byId("stack"), cross_line = byId("cross"), span = byId("chosen-span"), tip = byId("tip");
+const stack = byId("stack"), cross_line = byId("cross"), span = byId("chosen-span");
 let dragged = null;
 
 function draw() {
@@ -30,15 +30,6 @@ function hover(event) {
   const chart = charts.find(({ canvas }) => canvas === event.target);
   const lines = chart && inPlot(x) && dragged === null ? chart.tip(x, event.offsetY, chart.height()) : null;
   showTip(event, lines);
-}
-
-function showTip(event, lines) {
-  tip.hidden = !lines;
-  if (!lines) return;
-  tip.replaceChildren(...lines.map((line) => element("div", {}, line)));
-  const { width, height } = tip.getBoundingClientRect();
-  tip.style.left = `${Math.max(4, Math.min(event.clientX + 16, window.innerWidth - width - 8))}px`;
-  tip.style.top = `${event.clientY + 18 + height > window.innerHeight ? event.clientY - height - 12 : event.clientY + 18}px`;
 }
 
 function leave() {
@@ -77,20 +68,6 @@ function listen() {
       draw();
     }
   }).observe(stack);
-}
-
-// The system's choice, until another is made here.
-function listenToTheme() {
-  const button = byId("theme"), root = document.documentElement, system = matchMedia("(prefers-color-scheme: dark)");
-  const dark = () => root.dataset.theme ? root.dataset.theme === "dark" : system.matches;
-  const show = () => { button.textContent = dark() ? "☀ light" : "☾ dark"; };
-  const change = () => { show(); draw(); };
-  button.addEventListener("click", () => {
-    root.dataset.theme = dark() ? "light" : "dark";
-    change();
-  });
-  system.addEventListener("change", change);
-  show();
 }
 
 showHeader();

@@ -1,7 +1,5 @@
 // Everything that is not drawn. All text of the run becomes text nodes, never markup.
 
-const byId = (id) => document.getElementById(id);
-
 function showHeader() {
   const tones = { pass: "good", violated: "bad", "could-not-run": "bad" };
   byId("verdict").textContent = data.word;

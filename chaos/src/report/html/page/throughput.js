@@ -26,9 +26,14 @@ function drawThroughput(context, height) {
   const parts = Math.ceil((view.to - first) / width);
   const answered = countParts(operations.answered, first, width, parts);
   const said = countParts(operations.said, first, width, parts);
+  return drawRates(context, height, { first, width, answered, said });
+}
+
+// Operations a second, in parts of one `width` from `first` on.
+function drawRates(context, height, counted) {
+  const { first, width, answered, said } = rates = counted, parts = said.length;
   const most = nice(Math.max(1, ...answered, ...said));
   const bottom = height - 6, y = (rate) => bottom - rate / most * (bottom - 10);
-  rates = { first, width, answered, said };
   for (const share of [0, 0.5, 1]) gridLine(context, rateText(most * share), y(most * share));
   clipped(context, height, () => {
     context.fillStyle = colours.ok;

@@ -1,0 +1,36 @@
+// What a page has around its charts: elements, the tip, and light or dark. The page says how it is drawn, in `draw()`.
+
+const byId = (id) => document.getElementById(id);
+const tip = byId("tip");
+
+function element(name, attributes, ...children) {
+  const made = document.createElement(name);
+  for (const [key, value] of Object.entries(attributes ?? {})) {
+    if (key === "class") made.className = value; else made.setAttribute(key, value);
+  }
+  made.append(...children);
+  return made;
+}
+
+function showTip(event, lines) {
+  tip.hidden = !lines;
+  if (!lines) return;
+  tip.replaceChildren(...lines.map((line) => element("div", {}, line)));
+  const { width, height } = tip.getBoundingClientRect();
+  tip.style.left = `${Math.max(4, Math.min(event.clientX + 16, window.innerWidth - width - 8))}px`;
+  tip.style.top = `${event.clientY + 18 + height > window.innerHeight ? event.clientY - height - 12 : event.clientY + 18}px`;
+}
+
+// The system's choice, until another is made here.
+function listenToTheme() {
+  const button = byId("theme"), root = document.documentElement, system = matchMedia("(prefers-color-scheme: dark)");
+  const dark = () => root.dataset.theme ? root.dataset.theme === "dark" : system.matches;
+  const show = () => { button.textContent = dark() ? "☀ light" : "☾ dark"; };
+  const change = () => { show(); draw(); };
+  button.addEventListener("click", () => {
+    root.dataset.theme = dark() ? "light" : "dark";
+    change();
+  });
+  system.addEventListener("change", change);
+  show();
+}
