@@ -257,7 +257,8 @@ fn phase_words(phase: Phase) -> &'static str {
 }
 
 /// `kill leader → s2 (signal 9)`.
-fn action_words(action: &ActionLine) -> String {
+/// A step of a fault, and what came of it, in a line.
+pub fn action_words(action: &ActionLine) -> String {
     let what = match action.step {
         Step::Break => action.planned.clone(),
         // The healing at the end is called that already.

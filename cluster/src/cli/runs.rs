@@ -65,6 +65,9 @@ pub struct RunArgs {
     /// Leave the cluster of the first run that is not a pass running
     #[arg(long, conflicts_with = "keep")]
     pub keep_on_fail: bool,
+    /// Show the run on a page, which stays until Ctrl-C; its menus work after --keep
+    #[arg(long, conflicts_with = "dry_run")]
+    pub watch: bool,
     /// Show the timeline and stop
     #[arg(long, conflicts_with_all = ["keep", "keep_on_fail", "out"])]
     pub dry_run: bool,

@@ -51,6 +51,7 @@ pub fn test(typed: MaelstromArgs, clusters: Clusters) -> Result<Exit, Failure> {
         out: None,
         keep: false,
         keep_on_fail: false,
+        watch: false,
         dry_run: false,
         reports: typed.reports,
         verbose: typed.verbose,

@@ -16,9 +16,9 @@ use paxosctl_node::drive::RealDisk;
 use paxosctl_node::ids::{ServerId, listed};
 use paxosctl_node::log::{self, Disk};
 
-use super::down;
 use super::words::{count, describe};
-use crate::cli::{DiskTyped, UpArgs};
+use super::{down, watch};
+use crate::cli::{DiskTyped, UpArgs, WatchArgs};
 use crate::exit::{Exit, Failure};
 use crate::interrupt::Interrupt;
 use crate::output::note;
@@ -40,7 +40,10 @@ pub struct UpRequest {
     pub plan: Plan,
     /// The cluster's name.
     pub name: String,
+    /// The cluster does not depend on this command.
     pub detach: bool,
+    /// Show it on a page until Ctrl-C, and what becomes of it then.
+    pub watch: Option<Afterwards>,
     /// Forget what the servers of this name have on disk.
     pub fresh: bool,
     /// What the servers find in their directories: a directory each in this one.
@@ -48,6 +51,13 @@ pub struct UpRequest {
     /// Make the servers' logs level first.
     pub restored: bool,
     pub clusters: Clusters,
+}
+
+/// What becomes of a cluster when its page ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Afterwards {
+    Stays,
+    Ends,
 }
 
 impl UpRequest {
@@ -72,12 +82,21 @@ impl UpRequest {
                 DiskTyped::Breakable => DiskKind::Breakable,
             });
         }
+        if typed.watch && plan.system.description().is_none() {
+            // So that the page can cut the power.
+            plan.cluster.disk.get_or_insert(DiskKind::Breakable);
+        }
         let name = typed.name.unwrap_or_else(|| of_runs(&plan.name));
         check_name(&name)?;
         Ok(UpRequest {
             plan,
             name,
-            detach: typed.detach,
+            // Nodes of the chat that run in the foreground cannot be started again.
+            detach: typed.detach || typed.watch,
+            watch: typed.watch.then_some(match typed.detach {
+                true => Afterwards::Stays,
+                false => Afterwards::Ends,
+            }),
             fresh: typed.fresh,
             on: typed.on,
             restored: typed.restored,
@@ -116,9 +135,24 @@ fn check_name(name: &str) -> Result<(), Failure> {
     )))
 }
 
+/// Starts a cluster, and shows it on a page if that is wanted.
+pub fn up(request: &UpRequest) -> Result<Exit, Failure> {
+    let started = start(request)?;
+    let Some(afterwards) = request.watch else {
+        return Ok(started);
+    };
+    let (clusters, name) = (&request.clusters, request.name.as_str());
+    let watched = watch::cluster(clusters, name, &WatchArgs::default());
+    // Without a signal and a failure the page ended because another command stopped the cluster.
+    if afterwards == Afterwards::Ends && watched.is_err() {
+        down::down(clusters, Some(name), false)?;
+    }
+    watched
+}
+
 /// Starts the balancer and the servers. In the foreground it shows what they report until Ctrl-C
 /// or `down`; detached it returns once they are ready.
-pub fn up(request: &UpRequest) -> Result<Exit, Failure> {
+fn start(request: &UpRequest) -> Result<Exit, Failure> {
     if let Some(description) = request.plan.system.description() {
         return kept::up(request, description);
     }

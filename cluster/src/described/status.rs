@@ -1,8 +1,13 @@
 //! How a system is at the moment, for people who look at it, and how commands get into its nodes.
 
+mod watched;
+
+pub use watched::{Sight, Watched};
+
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use paxosctl_hosts::Network;
 use serde::{Deserialize, Serialize};
 
 use super::Described;
@@ -72,6 +77,17 @@ impl ServerStatus {
         let mut processes = self.processes.iter();
         processes.any(|process| process.ended.is_none())
     }
+
+    /// `up`, `down`, `paused`, `starting` or `partly up`.
+    pub fn state(&self) -> &'static str {
+        match self.processes.iter().any(|one| one.ended.is_some()) {
+            _ if !self.is_up() => "down",
+            _ if self.paused => "paused",
+            true => "partly up",
+            false if self.is_starting => "starting",
+            false => "up",
+        }
+    }
 }
 
 impl Described {
@@ -96,6 +112,11 @@ impl Described {
             has_disks: self.map.has_disks,
             has_copies: self.map.rolls_back,
         }
+    }
+
+    /// What connects its hosts.
+    pub fn network(&self) -> &Network {
+        &self.network
     }
 
     /// The directory of its nodes' directories.

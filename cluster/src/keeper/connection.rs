@@ -66,7 +66,9 @@ impl Connection {
     pub fn ask(&mut self, request: &Request) -> Result<Answer, Failure> {
         let within = match request {
             Request::Look | Request::Note(_) | Request::Enter { .. } => ANSWERED_WITHIN,
-            Request::Act { .. } | Request::Ahead | Request::End => DONE_WITHIN,
+            Request::Act { .. } | Request::Watch { .. } | Request::Ahead | Request::End => {
+                DONE_WITHIN
+            }
         };
         let answer = self.exchange(request, within);
         let answer = answer.map_err(|error| silent(&self.name, self.pid, &error))?;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use paxosctl_chaos::under_test::{Action, Effect};
 use serde::{Deserialize, Serialize};
 
-use crate::described::{Status, WayIn};
+use crate::described::{Sight, Status, WayIn};
 use crate::state::InForce;
 
 /// A line to a keeper.
@@ -14,6 +14,9 @@ use crate::state::InForce;
 pub enum Request {
     /// How is everything?
     Look,
+    /// What does a page show beside that? Operations are told from line number `since` on, and `client` starts or ends the
+    /// client that makes them. Keepers of earlier releases refuse this.
+    Watch { since: u64, client: Option<bool> },
     /// Which server is furthest, as the system itself counts?
     Ahead,
     /// Carry this out. What is in force then is noted at the same time, so that nothing is broken
@@ -32,6 +35,7 @@ pub enum Request {
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
     Seen(Box<Seen>),
+    Sight(Box<Sight>),
     Ahead(Option<String>),
     Done {
         effect: Effect,

@@ -13,7 +13,7 @@ use paxosctl_chaos::under_test::{Action, Change, Effect, Observation, Target};
 
 use super::questions::{Answer, Request, Seen};
 use super::socket;
-use crate::described::Described;
+use crate::described::{Described, Watched};
 use crate::exit::Failure;
 use crate::interrupt::Interrupt;
 use crate::locks::lock;
@@ -94,6 +94,7 @@ impl Keeper {
                 kept,
                 in_force: InForce::default(),
                 hits: BTreeMap::new(),
+                watched: Watched::default(),
                 seen,
             };
             let told = keeping.serve(&to_do);
@@ -135,6 +136,7 @@ struct Keeping {
     kept: Kept,
     in_force: InForce,
     hits: BTreeMap<String, u64>,
+    watched: Watched,
     seen: Arc<Mutex<Seen>>,
 }
 
@@ -142,7 +144,7 @@ impl Keeping {
     /// Does what is asked until somebody wants the end, and returns who that is.
     fn serve(&mut self, orders: &Receiver<Order>) -> Option<Sender<Answer>> {
         loop {
-            match orders.recv_timeout(LOOK_EVERY) {
+            match orders.recv_timeout(self.watched.wait(&mut self.kept.cluster, LOOK_EVERY)) {
                 Ok(order) if order.request == Request::End => return Some(order.answer),
                 Ok(order) => {
                     let answer = self.answer(order.request);
@@ -165,6 +167,7 @@ impl Keeping {
                 *self.hits.entry(hits.rule.clone()).or_default() += packets;
             }
             (self.kept.tell)(&observation);
+            self.watched.observe(observation);
         }
         let status = self.kept.cluster.status();
         let down = status.servers.iter().filter(|server| !server.is_up());
@@ -184,6 +187,12 @@ impl Keeping {
                 self.look();
                 let seen = lock(&self.seen);
                 Answer::Seen(Box::new(seen.clone()))
+            }
+            Request::Watch { since, client } => {
+                match self.watched.look(&mut self.kept.cluster, since, client) {
+                    Ok(sight) => Answer::Sight(Box::new(sight)),
+                    Err(error) => Answer::Refused(error.to_string()),
+                }
             }
             Request::Ahead => Answer::Ahead(self.kept.cluster.ahead()),
             Request::Act { action, in_force } => {

@@ -82,18 +82,6 @@ fn table(status: &Status) -> String {
 
 fn row(server: &ServerStatus, status: &Status) -> Vec<String> {
     let is_up = server.is_up();
-    let state = match server
-        .processes
-        .iter()
-        .filter(|one| one.ended.is_some())
-        .count()
-    {
-        _ if !is_up => "down",
-        _ if server.paused => "paused",
-        0 if server.is_starting => "starting",
-        0 => "up",
-        _ => "partly up",
-    };
     let role = match &status.leader {
         _ if !is_up || server.is_starting || !status.has_leader => "-",
         Some(leader) if *leader == server.name => "leader",
@@ -107,7 +95,7 @@ fn row(server: &ServerStatus, status: &Status) -> Vec<String> {
         .collect();
     vec![
         server.name.clone(),
-        state.to_owned(),
+        server.state().to_owned(),
         role.to_owned(),
         server.address.clone(),
         match pids.is_empty() {

@@ -30,6 +30,7 @@ use super::reporting::Reports;
 use super::shrink;
 use super::timeline;
 use super::up::refuse_if_up;
+use super::watch::Page;
 use crate::cli::{ProgressKind, RunArgs};
 use crate::exit::{Exit, Failure};
 use crate::interrupt::Interrupt;
@@ -64,6 +65,8 @@ pub struct RunRequest {
     /// Start no further run after the first that is not a pass.
     pub fail_fast: bool,
     pub keep: Keep,
+    /// Show the run on a page.
+    pub watch: bool,
     /// Only show the timelines.
     pub dry_run: bool,
     pub reports: Reports,
@@ -165,6 +168,12 @@ impl RunRequest {
                     .into(),
             ));
         }
+        if several && typed.watch {
+            return Err(Failure::Usage(
+                "--watch shows one run, and these are several; `paxosctl watch RUN_DIR` plays any of them back"
+                    .into(),
+            ));
+        }
         if typed.trace && !typed.sim && !typed.both {
             return Err(Failure::Usage(
                 "--trace is for simulated runs, which it can note whole: add --sim".into(),
@@ -225,6 +234,7 @@ impl RunRequest {
                 (false, true) => Keep::OnFail,
                 (false, false) => Keep::Never,
             },
+            watch: typed.watch,
             dry_run: typed.dry_run,
             reports: Reports::new(typed.reports, several)?.with_every_check(typed.verbose),
             progress: typed.progress,
@@ -314,6 +324,7 @@ fn carry_out(request: &RunRequest, stay: Option<&Stay>) -> Result<Exit, Failure>
         }
     }
     let interrupt = Interrupt::install()?;
+    let page = request.watch.then(Page::of_run).transpose()?;
     let until = request.lasts.map(Until::new);
     let board = Board::new(request.progress, runs.widest_name());
     let counted = Counted::new(&board, runs.worlds(), request.jobs, until);
@@ -356,6 +367,7 @@ fn carry_out(request: &RunRequest, stay: Option<&Stay>) -> Result<Exit, Failure>
                 keep: request.keep,
                 may_keep: &may_keep,
                 stay,
+                page: page.as_ref(),
                 interrupt: &interrupt,
                 cut: Cell::new(None),
             };
@@ -449,6 +461,10 @@ fn carry_out(request: &RunRequest, stay: Option<&Stay>) -> Result<Exit, Failure>
         (Err(failure), Ok(Exit::Violated)) => note(&format!("error: {failure}")),
         (Err(failure), _) => return Err(failure),
         (Ok(()), _) => {}
+    }
+    if let (Some(page), [result]) = (page, results.as_slice()) {
+        let kept = (request.keep != Keep::Never).then_some(&request.clusters);
+        page.stay_after(result, kept, &interrupt);
     }
     ending
 }

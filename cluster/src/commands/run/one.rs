@@ -12,10 +12,12 @@ use paxosctl_chaos::run::{self as run_loop, RunOutcome};
 use paxosctl_chaos::schedule::all_servers;
 use paxosctl_chaos::system::{Description, Maelstrom};
 use paxosctl_chaos::under_test::{Observation, Target, World, clock_offset};
+use paxosctl_hosts::Network;
 
 use super::super::judge::{self, Judged};
 use super::super::up::kept::keep;
 use super::super::up::{make_known, refuse_if_up, release};
+use super::super::watch::Page;
 use super::super::words::count;
 use super::{Keep, claim, run_name, save};
 use crate::described::{self, Described, Disks};
@@ -44,6 +46,8 @@ pub(super) struct Run<'a> {
     pub may_keep: &'a AtomicBool,
     /// Takes the keeper of a described system that is left running.
     pub stay: Option<&'a Stay>,
+    /// Shows the run while it goes on.
+    pub page: Option<&'a Page>,
     pub interrupt: &'a Interrupt,
     /// Why its history ends early, once it does.
     pub cut: Cell<Option<String>>,
@@ -104,7 +108,7 @@ impl Run<'_> {
             Ok(target) => target,
             Err(error) => return Ok(self.could_not_run(&error.into())),
         };
-        let outcome = self.record(dir, &mut target, shown);
+        let outcome = self.record(dir, &mut target, None, shown);
         match outcome {
             Ok(RunOutcome::Complete) if self.keep != Keep::Never => {
                 self.judge_alive(dir, target, cluster, shown)
@@ -135,7 +139,7 @@ impl Run<'_> {
         let interrupt = self.interrupt.clone();
         let started = Nodes::start(plan, how, &dir.nodes(), seed, interrupt);
         let outcome = match started {
-            Ok(mut target) => self.record(dir, &mut target, shown)?,
+            Ok(mut target) => self.record(dir, &mut target, None, shown)?,
             Err(error) => return Ok(self.could_not_run(&error.into())),
         };
         self.judge(dir, outcome)
@@ -185,7 +189,8 @@ impl Run<'_> {
             Ok(target) => target,
             Err(error) => return Ok(self.could_not_run(&error.into())),
         };
-        let outcome = self.record(dir, &mut target, shown);
+        let network = target.network().clone();
+        let outcome = self.record(dir, &mut target, Some(network), shown);
         // Else all of its processes end here.
         let may_stay = self.keep != Keep::Never && matches!(outcome, Ok(RunOutcome::Complete));
         let target = Some(target).filter(|_| may_stay);
@@ -289,20 +294,28 @@ impl Run<'_> {
         Ok(judged)
     }
 
-    /// Runs the plan against the cluster, and saves the history before anything is judged.
+    /// Runs the plan against the cluster, and saves the history before anything is judged. A page shows the packets
+    /// of `network`.
     fn record(
         &self,
         dir: &RunDir,
         target: &mut dyn Target,
+        network: Option<Network>,
         shown: &mut Shown,
     ) -> Result<RunOutcome, Failure> {
+        let camera = self.page.map(|page| page.film_run(network)).transpose()?;
         let (outcome, cut) = save::history(dir, |sink, is_full| {
             run_loop::run(
                 self.plan,
                 self.seed,
                 evidence::watch(self.plan),
                 target,
-                &mut |line: Line| sink(&line),
+                &mut |line: Line| {
+                    sink(&line);
+                    if let Some(camera) = &camera {
+                        camera.take(&line);
+                    }
+                },
                 &mut |progress| shown.show(progress),
                 &|| self.interrupt.is_set() || is_full(),
             )

@@ -1,0 +1,235 @@
+//! A cluster that is up, looked at a few times a second, and what pages want done to it.
+
+mod chat;
+mod kept;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::mpsc::{Sender, channel};
+use std::thread;
+
+use paxosctl_chaos::report::plain;
+use paxosctl_chaos::system::System;
+use paxosctl_chaos::under_test::Change;
+use paxosctl_node::value::Command;
+use serde::Deserialize;
+
+use super::frame::{NoteKind, Role};
+use super::menu::{self, Item};
+use super::{FRAME, Show};
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::locks::lock;
+use crate::output::note;
+use crate::progress::happened;
+use crate::state::{AnyCluster, Clusters, InForce, Record};
+
+/// What a page wants.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Order {
+    /// The item at this place of the menu, for these nodes.
+    Do { item: usize, on: Vec<String> },
+    /// What `plan export` prints.
+    Plan,
+    /// Say this in the chat.
+    Say(String),
+    /// Start or end a client that keeps asking.
+    Client(bool),
+}
+
+/// What orders are carried out with.
+#[derive(Debug, Clone)]
+pub struct Hands {
+    clusters: Clusters,
+    name: String,
+    menu: Vec<Item>,
+    /// To the thread that looks at the cluster, for orders that are no commands.
+    orders: Sender<Order>,
+}
+
+/// One kind of cluster.
+trait Looks {
+    /// Carries the orders out, puts on the stage how all is now, and returns what is broken by hand.
+    ///
+    /// # Errors
+    /// Nothing can be seen of the cluster at the moment.
+    fn look(&mut self, show: &Arc<Show>, orders: Vec<Order>) -> Result<InForce, Failure>;
+
+    /// Whether it was stopped, or its keeper killed.
+    fn is_over(&self) -> bool;
+}
+
+pub struct Live {
+    clusters: Clusters,
+    name: String,
+    system: System,
+    cluster: Box<dyn Looks>,
+    /// How many records of faults by hand were told.
+    told: usize,
+    /// The last fault that ended or paused each node.
+    struck: BTreeMap<String, (String, String)>,
+}
+
+impl Live {
+    /// # Errors
+    /// The cluster is not up, or cannot be seen from here.
+    pub fn open(clusters: &Clusters, name: &str, interrupt: &Interrupt) -> Result<Live, Failure> {
+        let cluster: Box<dyn Looks> = match clusters.any(name)? {
+            Some(AnyCluster::Chat(chat)) => Box::new(chat::Chat::open(clusters, *chat)?),
+            Some(AnyCluster::Kept(kept)) => Box::new(kept::Kept::open(clusters, *kept, interrupt)?),
+            None => return Err(Failure::Cluster(clusters.nothing_up(Some(name))?)),
+        };
+        let beginning = clusters.records(name)?.map(|(beginning, _)| beginning);
+        Ok(Live {
+            clusters: clusters.clone(),
+            name: name.to_owned(),
+            system: beginning.map_or(System::Chat, |beginning| beginning.system().clone()),
+            cluster,
+            told: 0,
+            struck: BTreeMap::new(),
+        })
+    }
+
+    /// Makes frames until Ctrl-C, or until the cluster is over.
+    pub fn show(mut self, show: &Arc<Show>, interrupt: &Interrupt) {
+        let (orders, ordered) = channel();
+        let menu = menu::menu(&self.system);
+        *lock(&show.hands) = Some(Hands {
+            clusters: self.clusters.clone(),
+            name: self.name.clone(),
+            menu: menu.clone(),
+            orders,
+        });
+        lock(&show.film).change(|about| {
+            about.title.clone_from(&self.name);
+            about.system = (self.system.description()).map(|described| plain(&described.name));
+            (about.is_live, about.menu) = (true, menu);
+        });
+        // Those of a run have left.
+        lock(&show.stage).leave_all(show.now_us());
+        let mut trouble = None;
+        while !self.cluster.is_over() {
+            let looked = self.cluster.look(show, ordered.try_iter().collect());
+            let looked = looked.and_then(|in_force| self.tell_faults(show, &in_force));
+            if interrupt.is_set() {
+                return;
+            }
+            let now = looked.err().map(|failure| plain(&failure.to_string()));
+            if now != trouble {
+                trouble = now;
+                lock(&show.film).change(|about| about.notices = Vec::from_iter(trouble.clone()));
+            }
+            show.cut();
+            thread::sleep(FRAME);
+        }
+        *lock(&show.hands) = None;
+        lock(&show.film).change(|about| {
+            (about.is_live, about.menu) = (false, Vec::new());
+            about.notices = vec!["The cluster was stopped.".into()];
+        });
+        note(&format!("the cluster `{}` was stopped", self.name));
+        // Pages ask once more.
+        thread::sleep(3 * FRAME);
+    }
+
+    /// Shows what was broken and healed by hand, by a page or on a command line.
+    fn tell_faults(&mut self, show: &Show, in_force: &InForce) -> Result<(), Failure> {
+        let records = self.clusters.records(&self.name)?;
+        let records = records.map(|(_, records)| records).unwrap_or_default();
+        let mut stage = lock(&show.stage);
+        for record in records.iter().skip(self.told) {
+            let words = match record {
+                Record::Break {
+                    fault,
+                    words,
+                    resolved,
+                    changes,
+                    ..
+                } => {
+                    let strikes = |change: &Change| {
+                        matches!(change, Change::Exited { .. } | Change::Paused { .. })
+                    };
+                    for node in resolved.iter().filter(|_| changes.iter().any(strikes)) {
+                        self.struck
+                            .insert(node.clone(), (fault.clone(), words.clone()));
+                    }
+                    happened(words, resolved, changes)
+                }
+                Record::Heal { words, changes, .. } => happened(words, &[], changes),
+                Record::Cluster(_) => continue,
+            };
+            stage.note(show.now_us(), NoteKind::Fault, &words);
+        }
+        self.told = records.len();
+        let is_out = |name: &String| {
+            let mut nodes = stage.nodes.iter().filter(|node| node.kind != Role::Client);
+            nodes.any(|node| node.name == *name && matches!(node.state, Some("down" | "paused")))
+        };
+        let struck = self.struck.iter().filter(|(node, _)| is_out(node));
+        let links = in_force
+            .links
+            .iter()
+            .map(|links| (&links.fault, &links.words));
+        let disks = in_force
+            .disks
+            .iter()
+            .map(|disks| (&disks.fault, &disks.words));
+        let faults = struck
+            .map(|(_, (fault, words))| (fault, words))
+            .chain(links)
+            .chain(disks);
+        let faults: BTreeMap<String, String> = faults
+            .map(|(fault, words)| (fault.clone(), plain(words)))
+            .collect();
+        stage.faults = faults.into_iter().collect();
+        stage.rules = in_force.rules();
+        stage.machines(&in_force.disk_rules());
+        Ok(())
+    }
+}
+
+impl Show {
+    /// Carries an order out, and returns what came of it as JSON.
+    ///
+    /// # Errors
+    /// Why it is not tried.
+    pub(super) fn obey(&self, order: Order) -> Result<String, String> {
+        let hands = lock(&self.hands)
+            .clone()
+            .ok_or("no cluster is up that could be asked")?;
+        // With one cluster no command needs its name.
+        let is_alone = hands
+            .clusters
+            .all()
+            .is_ok_and(|all| matches!(&all[..], [only] if only.name() == hands.name));
+        let name = (!is_alone).then_some(hands.name);
+        let words: Vec<String> = match order {
+            Order::Do { item, on } => {
+                let words = hands.menu.get(item).and_then(|item| item.words(&on));
+                let mut words = words.ok_or("the menu has no such item for these nodes")?;
+                words.extend(name.map(|name| format!("--cluster={name}")));
+                words
+            }
+            Order::Plan => ["plan".into(), "export".into()]
+                .into_iter()
+                .chain(name)
+                .collect(),
+            Order::Say(text) if text.len() > Command::MAX_TEXT_BYTES => {
+                return Err(format!(
+                    "a message has {} bytes at most",
+                    Command::MAX_TEXT_BYTES
+                ));
+            }
+            Order::Say(_) | Order::Client(_) => {
+                hands
+                    .orders
+                    .send(order)
+                    .map_err(|_| "the cluster is not watched any more")?;
+                return Ok("null".into());
+            }
+        };
+        lock(&self.stage).note(self.now_us(), NoteKind::Command, &menu::typed(&words));
+        Ok(serde_json::to_string(&menu::run(&words)).expect("it is JSON"))
+    }
+}

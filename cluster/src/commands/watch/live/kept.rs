@@ -1,0 +1,131 @@
+//! A described system, as its keeper sees it.
+
+use std::sync::Arc;
+
+use paxosctl_chaos::history::Line;
+
+use super::super::Show;
+use super::super::frame::{NoteKind, Role};
+use super::super::told::time_of;
+use super::{Looks, Order};
+use crate::described::Sight;
+use crate::exit::Failure;
+use crate::interrupt::Interrupt;
+use crate::keeper::{Answer, Connection, Request};
+use crate::locks::lock;
+use crate::state::{Clusters, InForce, KeptCluster};
+
+/// What the keeper's client is called on the page.
+const CLIENT: &str = "client";
+
+pub struct Kept {
+    clusters: Clusters,
+    cluster: KeptCluster,
+    interrupt: Interrupt,
+    /// Made anew after whatever went wrong: a late answer must not be taken for the next.
+    keeper: Option<Connection>,
+    /// The number of the next call or answer. None if the keeper is of an earlier release, and tells only the status.
+    next: Option<u64>,
+    /// Whether the client is to start or to end, until the keeper was told.
+    client: Option<bool>,
+}
+
+impl Kept {
+    /// # Errors
+    /// The keeper is gone.
+    pub fn open(
+        clusters: &Clusters,
+        cluster: KeptCluster,
+        interrupt: &Interrupt,
+    ) -> Result<Kept, Failure> {
+        let mut keeper = Connection::open(clusters, &cluster, interrupt)?;
+        let next = sight(&mut keeper, u64::MAX, None)
+            .ok()
+            .map(|sight| sight.next);
+        Ok(Kept {
+            clusters: clusters.clone(),
+            cluster,
+            interrupt: interrupt.clone(),
+            keeper: None,
+            next,
+            client: None,
+        })
+    }
+}
+
+impl Looks for Kept {
+    fn look(&mut self, show: &Arc<Show>, orders: Vec<Order>) -> Result<InForce, Failure> {
+        for order in orders {
+            if let Order::Client(is_wanted) = order {
+                self.client = Some(is_wanted);
+            }
+        }
+        let open = || Connection::open(&self.clusters, &self.cluster, &self.interrupt);
+        let mut keeper = self.keeper.take().map_or_else(open, Ok)?;
+        let seen = keeper.look()?;
+        let mut stage = lock(&show.stage);
+        for server in &seen.status.servers {
+            let (name, state) = (&server.name, server.state());
+            if stage.node(name).state.is_some_and(|before| before != state) {
+                stage.note(
+                    show.now_us(),
+                    NoteKind::Event,
+                    &format!("{name} is {state}"),
+                );
+            }
+            stage.put(name, Role::Server, state);
+        }
+        stage.leader(show.now_us(), seen.status.leader.as_deref());
+        if self.next.is_none() && self.client.take().is_some() {
+            let why =
+                "an earlier release keeps this cluster: it runs no client, and counts no packets";
+            stage.note(show.now_us(), NoteKind::Fault, why);
+        }
+        drop(stage);
+        // A keeper that is at work would keep the page waiting.
+        if let Some(next) = self.next.filter(|_| !seen.is_busy) {
+            match sight(&mut keeper, next, self.client.take()) {
+                Ok(sight) => {
+                    self.next = Some(sight.next);
+                    put(show, sight);
+                }
+                Err(failure) => {
+                    lock(&show.stage).note(show.now_us(), NoteKind::Fault, &failure.to_string());
+                    return Ok(seen.in_force);
+                }
+            }
+        }
+        self.keeper = Some(keeper);
+        Ok(seen.in_force)
+    }
+
+    fn is_over(&self) -> bool {
+        !self.cluster.is_up() || !self.clusters.kept_file(&self.cluster.name).exists()
+    }
+}
+
+fn sight(keeper: &mut Connection, since: u64, client: Option<bool>) -> Result<Sight, Failure> {
+    match keeper.ask(&Request::Watch { since, client })? {
+        Answer::Sight(sight) => Ok(*sight),
+        _ => Err(keeper.confused()),
+    }
+}
+
+fn put(show: &Show, sight: Sight) {
+    let (mut stage, now_us) = (lock(&show.stage), show.now_us());
+    stage.count_packets(sight.packets);
+    for (server, position) in sight.positions {
+        stage.node(&server).chosen = Some(position);
+    }
+    for mut line in sight.lines {
+        if let Line::Call(call) = &mut line {
+            CLIENT.clone_into(&mut call.client);
+        }
+        let ago_us = sight.now_us.saturating_sub(time_of(&line).unwrap_or(0));
+        stage.line(now_us.saturating_sub(ago_us), &line);
+    }
+    stage.has_client = sight.has_client;
+    if !sight.has_client {
+        stage.leave_all(now_us);
+    }
+}

@@ -1,0 +1,94 @@
+// Everything that is not drawn. All text of nodes and of people becomes text nodes, never markup.
+
+const LISTED = 60;
+
+function showAbout() {
+  document.title = `${about.title} · paxosctl watch`;
+  byId("title").textContent = about.title;
+  const source = about.menu.length > 0 ? "a cluster that is up" : about.is_live ? "a run; with --keep it can be broken afterwards" : about.chapters.length > 0 ? "a saved run" : "over";
+  byId("mode").textContent = `${about.system ?? "the chat over Paxos"} · ${source}`;
+  byId("verdict").hidden = !about.verdict;
+  const [word, counts] = about.verdict ?? [];
+  byId("verdict").textContent = word;
+  byId("verdict").className = `verdict ${{ pass: "good", violated: "bad" }[counts] ?? "doubt"}`;
+  fill(byId("notices"), ...about.notices.map((notice) => element("p", {}, notice)));
+  byId("asked").firstElementChild.textContent = isChat() ? "Chat" : "What clients ask and get";
+  byId("tools").hidden = about.menu.length === 0;
+  byId("say").hidden = about.menu.length === 0 || !isChat();
+  byId("speed").hidden = about.chapters.length === 0;
+  const sample = (kind, words) => element("span", {}, element("i", { class: kind }), words);
+  fill(byId("legend"), element("span", {}, "★ leads"), sample("island", "a majority"),
+    ...(isChat() ? [sample("chosen", "chosen"), sample("accepted", "accepted, not known as chosen"), sample("beat", "heartbeat")] : [sample("beat", "packets")]));
+}
+
+function showMajority(frame) {
+  const { needed, together } = frame.majority, all = serversOf(frame).length, holder = byId("majority");
+  const who = together.length === all ? `All ${all} servers reach each other`
+    : together.length > 1 ? `${together.join(", ")} reach each other: ${together.length} of ${all}`
+    : together.length === 1 ? "No two servers reach each other" : "No server runs";
+  const leads = serversOf(frame).some((node) => node.leads && together.includes(node.name));
+  const chat = !hasMajority(frame) ? "Messages wait, and none that was stored is lost." : leads ? "The chat goes on." : "They elect a leader.";
+  holder.hidden = all < 2;
+  holder.dataset.has = hasMajority(frame);
+  fill(holder.firstElementChild, hasMajority(frame) ? "✓ Majority" : "✕ No majority");
+  fill(holder.lastElementChild, `${who}. It takes ${needed}. ${isChat() ? chat : ""}`);
+}
+
+// A list that stays at its end unless somebody scrolled back.
+function feed(id, rows, nothing) {
+  const list = byId(id).querySelector("ol"), isAtEnd = list.scrollTop + list.clientHeight >= list.scrollHeight - 30;
+  if (fill(list, ...(rows.length > 0 ? rows : [element("li", { class: "faint" }, nothing)])) && isAtEnd) list.scrollTop = list.scrollHeight;
+}
+
+function showFeeds(at) {
+  // An answer takes the place of its question.
+  const asked = new Map(lastOf("operations", at, LISTED).map((operation) => [operation.id, operation]));
+  feed("asked", [...asked.values()].map(({ client, words, answer }) => {
+    const [outcome, said] = answer ?? ["open", "waits for an answer"];
+    return element("li", { class: outcome }, element("b", {}, client), element("span", {}, words),
+      element("small", {}, `${{ ok: "✓", fail: "✕", unknown: "?", open: "…" }[outcome]} ${said}`));
+  }), about.menu.length > 0 && !isChat() ? "Nobody asks anything. “Start a client” does." : "Nothing yet.");
+  feed("events", lastOf("notes", at, LISTED).map(({ at_us, kind, text }) => element("li", { class: kind },
+    element("time", {}, `${(at_us / 1e6).toFixed(1)} s`), element("span", {}, kind === "command" ? `$ ${text}` : text))), "Nothing yet.");
+}
+
+function table(holder, header, rows) {
+  const row = (cells, name) => element("tr", {}, ...cells.map((cell) => element(name, {}, cell)));
+  fill(holder.querySelector("table"), element("thead", {}, row(header, "th")), element("tbody", {}, ...rows.map((cells) => row(cells, "td"))));
+}
+
+function showCounts(frame, rates) {
+  const names = frame.nodes.map((node) => node.name);
+  const rows = names.flatMap((from) => names.flatMap((to) => {
+    const rate = rates.get(`${from}\n${to}`), link = linkOf(frame, from, to);
+    if (from === to || !(rate || link || (servers.includes(from) && servers.includes(to)))) return [];
+    return [[`${from} → ${to}`, link?.words.join(", ") ?? "sound", rateText(rate?.count ?? 0), rate?.lost ? rateText(rate.lost) : link?.loss >= 1 ? "all" : ""]];
+  }));
+  table(byId("counts"), ["link", "state", isChat() ? "messages sent" : "sent", "lost"], rows);
+}
+
+function showViolations() {
+  const moments = about.violations.map(momentsOf);
+  timeline.marks = moments.map(({ at }, violation) => ({ violation, at_us: at }));
+  byId("violations").hidden = moments.length === 0;
+  const button = (words, act) => {
+    const made = element("button", { type: "button" }, words);
+    made.addEventListener("click", act);
+    return made;
+  };
+  byId("violations").lastElementChild.replaceChildren(...about.violations.map(({ property, message, operations }, place) =>
+    element("div", { class: "violation" },
+      element("p", {}, element("span", { class: "number" }, String(place + 1)), element("b", {}, property), `: ${message[0]}`),
+      element("div", { class: "line" }, button("What led there", () => goToViolation(place)),
+        button(`The moment: ${moment(moments[place].at)}`, () => goTo(moments[place].at))),
+      ...message.slice(1).map((line) => element("p", { class: "detail" }, line)),
+      ...operations.map((one) => element("p", { class: "detail" }, `${moment(one.called_us)} ${one.client}: ${one.what}${one.stuck ? " ← fits nowhere" : ""}`)))));
+}
+
+function showFlags() {
+  byId("flags").replaceChildren(...timeline.marks.map(({ violation, at_us }) => {
+    const flag = element("span", { class: "number" }, String(violation + 1));
+    flag.style.left = `${100 * (at_us - times[0]) / Math.max(times.at(-1) - times[0], 1)}%`;
+    return flag;
+  }));
+}

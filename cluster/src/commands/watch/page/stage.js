@@ -1,0 +1,162 @@
+// The picture: nodes as buttons, the links between them, and messages as dots that move.
+
+const MOST_CLIENTS = 7, CELLS = 6;
+const places = new Map(), actors = new Map(), lastDots = new Map();
+const calm = matchMedia("(prefers-reduced-motion: reduce)");
+
+function shape(name, attributes, ...children) {
+  const made = document.createElementNS("http://www.w3.org/2000/svg", name);
+  for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, value);
+  made.append(...children);
+  return made;
+}
+
+// Replaces what an element holds only if that differs, so that focus, selection and scrolling stay.
+function fill(holder, ...children) {
+  const made = holder.cloneNode();
+  made.append(...children);
+  if (made.isEqualNode(holder)) return false;
+  holder.replaceChildren(...made.childNodes);
+  return true;
+}
+
+const colourOf = (name) => servers.includes(name) ? `var(--s${servers.indexOf(name) % 9 + 1})` : "var(--faint)";
+const linkOf = (frame, from, to) => frame.links.find((link) => link.from === from && link.to === to);
+const between = (from, to, share) => ({ x: from.x + (to.x - from.x) * share, y: from.y + (to.y - from.y) * share });
+
+// Servers stand in a ring, all others in a row below it.
+function layOut(frame) {
+  const stage = byId("stage"), ring = serversOf(frame);
+  const row = frame.nodes.filter((node) => node.kind !== "server").slice(0, MOST_CLIENTS + 1);
+  stage.dataset.size = ring.length > 5 ? "many" : ring.length > 3 ? "some" : "few";
+  const em = parseFloat(getComputedStyle(stage).fontSize), width = stage.clientWidth, height = stage.clientHeight;
+  const angles = ring.map((_, place) => 2 * Math.PI * (place + (ring.length === 2 ? 0.5 : 0)) / ring.length);
+  const lowest = Math.max(...angles.map((angle) => 1 - Math.cos(angle))), widest = Math.max(...angles.map(Math.sin), 0.1);
+  const top = 4.2 * em, tall = height - top - 8.2 * em, reach = Math.min(width / 2 - 4.6 * em, tall * 0.85);
+  places.clear();
+  ring.forEach((node, place) => places.set(node.name, {
+    x: width / 2 + Math.sin(angles[place]) / widest * reach,
+    y: top + (ring.length < 3 ? 0.5 : (1 - Math.cos(angles[place])) / lowest) * tall,
+  }));
+  row.forEach((node, place) => places.set(node.name, { x: width * (place + 0.5) / row.length, y: height - 1.7 * em }));
+  return em;
+}
+
+function drawStage(frame, rates, message) {
+  const em = layOut(frame), shown = frame.nodes.filter((node) => places.has(node.name));
+  for (const [name, actor] of actors) if (!places.has(name)) { actor.remove(); actors.delete(name); }
+  for (const node of shown) drawActor(frame, node);
+  const pairs = shown.flatMap((from) => shown.filter((to) => to !== from).map((to) => [from, to]));
+  const wires = pairs.flatMap(([from, to]) => wire(frame, from, to, rates.get(`${from.name}\n${to.name}`), em));
+  fill(byId("wires"), ...hull(frame, em), ...wires, ...(message ? arrow(message, em) : []));
+}
+
+function stateOf(frame, node) {
+  if (node.state !== "up") return node.state;
+  if (node.kind === "client") return node.waiting > 0 ? `waits for ${whole(node.waiting)}` : node.at ? `at ${node.at}` : "";
+  if (node.kind === "balancer") return "";
+  if (node.is_barred) return "may not vote";
+  const others = serversOf(frame).filter((other) => other !== node);
+  const isCut = (other) => [linkOf(frame, node.name, other.name), linkOf(frame, other.name, node.name)].some((link) => link?.loss >= 1);
+  if (others.length > 0 && others.every(isCut)) return "cut off";
+  return node.leads ? "leads" : "up";
+}
+
+function drawActor(frame, node) {
+  if (!actors.has(node.name)) {
+    const made = element("button", { type: "button", "data-node": node.name, "data-kind": node.kind });
+    actors.set(node.name, byId("actors").appendChild(made));
+  }
+  const actor = actors.get(node.name), { x, y } = places.get(node.name), state = stateOf(frame, node);
+  actor.dataset.state = state;
+  actor.disabled = node.kind === "client" || about.menu.length === 0;
+  actor.classList.toggle("leads", node.leads);
+  actor.style.setProperty("--own", colourOf(node.name));
+  actor.style.left = `${x}px`;
+  actor.style.top = `${y}px`;
+  fill(actor, element("b", {}, node.leads ? `★ ${node.name}` : node.name), element("span", { class: "state" }, state),
+    ...(node.clock ? [element("small", { class: "doubt" }, `clock ${node.clock}`)] : []),
+    ...(node.chosen === null ? [] : progressOf(frame, node)));
+}
+
+// The last slots of the chat's log: full where the server knows them as chosen, hollow where it only accepted them.
+function progressOf(frame, node) {
+  const all = serversOf(frame), behind = Math.max(...all.map((one) => one.chosen)) - node.chosen;
+  const lag = element("small", {}, behind > 0 ? `${whole(behind)} behind` : `at ${whole(node.chosen)}`);
+  if (!isChat()) return [lag];
+  const last = Math.max(CELLS, ...all.flatMap((one) => [one.chosen, ...one.accepted.map(([slot]) => slot)]));
+  const cells = Array.from({ length: CELLS }, (_, place) => last - CELLS + 1 + place).map((slot) =>
+    element("i", { class: slot <= node.chosen ? "chosen" : node.accepted.some(([one]) => one === slot) ? "accepted" : "" }));
+  return [element("span", { class: "cells" }, ...cells), lag];
+}
+
+// An island under the servers that are a majority.
+function hull(frame, em) {
+  if (!hasMajority(frame) || serversOf(frame).length < 2) return [];
+  const points = frame.majority.together.map((name) => `${places.get(name).x},${places.get(name).y}`).join(" ");
+  return [shape("polygon", { class: "hull", points, "stroke-width": 8.2 * em })];
+}
+
+// Each direction has its own lane, on the right.
+function lane(from, to, aside) {
+  const [start, end] = [places.get(from), places.get(to)], length = Math.hypot(end.x - start.x, end.y - start.y) || 1;
+  const x = (start.y - end.y) / length * aside, y = (end.x - start.x) / length * aside;
+  return [start, end].map((point) => ({ x: point.x + x, y: point.y + y }));
+}
+
+function wire(frame, from, to, rate, em) {
+  const link = linkOf(frame, from.name, to.name), isInner = from.kind === "server" && to.kind === "server";
+  if (!isInner && !link && from.at !== to.name) return [];
+  const [start, end] = lane(from.name, to.name, isInner || link ? 0.45 * em : 0);
+  const kind = link ? link.loss >= 1 ? "cut" : "troubled" : [from, to].some((node) => node.state === "down") ? "idle" : isInner ? "" : "outer";
+  const parts = [shape("line", { class: kind, x1: start.x, y1: start.y, x2: end.x, y2: end.y })];
+  const middle = between(start, end, 0.5), turn = Math.atan2(end.y - start.y, end.x - start.x) * 180 / Math.PI;
+  const isCrowded = serversOf(frame).length > 3;
+  const words = link && !(isCrowded && kind === "cut") ? link.words.join(", ") : !link && isInner && !isCrowded && rate ? rateText(rate.count) : "";
+  if (kind === "cut") parts.push(shape("text", { class: "cut cross", ...middle }, "✕"));
+  if (words) {
+    // Text stands upright, with an arrow for the direction.
+    const at = between(...lane(from.name, to.name, 1.35 * em), 0.5), isBack = Math.abs(turn) > 90;
+    const transform = `rotate(${isBack ? turn + 180 : turn} ${at.x} ${at.y})`;
+    parts.push(shape("text", { class: kind, ...at, transform }, isBack ? `← ${words}` : `${words} →`));
+  }
+  return [shape("g", { "data-from": from.name, "data-to": to.name }, ...parts)];
+}
+
+// The way of the one message of a step.
+function arrow({ from, to, lost }, em) {
+  if (!places.has(from) || !places.has(to)) return [];
+  const [start, far] = lane(from, to, 0.45 * em), end = lost ? between(start, far, 0.5) : far, head = between(start, far, lost ? 0.45 : 0.68);
+  const transform = `translate(${head.x} ${head.y}) rotate(${Math.atan2(far.y - start.y, far.x - start.x) * 180 / Math.PI}) scale(${em / 14})`;
+  return [shape("line", { class: "way", x1: start.x, y1: start.y, x2: end.x, y2: end.y }), shape("path", { class: "head", d: "M12 0L-8 9V-9Z", transform })];
+}
+
+// Within one frame, messages set out in the order in which one causes the next.
+const TURNS = { forward: 1, promise: 1, accept: 2, accepted: 3, commit: 4, answer: 4, ack: 4, deliver: 4, heartbeatreply: 1 };
+
+// One dot stands for all messages of a kind that took a link at about that time.
+function sendDots(frame) {
+  if (calm.matches || document.hidden) return;
+  const now = performance.now(), isFew = frame.sent.filter((sent) => !sent.is_quiet).length < 14;
+  for (const sent of frame.sent) {
+    const id = `${sent.from}\n${sent.to}\n${sent.kind}`, isPlain = sent.is_quiet || sent.kind === "packet";
+    const isOuter = !servers.includes(sent.from) || !servers.includes(sent.to);
+    if (now < lastDots.get(id) || (sent.is_quiet && isOuter)) continue;
+    lastDots.set(id, now + (isPlain ? 700 : 900));
+    const dot = sendDot(frame, sent, isPlain || !isFew ? "" : sent.kind, { delay: 400 * (TURNS[sent.kind] ?? 0), duration: 700 });
+    dot?.animation.finished.then(() => dot.made.remove());
+  }
+}
+
+function sendDot(frame, { from, to, count, lost, is_quiet }, words, { delay, duration }, share = 1) {
+  if (!places.has(from) || !places.has(to) || byId("dots").childElementCount > 80) return null;
+  const link = linkOf(frame, from, to), [start, far] = lane(from, to, 6);
+  const isLost = lost >= Math.max(count, 1) || (share === 1 && Math.random() < (link?.loss ?? 0));
+  const end = between(start, far, isLost ? 0.5 : share);
+  const made = element("span", { class: `dot ${words ? "named" : is_quiet ? "quiet" : ""} ${isLost ? "lost" : ""}` }, words);
+  made.style.setProperty("--own", colourOf(from));
+  byId("dots").append(made);
+  const at = ({ x, y }) => ({ translate: `calc(${x}px - 50%) calc(${y}px - 50%)`, opacity: 1 });
+  const slowed = duration && duration + Math.min((link?.delay_us ?? 0) / 150, 2000);
+  return { made, animation: made.animate([at(start), at(end)], { delay, duration: slowed, fill: "forwards" }) };
+}
