@@ -2,8 +2,6 @@
 
 mod watched;
 
-pub use watched::{Sight, Watched};
-
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 

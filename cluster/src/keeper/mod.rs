@@ -11,8 +11,10 @@ mod connection;
 mod questions;
 mod serve;
 mod socket;
+mod watched;
 
 pub use apart::{Stay, apart};
 pub use connection::{Connection, killed};
 pub use questions::{Answer, Request};
 pub use serve::{Keeper, Kept};
+pub use watched::Sight;

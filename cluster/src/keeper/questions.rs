@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use paxosctl_chaos::under_test::{Action, Effect};
 use serde::{Deserialize, Serialize};
 
-use crate::described::{Sight, Status, WayIn};
+use super::watched::Sight;
+use crate::described::{Status, WayIn};
 use crate::state::InForce;
 
 /// A line to a keeper.

@@ -13,7 +13,8 @@ use paxosctl_chaos::under_test::{Action, Change, Effect, Observation, Target};
 
 use super::questions::{Answer, Request, Seen};
 use super::socket;
-use crate::described::{Described, Watched};
+use super::watched::Watched;
+use crate::described::Described;
 use crate::exit::Failure;
 use crate::interrupt::Interrupt;
 use crate::locks::lock;
@@ -94,7 +95,7 @@ impl Keeper {
                 kept,
                 in_force: InForce::default(),
                 hits: BTreeMap::new(),
-                watched: Watched::default(),
+                watched: Watched::new(),
                 seen,
             };
             let told = keeping.serve(&to_do);

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::thread;
+use std::time::Duration;
 
 use paxosctl_chaos::report::plain;
 use paxosctl_chaos::system::System;
@@ -136,7 +137,8 @@ impl Live {
     /// Shows what was broken and healed by hand, by a page or on a command line.
     fn tell_faults(&mut self, show: &Show, in_force: &InForce) -> Result<(), Failure> {
         let records = self.clusters.records(&self.name)?;
-        let records = records.map(|(_, records)| records).unwrap_or_default();
+        let records = records.map(|(beginning, records)| (beginning.ready_us, records));
+        let (ready_us, records) = records.unwrap_or_default();
         let mut stage = lock(&show.stage);
         for record in records.iter().skip(self.told) {
             let words = match record {
@@ -159,7 +161,8 @@ impl Live {
                 Record::Heal { words, changes, .. } => happened(words, &[], changes),
                 Record::Cluster(_) => continue,
             };
-            stage.note(show.now_us(), NoteKind::Fault, &words);
+            let at_us = show.time_us(Duration::from_micros(ready_us + record.at_us()));
+            stage.note(at_us, NoteKind::Fault, &words);
         }
         self.told = records.len();
         let is_out = |name: &String| {

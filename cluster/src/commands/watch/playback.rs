@@ -86,6 +86,10 @@ impl Playback {
             about.system = header.system.as_deref().map(plain);
             about.chapters = chapters;
             about.notices.extend(notice);
+            let planted = header.planted.as_deref().map(plain);
+            about.notices.extend(planted.map(|bug| {
+                format!("The bug “{bug}” was planted in this run: not all goes as Paxos says.")
+            }));
             match &result {
                 Some(result) => about.judged(result),
                 None => about

@@ -300,7 +300,6 @@ fn is_notable(event: &Event) -> bool {
         event,
         Event::Leading { .. }
             | Event::SteppedDown { .. }
-            | Event::Follows { .. }
             | Event::Recovered { .. }
             | Event::NotVoting { .. }
             | Event::Members { .. }

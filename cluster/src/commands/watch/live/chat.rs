@@ -29,7 +29,7 @@ const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 /// The most messages that are read for a frame. Of a chat that grows faster only the last slot is read.
 const MOST_READ: u64 = 30;
 /// The time between two messages of the client that keeps talking.
-const TALK_EVERY: Duration = Duration::from_secs(2);
+const TALK_EVERY: Duration = Duration::from_secs(3);
 
 pub struct Chat {
     clusters: Clusters,

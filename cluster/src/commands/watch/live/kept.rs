@@ -8,10 +8,9 @@ use super::super::Show;
 use super::super::frame::{NoteKind, Role};
 use super::super::told::time_of;
 use super::{Looks, Order};
-use crate::described::Sight;
 use crate::exit::Failure;
 use crate::interrupt::Interrupt;
-use crate::keeper::{Answer, Connection, Request};
+use crate::keeper::{Answer, Connection, Request, Sight};
 use crate::locks::lock;
 use crate::state::{Clusters, InForce, KeptCluster};
 

@@ -28,9 +28,10 @@ function drawCursor() {
 const framesInView = () => frames.slice(placeAt(view.from), placeAt(view.to) + 1);
 
 function drawSummedRates(context, height) {
-  // A part holds a whole number of frames, or the line would be a comb.
+  // A part holds a whole number of frames and some operations, or the line would be a comb.
   const apart = (full.to - full.from) / Math.max(frames.length - 1, 1);
-  const each = Math.ceil(Math.max((view.to - view.from) / 60 / apart, 1));
+  const parts = Math.min(Math.max(framesInView().reduce((sum, frame) => sum + frame.asked, 0) / 3, 12), 100);
+  const each = Math.ceil(nice(Math.max((view.to - view.from) / parts / apart, 1)));
   const start = Math.floor(placeAt(view.from) / each) * each, said = [], answered = [];
   let end = start;
   for (; end + each < frames.length && times[end] <= view.to; end += each) {

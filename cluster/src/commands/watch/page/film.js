@@ -11,6 +11,7 @@ const data = { get violations() { return about.violations; } };
 const isChat = () => about.system === null;
 const serversOf = (frame) => frame.nodes.filter((node) => node.kind === "server");
 const hasMajority = (frame) => frame.majority.together.length >= frame.majority.needed;
+const hasMet = (node, slot) => node.chosen >= slot || node.accepted.some(([one]) => one >= slot);
 const placeAt = (at) => Math.max(lowerBound(times, at + 1) - 1, 0);
 
 function forgetFrames() {
@@ -65,7 +66,7 @@ function lastOf(list, at, most) {
   for (let place = Math.min(placeAt(at) + 1, frames.length - 1); place >= 0 && found.length < most; place--) {
     found.push(...frames[place][list].filter((entry) => entry.at_us <= at).reverse());
   }
-  return found.reverse();
+  return found.reverse().sort((one, other) => one.at_us - other.at_us);
 }
 
 // How much went over each link in a second, by the frames of the second up to a time.
@@ -85,7 +86,7 @@ function ratesAt(at) {
 // When a violation shows, and when what led there began.
 function momentsOf({ at_us, slot, servers: concerned, operations }) {
   const first = (is) => frames.findIndex((frame) => is(serversOf(frame)));
-  const proposed = slot ? first((all) => all.some((node) => node.chosen >= slot || node.accepted.some(([one]) => one >= slot))) : -1;
+  const proposed = slot ? first((all) => all.some((node) => hasMet(node, slot))) : -1;
   const known = slot ? first((all) => all.every((node) => node.chosen >= slot || !concerned.includes(node.name))) : -1;
   const at = Math.min(at_us ?? times[known] ?? Infinity, times.at(-1));
   const begun = operations[0]?.called_us ?? times[proposed - 1] ?? at - 3e5;

@@ -17,7 +17,6 @@ async function order(what) {
 
 function showResult({ command, said, is_well }) {
   const result = byId("result");
-  result.hidden = false;
   result.dataset.state = is_well === null ? "busy" : is_well ? "done" : "failed";
   result.firstElementChild.textContent = command && `$ ${command}`;
   result.lastElementChild.textContent = said.trim();

@@ -6,8 +6,8 @@ let drawnAt = 0, heardAt = performance.now();
 // Shows the moment of the cursor.
 function show() {
   if (frames.length === 0) return;
-  const step = stepNear(0), frame = step ?? frames[placeAt(cursor.at)], rates = step ? new Map() : ratesAt(cursor.at);
-  drawStage(frame, rates, step?.sent.find((sent) => sent.words));
+  const step = stepNear(0), frame = step ?? frames[placeAt(cursor.at)], rates = ratesAt(cursor.at);
+  drawStage(frame, step ? new Map() : rates, step?.sent.find((sent) => sent.words));
   showMajority(frame);
   showGuide(frames.at(-1));
   showStep(step);
@@ -19,7 +19,7 @@ function show() {
   drawCursor();
   const [start, end] = isChat() ? ["Keep talking", "Stop talking"] : ["Start a client", "Stop the client"];
   fill(byId("client"), frames.at(-1).has_client ? end : start);
-  byId("client").title = isChat() ? "Says a message every two seconds" : "Reads and writes the keys k0 to k9, four times a second";
+  byId("client").title = isChat() ? "Says a message every three seconds" : "Reads and writes the keys k0 to k9, four times a second";
 }
 
 // The same with the charts.

@@ -18,26 +18,28 @@ function showAbout() {
   byId("speed").hidden = about.chapters.length === 0;
   const sample = (kind, words) => element("span", {}, element("i", { class: kind }), words);
   fill(byId("legend"), element("span", {}, "★ leads"), sample("island", "a majority"),
-    ...(isChat() ? [sample("chosen", "chosen"), sample("accepted", "accepted, not known as chosen"), sample("beat", "heartbeat")] : [sample("beat", "packets")]));
+    ...(isChat() ? [sample("chosen", "chosen: a majority has it"), sample("accepted", "accepted here"), sample("beat", "heartbeat")] : [sample("beat", "packets")]));
 }
 
 function showMajority(frame) {
   const { needed, together } = frame.majority, all = serversOf(frame).length, holder = byId("majority");
-  const who = together.length === all ? `All ${all} servers reach each other`
-    : together.length > 1 ? `${together.join(", ")} reach each other: ${together.length} of ${all}`
-    : together.length === 1 ? "No two servers reach each other" : "No server runs";
+  const who = together.length === all ? `All ${all} servers are connected`
+    : together.length > 1 ? `${together.length} of ${all} servers are connected (${together.join(", ")})`
+    : together.length === 1 ? "No two servers are connected" : "No server runs";
   const leads = serversOf(frame).some((node) => node.leads && together.includes(node.name));
-  const chat = !hasMajority(frame) ? "Messages wait, and none that was stored is lost." : leads ? "The chat goes on." : "They elect a leader.";
+  const chat = !hasMajority(frame) ? "New messages must wait." : leads ? "The chat goes on." : "They elect a leader.";
   holder.hidden = all < 2;
   holder.dataset.has = hasMajority(frame);
   fill(holder.firstElementChild, hasMajority(frame) ? "✓ Majority" : "✕ No majority");
-  fill(holder.lastElementChild, `${who}. It takes ${needed}. ${isChat() ? chat : ""}`);
+  fill(holder.lastElementChild, `${who}, and it takes ${needed}. ${isChat() ? chat : ""}`);
 }
 
 // A list that stays at its end unless somebody scrolled back.
 function feed(id, rows, nothing) {
-  const list = byId(id).querySelector("ol"), isAtEnd = list.scrollTop + list.clientHeight >= list.scrollHeight - 30;
-  if (fill(list, ...(rows.length > 0 ? rows : [element("li", { class: "faint" }, nothing)])) && isAtEnd) list.scrollTop = list.scrollHeight;
+  const list = byId(id).querySelector("ol");
+  list.onscroll ??= () => { list.isBack = list.scrollTop + list.clientHeight < list.scrollHeight - 30; };
+  fill(list, ...(rows.length > 0 ? rows : [element("li", { class: "faint" }, nothing)]));
+  if (!list.isBack) list.scrollTop = list.scrollHeight;
 }
 
 function showFeeds(at) {
@@ -85,10 +87,16 @@ function showViolations() {
       ...operations.map((one) => element("p", { class: "detail" }, `${moment(one.called_us)} ${one.client}: ${one.what}${one.stuck ? " ← fits nowhere" : ""}`)))));
 }
 
+// Of flags that would cover each other, the first is shown.
 function showFlags() {
-  byId("flags").replaceChildren(...timeline.marks.map(({ violation, at_us }) => {
+  const width = byId("flags").clientWidth, flags = [];
+  for (const { violation, at_us } of timeline.marks) {
+    const x = width * (at_us - times[0]) / Math.max(times.at(-1) - times[0], 1);
+    if (flags.every((flag) => Math.abs(flag.x - x) > 26)) flags.push({ x, violation });
+  }
+  byId("flags").replaceChildren(...flags.map(({ x, violation }) => {
     const flag = element("span", { class: "number" }, String(violation + 1));
-    flag.style.left = `${100 * (at_us - times[0]) / Math.max(times.at(-1) - times[0], 1)}%`;
+    flag.style.left = `${x}px`;
     return flag;
   }));
 }

@@ -1,4 +1,4 @@
-// The chat's algorithm in plain words: what a step means, what servers have on disk, and a tour of the majority.
+// The chat's algorithm in plain words: what a step means, how far each server is, and a tour of the majority.
 
 const MEANINGS = {
   prevote: "Before it disturbs anybody, a server asks whether the others would follow it.",
@@ -51,7 +51,9 @@ function showStep(step) {
     : other ? `${other.from} → ${other.to}: ${other.kind} × ${whole(other.count)}` : "";
   const meaning = message ? MEANINGS[message.kind] : EVENT_MEANINGS.find(([pattern]) => pattern.test(note?.text))?.[1];
   fill(byId("happens"), happens);
-  fill(byId("meaning"), step ? (isChat() && meaning) || "" : "“Step ▶” or the key → goes through what happens, one thing at a time.");
+  const how = "“Step ▶” or the key → shows one thing at a time.";
+  const why = "A message is stored once a majority of the servers has it. Any two majorities share a server, so there is one history.";
+  fill(byId("meaning"), ...(step ? [] : [how, " "]), isChat() ? (step ? meaning : why) ?? "" : "");
 }
 
 // What changed since the step before is marked.

@@ -26,7 +26,9 @@ function goToViolation(place) {
   isZoomed = !about.is_live;
   zoom(from - margin, at + margin);
   goTo(from);
-  if (about.chapters.length > 0) step(1);
+  const { slot } = about.violations[place];
+  const isAbout = (frame) => frame.sent.some((sent) => sent.words?.includes(` slot ${slot}:`)) || serversOf(frame).some((node) => hasMet(node, slot));
+  if (about.chapters.length > 0) step(1, slot ? isAbout : isLoud);
 }
 
 async function chapter(number) {
@@ -40,10 +42,11 @@ async function chapter(number) {
   return chapters.get(number);
 }
 
-// The next step that is worth showing, forwards or back; null at either end.
-async function findStep(by) {
+const isLoud = (frame) => byId("quiet").checked || !frame.sent.some((sent) => sent.is_quiet);
+
+// The next step that is wanted, forwards or back; null at either end.
+async function findStep(by, isWanted) {
   const { at, step } = cursor;
-  const isWanted = (frame) => byId("quiet").checked || !frame.sent.some((sent) => sent.is_quiet);
   // The first election of a simulated run is at time 0.
   const isBeyond = (frame) => step || (by > 0 ? frame.at_us > at || at === 0 : frame.at_us < at);
   let number = step?.number ?? Math.max(lowerBound(about.chapters, at) - 1, 0), place = step && step.place + by;
@@ -56,9 +59,9 @@ async function findStep(by) {
   return null;
 }
 
-function step(by) {
+function step(by, isWanted = isLoud) {
   if (about.chapters.length === 0) return goTo(times[placeAt(cursor.at) + by] ?? cursor.at);
-  stepping = stepping.then(() => findStep(by)).then((found) => {
+  stepping = stepping.then(() => findStep(by, isWanted)).then((found) => {
     if (!found) return goTo(by * Infinity);
     const frame = found.steps[found.place], message = frame.sent.find((sent) => sent.words);
     Object.assign(cursor, { step: found, at: frame.at_us });
@@ -66,7 +69,7 @@ function step(by) {
     byId("dots").replaceChildren();
     if (message) sendDot(frame, message, message.kind, { delay: 0, duration: calm.matches ? 0 : 500 }, 0.45);
     else sendDots(frame);
-  }).catch((error) => showResult({ command: "", said: error.message }));
+  }).catch((error) => fill(byId("happens"), `The next step is not known: ${error.message}`));
 }
 
 // Lets the time of a saved run pass.
@@ -87,7 +90,8 @@ function tick(passed_ms) {
 }
 
 function showPlayer() {
-  fill(byId("play"), cursor.plays ? "Stop" : about.is_live ? "Back to now" : "Play");
+  fill(byId("play"), cursor.plays ? about.is_live ? "Hold" : "Stop" : about.is_live ? "Back to now" : "Play");
+  byId("back").hidden = byId("forth").hidden = about.is_live && cursor.plays;
   Object.assign(byId("time"), { min: times[0], max: times.at(-1), value: cursor.at });
   byId("time").setAttribute("aria-valuetext", moment(cursor.at));
   fill(byId("clock"), about.is_live && cursor.plays ? "● now" : `${(cursor.at / 1e6).toFixed(cursor.step ? 6 : 2)} s`);

@@ -82,7 +82,7 @@ function drawActor(frame, node) {
 // The last slots of the chat's log: full where the server knows them as chosen, hollow where it only accepted them.
 function progressOf(frame, node) {
   const all = serversOf(frame), behind = Math.max(...all.map((one) => one.chosen)) - node.chosen;
-  const lag = element("small", {}, behind > 0 ? `${whole(behind)} behind` : `at ${whole(node.chosen)}`);
+  const lag = element("small", {}, behind > 0 ? `${whole(behind)} behind` : `${isChat() ? "slot" : "at"} ${whole(node.chosen)}`);
   if (!isChat()) return [lag];
   const last = Math.max(CELLS, ...all.flatMap((one) => [one.chosen, ...one.accepted.map(([slot]) => slot)]));
   const cells = Array.from({ length: CELLS }, (_, place) => last - CELLS + 1 + place).map((slot) =>
@@ -110,10 +110,11 @@ function wire(frame, from, to, rate, em) {
   const [start, end] = lane(from.name, to.name, isInner || link ? 0.45 * em : 0);
   const kind = link ? link.loss >= 1 ? "cut" : "troubled" : [from, to].some((node) => node.state === "down") ? "idle" : isInner ? "" : "outer";
   const parts = [shape("line", { class: kind, x1: start.x, y1: start.y, x2: end.x, y2: end.y })];
-  const middle = between(start, end, 0.5), turn = Math.atan2(end.y - start.y, end.x - start.x) * 180 / Math.PI;
+  const turn = Math.atan2(end.y - start.y, end.x - start.x) * 180 / Math.PI;
   const isCrowded = serversOf(frame).length > 3;
-  const words = link && !(isCrowded && kind === "cut") ? link.words.join(", ") : !link && isInner && !isCrowded && rate ? rateText(rate.count) : "";
-  if (kind === "cut") parts.push(shape("text", { class: "cut cross", ...middle }, "✕"));
+  const isCutTwice = kind === "cut" && linkOf(frame, to.name, from.name)?.loss >= 1;
+  const words = isCutTwice ? "" : link ? link.words.join(", ") : isInner && !isCrowded && rate ? rateText(rate.count) : "";
+  if (isCutTwice) parts.push(shape("text", { class: "cut cross", ...between(...lane(from.name, to.name, 0), 0.5) }, "✕"));
   if (words) {
     // Text stands upright, with an arrow for the direction.
     const at = between(...lane(from.name, to.name, 1.35 * em), 0.5), isBack = Math.abs(turn) > 90;
@@ -132,25 +133,30 @@ function arrow({ from, to, lost }, em) {
 }
 
 // Within one frame, messages set out in the order in which one causes the next.
-const TURNS = { forward: 1, promise: 1, accept: 2, accepted: 3, commit: 4, answer: 4, ack: 4, deliver: 4, heartbeatreply: 1 };
+const TURNS = { forward: 1, promise: 1, accept: 2, accepted: 3, commit: 4, answer: 4, ack: 4, deliver: 4 };
+const TURN_MS = 600;
 
 // One dot stands for all messages of a kind that took a link at about that time.
 function sendDots(frame) {
   if (calm.matches || document.hidden) return;
   const now = performance.now(), isFew = frame.sent.filter((sent) => !sent.is_quiet).length < 14;
   for (const sent of frame.sent) {
-    const id = `${sent.from}\n${sent.to}\n${sent.kind}`, isPlain = sent.is_quiet || sent.kind === "packet";
-    const isOuter = !servers.includes(sent.from) || !servers.includes(sent.to);
+    const id = `${sent.from}\n${sent.to}\n${sent.kind}`, isOuter = !servers.includes(sent.from) || !servers.includes(sent.to);
     if (now < lastDots.get(id) || (sent.is_quiet && isOuter)) continue;
-    lastDots.set(id, now + (isPlain ? 700 : 900));
-    const dot = sendDot(frame, sent, isPlain || !isFew ? "" : sent.kind, { delay: 400 * (TURNS[sent.kind] ?? 0), duration: 700 });
+    // Of all that is tried in vain over a cut, only a proposal is named.
+    const isVain = linkOf(frame, sent.from, sent.to)?.loss >= 1 && sent.kind !== "accept";
+    const isNamed = isFew && !isVain && !sent.is_quiet && sent.kind !== "packet";
+    lastDots.set(id, now + (isNamed ? 4 : 1) * TURN_MS);
+    const dot = sendDot(frame, sent, isNamed ? sent.kind : "", { delay: TURN_MS * (TURNS[sent.kind] ?? 0), duration: TURN_MS });
     dot?.animation.finished.then(() => dot.made.remove());
   }
 }
 
 function sendDot(frame, { from, to, count, lost, is_quiet }, words, { delay, duration }, share = 1) {
   if (!places.has(from) || !places.has(to) || byId("dots").childElementCount > 80) return null;
-  const link = linkOf(frame, from, to), [start, far] = lane(from, to, 6);
+  const link = linkOf(frame, from, to), [middle, other] = lane(from, to, 6);
+  // Most of the way within a node would not be seen.
+  const start = between(middle, other, 0.1), far = between(middle, other, 0.9);
   const isLost = lost >= Math.max(count, 1) || (share === 1 && Math.random() < (link?.loss ?? 0));
   const end = between(start, far, isLost ? 0.5 : share);
   const made = element("span", { class: `dot ${words ? "named" : is_quiet ? "quiet" : ""} ${isLost ? "lost" : ""}` }, words);
