@@ -32,7 +32,8 @@ name: short
 cluster: {servers: 3, clients: [ann]}
 traffic:
   - {at: 100ms, as: ann, say: "first"}
-  - {at: 1200ms, as: ann, say: "second"}
+  - {at: 1200ms, as: ann, say: "meanwhile"}
+  - {at: 1900ms, as: ann, say: "second"}
 faults: [{at: 600ms, kill: leader, restart_after: 1s}]
 "#;
 

@@ -15,6 +15,8 @@ use crate::processes::Processes;
 
 /// The client ends when no page asked for so long.
 const LEFT_AFTER: Duration = Duration::from_secs(10);
+/// It goes to another server after so long without a good answer.
+const STUCK_AFTER: Duration = Duration::from_secs(2);
 /// While it runs, its answers are waited for so long at a time.
 const LISTEN_FOR: Duration = Duration::from_millis(10);
 /// The calls and answers that are kept for pages.
@@ -23,8 +25,8 @@ const MOST_LINES: usize = 200;
 /// What a page shows beside the status.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Sight {
-    /// Microseconds since the cluster was ready.
-    pub now_us: u64,
+    /// When the cluster was ready, from which the lines count, in microseconds of the monotonic clock.
+    pub ready_us: u64,
     /// Sender, receiver, packets that passed and packets that were lost since the network began.
     pub packets: Vec<(String, String, u64, u64)>,
     /// How far servers are, as the system itself counts.
@@ -52,11 +54,13 @@ type Positions = Box<dyn FnMut(&mut Described) -> BTreeMap<String, u64> + Send>;
 pub struct Watched {
     /// When a page last asked.
     looked: Duration,
+    ready: Option<Duration>,
     positions: Positions,
     /// How often the client was started; none while it does not run.
     turn: Option<u16>,
-    /// Its last operation ended with an error.
-    is_stuck: bool,
+    /// When it started or last had a good answer, and how many others it had since.
+    fine_at: Duration,
+    misses: u32,
     /// The last lines, and how many there were before them.
     lines: VecDeque<Line>,
     dropped: u64,
@@ -66,9 +70,11 @@ impl Watched {
     pub fn new() -> Watched {
         Watched {
             looked: Duration::ZERO,
+            ready: None,
             positions: Box::new(Described::positions()),
             turn: None,
-            is_stuck: false,
+            fine_at: Duration::ZERO,
+            misses: 0,
             lines: VecDeque::new(),
             dropped: 0,
         }
@@ -85,16 +91,18 @@ impl Watched {
         client: Option<bool>,
     ) -> Result<Sight, StartError> {
         self.looked = monotonic();
+        // One miss may be the last operation of the client before.
+        let is_stuck = self.misses > 1 && self.looked > self.fine_at + STUCK_AFTER;
         match (client, self.turn) {
             (Some(false), _) => self.end_client(system),
             (Some(true), None) => self.start_client(system, 0)?,
             // As clients do, it tries the next server.
-            (_, Some(turn)) if self.is_stuck => self.start_client(system, turn.wrapping_add(1))?,
+            (_, Some(turn)) if is_stuck => self.start_client(system, turn.wrapping_add(1))?,
             _ => {}
         }
         let known = usize::try_from(since.saturating_sub(self.dropped)).unwrap_or(usize::MAX);
         Ok(Sight {
-            now_us: micros(system.now()),
+            ready_us: micros(*self.ready.get_or_insert_with(|| monotonic() - system.now())),
             packets: Sight::packets_of(system.network()),
             positions: (self.positions)(system),
             has_client: self.turn.is_some(),
@@ -108,7 +116,10 @@ impl Watched {
         self.lines.push_back(match observation {
             Observation::Call(call) => Line::Call(call),
             Observation::Return(answer) => {
-                self.is_stuck = answer.outcome != Outcome::Ok && answer.error.is_some();
+                match answer.outcome {
+                    Outcome::Ok => (self.fine_at, self.misses) = (monotonic(), 0),
+                    _ => self.misses += 1,
+                }
                 Line::Return(answer)
             }
             _ => return,
@@ -141,6 +152,6 @@ impl Watched {
 
     fn end_client(&mut self, system: &mut Described) {
         system.end_clients();
-        (self.turn, self.is_stuck) = (None, false);
+        (self.turn, self.fine_at, self.misses) = (None, monotonic(), 0);
     }
 }

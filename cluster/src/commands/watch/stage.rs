@@ -203,6 +203,7 @@ impl Stage {
 
     /// All clients are gone.
     pub fn leave_all(&mut self, at_us: u64) {
+        self.counts_clients = false;
         for node in self
             .nodes
             .clone()

@@ -7,7 +7,7 @@ use paxosctl_chaos::report::clip;
 use paxosctl_chaos::under_test::{Action, Change, clock_offset};
 use paxosctl_chaos::workload::{Call, Outcome, Return};
 use paxosctl_node::event::{Acceptance, Event};
-use paxosctl_node::ids::Ballot;
+use paxosctl_node::ids::{Ballot, Slot};
 use paxosctl_node::machine::{MachineRule, Trouble};
 
 use super::super::words::describe;
@@ -300,7 +300,10 @@ fn is_notable(event: &Event) -> bool {
         event,
         Event::Leading { .. }
             | Event::SteppedDown { .. }
-            | Event::Recovered { .. }
+            | Event::Recovered {
+                chosen: Slot(1..),
+                ..
+            }
             | Event::NotVoting { .. }
             | Event::Members { .. }
             | Event::LogSetAside { .. }

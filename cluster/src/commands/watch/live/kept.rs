@@ -1,6 +1,7 @@
 //! A described system, as its keeper sees it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use paxosctl_chaos::history::Line;
 
@@ -111,7 +112,7 @@ fn sight(keeper: &mut Connection, since: u64, client: Option<bool>) -> Result<Si
 }
 
 fn put(show: &Show, sight: Sight) {
-    let (mut stage, now_us) = (lock(&show.stage), show.now_us());
+    let mut stage = lock(&show.stage);
     stage.count_packets(sight.packets);
     for (server, position) in sight.positions {
         stage.node(&server).chosen = Some(position);
@@ -120,11 +121,11 @@ fn put(show: &Show, sight: Sight) {
         if let Line::Call(call) = &mut line {
             CLIENT.clone_into(&mut call.client);
         }
-        let ago_us = sight.now_us.saturating_sub(time_of(&line).unwrap_or(0));
-        stage.line(now_us.saturating_sub(ago_us), &line);
+        let moment = Duration::from_micros(sight.ready_us + time_of(&line).unwrap_or(0));
+        stage.line(show.time_us(moment), &line);
     }
     stage.has_client = sight.has_client;
     if !sight.has_client {
-        stage.leave_all(now_us);
+        stage.leave_all(show.now_us());
     }
 }

@@ -9,7 +9,7 @@ function drawCharts() {
   if (about.is_live) {
     // The last minute, unless something earlier is looked at.
     view.from = Math.max(Math.min(full.to - LIVE_US, cursor.at - 5e6), full.from);
-    view.to = view.from + LIVE_US;
+    view.to = Math.min(view.from + LIVE_US, full.to);
   } else if (!isZoomed) {
     zoom(full.from, full.to);
   }

@@ -6,7 +6,7 @@ function showAbout() {
   document.title = `${about.title} · paxosctl watch`;
   byId("title").textContent = about.title;
   const source = about.menu.length > 0 ? "a cluster that is up" : about.is_live ? "a run; with --keep it can be broken afterwards" : about.chapters.length > 0 ? "a saved run" : "over";
-  byId("mode").textContent = `${about.system ?? "the chat over Paxos"} · ${source}`;
+  byId("mode").textContent = about.system === about.title ? source : `${about.system ?? "the chat over Paxos"} · ${source}`;
   byId("verdict").hidden = !about.verdict;
   const [word, counts] = about.verdict ?? [];
   byId("verdict").textContent = word;
@@ -64,7 +64,7 @@ function showCounts(frame, rates) {
   const rows = names.flatMap((from) => names.flatMap((to) => {
     const rate = rates.get(`${from}\n${to}`), link = linkOf(frame, from, to);
     if (from === to || !(rate || link || (servers.includes(from) && servers.includes(to)))) return [];
-    return [[`${from} → ${to}`, link?.words.join(", ") ?? "sound", rateText(rate?.count ?? 0), rate?.lost ? rateText(rate.lost) : link?.loss >= 1 ? "all" : ""]];
+    return [[`${from} → ${to}`, link?.words.join(", ") ?? "sound", rate ? rateText(rate.count) : "–", rate?.lost ? rateText(rate.lost) : link?.loss >= 1 ? "all" : ""]];
   }));
   table(byId("counts"), ["link", "state", isChat() ? "messages sent" : "sent", "lost"], rows);
 }

@@ -33,6 +33,7 @@ function layOut(frame) {
   const angles = ring.map((_, place) => 2 * Math.PI * (place + (ring.length === 2 ? 0.5 : 0)) / ring.length);
   const lowest = Math.max(...angles.map((angle) => 1 - Math.cos(angle))), widest = Math.max(...angles.map(Math.sin), 0.1);
   const top = 4.2 * em, tall = height - top - 8.2 * em, reach = Math.min(width / 2 - 4.6 * em, tall * 0.85);
+  stage.style.setProperty("--room", `${width / Math.max(row.length, 1) - 3}px`);
   places.clear();
   ring.forEach((node, place) => places.set(node.name, {
     x: width / 2 + Math.sin(angles[place]) / widest * reach,
@@ -113,7 +114,7 @@ function wire(frame, from, to, rate, em) {
   const turn = Math.atan2(end.y - start.y, end.x - start.x) * 180 / Math.PI;
   const isCrowded = serversOf(frame).length > 3;
   const isCutTwice = kind === "cut" && linkOf(frame, to.name, from.name)?.loss >= 1;
-  const words = isCutTwice ? "" : link ? link.words.join(", ") : isInner && !isCrowded && rate ? rateText(rate.count) : "";
+  const words = isCutTwice ? "" : link ? link.words.join(", ") : kind === "" && !isCrowded && rate ? rateText(rate.count) : "";
   if (isCutTwice) parts.push(shape("text", { class: "cut cross", ...between(...lane(from.name, to.name, 0), 0.5) }, "✕"));
   if (words) {
     // Text stands upright, with an arrow for the direction.
@@ -142,7 +143,9 @@ function sendDots(frame) {
   const now = performance.now(), isFew = frame.sent.filter((sent) => !sent.is_quiet).length < 14;
   for (const sent of frame.sent) {
     const id = `${sent.from}\n${sent.to}\n${sent.kind}`, isOuter = !servers.includes(sent.from) || !servers.includes(sent.to);
-    if (now < lastDots.get(id) || (sent.is_quiet && isOuter)) continue;
+    // The host of a server that is down still refuses connections.
+    const isDown = frame.nodes.some((node) => node.name === sent.from && node.state === "down");
+    if (now < lastDots.get(id) || (sent.is_quiet && isOuter) || isDown) continue;
     // Of all that is tried in vain over a cut, only a proposal is named.
     const isVain = linkOf(frame, sent.from, sent.to)?.loss >= 1 && sent.kind !== "accept";
     const isNamed = isFew && !isVain && !sent.is_quiet && sent.kind !== "packet";
