@@ -482,6 +482,8 @@ fn a_run_of_another_system_is_shown_and_then_broken() {
     browser.photograph("described");
     browser.expect_no_errors();
     watch.end();
+    // The process of the run goes on as the keeper, without the page.
+    browser.sees("#notices", "has ended");
     assert!(
         place.run(&["ps"]).stdout.contains("delay s1<->s2"),
         "the cluster stays"

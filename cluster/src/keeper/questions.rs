@@ -15,8 +15,8 @@ use crate::state::InForce;
 pub enum Request {
     /// How is everything?
     Look,
-    /// What does a page show beside that? Operations are told from line number `since` on, and `client` starts or ends the
-    /// client that makes them. Keepers of earlier releases refuse this.
+    /// What does a page show beside that? Operations are told from line number `since` on, and `client` starts or
+    /// ends the client that makes them. Keepers of earlier releases refuse this.
     Watch { since: u64, client: Option<bool> },
     /// Which server is furthest, as the system itself counts?
     Ahead,

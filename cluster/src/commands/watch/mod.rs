@@ -23,6 +23,7 @@ use std::thread;
 use std::time::Duration;
 
 use paxosctl_chaos::history::micros;
+use tokio::sync::oneshot;
 
 use crate::cli::WatchArgs;
 use crate::clock::monotonic;
@@ -72,10 +73,11 @@ pub(super) fn cluster(clusters: &Clusters, name: &str, typed: &WatchArgs) -> Res
     interrupt.check().map(|()| Exit::Success)
 }
 
-/// A page that is served.
+/// A page that is served until it is dropped.
 #[derive(Debug)]
 pub(super) struct Page {
     show: Arc<Show>,
+    _serves: oneshot::Sender<()>,
 }
 
 /// What is shared with the thread that serves it.
@@ -105,9 +107,9 @@ impl Page {
                 hands: Mutex::default(),
                 playback: OnceLock::new(),
             });
-            serve::serve(listener, show.clone())?;
+            let _serves = serve::serve(listener, show.clone())?;
             show.door.invite(!typed.no_open);
-            Ok(Page { show })
+            Ok(Page { show, _serves })
         };
         open().map_err(|error| {
             Failure::Cluster(format!("cannot serve a page at 127.0.0.1:{port}: {error}"))

@@ -16,7 +16,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use paxosctl_chaos::report::{DRAWING, STYLE};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::task::spawn_blocking;
 
 use super::Show;
@@ -47,21 +47,21 @@ const LONGEST: usize = 128 << 10;
 
 type Response = http::Response<Full<Bytes>>;
 
-/// Serves until the process ends.
+/// Serves until what is returned is dropped: the process may go on as a keeper.
 ///
 /// # Errors
 /// The system gives no thread.
-pub fn serve(listener: TcpListener, show: Arc<Show>) -> io::Result<()> {
+pub fn serve(listener: TcpListener, show: Arc<Show>) -> io::Result<oneshot::Sender<()>> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
     listener.set_nonblocking(true)?;
     let listener = runtime.block_on(async { tokio::net::TcpListener::from_std(listener) })?;
-    let work = move || runtime.block_on(accept(listener, show));
-    thread::Builder::new()
-        .name("page".into())
-        .spawn(work)
-        .map(drop)
+    let (serves, is_over) = oneshot::channel();
+    runtime.spawn(accept(listener, show));
+    let work = move || runtime.block_on(is_over);
+    thread::Builder::new().name("page".into()).spawn(work)?;
+    Ok(serves)
 }
 
 async fn accept(listener: tokio::net::TcpListener, show: Arc<Show>) {

@@ -18,7 +18,7 @@ use super::links::{links, majority};
 const MOST_LISTED: usize = 3;
 /// The most events in a frame.
 const MOST_NOTES: usize = 30;
-/// The most characters of what is asked, and of its answer.
+/// The most characters of what is asked. An answer has a third as many.
 const LETTERS: usize = 300;
 
 /// An operation: the session of a chat or 0, and a number.
@@ -184,7 +184,7 @@ impl Stage {
         }
         if let Some(words) = open.words {
             let name = client.name.clone();
-            let answer = format!("{} · {}", clip(&answer(), LETTERS), time(took_us));
+            let answer = format!("{} · {}", clip(&answer(), LETTERS / 3), time(took_us));
             self.list(at_us, id, &name, &words, Some((outcome, answer)));
         }
     }

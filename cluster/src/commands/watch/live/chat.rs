@@ -37,7 +37,8 @@ pub struct Chat {
     key: ClusterKey,
     servers: BTreeMap<String, Server>,
     /// How far the chat was read: its last slot, and how many messages it had.
-    read: Option<(Slot, u64)>,
+    read: Option<Slot>,
+    messages: Option<u64>,
     /// The session of the pages. It joins when they first say something.
     me: ClientId,
     name: String,
@@ -69,6 +70,7 @@ impl Chat {
             cluster,
             servers: BTreeMap::new(),
             read: None,
+            messages: None,
             me: ClientId(rand::random()),
             name: name::of_person(&user).unwrap_or_else(|_| "guest".into()),
             client: None,
@@ -150,11 +152,8 @@ impl Chat {
 
     /// Shows what others said, as the server that is furthest has it.
     fn read_chat(&mut self, show: &Show, node: &RunningNode, status: &ServerStatus) -> Option<()> {
-        let (slot, messages) = self.read.unwrap_or((Slot(0), status.messages));
-        if status.chosen <= slot {
-            self.read.get_or_insert((slot, messages));
-            return None;
-        }
+        let messages = *self.messages.get_or_insert(status.messages);
+        let slot = self.read.filter(|read| *read < status.chosen)?;
         let mut new = status.messages.saturating_sub(messages);
         let back = if new > MOST_READ { 0 } else { MOST_READ };
         let first = slot.next().max(Slot(status.chosen.0.saturating_sub(back)));
@@ -179,13 +178,22 @@ impl Chat {
         }
         stage.news.asked += new;
         stage.news.ok += new;
-        self.read = Some((status.chosen, status.messages));
+        (self.read, self.messages) = (Some(status.chosen), Some(status.messages));
         Some(())
     }
 }
 
 impl Looks for Chat {
     fn look(&mut self, show: &Arc<Show>, orders: Vec<Order>) -> Result<InForce, Failure> {
+        // What a run said before is shown already.
+        let shown = || {
+            lock(&show.stage)
+                .nodes
+                .iter()
+                .filter_map(|node| node.chosen)
+                .max()
+        };
+        self.read.get_or_insert_with(|| Slot(shown().unwrap_or(0)));
         let nodes = self
             .clusters
             .read(&self.cluster.name)?

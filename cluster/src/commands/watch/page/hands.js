@@ -24,7 +24,8 @@ function showResult({ command, said, is_well }) {
 
 const filledIn = (text, [a, b]) => text.replace("{a}", a).replace("{b}", b);
 const itemCalled = (label) => about.menu.find((item) => item.label === label);
-const commandOf = (item, on) => item.words.map((word) => filledIn(word, on)).map((word) => word.includes(" ") ? `'${word}'` : word).join(" ");
+const commandOf = (item, on) =>
+  item.words.map((word) => filledIn(word, on)).map((word) => word.includes(" ") ? `'${word}'` : word).join(" ");
 
 async function perform(item, on) {
   showResult({ command: `paxosctl ${commandOf(item, on)}`, said: "…", is_well: null });
@@ -37,7 +38,8 @@ async function saveAsPlan() {
   if (!done) return;
   const file = `${about.title}-by-hand.yaml`;
   showResult(done.is_well ? { ...done, said: `${done.said}saved as ${file}; \`paxosctl run ${file}\` does it all again` } : done);
-  if (done.is_well) element("a", { href: URL.createObjectURL(new Blob([done.printed], { type: "application/yaml" })), download: file }).click();
+  const plan = new Blob([done.printed], { type: "application/yaml" });
+  if (done.is_well) element("a", { href: URL.createObjectURL(plan), download: file }).click();
 }
 
 function entry(label, command, act) {

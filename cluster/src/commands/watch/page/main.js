@@ -1,6 +1,6 @@
 // Puts the page together, and keeps it up with what it is sent.
 
-const CHARTS_EVERY_MS = 1000, GONE_AFTER_MS = 4000;
+const CHARTS_EVERY_MS = 1000, GONE_AFTER_MS = 2000;
 let drawnAt = 0, heardAt = performance.now();
 
 // Shows the moment of the cursor.

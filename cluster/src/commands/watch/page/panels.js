@@ -5,7 +5,9 @@ const LISTED = 60;
 function showAbout() {
   document.title = `${about.title} · paxosctl watch`;
   byId("title").textContent = about.title;
-  const source = about.menu.length > 0 ? "a cluster that is up" : about.is_live ? "a run; with --keep it can be broken afterwards" : about.chapters.length > 0 ? "a saved run" : "over";
+  const source = about.menu.length > 0 ? "a cluster that is up"
+    : about.is_live ? "a run; with --keep it can be broken afterwards"
+    : about.chapters.length > 0 ? "a saved run" : "over";
   byId("mode").textContent = about.system === about.title ? source : `${about.system ?? "the chat over Paxos"} · ${source}`;
   byId("verdict").hidden = !about.verdict;
   const [word, counts] = about.verdict ?? [];
@@ -18,7 +20,9 @@ function showAbout() {
   byId("speed").hidden = about.chapters.length === 0;
   const sample = (kind, words) => element("span", {}, element("i", { class: kind }), words);
   fill(byId("legend"), element("span", {}, "★ leads"), sample("island", "a majority"),
-    ...(isChat() ? [sample("chosen", "chosen: a majority has it"), sample("accepted", "accepted here"), sample("beat", "heartbeat")] : [sample("beat", "packets")]));
+    ...(isChat()
+      ? [sample("chosen", "chosen: a majority has it"), sample("accepted", "accepted here"), sample("beat", "heartbeat")]
+      : [sample("beat", "on its way")]));
 }
 
 function showMajority(frame) {
@@ -28,10 +32,12 @@ function showMajority(frame) {
     : together.length === 1 ? "No two servers are connected" : "No server runs";
   const leads = serversOf(frame).some((node) => node.leads && together.includes(node.name));
   const chat = !hasMajority(frame) ? "New messages must wait." : leads ? "The chat goes on." : "They elect a leader.";
+  const outside = serversOf(frame).find((node) => node.leads && !(hasMajority(frame) && together.includes(node.name)));
+  const other = outside ? `${outside.name} is named as the leader, without a majority.` : "";
   holder.hidden = all < 2;
   holder.dataset.has = hasMajority(frame);
   fill(holder.firstElementChild, hasMajority(frame) ? "✓ Majority" : "✕ No majority");
-  fill(holder.lastElementChild, `${who}, and it takes ${needed}. ${isChat() ? chat : ""}`);
+  fill(holder.lastElementChild, `${who}, and it takes ${needed}. ${isChat() ? chat : other}`);
 }
 
 // A list that stays at its end unless somebody scrolled back.
@@ -51,12 +57,14 @@ function showFeeds(at) {
       element("small", {}, `${{ ok: "✓", fail: "✕", unknown: "?", open: "…" }[outcome]} ${said}`));
   }), about.menu.length > 0 && !isChat() ? "Nobody asks anything. “Start a client” does." : "Nothing yet.");
   feed("events", lastOf("notes", at, LISTED).map(({ at_us, kind, text }) => element("li", { class: kind },
-    element("time", {}, `${(at_us / 1e6).toFixed(1)} s`), element("span", {}, kind === "command" ? `$ ${text}` : text))), "Nothing yet.");
+    element("time", {}, `${(at_us / 1e6).toFixed(1)} s`), element("span", {}, kind === "command" ? `$ ${text}` : text))),
+  "Nothing yet.");
 }
 
 function table(holder, header, rows) {
   const row = (cells, name) => element("tr", {}, ...cells.map((cell) => element(name, {}, cell)));
-  fill(holder.querySelector("table"), element("thead", {}, row(header, "th")), element("tbody", {}, ...rows.map((cells) => row(cells, "td"))));
+  fill(holder.querySelector("table"), element("thead", {}, row(header, "th")),
+    element("tbody", {}, ...rows.map((cells) => row(cells, "td"))));
 }
 
 function showCounts(frame, rates) {
@@ -64,7 +72,8 @@ function showCounts(frame, rates) {
   const rows = names.flatMap((from) => names.flatMap((to) => {
     const rate = rates.get(`${from}\n${to}`), link = linkOf(frame, from, to);
     if (from === to || !(rate || link || (servers.includes(from) && servers.includes(to)))) return [];
-    return [[`${from} → ${to}`, link?.words.join(", ") ?? "sound", rate ? rateText(rate.count) : "–", rate?.lost ? rateText(rate.lost) : link?.loss >= 1 ? "all" : ""]];
+    const lost = rate?.lost ? rateText(rate.lost) : link?.loss >= 1 ? "all" : "";
+    return [[`${from} → ${to}`, link?.words.join(", ") ?? "sound", rate ? rateText(rate.count) : "–", lost]];
   }));
   table(byId("counts"), ["link", "state", isChat() ? "messages sent" : "sent", "lost"], rows);
 }
@@ -84,7 +93,8 @@ function showViolations() {
       element("div", { class: "line" }, button("What led there", () => goToViolation(place)),
         button(`The moment: ${moment(moments[place].at)}`, () => goTo(moments[place].at))),
       ...message.slice(1).map((line) => element("p", { class: "detail" }, line)),
-      ...operations.map((one) => element("p", { class: "detail" }, `${moment(one.called_us)} ${one.client}: ${one.what}${one.stuck ? " ← fits nowhere" : ""}`)))));
+      ...operations.map((one) =>
+        element("p", { class: "detail" }, `${moment(one.called_us)} ${one.client}: ${one.what}${one.stuck ? " ← fits nowhere" : ""}`)))));
 }
 
 // Of flags that would cover each other, the first is shown.

@@ -71,28 +71,35 @@ function showReplicas(frame, before) {
 }
 
 const leaderOf = (frame) => serversOf(frame).find((node) => node.leads && frame.majority.together.includes(node.name))?.name;
+const followersOf = (frame) => frame.majority.together.filter((name) => name !== leaderOf(frame));
 
 // Each stop says what is to be seen, and offers what leads to the next: `act` is none while that is not possible.
 const TOUR = [
   ({ all, needed }) => ({
-    text: `${all} servers each keep a copy of this chat. A message counts as stored only when more than half of them, ${needed} of ${all}, have it on disk: a majority. See why in four clicks.`,
+    text: `${all} servers each keep a copy of this chat. A message counts as stored only when more than half of them, `
+      + `${needed} of ${all}, have it on disk: a majority. See why in four clicks.`,
     offer: "Start talking", act: () => order({ client: true }),
   }),
   ({ frame, needed }) => ({
-    text: `The leader ★ asks the others to accept each message, and says ✓ as soon as ${needed} servers have it. It does not wait for all, so it can do without the rest. But what if the leader itself is lost?`,
+    text: `The leader ★ asks the others to accept each message, and says ✓ as soon as ${needed} servers have it. It `
+      + `does not wait for all, so it can do without the rest. But what if the leader itself is lost?`,
     offer: "Cut the leader off", act: leaderOf(frame) && (() => perform(itemCalled("Cut off"), [leaderOf(frame)])),
   }),
   ({ frame, needed }) => ({
-    text: "The old leader is alone: it cannot store anything, and falls behind. The others are a majority, elect a new leader and go on. Only one side of a cut can hold more than half, so there are never two different chats.",
+    text: "The old leader is alone: it cannot store anything, and falls behind. The others are a majority, elect a new "
+      + "leader and go on. Only one side of a cut can hold more than half, so there are never two different chats.",
     offer: "Take the majority away",
-    act: leaderOf(frame) && (() => perform(itemCalled("Kill"), [frame.majority.together.filter((name) => name !== leaderOf(frame)).slice(needed - 2).join(",")])),
+    act: leaderOf(frame) && (() => perform(itemCalled("Kill"), [followersOf(frame).slice(needed - 2).join(",")])),
   }),
   () => ({
-    text: "Now no side has a majority, and the next message waits. A server cannot tell whether the others are dead, or cut off and chatting on without it. So it stops rather than risk a second version of the chat.",
+    text: "Now no side has a majority, and the next message waits. A server cannot tell whether the others are dead, or "
+      + "cut off and chatting on without it. So it stops rather than risk a second version of the chat.",
     offer: "Heal", act: () => perform(itemCalled("Heal"), []),
   }),
   () => ({
-    text: "The waiting message is stored, all catch up, and nothing is lost: any two majorities share a server, so a new leader always hears of what was stored. That is what a majority is for: one history, even while some servers fail.",
+    text: "The waiting message is stored, all catch up, and nothing is lost: any two majorities share a server, so a "
+      + "new leader always hears of what was stored. That is what a majority is for: one history, even while some "
+      + "servers fail.",
     offer: "Stop talking", act: () => order({ client: false }),
   }),
 ];

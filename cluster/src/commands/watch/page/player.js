@@ -27,7 +27,8 @@ function goToViolation(place) {
   zoom(from - margin, at + margin);
   goTo(from);
   const { slot } = about.violations[place];
-  const isAbout = (frame) => frame.sent.some((sent) => sent.words?.includes(` slot ${slot}:`)) || serversOf(frame).some((node) => hasMet(node, slot));
+  const isAbout = (frame) =>
+    frame.sent.some((sent) => sent.words?.includes(` slot ${slot}:`)) || serversOf(frame).some((node) => hasMet(node, slot));
   if (about.chapters.length > 0) step(1, slot ? isAbout : isLoud);
 }
 

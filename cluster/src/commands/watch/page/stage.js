@@ -23,6 +23,8 @@ function fill(holder, ...children) {
 const colourOf = (name) => servers.includes(name) ? `var(--s${servers.indexOf(name) % 9 + 1})` : "var(--faint)";
 const linkOf = (frame, from, to) => frame.links.find((link) => link.from === from && link.to === to);
 const between = (from, to, share) => ({ x: from.x + (to.x - from.x) * share, y: from.y + (to.y - from.y) * share });
+const turnOf = (from, to) => Math.atan2(to.y - from.y, to.x - from.x) * 180 / Math.PI;
+const stroke = (kind, from, to) => shape("line", { class: kind, x1: from.x, y1: from.y, x2: to.x, y2: to.y });
 
 // Servers stand in a ring, all others in a row below it.
 function layOut(frame) {
@@ -72,6 +74,7 @@ function drawActor(frame, node) {
   actor.dataset.state = state;
   actor.disabled = node.kind === "client" || about.menu.length === 0;
   actor.classList.toggle("leads", node.leads);
+  actor.classList.toggle("ails", node.state !== "up" || node.is_barred || state === "cut off");
   actor.style.setProperty("--own", colourOf(node.name));
   actor.style.left = `${x}px`;
   actor.style.top = `${y}px`;
@@ -109,9 +112,10 @@ function wire(frame, from, to, rate, em) {
   const link = linkOf(frame, from.name, to.name), isInner = from.kind === "server" && to.kind === "server";
   if (!isInner && !link && from.at !== to.name) return [];
   const [start, end] = lane(from.name, to.name, isInner || link ? 0.45 * em : 0);
-  const kind = link ? link.loss >= 1 ? "cut" : "troubled" : [from, to].some((node) => node.state === "down") ? "idle" : isInner ? "" : "outer";
-  const parts = [shape("line", { class: kind, x1: start.x, y1: start.y, x2: end.x, y2: end.y })];
-  const turn = Math.atan2(end.y - start.y, end.x - start.x) * 180 / Math.PI;
+  const isIdle = [from, to].some((node) => node.state === "down");
+  const kind = link?.loss >= 1 ? "cut" : link ? "troubled" : isIdle ? "idle" : isInner ? "" : "outer";
+  const parts = [stroke(kind, start, end)];
+  const turn = turnOf(start, end);
   const isCrowded = serversOf(frame).length > 3;
   const isCutTwice = kind === "cut" && linkOf(frame, to.name, from.name)?.loss >= 1;
   const words = isCutTwice ? "" : link ? link.words.join(", ") : kind === "" && !isCrowded && rate ? rateText(rate.count) : "";
@@ -128,9 +132,10 @@ function wire(frame, from, to, rate, em) {
 // The way of the one message of a step.
 function arrow({ from, to, lost }, em) {
   if (!places.has(from) || !places.has(to)) return [];
-  const [start, far] = lane(from, to, 0.45 * em), end = lost ? between(start, far, 0.5) : far, head = between(start, far, lost ? 0.45 : 0.68);
-  const transform = `translate(${head.x} ${head.y}) rotate(${Math.atan2(far.y - start.y, far.x - start.x) * 180 / Math.PI}) scale(${em / 14})`;
-  return [shape("line", { class: "way", x1: start.x, y1: start.y, x2: end.x, y2: end.y }), shape("path", { class: "head", d: "M12 0L-8 9V-9Z", transform })];
+  const [start, far] = lane(from, to, 0.45 * em), end = lost ? between(start, far, 0.5) : far;
+  const head = between(start, far, lost ? 0.35 : 0.68);
+  const transform = `translate(${head.x} ${head.y}) rotate(${turnOf(start, far)}) scale(${em / 14})`;
+  return [stroke("way", start, end), shape("path", { class: "head", d: "M12 0L-8 9V-9Z", transform })];
 }
 
 // Within one frame, messages set out in the order in which one causes the next.
