@@ -9,7 +9,8 @@ use std::process::{Command, Stdio};
 
 use serde_json::json;
 use support::hosts::{Lan, is_installed};
-use support::images::{Layer, TestImage};
+use support::images::{Layer, Packing, TestImage};
+use support::registry::Registry;
 use support::{Output, Place, finish, wait_until};
 
 /// The user that owns nothing.
@@ -63,6 +64,8 @@ impl Site {
                 .stderr(Stdio::piped());
         }
         command.env("PAXOSCTL_IMAGES", self.place.path().join("cache"));
+        // Without the logins of whoever runs the tests.
+        command.env("HOME", self.place.path());
         finish(command.spawn().expect("paxosctl starts"))
     }
 
@@ -341,7 +344,7 @@ fn a_compose_file_is_started_broken_by_hand_and_described() {
     wait_until("the replica has it", || {
         (site.at("s3", "redis-cli get filled") == "1").then_some(())
     });
-    site.does("partition s1|rest");
+    site.does("partition main|replica");
     site.at("s2", "! timeout 1 redis-cli -h main ping");
     site.does("heal");
     assert_eq!(site.at("s2", "redis-cli -h main ping"), "PONG");
@@ -387,13 +390,21 @@ fn a_compose_file_is_started_broken_by_hand_and_described() {
 }
 
 #[test]
-fn a_service_that_keeps_failing_ends_the_start_with_its_words() {
+fn an_image_is_pulled_once_and_a_service_that_keeps_failing_ends_the_start() {
     let Some(site) = Site::new() else { return };
-    site.image("kv.tar", &teller());
-    site.describe("{image: ./kv.tar}\nbeside: {init: {image: ./kv.tar, entrypoint: '', start: \"sh -c 'echo no luck; exit 5'\", runs: once}}");
+    let registry = Registry::start();
+    let image = registry.push("kv:1", &teller(), Packing::Zstd);
+    let init = "entrypoint: '', start: \"sh -c 'echo no luck; exit 5'\", runs: once";
+    site.describe(&format!(
+        "{{image: '{image}'}}\nbeside: {{init: {{image: '{image}', {init}}}}}"
+    ));
     let told = site.refuses("up kv.yaml -d --servers 1", 3);
     assert!(
         told.contains("init ended before it was ready (exit 5)\n  | no luck"),
         "{told}"
     );
+    let asked = registry.asked("").len();
+    site.describe(&format!("{{image: '{image}'}}"));
+    site.does("up kv.yaml -d --servers 1");
+    assert_eq!(registry.asked("").len(), asked);
 }

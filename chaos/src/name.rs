@@ -141,7 +141,7 @@ fn is_unseen(letter: char) -> bool {
     )
 }
 
-fn means_a_node(name: &str) -> bool {
+pub(crate) fn means_a_node(name: &str) -> bool {
     // In a link table `*` is any node.
     name == "*" || looks_like_server(name) || is_load(name) || RESERVED.contains(&name)
 }

@@ -75,8 +75,9 @@ impl Description {
                 Some(word) if is_starter(word) && !is_starter(program) => {
                     unmarked = Some(Unmarked(word.clone()));
                 }
-                Some(word) => program.clone_into(word),
-                None => unmarked = Some(Unmarked("image".to_owned())),
+                Some(word) if !word.starts_with('-') => program.clone_into(word),
+                // The program is the image's entry point or command.
+                _ => unmarked = Some(Unmarked("image".to_owned())),
             }
         });
         for Command(words) in self.each_prepare() {

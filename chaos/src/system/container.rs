@@ -144,6 +144,30 @@ impl Description {
         is_counted.then_some(self.only.len() as u16)
     }
 
+    /// A target, a link or groups, with `s1` and so on in place of other names of servers: `s1 | s2,s3` of `main | replica`.
+    pub fn with_server_names(&self, typed: &str) -> String {
+        let is_of_name = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
+        let words = typed
+            .split_inclusive(|letter| !is_of_name(letter))
+            .map(|word| {
+                // An arrow begins with a dash.
+                let name = word.trim_end_matches(|letter| !is_of_name(letter) || letter == '-');
+                let servers = self.only.iter().filter(|(_, Changes { container, .. })| {
+                    let mut names = container.hostname.iter().chain(&container.names);
+                    names.any(|known| known == name) && !crate::name::means_a_node(name)
+                });
+                match servers
+                    .map(|(server, _)| &**server)
+                    .collect::<Vec<_>>()
+                    .join(",")
+                {
+                    none if none.is_empty() => word.to_owned(),
+                    servers => servers + &word[name.len()..],
+                }
+            });
+        words.collect()
+    }
+
     /// What may hold a part of the system's state and is no server's disk, if there is such a thing.
     pub fn stores_elsewhere(&self) -> Option<String> {
         let mut services = self.beside.iter();

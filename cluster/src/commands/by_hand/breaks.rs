@@ -34,7 +34,7 @@ const RETRY: Duration = Duration::from_millis(50);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// Something to break.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct BreakRequest {
     pub typed: TypedFault,
     /// The plan's key for how long it lasts, and the length: `for` or `restart_after`.
@@ -67,6 +67,8 @@ fn break_here(request: &BreakRequest) -> Result<Exit, Failure> {
     let interrupt = Interrupt::install()?;
     let open = || Session::open(&request.clusters, request.cluster.as_deref(), &interrupt);
     let mut session = open()?;
+    let mut request = request.clone();
+    request.typed.on = session.with_server_names(&request.typed.on);
     let lasts = request
         .lasts
         .as_ref()
@@ -74,7 +76,11 @@ fn break_here(request: &BreakRequest) -> Result<Exit, Failure> {
     let view = session.view()?;
     let fault = session.read(&request.typed, lasts, &view)?;
     refuse_in_foreground(&session, &fault)?;
-    refuse_missing(&fault.verb)?;
+    let description = session.beginning.system().description();
+    // The programs of an image are not on this machine.
+    if description.is_none_or(|known| known.images().is_empty()) {
+        refuse_missing(&fault.verb)?;
+    }
     refuse_unbreakable(&session, &fault.verb)?;
     let mut view = session.view_for(&fault, view)?;
     let resolved = match meaning(&mut session, &fault, &mut view, &interrupt)? {
@@ -84,7 +90,7 @@ fn break_here(request: &BreakRequest) -> Result<Exit, Failure> {
             return Ok(Exit::Inconclusive);
         }
     };
-    let broken = carry_out(&mut session, request, &fault, &view, resolved)?;
+    let broken = carry_out(&mut session, &request, &fault, &view, resolved)?;
     refuse_unstarted(&fault.verb, &broken.changes)?;
     if !broken.changes.iter().any(is_change) {
         note("nothing changed");

@@ -24,7 +24,7 @@ pub fn resume(clusters: &Clusters, name: Option<&str>, on: &str) -> Result<Exit,
     // What can be paused can go on: its target is read the same way.
     let typed = TypedFault {
         verb: "pause".into(),
-        on: on.to_owned(),
+        on: session.with_server_names(on),
         options: None,
     };
     let fault = session.read(&typed, None, &view)?;

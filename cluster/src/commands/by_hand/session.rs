@@ -27,7 +27,7 @@ pub(super) struct Session<'a> {
     pub name: String,
     pub in_force: InForce,
     hands: Hands,
-    beginning: Beginning,
+    pub beginning: Beginning,
     _lock: Lock,
 }
 
@@ -254,6 +254,12 @@ impl<'a> Session<'a> {
                 Failure::Usage(errors.collect::<Vec<_>>().join("\n"))
             },
         )
+    }
+
+    /// The servers of a Compose file may be called as they are there.
+    pub fn with_server_names(&self, typed: &str) -> String {
+        let description = self.beginning.system().description();
+        description.map_or_else(|| typed.to_owned(), |known| known.with_server_names(typed))
     }
 
     /// Carries actions out, one after the other, and returns all that was observed.

@@ -4,7 +4,7 @@ use core::net::Ipv4Addr;
 use std::collections::BTreeMap;
 
 use super::placeholders::Known;
-use crate::name::looks_like_server;
+use crate::name::means_a_node;
 use crate::plan::error::near_or_all;
 use crate::plan::lower::Lowering;
 use crate::plan::raw::{RawChanges, RawDescription, Sorted, Typed};
@@ -19,8 +19,7 @@ pub(super) fn is_host_name(name: &str) -> bool {
 
 /// Whether a service can be called so: servers and the nodes of paxosctl itself have other names.
 pub(super) fn is_free_name(name: &str) -> bool {
-    let is_load = name.trim_end_matches(|letter: char| letter.is_ascii_digit()) == "load";
-    let is_taken = looks_like_server(name) || is_load || ["reader", "paxosctl"].contains(&name);
+    let is_taken = means_a_node(name) || ["reader", "paxosctl"].contains(&name);
     !is_taken && is_host_name(name) && !name.contains('.')
 }
 

@@ -211,6 +211,11 @@ fn replicas_are_servers_of_their_own_with_one_name_in_common() {
         Vec::from_iter(system.beside.keys()),
         ["service-s1-1", "service-s1-2"]
     );
+    let typed = "p-kv-2->kv | (p-kv-1), s1 kvs";
+    assert_eq!(
+        system.with_server_names(typed),
+        "s2->s1,s2,s3 | (s1), s1 kvs"
+    );
     assert_eq!(system.recipe("service-s1-2").waits_for.len(), 3);
 }
 
