@@ -1,7 +1,7 @@
 (() => {
   // What is wrong with the looks of the page of `watch`, a sentence each.
   const wrong = [], root = document.documentElement;
-  if (root.scrollWidth > innerWidth) wrong.push("the page is wider than the screen");
+  if (root.scrollWidth > root.clientWidth) wrong.push("the page is wider than the screen");
   const stage = document.getElementById("stage").getBoundingClientRect();
   const boxes = [...document.querySelectorAll("[data-node]")].map((node) => [node.dataset.node, node.getBoundingClientRect()]);
   for (const [name, box] of boxes) {

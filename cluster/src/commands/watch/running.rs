@@ -70,6 +70,7 @@ impl Page {
         let Some(dir) = result.run_dir.as_ref().filter(|_| !interrupt.is_set()) else {
             return;
         };
+        lock(&self.show.film).change(|about| about.judged(result));
         let stay = || -> Result<(), Failure> {
             if let Some(clusters) = kept
                 && clusters.any(&result.plan)?.is_some()
@@ -77,7 +78,6 @@ impl Page {
                 note(
                     "the page goes on with the cluster; Ctrl-C ends the page, and the cluster stays",
                 );
-                lock(&self.show.film).change(|about| about.judged(result));
                 Live::open(clusters, &result.plan, interrupt)?.show(&self.show, interrupt);
                 return Ok(());
             }

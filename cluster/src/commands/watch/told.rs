@@ -182,8 +182,8 @@ impl Stage {
             _ => {
                 self.node(name).report(event);
                 self.vote(at_us, name, event);
-                if let Some(words) = is_notable(event).then(|| describe(event)).flatten() {
-                    self.note(at_us, NoteKind::Event, &format!("{name} {words}"));
+                if let Some(words) = notable(name, event) {
+                    self.note(at_us, NoteKind::Event, &words);
                 }
             }
         }
@@ -294,23 +294,23 @@ impl Node {
     }
 }
 
-/// Whether it belongs in the log of a page.
-fn is_notable(event: &Event) -> bool {
-    matches!(
-        event,
+/// The line of an event that belongs in the log of a page.
+fn notable(name: &str, event: &Event) -> Option<String> {
+    let between = match event {
         Event::Leading { .. }
-            | Event::SteppedDown { .. }
-            | Event::Recovered {
-                chosen: Slot(1..),
-                ..
-            }
-            | Event::NotVoting { .. }
-            | Event::Members { .. }
-            | Event::LogSetAside { .. }
-            | Event::DiskTrouble { .. }
-            | Event::Rerouting { .. }
-            | Event::LoadDone { .. }
-    )
+        | Event::SteppedDown { .. }
+        | Event::Recovered {
+            chosen: Slot(1..), ..
+        }
+        | Event::NotVoting { .. }
+        | Event::Rerouting { .. } => " ",
+        Event::Members { .. }
+        | Event::LogSetAside { .. }
+        | Event::DiskTrouble { .. }
+        | Event::LoadDone { .. } => ": ",
+        _ => return None,
+    };
+    Some(format!("{name}{between}{}", describe(event)?))
 }
 
 /// The answer to a message of the chat. A server may not know the slot of one that was repeated.

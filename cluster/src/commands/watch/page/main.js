@@ -75,5 +75,8 @@ listenToHands();
 listenToGuide();
 listenToPlayer();
 listenToFilm();
-window.addEventListener("resize", draw);
+window.addEventListener("resize", () => {
+  byId("dots").replaceChildren();
+  draw();
+});
 document.addEventListener("visibilitychange", draw);

@@ -2,6 +2,7 @@
 
 const MOST_CLIENTS = 7, CELLS = 6;
 const places = new Map(), actors = new Map(), lastDots = new Map();
+let lastBroken = "";
 const calm = matchMedia("(prefers-reduced-motion: reduce)");
 
 function shape(name, attributes, ...children) {
@@ -46,6 +47,10 @@ function layOut(frame) {
 }
 
 function drawStage(frame, rates, message) {
+  // Dots are slower than messages: those that set out before a fault would seem to pass it.
+  const broken = JSON.stringify([frame.links, serversOf(frame).map((node) => node.state)]);
+  if (broken !== lastBroken) byId("dots").replaceChildren();
+  lastBroken = broken;
   const em = layOut(frame), shown = frame.nodes.filter((node) => places.has(node.name));
   for (const [name, actor] of actors) if (!places.has(name)) { actor.remove(); actors.delete(name); }
   for (const node of shown) drawActor(frame, node);
@@ -139,7 +144,7 @@ function arrow({ from, to, lost }, em) {
 }
 
 // Within one frame, messages set out in the order in which one causes the next.
-const TURNS = { forward: 1, promise: 1, accept: 2, accepted: 3, commit: 4, answer: 4, ack: 4, deliver: 4 };
+const TURNS = { __proto__: null, forward: 1, promise: 1, accept: 2, accepted: 3, commit: 4, answer: 4, ack: 4, deliver: 4 };
 const TURN_MS = 600;
 
 // One dot stands for all messages of a kind that took a link at about that time.
