@@ -104,6 +104,46 @@ fn a_directory_that_is_not_synced_loses_what_was_acknowledged_after_it() {
     );
 }
 
+#[test]
+fn what_is_lost_silently_is_told_before_a_start_that_fails() {
+    let Some((_, cuts)) = crash("wrong-order no-sync") else {
+        return;
+    };
+    let violations = cuts["violations"].as_array().expect("violations");
+    let kinds = violations.iter().filter_map(|one| {
+        let (kind, _) = one["message"].as_str()?.split_once(':')?;
+        Some(kind)
+    });
+    assert_eq!(kinds.collect::<Vec<_>>(), ["lost", "does not start"]);
+}
+
+#[test]
+fn a_store_that_dies_when_it_is_read_is_told_with_its_signal() {
+    let Some((_, cuts)) = crash("dies-of-a-leftover") else {
+        return;
+    };
+    let message = cuts["violations"][0]["message"].as_str().expect("a text");
+    assert!(message.contains("; s1 ended (exit 137)\n"), "{message}");
+    assert!(message.contains("python3 ended: signal 9"), "{message}");
+}
+
+#[test]
+fn a_plan_without_faults_is_recorded_for_as_long_as_it_says() {
+    if Lan::of(1).is_none() {
+        return;
+    }
+    let place = Place::new();
+    let plan = "version: 1
+system: sqlite
+cluster: {servers: 1}
+traffic: [{at: 0s, for: 8s, load: {clients: 1, rate: 10/s}}]
+";
+    place.file("slow.yaml", plan);
+    let output = place.run(&["crash", "slow.yaml", "--for", "100ms"]);
+    let kill = output.stdout.lines().find(|line| line.contains("kill all"));
+    assert!(kill.is_some_and(|line| line.contains(" 5.")), "{kill:?}");
+}
+
 /// A set in the chat's own log, which has small files here so that there are many. Not a test of its own.
 #[test]
 #[ignore = "a part that another test starts"]

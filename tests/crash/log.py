@@ -1,7 +1,7 @@
-"""A set behind a write-ahead log, which is right, or wrong as the first argument says."""
-import json, os, sys
+"""A set behind a write-ahead log, which is right, or wrong as the arguments say."""
+import json, os, signal, sys
 
-FAULT = sys.argv[1]
+FAULTS = sys.argv[1:]
 ROOM = 16 << 10  # of a log, which is there before anything is written to it
 EVERY = 8  # so many elements are in a log until there is a checkpoint
 
@@ -24,13 +24,13 @@ def new_log(number):
 def checkpoint(number, elements):
     with open("checkpoint.new", "w") as file:
         json.dump([number, elements], file)
-    if FAULT == "wrong-order":
+    if "wrong-order" in FAULTS:
         os.rename("checkpoint.new", "checkpoint")
         sync("checkpoint")
     else:
         sync("checkpoint.new")
         os.rename("checkpoint.new", "checkpoint")
-    if FAULT != "no-sync-of-the-directory":
+    if "no-sync-of-the-directory" not in FAULTS:
         sync(".")
 
 
@@ -54,7 +54,7 @@ for line in sys.stdin:
         elements.append(asked["value"])
         log.write(b"%d\n" % asked["value"])
         log.flush()
-        if FAULT != "no-sync":
+        if "no-sync" not in FAULTS:
             os.fdatasync(log.fileno())
         count += 1
         if count == EVERY:
@@ -63,5 +63,7 @@ for line in sys.stdin:
             checkpoint(number, elements)
             os.remove(f"log.{number - 1}")
     else:
+        if "dies-of-a-leftover" in FAULTS and os.path.exists("checkpoint.new"):
+            os.kill(os.getpid(), signal.SIGKILL)
         answer["value"] = elements
     print(json.dumps(answer), flush=True)

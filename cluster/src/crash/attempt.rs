@@ -35,6 +35,8 @@ pub struct Wrong {
     /// The same for what is wrong in the same way: `lost`, `does not start`.
     pub kind: String,
     pub message: String,
+    /// The system answers as if nothing were wrong.
+    pub is_silent: bool,
     /// What the servers said last.
     pub said: Vec<String>,
 }
@@ -151,7 +153,7 @@ impl<'a> Attempts<'a> {
             let second = self.read_right(trial, before, &[])?;
             if !self.may_be_late() && !is_same(&first, &second) {
                 let message = "a second start shows something else than the first";
-                return Err(wrong(trial, "changes by itself", message));
+                return Err(wrong_answer(trial, "changes by itself", message));
             }
         }
         let mut after = Vec::new();
@@ -185,7 +187,7 @@ impl<'a> Attempts<'a> {
                     std::thread::sleep(LATE_AGAIN_AFTER);
                 }
                 Some(violated) => {
-                    return Err(wrong(trial, &violated.property, &violated.message));
+                    return Err(wrong_answer(trial, &violated.property, &violated.message));
                 }
             }
         }
@@ -216,6 +218,7 @@ impl<'a> Attempts<'a> {
                 End::Wrong(Wrong {
                     kind: kind.to_owned(),
                     message,
+                    is_silent: false,
                     said: said.collect(),
                 })
             }
@@ -253,7 +256,7 @@ impl<'a> Attempts<'a> {
             let is_late = !trial.died.is_empty() || monotonic() > deadline;
             if is_open || is_late {
                 let error = answer.error.unwrap_or_default();
-                return Err(wrong(trial, kind, &format!("{operation}: {error}")));
+                return Err(no_answer(trial, kind, &format!("{operation}: {error}")));
             }
             std::thread::sleep(AGAIN_AFTER);
         }
@@ -291,10 +294,22 @@ impl<'a> Attempts<'a> {
     }
 }
 
-fn wrong(trial: &Trial, kind: &str, message: &str) -> End {
+fn no_answer(trial: &Trial, kind: &str, message: &str) -> End {
+    let deaths = trial.died.iter();
+    let deaths = deaths.map(|death| format!("; {} ended ({})", death.node, death.status));
+    End::Wrong(Wrong {
+        kind: kind.to_owned(),
+        message: message.to_owned() + &deaths.collect::<String>(),
+        is_silent: false,
+        said: trial.last_words(),
+    })
+}
+
+fn wrong_answer(trial: &Trial, kind: &str, message: &str) -> End {
     End::Wrong(Wrong {
         kind: kind.to_owned(),
         message: message.to_owned(),
+        is_silent: true,
         said: trial.last_words(),
     })
 }

@@ -9,6 +9,8 @@ use paxosctl_chaos::verb::{Does, Ends};
 
 /// As much is run of a plan.
 const MOST: Duration = Duration::from_secs(5);
+/// As much is run of a plan without faults whose loads have rates: it may be written for a system that starts slowly.
+const MOST_OF_LOADS: Duration = Duration::from_secs(60);
 /// Several servers elect a leader, and are to serve again before the clients leave.
 const MORE: Duration = Duration::from_secs(5);
 /// How long servers may take to be ready again in the end.
@@ -38,12 +40,13 @@ pub fn subject(plan: Plan, servers: Option<u16>) -> Plan {
         Claim::Ordered(_) => Some(Claim::Durable),
         _ => plan.claims,
     };
-    let begins = |at: Duration| at < MOST;
+    let lasts = recorded_for(&plan);
+    let begins = |at: Duration| at < lasts;
     let mut traffic: Vec<Traffic> = plan.traffic.into_iter().collect();
     traffic.retain(|traffic| begins(traffic.at) && matches!(traffic.what, Say::Load { .. }));
     for traffic in &mut traffic {
         if let Say::Load { load, .. } = &mut traffic.what {
-            load.lasts = load.lasts.min(MOST - traffic.at);
+            load.lasts = load.lasts.min(lasts - traffic.at);
         }
     }
     if traffic.is_empty() {
@@ -65,6 +68,9 @@ pub fn subject(plan: Plan, servers: Option<u16>) -> Plan {
     });
     if faults.is_empty() {
         faults = usual().faults;
+        for fault in &mut faults {
+            fault.at = fault.at.mul_f64(lasts.div_duration_f64(MOST));
+        }
     }
     for fault in &mut faults {
         // Nothing is down when the recording ends.
@@ -88,6 +94,23 @@ pub fn subject(plan: Plan, servers: Option<u16>) -> Plan {
         settle: plan.settle.max(SETTLED_WITHIN),
         ..plan
     }
+}
+
+/// How much of the plan is run.
+fn recorded_for(plan: &Plan) -> Duration {
+    if !plan.faults.is_empty() || !plan.random.is_empty() {
+        return MOST;
+    }
+    let mut last = MOST;
+    for traffic in &plan.traffic {
+        match &traffic.what {
+            // Without a rate, five seconds give more disks than can be tried.
+            Say::Load { load, .. } if load.rate.is_none() => return MOST,
+            Say::Load { load, .. } => last = last.max(traffic.at + load.lasts),
+            _ => {}
+        }
+    }
+    last.min(MOST_OF_LOADS)
 }
 
 /// What is done where the plan does not say it.

@@ -200,7 +200,17 @@ fn alike(failing: Vec<Failing>) -> Vec<Vec<Failing>> {
     for group in &mut alike {
         group.order_by(rank);
     }
-    alike.order_by(|group| group.first().map(rank));
+    // Reports end with the first, and wrong answers are worse than a system that says that it cannot go on.
+    alike.order_by(|group| {
+        let first = group.first();
+        first.map(|one| {
+            (
+                one.item.cut.leaves.is_torn(),
+                !one.wrong.is_silent,
+                rank(one),
+            )
+        })
+    });
     alike
 }
 

@@ -82,6 +82,10 @@ pub fn serve(typed: &ServeArgs) -> Result<Exit, Failure> {
         thread::spawn(move || hear(output, &shared, &address));
     }
     let status = wait(&mut child, &shared, &interrupt).map_err(|error| failed(program, error))?;
+    if let Some(signal) = status.signal() {
+        // It could not say so itself, and an exit code does not tell.
+        note(&format!("{program} ended: signal {signal}"));
+    }
     match status.code() {
         Some(0) => Ok(Exit::Success),
         code => Err(Failure::Told {
