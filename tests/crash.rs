@@ -23,8 +23,12 @@ fn crash(fault: &str) -> Option<(i32, Json)> {
     crash_of(&format!("python3 -S {{here}}/log.py {fault}"))
 }
 
-/// The same of any program that `paxosctl serve` can run.
+/// The same of any program that `paxosctl serve` can run. It ends when all disks are tried.
 fn crash_of(store: &str) -> Option<(i32, Json)> {
+    crash_for(store, "10m")
+}
+
+fn crash_for(store: &str, lasts: &str) -> Option<(i32, Json)> {
     // The machine may let no hosts be made.
     Lan::of(1)?;
     let place = Place::new();
@@ -45,9 +49,8 @@ faults: [{{at: 600ms, kill: s1, restart_after: 200ms}}]
 "
     );
     place.file("log.yaml", &plan);
-    // It ends when all disks are tried.
     let arguments = [
-        "crash", "log.yaml", "--seed", "1", "--report", "json", "--for", "10m",
+        "crash", "log.yaml", "--seed", "1", "--report", "json", "--for", lasts,
     ];
     let output = place.run(&arguments);
     let result: Json = serde_json::from_str(&output.stdout)
@@ -125,6 +128,24 @@ fn a_store_that_dies_when_it_is_read_is_told_with_its_signal() {
     let message = cuts["violations"][0]["message"].as_str().expect("a text");
     assert!(message.contains("; s1 ended (exit 137)\n"), "{message}");
     assert!(message.contains("python3 ended: signal 9"), "{message}");
+}
+
+#[test]
+fn where_a_kill_is_enough_no_power_cut_is_blamed() {
+    let Some((_, enough)) = wrong("removes-first") else {
+        return;
+    };
+    assert!(enough.starts_with("no power cut is needed: "), "{enough}");
+}
+
+#[test]
+fn moments_are_left_out_where_their_disks_take_too_long_to_work_out() {
+    let Some((code, cuts)) = crash_for("python3 -S {here}/log.py chatters", "10ms") else {
+        return;
+    };
+    assert_eq!(code, 4, "{cuts}");
+    let evidence = cuts["evidence"].as_str().expect("a text");
+    assert!(evidence.contains(" of more than "), "{evidence}");
 }
 
 #[test]

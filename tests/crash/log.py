@@ -56,12 +56,20 @@ for line in sys.stdin:
         log.flush()
         if "no-sync" not in FAULTS:
             os.fdatasync(log.fileno())
+        if "chatters" in FAULTS:
+            with open("chatter", "ab", buffering=0) as chatter:
+                for _ in range(300):
+                    chatter.write(b"x" * 4096)
         count += 1
         if count == EVERY:
             number, count = number + 1, 0
             log = new_log(number)
-            checkpoint(number, elements)
-            os.remove(f"log.{number - 1}")
+            if "removes-first" in FAULTS:
+                os.remove(f"log.{number - 1}")
+                checkpoint(number, elements)
+            else:
+                checkpoint(number, elements)
+                os.remove(f"log.{number - 1}")
     else:
         if "dies-of-a-leftover" in FAULTS and os.path.exists("checkpoint.new"):
             os.kill(os.getpid(), signal.SIGKILL)

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use paxosctl_chaos::history::Line;
 use paxosctl_chaos::workload::{Operation, Outcome};
@@ -131,11 +131,50 @@ pub fn left(recordings: &[Recording], cut: &Cut) -> Left {
     }
 }
 
+/// The disks to try, in that order.
+#[derive(Debug)]
+pub struct Cuts {
+    pub all: Vec<Cut>,
+    /// Moments were left out for lack of time: there are more disks.
+    pub is_part: bool,
+}
+
+/// Keeps the work on a recording within a time, by leaving out moments all along it: where a program never syncs, each
+/// moment takes longer than the one before.
+struct Pace {
+    begun: Instant,
+    within: Duration,
+    /// How many changes and syncs there are.
+    steps: usize,
+}
+
+impl Pace {
+    fn new(recordings: &[Recording], within: Duration) -> Pace {
+        let mut last = Moment::first(recordings);
+        while last.go_on() {}
+        Pace {
+            begun: Instant::now(),
+            within,
+            steps: last.after,
+        }
+    }
+
+    /// Half of the time is there from the beginning, and the rest comes with the moments. The last one is never left out.
+    fn has_time(&self, moment: &Moment) -> bool {
+        let done = moment.after as f64 / self.steps.max(1) as f64;
+        moment.after == self.steps || self.begun.elapsed() < self.within.mul_f64((1.0 + done) / 2.0)
+    }
+}
+
 /// Every disk once, by the last moment at which it was possible: that one asks for the most.
 ///
 /// First come those that lack something that no other disk lacks, such as what only a checkpoint writes: of a thousand
 /// commits that are all alike, one tells nearly as much as all. Pages that are half written come late.
-pub fn cuts(recordings: &[Recording], answers: &[Duration], seed: u64) -> Vec<Cut> {
+///
+/// It takes not much longer than `within`.
+pub fn cuts(recordings: &[Recording], answers: &[Duration], seed: u64, within: Duration) -> Cuts {
+    let pace = Pace::new(recordings, within);
+    let mut is_part = false;
     let mut cuts: Vec<(usize, Cut)> = Vec::new();
     let mut known: HashMap<u64, usize> = HashMap::new();
     let mut seen: HashMap<Vec<Lack>, usize> = HashMap::new();
@@ -145,6 +184,11 @@ pub fn cuts(recordings: &[Recording], answers: &[Duration], seed: u64) -> Vec<Cu
     loop {
         let next = moment.next();
         let before = next.map_or(Duration::MAX, |(_, at)| at);
+        if !pace.has_time(&moment) {
+            (is_part, since) = (true, before);
+            moment.go_on();
+            continue;
+        }
         let is_answered = answers.iter().any(|at| (since..before).contains(at));
         let is_before_sync = next.is_some_and(|(place, _)| moment.disks[place].is_before_sync());
         let is_rich = is_answered || is_before_sync;
@@ -181,7 +225,8 @@ pub fn cuts(recordings: &[Recording], answers: &[Duration], seed: u64) -> Vec<Cu
         }
     }
     cuts.order_by(|(times, cut)| (*times, (cut.after as u32).reverse_bits()));
-    cuts.into_iter().map(|(_, cut)| cut).collect()
+    let all = cuts.into_iter().map(|(_, cut)| cut).collect();
+    Cuts { all, is_part }
 }
 
 /// Something that a disk lacks: the file's role, and about how many of its pages; or how many names and lengths.

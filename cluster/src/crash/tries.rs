@@ -24,6 +24,8 @@ const BETWEEN_RECOVERIES: usize = 8;
 const OF_A_RECOVERY: usize = 12;
 /// What fails in one way is cut down for so long at most.
 const CUT_DOWN_FOR: Duration = Duration::from_secs(15);
+/// To work out which disks there are may take as long as to try them, and at least this long.
+const WORKED_OUT_WITHIN: Duration = Duration::from_secs(10);
 /// So often a disk must be tried in new hosts before it is believed that it failed by chance.
 const TRIES: usize = 3;
 /// So many disks are looked at of those that fail in one way: the one with the smallest loss is cut down.
@@ -43,6 +45,8 @@ pub struct Tried {
     /// How many disks there are to try, and how many were.
     pub disks: usize,
     pub tried: usize,
+    /// Moments were left out for lack of time: there are more disks.
+    pub is_part: bool,
     /// How many were tried that recoveries could have left when they were cut off.
     pub of_recoveries: usize,
     /// Disks that failed, and did not when they were tried again.
@@ -120,8 +124,9 @@ pub fn try_disks(
         disks: Arc::clone(&recorded.disks),
         told_until: None,
     });
-    let cuts = cuts(&source.disks, &recorded.answers(), budget.seed);
-    let items = cuts.into_iter().map(|cut| Item {
+    let within = budget.lasts.max(WORKED_OUT_WITHIN);
+    let cuts = cuts(&source.disks, &recorded.answers(), budget.seed, within);
+    let items = cuts.all.into_iter().map(|cut| Item {
         source: Arc::clone(&source),
         cut,
     });
@@ -179,6 +184,7 @@ pub fn try_disks(
     Ok(Tried {
         disks: all,
         tried,
+        is_part: cuts.is_part,
         of_recoveries,
         by_chance,
         found,
@@ -283,7 +289,7 @@ impl Tries<'_> {
         let Some(recovery) = attempts.recovery(&item.disks())? else {
             return Ok((0, Vec::new()));
         };
-        let cuts = cuts(&recovery, &[], seed);
+        let cuts = cuts(&recovery, &[], seed, WORKED_OUT_WITHIN).all;
         let source = Arc::new(Source {
             disks: Arc::new(recovery),
             told_until: Some(item.before()),

@@ -18,7 +18,7 @@ impl Tried {
     pub fn check(&self, again: impl Fn(usize) -> String) -> CheckResult {
         let found = self.found.iter().enumerate();
         let (whole, torn): (Vec<_>, Vec<_>) = found.partition(|(_, found)| !found.is_torn);
-        let is_few = self.tried < self.disks.min(FEW);
+        let is_few = self.tried < FEW && (self.is_part || self.tried < self.disks);
         let outcome = match whole.is_empty() {
             false => Outcome::Violated,
             true if self.tried == 0 || is_few => Outcome::Inconclusive,
@@ -58,7 +58,8 @@ impl Tried {
             number => format!(", and {number} of recoveries"),
         };
         let all = count(self.disks, "disk");
-        format!("{} of {all} tried{recoveries}", self.tried)
+        let more = if self.is_part { "more than " } else { "" };
+        format!("{} of {more}{all} tried{recoveries}", self.tried)
     }
 }
 
@@ -77,9 +78,7 @@ impl Found {
             missing.push(format!("{more} more"));
         }
         let lost = match (missing.as_slice(), self.is_least) {
-            ([], _) => {
-                "enough that the power fails: nothing is lost that was written until then".into()
-            }
+            ([], _) => "no power cut is needed: it is enough that the servers are killed".into(),
             ([one], true) => format!("enough that this is lost: {one}"),
             (several, true) => format!("enough that these are lost: {}", several.join(", ")),
             // Some of it may have nothing to do with it.
