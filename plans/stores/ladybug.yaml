@@ -1,0 +1,37 @@
+# Ladybug has zeros for rows after a power cut.
+# `paxosctl run stores/ladybug` shows it, after `pip install ladybug`; seen with 0.22.0. The sync of the data file is slow, so
+# that the power fails in a checkpoint. docs/found/ladybug.md has what is promised, and the smallest case by hand.
+version: 1
+name: ladybug
+system:
+  servers:
+    files:
+      store.py: |
+        import json, sys, ladybug
+        database = ladybug.Database("store.lbug")
+        connection = ladybug.Connection(database)
+        connection.execute("create node table if not exists Element (value int64 primary key)")
+        print('{"type": "ready"}', flush=True)
+        for number, line in enumerate(sys.stdin, 1):
+            asked = json.loads(line)
+            answer = {"id": asked["id"], "type": "ok"}
+            if asked["f"] == "add":
+                connection.execute("create (:Element {value: $value})", {"value": asked["value"]})
+            else:
+                answer["value"] = [value for (value,) in connection.execute("match (e:Element) return e.value")]
+            print(json.dumps(answer), flush=True)
+            if number == 3:  # as it does by itself with more data
+                connection.execute("checkpoint")
+        connection.close()
+        database.close()
+    start: "paxosctl serve {ip}:7000 python3 store.py"
+    stop: SIGTERM
+    ready: {tcp: 7000}
+  clients: {speaks: lines}
+  workloads: [set]
+cluster: {servers: 1}
+traffic: [{at: 500ms, for: 16s, load: {clients: 1, rate: 5/s, mix: {add: 1}}}]
+faults:
+  - {at: 0s, for: 8s, slow_disk: {node: s1, file: store.lbug, by: 8s}}
+  - {at: 6s, power_off: s1, restart_after: 2s}
+expect: {violated: [lost, invented], traffic: {before: 0}}
