@@ -463,7 +463,7 @@ fn a_run_of_another_system_is_shown_and_then_broken() {
     place.file("plan.yaml", &plan);
     let mut watch = Watch::start(&place, &["run", "plan.yaml", "--watch", "--keep"], None);
     browser.open(&watch.address());
-    browser.sees("#asked .ok", "write k");
+    browser.sees("#asked .ok", "✓ ok");
     browser.sees("#client", "Start a client");
     browser.sees("#verdict", "");
     browser.click("#client");

@@ -115,7 +115,8 @@ function lane(from, to, aside) {
 
 function wire(frame, from, to, rate, em) {
   const link = linkOf(frame, from.name, to.name), isInner = from.kind === "server" && to.kind === "server";
-  if (!isInner && !link && from.at !== to.name) return [];
+  const isUsed = isInner || from.at === to.name || (link && from.kind !== to.kind);
+  if (!isUsed) return [];
   const [start, end] = lane(from.name, to.name, isInner || link ? 0.45 * em : 0);
   const isIdle = [from, to].some((node) => node.state === "down");
   const kind = link?.loss >= 1 ? "cut" : link ? "troubled" : isIdle ? "idle" : isInner ? "" : "outer";
