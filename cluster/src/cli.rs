@@ -187,7 +187,12 @@ pub struct UpArgs {
     #[arg(long)]
     pub watch: bool,
     /// Of a Compose file: the services that are the servers, as in kv1,kv2,kv3; the others run beside them
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', conflicts_with = "servers")]
+    #[arg(
+        long,
+        value_name = "NAMES",
+        value_delimiter = ',',
+        conflicts_with = "servers"
+    )]
     pub services: Vec<String>,
     /// Another name than the plan's, to run a plan twice side by side
     #[arg(long)]
