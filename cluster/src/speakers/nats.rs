@@ -37,6 +37,7 @@ const FEW: u64 = 1000;
 const ANSWERED_WITHIN: Duration = Duration::from_secs(1);
 /// When a message that was taken but not acknowledged is given to somebody else, in nanoseconds.
 const GIVEN_BACK: u64 = 5_000_000_000;
+const NO_LEADER: &str = "the stream has no leader";
 /// JetStream's own numbers of errors.
 const NO_MESSAGE: u64 = 10037;
 const NO_STREAM: u64 = 10059;
@@ -178,7 +179,12 @@ impl Nats {
     /// The stream's state, and how many messages a subject has.
     async fn info(&self, client: &mut Client, subject: &str) -> Result<Told, Trouble> {
         let filter = json!({ "subjects_filter": subject });
-        api(client, "STREAM.INFO", self.stream(), &filter).await
+        let told = api(client, "STREAM.INFO", self.stream(), &filter).await?;
+        match &told.cluster {
+            // Then any replica answers, however far it is behind.
+            Some(cluster) if cluster.leader.is_empty() => Err(Trouble::Failed(NO_LEADER.into())),
+            _ => Ok(told),
+        }
     }
 
     async fn get(&self, client: &mut Client, subject: &str) -> Result<Option<Stored>, Trouble> {
@@ -318,7 +324,7 @@ impl Protocol for Nats {
         if !self.made.get() {
             // While nobody leads the stream, nobody answers.
             let made = timeout(ANSWERED_WITHIN, self.make(&mut client)).await;
-            let late = |_| Trouble::Failed("the stream has no leader".into());
+            let late = |_| Trouble::Failed(NO_LEADER.into());
             made.map_err(late)??;
             self.made.set(true);
         }
@@ -478,45 +484,5 @@ fn data(found: &Stored) -> Result<Value, Trouble> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::super::wire::played::answered;
-    use super::*;
-
-    #[test]
-    fn keys_are_one_part_of_a_subject() {
-        assert_eq!(token("x-1_Z"), "x-1_Z");
-        assert_eq!(token("a.b *>=ä"), "a=2Eb=20=2A=3E=3D=C3=A4");
-    }
-
-    /// What becomes of a message that is published to a server which answers it so.
-    fn published(answer: &str) -> Result<Option<Value>, Trouble> {
-        let says =
-            format!("INFO {{\"server_name\":\"s1\",\"max_payload\":100}}\r\nPONG\r\n{answer}");
-        answered(says.as_bytes(), async |wire| {
-            let mut client = Client::greet(wire, "me", None).await?;
-            publish(&mut client, "x", None, None).await
-        })
-    }
-
-    #[test]
-    fn what_a_leader_could_not_store_others_may_have() {
-        let told = |json: &str| {
-            let length = json.len();
-            published(&format!("MSG _INBOX.me.1 1 {length}\r\n{json}\r\n"))
-        };
-        let error = |code: u16| told(&format!(r#"{{"error":{{"code":{code},"err_code":1}}}}"#));
-        assert!(told(r#"{"stream":"x","seq":1}"#).is_ok());
-        for code in [408, 500, 503, 0] {
-            assert!(matches!(error(code), Err(Trouble::Unknown(_))), "{code}");
-        }
-        assert!(matches!(error(400), Err(Trouble::Unmet(_))));
-        let status = |status: u16| {
-            let headers = format!("NATS/1.0 {status}\r\n\r\n");
-            published(&format!("HMSG _INBOX.me.1 1 16 16\r\n{headers}\r\n"))
-        };
-        // Nobody was there to take it.
-        assert!(matches!(status(503), Err(Trouble::Failed(_))));
-        assert!(matches!(status(500), Err(Trouble::Unknown(_))));
-        assert!(matches!(published(""), Err(Trouble::Unknown(_))));
-    }
-}
+#[path = "nats_tests.rs"]
+mod tests;
