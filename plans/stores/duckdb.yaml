@@ -1,5 +1,5 @@
 # DuckDB no longer opens after a power cut.
-# `paxosctl crash stores/duckdb` shows it, after `pip install duckdb`; seen with 2.0.1. docs/found.md has what is promised,
+# `paxosctl crash stores/duckdb` shows it, after `pip install duckdb`; seen with 2.0.1. docs/found/duckdb.md has what is promised,
 # and the smallest case by hand.
 version: 1
 name: duckdb

@@ -1,6 +1,6 @@
 # Redis does not start after a power cut amid rewrites.
-# `paxosctl crash stores/redis-rewrite` shows it; seen with 7.0.15. docs/found.md has what is promised, and the smallest case
-# by hand.
+# `paxosctl crash stores/redis-rewrite` shows it; seen with 7.0.15, 8.8.0 and Valkey 9.1.0. docs/found/redis.md has what is
+# promised, and the smallest case by hand.
 version: 1
 name: redis-rewrite
 system:

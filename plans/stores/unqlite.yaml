@@ -1,5 +1,5 @@
 # UnQLite is empty after a power cut in a commit.
-# `paxosctl crash stores/unqlite` shows it, after `pip install unqlite`; seen with 1.2.0. docs/found.md has what is promised,
+# `paxosctl crash stores/unqlite` shows it, after `pip install unqlite`; seen with 1.2.0. docs/found/unqlite.md has what is promised,
 # and the smallest case by hand.
 version: 1
 name: unqlite

@@ -1,5 +1,5 @@
 # ZODB keeps half a transaction after a power cut.
-# `paxosctl crash stores/zodb` shows it, after `pip install ZODB`; seen with 6.4. docs/found.md has what is promised,
+# `paxosctl crash stores/zodb` shows it, after `pip install ZODB`; seen with 6.4. docs/found/zodb.md has what is promised,
 # and the smallest case by hand.
 version: 1
 name: zodb
