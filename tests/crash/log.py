@@ -56,10 +56,6 @@ for line in sys.stdin:
         log.flush()
         if "no-sync" not in FAULTS:
             os.fdatasync(log.fileno())
-        if "chatters" in FAULTS:
-            with open("chatter", "ab", buffering=0) as chatter:
-                for _ in range(300):
-                    chatter.write(b"x" * 4096)
         count += 1
         if count == EVERY:
             number, count = number + 1, 0

@@ -213,6 +213,8 @@ fn alike(failing: Vec<Failing>) -> Vec<Vec<Failing>> {
             (
                 one.item.cut.leaves.is_torn(),
                 !one.wrong.is_silent,
+                // Of wrong answers, a loss is the plainest.
+                one.wrong.kind != "lost",
                 rank(one),
             )
         })
