@@ -40,6 +40,13 @@ if os.path.exists("checkpoint"):
     lines = log.read().split(b"\n")[:-1]
     elements += [int(line) for line in lines]
     log.seek(sum(len(line) + 1 for line in lines))
+    if "no-sync" not in FAULTS:
+        # It may have been killed between a write and its sync, and what is read must stay.
+        os.fdatasync(log.fileno())
+    if "chatters" in FAULTS:
+        with open("chatter", "wb", buffering=0) as chatter:
+            for _ in range(5000):
+                chatter.write(b"x" * 4096)
 else:
     number, elements, lines = 0, [], []
     log = new_log(0)
@@ -56,10 +63,6 @@ for line in sys.stdin:
         log.flush()
         if "no-sync" not in FAULTS:
             os.fdatasync(log.fileno())
-        if "chatters" in FAULTS:
-            with open("chatter", "ab", buffering=0) as chatter:
-                for _ in range(300):
-                    chatter.write(b"x" * 4096)
         count += 1
         if count == EVERY:
             number, count = number + 1, 0
