@@ -45,7 +45,7 @@ system:
   workloads: [set]
 cluster: {{servers: 1}}
 traffic: [{{at: 0s, for: 1200ms, load: {{clients: 2, rate: 20/s, mix: {{add: 1}}}}}}]
-faults: [{{at: 600ms, kill: s1, restart_after: 200ms}}]
+faults: [{{at: 600ms, kill: s1, restart_after: 10ms}}]
 "
     );
     place.file("log.yaml", &plan);
