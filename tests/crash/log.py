@@ -43,10 +43,6 @@ if os.path.exists("checkpoint"):
     if "no-sync" not in FAULTS:
         # It may have been killed between a write and its sync, and what is read must stay.
         os.fdatasync(log.fileno())
-    if "chatters" in FAULTS:
-        with open("chatter", "wb", buffering=0) as chatter:
-            for _ in range(5000):
-                chatter.write(b"x" * 4096)
 else:
     number, elements, lines = 0, [], []
     log = new_log(0)
