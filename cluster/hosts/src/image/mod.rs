@@ -31,6 +31,7 @@ pub use config::Config;
 pub use error::{Cause, ImageError};
 pub use source::Source;
 pub use stream::digest_of;
+pub(crate) use tree::resolve;
 
 /// An image in the cache. It cannot be removed while this value or a clone of it lives.
 #[derive(Debug, Clone)]

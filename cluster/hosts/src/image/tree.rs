@@ -4,7 +4,7 @@
 //! paths without them. That is enough because no other process writes in the tree.
 
 use std::collections::{BTreeMap, HashSet};
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Permissions};
 use std::io::{self, BufWriter, ErrorKind, Read};
 use std::ops::Bound;
@@ -130,8 +130,7 @@ impl Tree {
         }
         let mut path = PathBuf::new();
         if let (Some(parent), Some(last)) = (name.parent(), name.file_name()) {
-            self.walk(&mut path, parent, &mut 0)?;
-            path.push(last);
+            path = resolve(&self.root, parent)?.join(last);
         }
         match path.components().count() > MOST_LEVELS {
             true => Err(io::Error::other(format!(
@@ -139,31 +138,6 @@ impl Tree {
             ))),
             false => Ok(path),
         }
-    }
-
-    /// Moves `at` along `way`, as the kernel would after `chroot`.
-    fn walk(&self, at: &mut PathBuf, way: &Path, links: &mut u32) -> io::Result<()> {
-        for part in way.components() {
-            match part {
-                Component::RootDir => at.clear(),
-                Component::ParentDir => drop(at.pop()),
-                Component::CurDir | Component::Prefix(_) => {}
-                Component::Normal(name) => match fs::read_link(self.root.join(&at).join(name)) {
-                    Ok(_) if *links == MOST_LINKS => {
-                        return Err(io::Error::other("symbolic links lead in a circle"));
-                    }
-                    Ok(target) => {
-                        *links += 1;
-                        self.walk(at, &target, links)?;
-                    }
-                    Err(error) if is_absent(&error) || error.kind() == ErrorKind::InvalidInput => {
-                        at.push(name);
-                    }
-                    Err(error) => return Err(error),
-                },
-            }
-        }
-        Ok(())
     }
 
     fn is_directory(&self, path: &Path) -> bool {
@@ -221,6 +195,33 @@ impl Tree {
         }
         Ok(())
     }
+}
+
+/// Where `path` leads after a `chroot` to `root`: relative to that, and without a link in it. It need not be there.
+pub(crate) fn resolve(root: &Path, path: &Path) -> io::Result<PathBuf> {
+    let parts = |path: &Path| -> Vec<OsString> { path.iter().rev().map(Into::into).collect() };
+    let (mut open, mut inside, mut links) = (parts(path), PathBuf::new(), 0);
+    while let Some(part) = open.pop() {
+        match part.as_bytes() {
+            b"/" => inside.clear(),
+            b"." => {}
+            b".." => drop(inside.pop()),
+            _ => match fs::read_link(root.join(&inside).join(&part)) {
+                Ok(_) if links == MOST_LINKS => {
+                    return Err(io::Error::other("symbolic links lead in a circle"));
+                }
+                Ok(target) => {
+                    links += 1;
+                    open.extend(parts(&target));
+                }
+                Err(error) if is_absent(&error) || error.kind() == ErrorKind::InvalidInput => {
+                    inside.push(part);
+                }
+                Err(error) => return Err(error),
+            },
+        }
+    }
+    Ok(inside)
 }
 
 fn is_absent(error: &io::Error) -> bool {

@@ -1,39 +1,18 @@
 //! Files of an image, whose links mean its own root and not the machine's.
 
-use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
-use nix::errno::Errno;
-
-/// As many links are followed in one path, as Linux does.
-const MOST_LINKS: usize = 40;
+use crate::image::resolve;
 
 /// Where a path leads that is meant within `root`, without a link in it. What it names need not be there.
 ///
 /// # Errors
 /// Its links go round in a circle.
 pub fn within(root: &Path, path: &Path) -> io::Result<PathBuf> {
-    let parts = |path: &Path| -> Vec<OsString> { path.iter().rev().map(Into::into).collect() };
-    let (mut open, mut inside, mut links) = (parts(path), PathBuf::new(), 0);
-    while let Some(part) = open.pop() {
-        match part.as_encoded_bytes() {
-            b"/" => inside.clear(),
-            b"." => {}
-            b".." => drop(inside.pop()),
-            _ => match fs::read_link(root.join(&inside).join(&part)) {
-                Ok(_) if links == MOST_LINKS => return Err(Errno::ELOOP.into()),
-                Ok(target) => {
-                    links += 1;
-                    open.extend(parts(&target));
-                }
-                Err(_) => inside.push(part),
-            },
-        }
-    }
-    Ok(root.join(inside))
+    Ok(root.join(resolve(root, path)?))
 }
 
 /// Makes a directory within `root` with those above it, or an empty file, unless it is there. Returns where it is.
