@@ -248,7 +248,9 @@ fn names_all(word: &str, map: &Map) -> bool {
 
 /// The ports that a word has of all servers.
 fn ports(word: &str) -> Vec<u16> {
-    let ports = word.split(ALL_SERVERS).skip(1);
+    let ports = [ALL_SERVERS, "{server:"]
+        .into_iter()
+        .flat_map(|place| word.split(place).skip(1));
     let ports = ports.filter_map(|rest| rest.split('}').next()?.parse().ok());
     ports.collect()
 }
@@ -261,6 +263,7 @@ mod tests {
     fn a_question_to_all_servers_tells_at_which_ports_one_serves() {
         let word = "--sentinels={servers:26379},{servers:6379}";
         assert_eq!(ports(word), [26379, 6379]);
+        assert_eq!(ports("http://{server:2379}"), [2379]);
         assert!(ports("{ip}:7000").is_empty());
     }
 }
