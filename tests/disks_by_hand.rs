@@ -8,7 +8,7 @@ mod support;
 use std::fs;
 
 use support::machine::Machine;
-use support::{Output, Place, wait_until};
+use support::{Output, Place, finish, wait_until};
 
 const COUNTER: &str = r#"
 version: 1
@@ -227,4 +227,40 @@ fn a_server_may_end_after_the_disk_that_failed_it_was_healed() {
     let run = place.run(&["run", "late.yaml"]);
     let told = &run.expect_code(0).stdout;
     assert!(told.contains("s1 ended:"), "{told}");
+}
+
+/// A server that goes on running after a sync failed, but stores nothing until it is started again.
+const SULKS: &str = r#"
+version: 1
+system:
+  servers:
+    start: |
+      sh -c 'paxosctl serve {ip}:7000 python3 -S {here}/set.py & echo up
+      while echo up >> up; sync up; do sleep 0.01; done; kill -STOP $!; sleep 1000'
+    ready: {tcp: 7000}
+  clients: {speaks: lines}
+  workloads: [set]
+cluster: {servers: 1}
+traffic: [{at: 0s, for: 2500ms, load: {clients: 1, rate: 20/s, mix: {add: 1}}}]
+faults:
+  - {at: 500ms, fail_fsync: s1, restart_after: 200ms}
+  - {at: 2s, power_off: s1, restart_after: 100ms}
+"#;
+
+#[test]
+fn what_a_failed_sync_leaves_behind_is_named() {
+    if Machine::new().is_none() {
+        return;
+    }
+    let place = Place::new();
+    place.file("sulks.yaml", SULKS);
+    place.file("set.py", include_str!("support/set.py"));
+    let run = place.shell("paxosctl run sulks.yaml --report json").spawn();
+    let told = finish(run.expect("it starts")).stdout;
+    let doubt = "if s1 still took part: a write failed there, and no restart followed";
+    assert!(told.contains(doubt), "{told}");
+    assert!(
+        told.contains("of them unwritten since a sync failed"),
+        "{told}"
+    );
 }

@@ -1,4 +1,4 @@
-//! A fault that waits for what a server prints.
+//! When faults and operations come, and what a plan may expect of a server that is gone.
 
 mod support;
 
@@ -24,20 +24,94 @@ faults:
   - {when: {prints: {s1: "installing snapshot"}, and: 100ms}, for: 100ms, pause: s1}
 "#;
 
+/// The result of the plan, when `before` stands before the command. None where there are no hosts.
+fn run(before: &str, plan: &str) -> Option<Json> {
+    Lan::of(1)?;
+    let place = Place::new();
+    place.file("plan.yaml", plan);
+    place.file("set.py", include_str!("support/set.py"));
+    let command = format!("{before} paxosctl run plan.yaml --report json");
+    let done = finish(place.shell(&command).spawn().expect("it starts"));
+    Some(serde_json::from_str(&done.stdout).expect(&done.stderr))
+}
+
 #[test]
 fn a_fault_fires_when_a_server_says_something_again() {
-    if Lan::of(1).is_none() {
-        return;
-    }
-    let place = Place::new();
-    place.file("plan.yaml", PLAN);
-    place.file("set.py", include_str!("support/set.py"));
-    let run = place.shell("paxosctl run plan.yaml --report json").spawn();
-    let done = finish(run.expect("it starts"));
-    let result: Json = serde_json::from_str(&done.stdout).expect("JSON");
+    let Some(result) = run("", PLAN) else { return };
     let fault = &result["faults"][1];
     let fired_us = fault["fired_at_us"].as_u64().expect("it fired");
     // It was killed after a second, and says it half a second after its new start.
     assert!((1_700_000..2_900_000).contains(&fired_us), "{result}");
     assert_eq!(fault["effect"], "s1 paused", "{fault}");
+}
+
+/// A plan for one server that keeps a set, does `first` before it serves, and has the step `step`.
+fn plan(first: &str, step: &str, rest: &str) -> String {
+    format!(
+        r#"
+version: 1
+system:
+  servers:
+    start: |
+      sh -c '{first}; exec paxosctl serve {{ip}}:7000 python3 -S {{here}}/set.py 2>added'
+    ready: {{tcp: 7000}}
+  clients: {{speaks: lines}}
+  workloads: [set]
+  do:
+    step: |
+      sh -c '{step}'
+cluster: {{servers: 1}}
+{rest}"#
+    )
+}
+
+#[test]
+fn operations_go_on_while_a_step_runs_but_overtake_no_fault() {
+    // The step ends when two elements came, and says how many are there a little later.
+    let step = "until test $(wc -l <added) -ge 2; do sleep 0.02; done; sleep 0.5; wc -l <added";
+    let rest = "\
+traffic:
+  - {at: 200ms, as: ann, add: 1}
+  - {as: bob, add: 2}
+  - {at: 400ms, as: ann, add: 3}
+faults:
+  - {at: 100ms, do: {step: s1}}
+  - {at: 300ms, for: 2s, pause: s1}
+";
+    let Some(result) = run("", &plan("true", step, rest)) else {
+        return;
+    };
+    let effect = result["faults"][0]["effect"].as_str().expect("an effect");
+    assert!(effect.ends_with(": 2"), "{result}");
+    assert_eq!(result["traffic"]["acked"], 3, "{result}");
+}
+
+#[test]
+fn a_plan_can_expect_a_server_that_never_comes_back() {
+    let rest = "\
+traffic: [{at: 0s, for: 1500ms, load: {clients: 1, rate: 20/s, mix: {add: 1}}}]
+faults: [{when: {acked: 3}, kill: s1, restart_after: 100ms}]
+settle: 500ms
+expect: {violated: [nodes-alive, settled]}
+";
+    let first = "test -e lived && sleep 0.2 && exit 3; touch lived";
+    let Some(result) = run("", &plan(first, "true", rest)) else {
+        return;
+    };
+    assert_eq!(result["expected"], true, "{result}");
+    assert_eq!(result["exit_code"], 0);
+    // Nobody read before the end.
+    assert_eq!(result["traffic"]["stable"], Json::Null);
+}
+
+#[test]
+fn programs_are_as_nice_as_the_run() {
+    let rest = "traffic: [{at: 0s, as: ann, add: 1}]\nfaults: [{at: 0s, do: {step: s1}}]";
+    // Its niceness, and its session: 0 is one that was begun outside the host.
+    let plan = plan("true", "cut -d \" \" -f 6,19 /proc/self/stat", rest);
+    let Some(result) = run("nice -n 40", &plan) else {
+        return;
+    };
+    let effect = result["faults"][0]["effect"].as_str().expect("an effect");
+    assert!(effect.ends_with(": 0 19"), "{result}");
 }

@@ -338,9 +338,13 @@ fn changes_words(changes: &[Change]) -> String {
                 bytes,
                 files,
                 old_bytes,
+                failed_bytes,
             } => (
                 node,
-                format!("{} lost", unsynced(*bytes, files, *old_bytes)),
+                format!(
+                    "{} lost",
+                    unsynced(*bytes, files, *old_bytes, *failed_bytes)
+                ),
             ),
             Change::Joined { node, from } => (node, format!("votes from slot {from} on")),
             Change::Left { node, from } => (node, format!("votes no more from slot {from} on")),

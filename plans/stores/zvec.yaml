@@ -29,3 +29,4 @@ cluster: {servers: 1}
 traffic: [{at: 0s, for: 12s, load: {clients: 1, rate: 2/s, mix: {add: 1}}}]
 faults: [{when: {acked: 3, and: 100ms}, power_off: s1, restart_after: 500ms}]
 settle: 10s
+expect: {violated: [nodes-alive, settled]}

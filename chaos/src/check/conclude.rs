@@ -87,7 +87,10 @@ pub(crate) fn conclude(result: &mut RunResult, course: &Course, plan: &Plan) {
     // Nothing beyond the known fault is wrong, and something is open: what is missing may be due to
     // that, and nobody can say that all else holds.
     let is_thin = shows_fault
-        && any(Outcome::Inconclusive)
+        && result
+            .checks
+            .iter()
+            .any(|check| is_open(check, result, known_fault))
         && result
             .violated()
             .all(|name| known_fault.iter().any(|known| known == name));
@@ -114,6 +117,15 @@ pub(crate) fn conclude(result: &mut RunResult, course: &Course, plan: &Plan) {
     if result.expected {
         result.exit_code = Verdict::Pass.exit_code();
     }
+}
+
+/// Whether the check leaves open something that the run could have shown. A system that does not come back, as its plan
+/// expects, cannot be asked what it kept; but the faults must have had their effect.
+fn is_open(check: &CheckResult, result: &RunResult, known_fault: &[String]) -> bool {
+    let stays_away = known_fault.iter().any(|name| name == "settled")
+        && result.violated().any(|name| name == "settled");
+    let is_of_the_run = ["faults-bit", "history"].contains(&check.property.as_str());
+    check.outcome == Outcome::Inconclusive && (is_of_the_run || !stays_away)
 }
 
 /// How what is violated differs from what the plan expects to be: a sentence each.

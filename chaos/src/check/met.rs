@@ -370,7 +370,11 @@ fn effect(ground: &Ground, firing: &Firing, met: &dyn Met) -> String {
                 bytes,
                 files,
                 old_bytes,
-            } => format!("{node} lost {}", unsynced(*bytes, files, *old_bytes)),
+                failed_bytes,
+            } => format!(
+                "{node} lost {}",
+                unsynced(*bytes, files, *old_bytes, *failed_bytes)
+            ),
             Change::Links { generation, .. } | Change::LinksLater { generation, .. } => {
                 match enforced.iter_mut().find(|(known, _)| known == generation) {
                     Some((_, nodes)) => *nodes += 1,

@@ -26,6 +26,8 @@ pub(crate) use gaps::{Asked, Gap, Gaps};
 pub(crate) use met::{Met, packets_hit, rows as fault_rows};
 pub(crate) use windows::windows;
 
+use std::ops::Range;
+
 use crate::history::{Course, Firing, Reach};
 use crate::plan::Plan;
 
@@ -36,6 +38,8 @@ pub struct Ground<'a> {
     pub(crate) firings: Vec<Firing<'a>>,
     pub(crate) reach: Reach,
     pub(crate) gaps: Gaps,
+    /// Which servers went on after their disks had failed them, from when, and until when.
+    pub(crate) failed: Vec<(&'a str, Range<u64>)>,
     /// What clients ask for, and how that is called: `message` and `said`.
     pub(crate) thing: &'static str,
     pub(crate) said: &'static str,

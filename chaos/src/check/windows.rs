@@ -1,6 +1,8 @@
 //! The times in which nothing was acknowledged though messages were open, against the fault budget:
 //! an acknowledgement was owed, or more was broken than a cluster must survive.
 
+use std::collections::BTreeSet;
+
 use super::{Gap, Ground};
 use crate::report::WindowRow;
 
@@ -18,7 +20,21 @@ fn row(ground: &Ground, gap: Gap, owed: bool) -> WindowRow {
         .nowhere
         .iter()
         .any(|&(from_us, to_us)| from_us < gap.to_us && to_us > gap.from_us);
+    let failed = ground
+        .failed
+        .iter()
+        .filter(|(_, time)| time.start < gap.to_us && time.end > gap.from_us);
+    let failed = Vec::from_iter(
+        failed
+            .map(|(server, _)| *server)
+            .collect::<BTreeSet<&str>>(),
+    );
+    let doubt = format!(
+        "a majority was possible, if {} still took part: a write failed there, and no restart followed",
+        failed.join(" and ")
+    );
     let why = match (owed, nowhere) {
+        (true, _) if !failed.is_empty() => &doubt,
         (true, _) => "a majority was possible",
         (false, true) => "no majority was possible",
         (false, false) => "the waiting clients could reach no server with a majority",

@@ -22,7 +22,12 @@ pub(crate) fn facts(result: &RunResult) -> Vec<String> {
         World::Isolated => facts.push("isolated".to_owned()),
         World::Simulation => facts.push("simulated".to_owned()),
     }
-    facts.extend(result.system.clone());
+    facts.extend(
+        result
+            .system
+            .clone()
+            .filter(|system| *system != result.plan),
+    );
     if result.servers > 0 {
         facts.push(count(result.servers as u64, "server"));
         facts.push(format!("{} acknowledged", result.traffic.acked));

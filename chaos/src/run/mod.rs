@@ -13,13 +13,14 @@ mod events;
 mod faults;
 mod observed;
 mod progress;
+mod traffic;
 mod watch;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::history::{self, Line, Phase, RunHeader, Step, micros};
-use crate::plan::{Plan, Say};
+use crate::plan::Plan;
 use crate::report::RunResult;
 use crate::schedule;
 use crate::under_test::{Observation, Op, Target, TargetError, World};
@@ -38,9 +39,6 @@ const SHORT_TICK: Duration = Duration::from_millis(5);
 
 /// How long a firing waits for its target to mean something, as for a leader to be elected.
 const PATIENCE: Duration = Duration::from_secs(2);
-
-/// How long an operation waits before it looks again whether the one before it was answered.
-const SOON: Duration = Duration::from_millis(1);
 
 /// How long a waiting firing waits before it looks again.
 const RETRY: Duration = Duration::from_millis(20);
@@ -278,28 +276,26 @@ impl Run<'_> {
     fn task(&mut self, task: Task, planned: Duration, queue: &mut Queue) -> Result<(), Ended> {
         match task {
             Task::Traffic(index) => {
-                match self.waits_for_answer(index) {
-                    true => {
-                        let soon = self.target.now() + SOON;
-                        queue.insert((soon, Task::Traffic(index)), planned);
-                    }
-                    false => self.submit(index),
-                }
+                self.submit(index, planned, queue);
                 return Ok(());
             }
             Task::Heal(firing) => {
-                self.heal(firing);
+                self.with_traffic(queue, None, |run| run.heal(firing));
                 self.may_be_over(firing);
             }
             Task::Break(firing) => {
                 let now = self.target.now();
-                let Some(fired) = self.fire(firing, now.saturating_sub(planned)) else {
+                // However late it fires, it lasts as long as the plan says.
+                let heals_at = self.plan.faults[firing.fault]
+                    .lasts
+                    .map(|lasts| now + lasts);
+                let fire = |run: &mut Self| run.fire(firing, now.saturating_sub(planned));
+                let Some(fired) = self.with_traffic(queue, heals_at, fire) else {
                     queue.insert((now + RETRY, Task::Break(firing)), planned);
                     return Ok(());
                 };
-                // However late it fired, it lasts as long as the plan says.
-                if let (true, Some(lasts)) = (fired, self.plan.faults[firing.fault].lasts) {
-                    queue.insert((now + lasts, Task::Heal(firing)), now + lasts);
+                if let (true, Some(at)) = (fired, heals_at) {
+                    queue.insert((at, Task::Heal(firing)), at);
                 }
                 if fired && self.plan.faults[firing.fault].verb.does().is_momentary() {
                     self.may_be_over(firing);
@@ -315,51 +311,6 @@ impl Run<'_> {
         if firing.number == fault.times {
             self.events.is_over(&fault.id);
         }
-    }
-
-    /// Whether this operation begins when the one above it was answered, and that was not.
-    fn waits_for_answer(&self, index: usize) -> bool {
-        let Say::Do { follows: true, .. } = self.plan.traffic[index].what else {
-            return false;
-        };
-        let mut above = self.plan.traffic[..index].iter();
-        let above = above.rposition(|traffic| matches!(traffic.what, Say::Do { .. }));
-        above.is_some_and(|above| !self.known.is_answered(above as u64))
-    }
-
-    fn submit(&mut self, index: usize) {
-        let op = match &self.plan.traffic[index].what {
-            Say::Say { client, text, .. } => Op::Say {
-                client: client.clone(),
-                text: text.clone(),
-            },
-            Say::Join { client } => Op::Join {
-                client: client.clone(),
-            },
-            Say::Leave { client } => Op::Leave {
-                client: client.clone(),
-            },
-            Say::Read { client } => Op::Read {
-                client: client.clone(),
-            },
-            Say::Do {
-                client, operation, ..
-            } => Op::Do {
-                id: index as u64,
-                client: client.clone(),
-                operation: operation.clone(),
-            },
-            Say::Load { name, load } => {
-                let mut load = load.clone();
-                load.seed = schedule::derive_seed(self.seed, name, 0);
-                Op::Load {
-                    name: name.clone(),
-                    load,
-                }
-            }
-        };
-        self.known.submitted(&op);
-        self.target.submit(op);
     }
 
     /// Waits until everything that was said or asked is answered.

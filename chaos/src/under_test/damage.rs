@@ -34,6 +34,7 @@ pub trait ServerDisks {
                     bytes: lost.bytes,
                     files: lost.files,
                     old_bytes: lost.old_bytes,
+                    failed_bytes: lost.failed_bytes,
                 })
             }
             Damage::RollBack => self.roll_back(name).map(|()| Change::RolledBack { node }),

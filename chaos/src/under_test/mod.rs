@@ -54,6 +54,15 @@ pub trait Target {
     /// Hands an operation to a client. What comes of it arrives by [`Target::poll`].
     fn submit(&mut self, op: Op);
 
+    /// Takes what it submits by itself when that is due, while an action keeps it busy. A target whose actions are all
+    /// short takes nothing.
+    fn begin_meanwhile(&mut self, _due: &mut dyn Iterator<Item = Due>) {}
+
+    /// Returns what it has submitted of that, in order, and forgets the rest.
+    fn end_meanwhile(&mut self) -> Vec<Due> {
+        Vec::new()
+    }
+
     /// Waits until `until` or until something was observed, whichever is first, and returns all
     /// that was observed so far and not yet returned.
     fn poll(&mut self, until: Duration) -> Vec<Observation>;
@@ -267,8 +276,11 @@ pub enum Change {
         bytes: u64,
         files: Vec<String>,
         /// Of these bytes, those written longer than [`WRITTEN_OUT_AFTER`] before, which most disks would have.
-        #[serde(default, skip_serializing_if = "is_none_old")]
+        #[serde(default, skip_serializing_if = "is_zero")]
         old_bytes: u64,
+        /// Of these bytes, those that a sync failed to write. Later syncs do not try again.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        failed_bytes: u64,
     },
     /// The server's disk is as it was when the run began.
     RolledBack { node: String },
@@ -302,12 +314,12 @@ impl Change {
     }
 }
 
-fn is_none_old(bytes: &u64) -> bool {
+fn is_zero(bytes: &u64) -> bool {
     *bytes == 0
 }
 
 /// What a lost power took, in words: `120 unsynced bytes in 2 files (20 of them older than 35 s)`.
-pub fn unsynced(bytes: u64, files: &[String], old_bytes: u64) -> String {
+pub fn unsynced(bytes: u64, files: &[String], old_bytes: u64, failed_bytes: u64) -> String {
     let amount = count(bytes, "unsynced byte");
     let lost = match files {
         [] if bytes == 0 => "nothing".to_owned(),
@@ -315,12 +327,16 @@ pub fn unsynced(bytes: u64, files: &[String], old_bytes: u64) -> String {
         [file] => format!("{amount} of {}", plain(file)),
         files => format!("{amount} in {} files", files.len()),
     };
-    match old_bytes {
-        0 => lost,
-        old => format!(
-            "{lost} ({old} of them older than {} s)",
-            WRITTEN_OUT_AFTER.as_secs()
-        ),
+    let old = format!(
+        "{old_bytes} of them older than {} s",
+        WRITTEN_OUT_AFTER.as_secs()
+    );
+    let failed = format!("{failed_bytes} of them unwritten since a sync failed");
+    match (old_bytes, failed_bytes) {
+        (0, 0) => lost,
+        (_, 0) => format!("{lost} ({old})"),
+        (0, _) => format!("{lost} ({failed})"),
+        _ => format!("{lost} ({old}, {failed})"),
     }
 }
 
@@ -397,6 +413,17 @@ pub enum Op {
     /// All is healed: waits until the system is as ready as at the start, which
     /// [`Observation::Settled`] tells. The chat's nodes report how far they are by themselves.
     Settle,
+}
+
+/// An operation with its time.
+#[derive(Debug)]
+pub struct Due {
+    /// In the plan's traffic.
+    pub index: usize,
+    pub at: Duration,
+    /// The id of an operation whose answer it waits for, too.
+    pub after: Option<u64>,
+    pub op: Op,
 }
 
 /// Something that was observed.

@@ -6,20 +6,23 @@
 //! detached itself, and network, mounts and names go with it.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::fs;
 use std::net::SocketAddrV4;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use nix::errno::Errno;
+use nix::fcntl::{OFlag, open};
+use nix::libc;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::prctl::{set_name, set_no_new_privs};
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, SockaddrIn, connect, socket};
+use nix::sys::stat::Mode;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use nix::unistd::{Pid, sethostname, setsid, write};
+use nix::unistd::{Pid, sethostname, setpgid, setsid, write};
 
 use super::channel::{Channel, Received};
 use super::instance;
@@ -228,8 +231,8 @@ impl Init<'_> {
         }
         let mut command = program::command(start, &self.dir);
         command.stdin(input).stdout(output).stderr(errors);
-        // SAFETY: the call is one to the system alone.
-        unsafe { command.pre_exec(|| Ok(setsid().map(drop)?)) };
+        // SAFETY: it makes calls to the system alone.
+        unsafe { command.pre_exec(leave_terminal) };
         let pid = program::spawn(command, start)?;
         self.programs.insert(pid);
         if self.paused {
@@ -296,4 +299,22 @@ impl From<std::io::Error> for Stop {
     fn from(error: std::io::Error) -> Stop {
         Stop::Gone(error)
     }
+}
+
+/// Takes this process out of reach of the terminal, and the terminal out of its reach. That is mostly done by a new
+/// session. But Linux gives each session a full share of the processors, so what runs under `nice` stays in its own.
+fn leave_terminal() -> io::Result<()> {
+    // SAFETY: it takes and returns numbers, and cannot fail for the process itself.
+    if unsafe { libc::getpriority(libc::PRIO_PROCESS, 0) } <= 0 {
+        return Ok(setsid().map(drop)?);
+    }
+    if let Ok(terminal) = open(
+        c"/dev/tty",
+        OFlag::O_RDONLY | OFlag::O_NONBLOCK,
+        Mode::empty(),
+    ) {
+        // SAFETY: this request has no argument.
+        unsafe { libc::ioctl(terminal.as_raw_fd(), libc::TIOCNOTTY) };
+    }
+    Ok(setpgid(Pid::from_raw(0), Pid::from_raw(0))?)
 }

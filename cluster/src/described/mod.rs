@@ -12,6 +12,7 @@ mod leader;
 mod leaving;
 mod load;
 mod look;
+mod meanwhile;
 mod order;
 mod places;
 mod printed;
@@ -45,7 +46,9 @@ use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_chaos::history::micros;
-use paxosctl_chaos::under_test::{Action, Effect, Machines, Observation, Op, Target, TargetError};
+use paxosctl_chaos::under_test::{
+    Action, Due, Effect, Machines, Observation, Op, Target, TargetError,
+};
 use paxosctl_chaos::workload::Model;
 use paxosctl_hosts::{Disk, Network, Recording};
 
@@ -56,6 +59,7 @@ use crate::processes::{Processes, not_started};
 pub(crate) use client::Returned;
 use leader::Leads;
 pub(crate) use load::{Generated, Source, count as count_loads, one_more_write};
+use meanwhile::Meanwhile;
 use places::Map;
 use printed::last_lines;
 pub(crate) use printed::{Output, Words, last_lines as last_words};
@@ -102,6 +106,7 @@ pub struct Described {
     /// Of each server that is asked whether it is as ready as at the start.
     settling: Option<Vec<Asking>>,
     numbers: Numbers,
+    meanwhile: Meanwhile,
 }
 
 impl Described {
@@ -263,6 +268,7 @@ impl Processes for Described {
         // Being woken early does no harm.
         let _ = poll(&mut fds, patience.unwrap_or(PollTimeout::ZERO));
         drop(fds);
+        self.submit_due();
         self.pump();
     }
 }
@@ -321,6 +327,14 @@ impl Target for Described {
             // The chat's own.
             Op::Say { .. } | Op::Read { .. } => {}
         }
+    }
+
+    fn begin_meanwhile(&mut self, due: &mut dyn Iterator<Item = Due>) {
+        self.meanwhile.open = due.collect();
+    }
+
+    fn end_meanwhile(&mut self) -> Vec<Due> {
+        std::mem::take(&mut self.meanwhile).submitted
     }
 
     fn poll(&mut self, until: Duration) -> Vec<Observation> {

@@ -230,6 +230,7 @@ impl Described {
             returning: BTreeMap::new(),
             settling: None,
             numbers: Numbers::default(),
+            meanwhile: super::Meanwhile::default(),
         })
     }
 

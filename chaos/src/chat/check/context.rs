@@ -98,6 +98,8 @@ impl<'a> Context<'a> {
                 firings: evidence.firings(),
                 reach,
                 gaps,
+                // They end when that happens.
+                failed: Vec::new(),
                 thing: "message",
                 said: "said",
             },

@@ -55,6 +55,7 @@ impl<'a> Context<'a> {
                 firings: evidence.firings(),
                 reach,
                 gaps,
+                failed: super::met::failed(evidence, plan),
                 thing: "operation",
                 said: "asked",
             },

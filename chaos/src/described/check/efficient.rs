@@ -25,6 +25,9 @@ pub(super) fn check(context: &Context) -> Vec<CheckResult> {
 
 /// How long elements of a set took until they were there to stay; none without any.
 pub(super) fn stable(context: &Context) -> Option<Stable> {
+    // The reads at the end tell nothing of how soon an element was seen.
+    let mut operations = context.evidence.asked.operations.iter();
+    operations.find(|one| one.function.only_reads() && !context.seen.is_last(one))?;
     let stable = operations::stable(&context.seen);
     Some(Stable {
         latency: latency(&stable.times_us)?,

@@ -1,13 +1,17 @@
 //! What faults met: packets that the switch between the nodes counted, and requests of disks.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use paxosctl_node::machine::Trouble;
 
 use super::context::Context;
 use crate::check::{Met, packets_hit};
+use crate::described::Evidence;
 use crate::history::Firing;
+use crate::plan::Plan;
 use crate::report::count;
+use crate::under_test::Change;
 use crate::verb::Does;
 
 /// The packets that the switch between the nodes counted.
@@ -82,4 +86,38 @@ impl Context<'_> {
         }
         Some((trouble, met))
     }
+}
+
+/// For each life of a server in which a write or a sync failed: the time from then to its end. Some systems take no part
+/// any more after that, and nothing shows it from outside.
+pub(super) fn failed<'a>(evidence: &'a Evidence, plan: &Plan) -> Vec<(&'a str, Range<u64>)> {
+    let fails = |rule: &str| {
+        let fault = plan.faults.iter().find(|fault| fault.id == rule);
+        fault.is_some_and(
+            |fault| matches!(fault.verb.does(), Does::Machine(what) if what.is_deadly()),
+        )
+    };
+    let mut failed: Vec<(&str, Range<u64>)> = Vec::new();
+    for hits in evidence.hits.iter().filter(|hits| fails(&hits.rule)) {
+        for (server, _) in &hits.links {
+            if failed
+                .iter()
+                .any(|(known, time)| known == server && time.contains(&hits.at_us))
+            {
+                continue;
+            }
+            let is_end =
+                |change: &Change| matches!(change, Change::Exited { node, .. } if node == server);
+            let ends = evidence
+                .actions
+                .iter()
+                .filter(|line| line.changes.iter().any(is_end));
+            let end_us = ends
+                .map(|line| line.done_us)
+                .filter(|&us| us >= hits.at_us)
+                .min();
+            failed.push((server, hits.at_us..end_us.unwrap_or(u64::MAX)));
+        }
+    }
+    failed
 }

@@ -317,6 +317,23 @@ impl Account {
         change <= self.ages.before(CONTENTS_AFTER)
     }
 
+    /// The parts of a file that a sync failed to write, by the changes that wrote them.
+    pub fn failed(&self, file: FileId) -> BTreeMap<Change, Vec<Range<u64>>> {
+        let steps = self
+            .files
+            .get(&file)
+            .into_iter()
+            .flat_map(|contents| &contents.steps);
+        let mut failed: BTreeMap<Change, Vec<Range<u64>>> = BTreeMap::new();
+        for step in steps.filter(|step| step.what == What::Failed) {
+            failed
+                .entry(step.change)
+                .or_default()
+                .push(step.range.clone());
+        }
+        failed
+    }
+
     /// The last entry of the journal that Linux has written by itself, if there is one that nobody synced.
     pub fn old_names(&self) -> Option<Change> {
         let until = self.ages.before(NAMES_AFTER);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
@@ -46,14 +47,17 @@ impl Store {
                 Some(path) => path.clone(),
                 None => self.nodes.path(contents.file).unwrap_or_default(),
             };
-            let (bytes, old) = unless_changed(self.take_back(contents))?.unwrap_or_default();
+            let (bytes, old, failed) =
+                unless_changed(self.take_back(contents))?.unwrap_or_default();
             // Of a file that was removed for good, nobody misses anything.
             if let Ok(file) = path.strip_prefix(self.nodes.live())
                 && bytes > 0
             {
                 lost.files.push(file.to_string_lossy().into_owned());
                 lost.bytes += bytes;
-                lost.old_bytes += old.min(bytes);
+                let failed = failed.min(bytes);
+                lost.failed_bytes += failed;
+                lost.old_bytes += old.min(bytes - failed);
             }
         }
         for change in &loss.names {
@@ -91,18 +95,31 @@ impl Store {
         empty(&self.beside)
     }
 
-    /// Returns how many bytes were lost, and how many of them long after they were written.
-    fn take_back(&mut self, lost: &LostContents) -> io::Result<(u64, u64)> {
+    /// Returns how many bytes were lost, how many of them long after they were written, and how many because a sync
+    /// had failed.
+    fn take_back(&mut self, lost: &LostContents) -> io::Result<(u64, u64, u64)> {
         let file = self.nodes.file(lost.file, true)?;
         let before = file.metadata()?.len();
         if before != lost.length {
             file.set_len(lost.length)?;
         }
         let mut bytes = before.saturating_sub(lost.length);
-        let mut old = 0;
+        let (mut old, mut failed) = (0, 0);
+        let unwritten = self.account.failed(lost.file);
         for (change, range) in &lost.parts {
+            let within = |part: &Range<u64>| {
+                let end = part.end.min(range.end).min(before);
+                end.saturating_sub(part.start.max(range.start))
+            };
+            let of_failed: u64 = unwritten
+                .get(change)
+                .into_iter()
+                .flatten()
+                .map(within)
+                .sum();
+            failed += of_failed;
             if self.account.is_old(*change) {
-                old += range.end.min(before).saturating_sub(range.start);
+                old += within(range) - of_failed;
             }
             let end = range.end.min(before).min(lost.length);
             bytes += end.saturating_sub(range.start);
@@ -113,7 +130,7 @@ impl Store {
                 self.attic.restore(saved, &file, &range)?;
             }
         }
-        Ok((bytes, old))
+        Ok((bytes, old, failed))
     }
 
     fn rename_back(&self, undo: Undo) -> io::Result<()> {

@@ -341,8 +341,9 @@ fn what_is_written_while_a_sync_fails_is_written_by_the_next_one() {
     machine.write(node, 4096, &[1; 4096], Safe::Later);
     machine.fail(&syncing);
     machine.sync(node, SYNC);
-    machine.lose(Keep::None);
+    let lost = machine.lose(Keep::None);
     // The first page is forgotten.
+    assert_eq!((lost.bytes, lost.failed_bytes), (4096, 4096));
     assert_eq!(machine.seen(), [("a/x", vec![0, 0, 1, 1])].into());
 }
 

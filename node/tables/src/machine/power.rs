@@ -39,6 +39,9 @@ pub struct Lost {
     /// Of these bytes, those that were written so long ago that Linux has written them out by itself.
     #[serde(default)]
     pub old_bytes: u64,
+    /// Of these bytes, those that a sync failed to write, which Linux does not try again. They are not among the old ones.
+    #[serde(default)]
+    pub failed_bytes: u64,
     /// Files that were made, renamed, linked or removed, and are not any more.
     pub names: u64,
 }
