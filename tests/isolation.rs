@@ -557,6 +557,9 @@ fn a_host_keeps_its_boot_id_and_the_next_one_has_another() {
     let mut host = lan.start(1);
     let first = read(&mut host).expect("an id");
     assert_eq!((first.len(), read(&mut host).as_ref()), (36, Some(&first)));
+    // LMDB for Node.js believes no other file system.
+    let pid = shell(&mut host, &dir, &format!("stat -f -c %T {FILE}"));
+    assert_eq!(end(&mut host, &dir, pid).1.lines().last(), Some("proc"));
     host.kill();
     let second = read(&mut lan.start(1)).expect("an id");
     let machine = std::fs::read_to_string(FILE).expect("an id");

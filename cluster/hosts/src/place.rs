@@ -12,6 +12,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
+use nix::libc;
 use nix::mount::{MsFlags, mount};
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::{getegid, geteuid};
@@ -312,18 +313,19 @@ fn make_files(setup: &Setup) -> Result<(), Trouble> {
 
 /// A new host is a machine that has just started. Stores such as LMDB trust what was never synced as long as this id
 /// stays the same, so with the machine's they would be accused of what a power cut took.
+///
+/// They believe only a file of `/proc`, and without an id take each kill for a power cut. The one text there that a host can
+/// set for itself is its NIS domain name, which nothing else uses.
 fn make_boot_id() -> Result<(), Trouble> {
-    let (random, own) = (
-        Path::new("/proc/sys/kernel/random"),
-        Path::new("/dev/boot_id"),
-    );
-    let failed = |error| Trouble::io(Step::File, "boot_id", &error);
-    let Ok(id) = fs::read(random.join("uuid")) else {
+    let kernel = Path::new("/proc/sys/kernel");
+    let Ok(id) = fs::read_to_string(kernel.join("random/uuid")) else {
         return Ok(());
     };
-    fs::write(own, id).map_err(failed)?;
-    bind(own, &random.join("boot_id"))?;
-    fs::remove_file(own).map_err(failed)
+    let id = id.trim_end();
+    // SAFETY: the call reads so many bytes of the text, and no more.
+    let set = unsafe { libc::setdomainname(id.as_ptr().cast(), id.len()) };
+    Errno::result(set).map_err(|errno| Trouble::new(Step::File, "boot_id", errno))?;
+    bind(&kernel.join("domainname"), &kernel.join("random/boot_id"))
 }
 
 /// Puts a private file in the place of one in `/etc`.
