@@ -26,6 +26,8 @@ use crate::runtime;
 const CHUNK_BYTES: usize = 64 << 10;
 /// As much of a line is told, in characters.
 const LONGEST_LINE: usize = 500;
+/// So far above the last lines the beginning of a stack trace is looked for.
+const MOST_FRAMES: usize = 200;
 
 /// How much a file keeps, in bytes.
 #[derive(Debug, Clone, Copy)]
@@ -221,9 +223,18 @@ impl Heard {
     }
 }
 
-/// The last lines of a file of words; of very long ones the beginning.
+/// The last lines of a file of words; of very long ones the beginning. Java and Node.js say what went wrong above a stack
+/// trace: where that would push it out, only the first frame of each trace is kept.
 pub fn last_lines(words: &Path, count: usize) -> Vec<String> {
-    let lines = runtime::last_lines(words, count).into_iter();
+    let is_frame =
+        |line: &str| line.starts_with([' ', '\t']) && line.trim_start().starts_with("at ");
+    let mut lines = runtime::last_lines(words, count);
+    if lines.first().is_some_and(|line| is_frame(line)) {
+        lines = runtime::last_lines(words, count + MOST_FRAMES);
+        lines.dedup_by(|next, first| is_frame(first) && is_frame(next));
+        lines.drain(..lines.len().saturating_sub(count));
+    }
+    let lines = lines.into_iter();
     let short = lines.map(|line| match line.char_indices().nth(LONGEST_LINE) {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line,
@@ -257,6 +268,21 @@ mod tests {
         let (first, newest) = text.split_once(LEFT_OUT).expect("it says so");
         assert_eq!(first, &whole[..10]);
         assert!(newest.len() >= 200 && whole.ends_with(newest), "{newest}");
+    }
+
+    #[test]
+    fn a_stack_trace_does_not_hide_its_cause() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let text = "starting\nError: no module\n\tat a\n\tat b\n\tat c\n\tat d\nexiting\n";
+        fs::write(&file, text).expect("written");
+        assert_eq!(
+            last_lines(file.path(), 3),
+            ["Error: no module", "\tat a", "exiting"]
+        );
+        assert_eq!(
+            last_lines(file.path(), 6),
+            Vec::from_iter(text.lines().skip(1))
+        );
     }
 
     #[test]
