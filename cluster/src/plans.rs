@@ -99,6 +99,7 @@ pub const BUILT_IN: &[BuiltIn] = built_in![
     "stores/beanstalkd"
     "stores/duckdb"
     "stores/ladybug"
+    "stores/lmdb-js"
     "stores/postgres"
     "stores/pysyncobj"
     "stores/redis-rewrite"
