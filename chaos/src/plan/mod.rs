@@ -175,6 +175,7 @@ pub fn parse_fault(
         added: 0,
         clients: clients.to_vec(),
         called: system.server_names(),
+        has_balancer: system.description().is_none(),
     };
     lower::fault(text, names, system)
 }

@@ -137,6 +137,7 @@ mod tests {
             added: 0,
             clients: vec!["ann".into()],
             called: Default::default(),
+            has_balancer: true,
         }
     }
 

@@ -47,6 +47,8 @@ pub(super) struct Names {
     /// Every client that the plan names, loads included, in the order of the plan.
     pub clients: Vec<String>,
     pub called: ServerNames,
+    /// Only the chat has one.
+    pub has_balancer: bool,
 }
 
 impl Names {
@@ -116,7 +118,10 @@ impl Names {
             .copied()
             .filter(|word| !matches!(*word, "heal" | "rest"))
             .chain(self.clients.iter().chain(&servers).map(String::as_str));
-        let mut nodes = self.server_list() + ", balancer";
+        let mut nodes = self.server_list();
+        if self.has_balancer {
+            nodes += ", balancer";
+        }
         for client in &self.clients {
             nodes = nodes + ", " + client;
         }

@@ -117,6 +117,7 @@ impl Lowering {
                 added: 0,
                 clients: Vec::new(),
                 called: ServerNames::default(),
+                has_balancer: true,
             },
             system: Some(System::Chat),
             workload: Model::default(),

@@ -24,6 +24,7 @@ impl Lowering {
             Some(system) => self.system_of(system, path),
             None => Some(System::Chat),
         };
+        self.names.has_balancer = matches!(self.system, Some(System::Chat));
         if let Some(System::Described(description)) = &mut self.system
             && description.maelstrom.is_some()
         {
