@@ -234,8 +234,10 @@ fn one_command_at_a_time_starts_or_stops_a_cluster() {
     pretend_up(&place, "chat", vec![running.node("s1")]);
     let clusters = Clusters::new(&place.path().join(".paxosctl"));
     let _lock = clusters.lock("chat").expect("free");
-    for command in [&["up", "chat.yaml", "-d"][..], &["down", "chat"]] {
-        let output = place.run(command);
+    // Both wait long for the lock.
+    let commands = ["paxosctl up chat.yaml -d", "paxosctl down chat"];
+    for command in commands.map(|command| place.shell(command).spawn().expect("a shell")) {
+        let output = support::finish(command);
         output.expect_code(3);
         assert!(
             output.stderr.contains("another paxosctl"),

@@ -14,8 +14,10 @@ use support::Place;
 use support::hosts::{Lan, is_installed};
 use support::machine::Machine;
 
-/// Plans of one system that run at the same time: they mostly wait.
-const AT_ONCE: usize = 2;
+/// How many plans of a system run at the same time: they mostly wait, Redis's most of all.
+fn at_once(system: &str) -> usize {
+    if system == "redis" { 3 } else { 2 }
+}
 
 /// They are so large that they need never be installed.
 const LARGE: [&str; 3] = ["galera", "rabbitmq", "zookeeper"];
@@ -54,7 +56,7 @@ fn run_plans_that(system: &str, are_long: bool) {
     let waiting = Mutex::new(plans);
     let next = || waiting.lock().expect("no panic").pop();
     thread::scope(|scope| {
-        for _ in 0..AT_ONCE {
+        for _ in 0..at_once(system) {
             scope.spawn(|| {
                 while let Some(plan) = next() {
                     run_plan(&plan, !LARGE.contains(&system));
