@@ -102,6 +102,10 @@ expect: {violated: [nodes-alive, settled]}
     assert_eq!(result["exit_code"], 0);
     // Nobody read before the end.
     assert_eq!(result["traffic"]["stable"], Json::Null);
+    // A loss that is expected, too, must be seen.
+    let rest = rest.replace("[nodes-alive", "[lost, nodes-alive");
+    let result = run("", &plan(first, "true", &rest)).expect("hosts, as before");
+    assert_eq!(result["verdict"], "inconclusive", "{result}");
 }
 
 #[test]

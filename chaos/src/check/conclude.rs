@@ -120,12 +120,13 @@ pub(crate) fn conclude(result: &mut RunResult, course: &Course, plan: &Plan) {
 }
 
 /// Whether the check leaves open something that the run could have shown. A system that does not come back, as its plan
-/// expects, cannot be asked what it kept; but the faults must have had their effect.
+/// expects, cannot be asked what it kept; but the faults must have had their effect, and all that is expected must be seen.
 fn is_open(check: &CheckResult, result: &RunResult, known_fault: &[String]) -> bool {
-    let stays_away = known_fault.iter().any(|name| name == "settled")
-        && result.violated().any(|name| name == "settled");
-    let is_of_the_run = ["faults-bit", "history"].contains(&check.property.as_str());
-    check.outcome == Outcome::Inconclusive && (is_of_the_run || !stays_away)
+    let is_expected = |name: &str| known_fault.iter().any(|known| known == name);
+    let stays_away = is_expected("settled") && result.violated().any(|name| name == "settled");
+    let name = check.property.as_str();
+    let is_needed = is_expected(name) || ["faults-bit", "history"].contains(&name);
+    check.outcome == Outcome::Inconclusive && (is_needed || !stays_away)
 }
 
 /// How what is violated differs from what the plan expects to be: a sentence each.

@@ -1,8 +1,6 @@
 //! The times in which nothing was acknowledged though messages were open, against the fault budget:
 //! an acknowledgement was owed, or more was broken than a cluster must survive.
 
-use std::collections::BTreeSet;
-
 use super::{Gap, Ground};
 use crate::report::WindowRow;
 
@@ -24,11 +22,9 @@ fn row(ground: &Ground, gap: Gap, owed: bool) -> WindowRow {
         .failed
         .iter()
         .filter(|(_, time)| time.start < gap.to_us && time.end > gap.from_us);
-    let failed = Vec::from_iter(
-        failed
-            .map(|(server, _)| *server)
-            .collect::<BTreeSet<&str>>(),
-    );
+    let mut failed: Vec<&str> = failed.map(|(server, _)| *server).collect();
+    failed.sort_unstable();
+    failed.dedup();
     let doubt = format!(
         "a majority was possible, if {} still took part: a write failed there, and no restart followed",
         failed.join(" and ")

@@ -1,6 +1,5 @@
 //! The traffic of the plan is handed to clients, each entry at its time.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Queue, Run, Task, Watch};
@@ -44,15 +43,9 @@ impl Run<'_> {
         });
         self.target.begin_meanwhile(&mut due);
         let done = act(self);
-        let submitted = self.target.end_meanwhile();
-        if !submitted.is_empty() {
-            submitted
-                .iter()
-                .for_each(|due| self.known.submitted(&due.op));
-            let gone: BTreeSet<usize> = submitted.iter().map(|due| due.index).collect();
-            queue.retain(
-                |(_, task), _| !matches!(task, Task::Traffic(index) if gone.contains(index)),
-            );
+        for due in self.target.end_meanwhile() {
+            self.known.submitted(&due.op);
+            queue.remove(&(due.at, Task::Traffic(due.index)));
         }
         done
     }
