@@ -1,4 +1,4 @@
-# After a power cut in its first transaction, lmdb-js loses writes that it calls flushed.
+# lmdb-js loses flushed writes after an early power cut.
 # `paxosctl crash stores/lmdb-js` shows it, after `npm install lmdb` and `export NODE_PATH=$PWD/node_modules`; seen with 3.5.9.
 # docs/found/lmdb-js.md has what is promised, and the smallest case by hand.
 version: 1
