@@ -395,9 +395,19 @@ impl Nodes {
         gone
     }
 
-    /// Everything that is known of open files and names is out of date.
+    /// Everything that is known of open files and names is out of date. What Linux still has to close and to forget
+    /// stays counted: it does so by numbers, which new files may have by then.
     pub fn clear(&mut self) {
-        self.nodes.retain(|number, _| *number == ROOT);
+        self.nodes
+            .retain(|number, node| *number == ROOT || node.lookups > 0);
+        for (number, node) in &mut self.nodes {
+            *node = Node {
+                lookups: node.lookups,
+                opens: node.opens,
+                is_dir: *number == ROOT,
+                ..Node::default()
+            };
+        }
         self.idle.clear();
         self.open.clear();
         self.spare = 0;

@@ -447,6 +447,19 @@ fn of_files_that_are_gone_nothing_is_lost() {
 }
 
 #[test]
+fn linux_may_forget_a_file_late_whose_number_another_one_has() {
+    let mut machine = Machine::new();
+    let old = machine.create("a/x");
+    // As after a wipe, where the real disk gives the same inode to the next file.
+    machine.store.begin_anew().expect("a new beginning");
+    let new = machine.node("a/x");
+    assert_eq!(new, old);
+    machine.ask(ROOT, Call::Forget(vec![(old, 1)]));
+    machine.write(new, 0, &[7], Safe::Later);
+    assert_eq!(machine.seen(), [("a/x", vec![7])].into());
+}
+
+#[test]
 fn old_data_that_was_never_synced_is_lost_in_the_worst_case_only() {
     for (keep, bytes, old_bytes) in [(Keep::None, 8, 5), (Keep::Any, 3, 0), (Keep::Prefix, 3, 0)] {
         let mut machine = Machine::new();
