@@ -5,7 +5,7 @@ use std::time::Duration;
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use paxosctl_chaos::history::{ActionLine, Phase, Step};
 use paxosctl_chaos::run::Progress;
-use paxosctl_chaos::under_test::{Change, clock_was_set, some_files, unsynced};
+use paxosctl_chaos::under_test::{Change, clock_was_set, some_files, unsynced_with_failed};
 use serde_json::{Value, json};
 
 use crate::cli::ProgressKind;
@@ -343,7 +343,7 @@ fn changes_words(changes: &[Change]) -> String {
                 node,
                 format!(
                     "{} lost",
-                    unsynced(*bytes, files, *old_bytes, *failed_bytes)
+                    unsynced_with_failed(*bytes, files, *old_bytes, *failed_bytes)
                 ),
             ),
             Change::Joined { node, from } => (node, format!("votes from slot {from} on")),

@@ -6,7 +6,7 @@ use super::Ground;
 use crate::history::{ActionLine, Firing};
 use crate::name::server_of;
 use crate::report::{FaultRow, LinkRow, count, plain};
-use crate::under_test::{Action, Change, Hits, clock_was_set, some_files, unsynced};
+use crate::under_test::{Action, Change, Hits, clock_was_set, some_files, unsynced_with_failed};
 
 /// What is known of the faults beyond what was done for them: how a kind of system met them.
 pub(crate) trait Met {
@@ -373,7 +373,7 @@ fn effect(ground: &Ground, firing: &Firing, met: &dyn Met) -> String {
                 failed_bytes,
             } => format!(
                 "{node} lost {}",
-                unsynced(*bytes, files, *old_bytes, *failed_bytes)
+                unsynced_with_failed(*bytes, files, *old_bytes, *failed_bytes)
             ),
             Change::Links { generation, .. } | Change::LinksLater { generation, .. } => {
                 match enforced.iter_mut().find(|(known, _)| known == generation) {

@@ -166,6 +166,13 @@ impl Lifetimes {
         any(&self.down, node, |span| span.surely(at_us))
     }
 
+    /// The first moment from this one on at which the process was surely down; `u64::MAX` if there is none.
+    pub fn next_down(&self, node: &str, at_us: u64) -> u64 {
+        let mut spans = self.down.get(node).into_iter().flatten();
+        let next = spans.find(|span| span.surely_to_us > at_us);
+        next.map_or(u64::MAX, |span| span.surely_from_us.max(at_us))
+    }
+
     /// Whether the process may have been down or paused.
     pub fn maybe_out(&self, node: &str, at_us: u64) -> bool {
         let maybe = |span: &Span| span.maybe(at_us);

@@ -47,7 +47,7 @@ pub(super) struct Names {
     /// Every client that the plan names, loads included, in the order of the plan.
     pub clients: Vec<String>,
     pub called: ServerNames,
-    /// Only the chat has one.
+    /// Whether one is offered: only the chat has one. The word is known everywhere, so that `abilities` can say that.
     pub has_balancer: bool,
 }
 
@@ -117,6 +117,7 @@ impl Names {
             .iter()
             .copied()
             .filter(|word| !matches!(*word, "heal" | "rest"))
+            .filter(|word| self.has_balancer || *word != "balancer")
             .chain(self.clients.iter().chain(&servers).map(String::as_str));
         let mut nodes = self.server_list();
         if self.has_balancer {

@@ -319,7 +319,17 @@ fn is_zero(bytes: &u64) -> bool {
 }
 
 /// What a lost power took, in words: `120 unsynced bytes in 2 files (20 of them older than 35 s)`.
-pub fn unsynced(bytes: u64, files: &[String], old_bytes: u64, failed_bytes: u64) -> String {
+pub fn unsynced(bytes: u64, files: &[String], old_bytes: u64) -> String {
+    unsynced_with_failed(bytes, files, old_bytes, 0)
+}
+
+/// [`unsynced`], which also tells how many of the bytes a sync had failed to write.
+pub fn unsynced_with_failed(
+    bytes: u64,
+    files: &[String],
+    old_bytes: u64,
+    failed_bytes: u64,
+) -> String {
     let amount = count(bytes, "unsynced byte");
     let lost = match files {
         [] if bytes == 0 => "nothing".to_owned(),

@@ -32,6 +32,7 @@ mod worker;
 
 pub use client::NO_ANSWER;
 pub use image::{check_pinned, pin_images};
+pub(crate) use places::OWN_SERVER;
 pub use places::{forget_data, lay_data};
 pub use programs::{find_program, is_program, is_there, missing_programs, search_path};
 pub use start::{Disks, StartError};

@@ -23,6 +23,9 @@ use crate::runtime::nth_address;
 pub const READER: &str = "reader";
 /// The host from which paxosctl itself looks at the system; no fault concerns it.
 pub const OBSERVER: &str = "paxosctl";
+/// How the address of a client's own server begins in a command, and how those of all servers do. A port follows.
+pub const OWN_SERVER: &str = "{server:";
+pub const ALL_SERVERS: &str = "{servers:";
 
 /// Removes what the servers of a run stored below `nodes`. What they said stays.
 ///
@@ -236,7 +239,7 @@ impl Map {
     pub fn own_of(&self, client: &str, share: Share) -> Option<String> {
         let words = &self.description.client.0;
         let own = self.own_server(client, share.process)?;
-        let names_it = words.iter().any(|word| word.contains("{server:"));
+        let names_it = words.iter().any(|word| word.contains(OWN_SERVER));
         names_it.then(|| own.name.clone())
     }
 

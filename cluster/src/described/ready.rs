@@ -9,7 +9,7 @@ use paxosctl_chaos::system::{Command, Http, Ready};
 
 use super::errand::Errand;
 use super::look::Listens;
-use super::places::Map;
+use super::places::{ALL_SERVERS, Map, OWN_SERVER};
 use super::server::Server;
 use super::start::pause;
 use crate::clock::monotonic;
@@ -237,9 +237,6 @@ fn address(server: &Server, map: &Map, port: u16) -> Result<SocketAddrV4, String
     Ok(SocketAddrV4::new(ip, port))
 }
 
-/// How a command names the addresses of all servers.
-const ALL_SERVERS: &str = "{servers:";
-
 /// Whether a word of a command stands for all servers.
 fn names_all(word: &str, map: &Map) -> bool {
     let mut lists = map.description.lists.keys();
@@ -248,7 +245,7 @@ fn names_all(word: &str, map: &Map) -> bool {
 
 /// The ports that a word has of all servers.
 fn ports(word: &str) -> Vec<u16> {
-    let ports = [ALL_SERVERS, "{server:"]
+    let ports = [ALL_SERVERS, OWN_SERVER]
         .into_iter()
         .flat_map(|place| word.split(place).skip(1));
     let ports = ports.filter_map(|rest| rest.split('}').next()?.parse().ok());

@@ -8,10 +8,9 @@ use paxosctl_node::machine::Trouble;
 use super::context::Context;
 use crate::check::{Met, packets_hit};
 use crate::described::Evidence;
-use crate::history::Firing;
+use crate::history::{Firing, Lifetimes};
 use crate::plan::Plan;
 use crate::report::count;
-use crate::under_test::Change;
 use crate::verb::Does;
 
 /// The packets that the switch between the nodes counted.
@@ -69,14 +68,7 @@ impl Met for Context<'_> {
 impl Context<'_> {
     /// How often a trouble met the disk of each server; none for faults of other kinds.
     fn disks_met(&self, firing: &Firing) -> Option<(Trouble, BTreeMap<String, u64>)> {
-        let mut faults = self.plan.faults.iter();
-        let fault = faults.find(|fault| fault.id == firing.fault)?;
-        let trouble = match fault.verb.does() {
-            // What became of a clock stands with its fault.
-            Does::Machine(Trouble::Clock { .. }) => return None,
-            Does::Machine(trouble) => trouble,
-            _ => return None,
-        };
+        let trouble = trouble(self.plan, &firing.fault)?;
         let time = firing.begun_us()..=firing.healed_us().unwrap_or(u64::MAX);
         let hits = self.evidence.hits.iter();
         let hits = hits.filter(|hits| hits.rule == firing.fault && time.contains(&hits.at_us));
@@ -88,35 +80,32 @@ impl Context<'_> {
     }
 }
 
+/// What the fault of this id does to a disk; none for faults of other kinds.
+fn trouble(plan: &Plan, id: &str) -> Option<Trouble> {
+    let fault = plan.faults.iter().find(|fault| fault.id == id)?;
+    match fault.verb.does() {
+        // What became of a clock stands with its fault.
+        Does::Machine(Trouble::Clock { .. }) => None,
+        Does::Machine(trouble) => Some(trouble),
+        _ => None,
+    }
+}
+
 /// For each life of a server in which a write or a sync failed: the time from then to its end. Some systems take no part
 /// any more after that, and nothing shows it from outside.
-pub(super) fn failed<'a>(evidence: &'a Evidence, plan: &Plan) -> Vec<(&'a str, Range<u64>)> {
-    let fails = |rule: &str| {
-        let fault = plan.faults.iter().find(|fault| fault.id == rule);
-        fault.is_some_and(
-            |fault| matches!(fault.verb.does(), Does::Machine(what) if what.is_deadly()),
-        )
-    };
+pub(super) fn failed<'a>(
+    evidence: &'a Evidence,
+    plan: &Plan,
+    lifetimes: &Lifetimes,
+) -> Vec<(&'a str, Range<u64>)> {
+    let fails = |rule: &str| trouble(plan, rule).is_some_and(|trouble| trouble.is_deadly());
     let mut failed: Vec<(&str, Range<u64>)> = Vec::new();
     for hits in evidence.hits.iter().filter(|hits| fails(&hits.rule)) {
         for (server, _) in &hits.links {
-            if failed
-                .iter()
-                .any(|(known, time)| known == server && time.contains(&hits.at_us))
-            {
-                continue;
+            let mut known = failed.iter();
+            if !known.any(|(known, time)| known == server && time.contains(&hits.at_us)) {
+                failed.push((server, hits.at_us..lifetimes.next_down(server, hits.at_us)));
             }
-            let is_end =
-                |change: &Change| matches!(change, Change::Exited { node, .. } if node == server);
-            let ends = evidence
-                .actions
-                .iter()
-                .filter(|line| line.changes.iter().any(is_end));
-            let end_us = ends
-                .map(|line| line.done_us)
-                .filter(|&us| us >= hits.at_us)
-                .min();
-            failed.push((server, hits.at_us..end_us.unwrap_or(u64::MAX)));
         }
     }
     failed

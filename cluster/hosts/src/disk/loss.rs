@@ -47,17 +47,15 @@ impl Store {
                 Some(path) => path.clone(),
                 None => self.nodes.path(contents.file).unwrap_or_default(),
             };
-            let (bytes, old, failed) =
-                unless_changed(self.take_back(contents))?.unwrap_or_default();
+            let taken = unless_changed(self.take_back(contents))?.unwrap_or_default();
             // Of a file that was removed for good, nobody misses anything.
             if let Ok(file) = path.strip_prefix(self.nodes.live())
-                && bytes > 0
+                && taken.bytes > 0
             {
                 lost.files.push(file.to_string_lossy().into_owned());
-                lost.bytes += bytes;
-                let failed = failed.min(bytes);
-                lost.failed_bytes += failed;
-                lost.old_bytes += old.min(bytes - failed);
+                lost.bytes += taken.bytes;
+                lost.failed_bytes += taken.failed_bytes;
+                lost.old_bytes += taken.old_bytes;
             }
         }
         for change in &loss.names {
@@ -95,9 +93,8 @@ impl Store {
         empty(&self.beside)
     }
 
-    /// Returns how many bytes were lost, how many of them long after they were written, and how many because a sync
-    /// had failed.
-    fn take_back(&mut self, lost: &LostContents) -> io::Result<(u64, u64, u64)> {
+    /// Returns the bytes that were lost, without the file's name.
+    fn take_back(&mut self, lost: &LostContents) -> io::Result<Lost> {
         let file = self.nodes.file(lost.file, true)?;
         let before = file.metadata()?.len();
         if before != lost.length {
@@ -130,7 +127,13 @@ impl Store {
                 self.attic.restore(saved, &file, &range)?;
             }
         }
-        Ok((bytes, old, failed))
+        let failed_bytes = failed.min(bytes);
+        Ok(Lost {
+            bytes,
+            failed_bytes,
+            old_bytes: old.min(bytes - failed_bytes),
+            ..Lost::default()
+        })
     }
 
     fn rename_back(&self, undo: Undo) -> io::Result<()> {

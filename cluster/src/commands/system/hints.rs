@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use paxosctl_chaos::system::{Command, Description, Mounted};
 
+use crate::described::OWN_SERVER;
+
 /// What programs print, and what that means for one that runs in a host of its own.
 const KNOWN: [(&str, &str); 5] = [
     ("Read-only file system", ONLY_DIR),
@@ -61,7 +63,7 @@ fn beside(description: &Description, printed: &str) -> Option<String> {
 pub fn one_for_all(description: &Description) -> Option<String> {
     let starts = description.servers.start.iter();
     let mut words = starts.flat_map(|process| &process.command.0);
-    let (_, rest) = words.find_map(|word| word.split_once("{server:"))?;
+    let (_, rest) = words.find_map(|word| word.split_once(OWN_SERVER))?;
     let port = rest.split('}').next()?;
     Some(format!(
         "{{server:{port}}} is the server that one client talks to; all servers are {{servers:{port}}}"
