@@ -94,7 +94,7 @@ faults: [{when: {acked: 3}, kill: s1, restart_after: 100ms}]
 settle: 500ms
 expect: {violated: [nodes-alive, settled]}
 ";
-    let first = "test -e lived && sleep 0.2 && exit 3; touch lived";
+    let first = "test -e lived && exit 3; touch lived";
     let Some(result) = run("", &plan(first, "true", rest)) else {
         return;
     };
