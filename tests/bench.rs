@@ -261,8 +261,7 @@ fn a_comparison_says_what_to_install() {
 
 /// A program in the place of an etcd.
 fn stand_in(place: &Place, script: &str) {
-    let path = place.file("etcd", &format!("#!/bin/sh\n{script}\n"));
-    fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("permissions");
+    place.script("etcd", &format!("#!/bin/sh\n{script}\n"));
 }
 
 const COMPARE: [&str; 9] = [

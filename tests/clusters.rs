@@ -414,7 +414,7 @@ fn a_busy_port_of_the_plan_is_named() {
 fn a_program_that_is_replaced_meanwhile_runs_on() {
     let place = place();
     let copy = place.path().join("copy-of-paxosctl");
-    fs::copy(env!("CARGO_BIN_EXE_paxosctl"), &copy).expect("copied");
+    support::copy_program(env!("CARGO_BIN_EXE_paxosctl"), &copy);
     let child = Command::new(&copy)
         .args(["run", "small.yaml"])
         .current_dir(place.path())

@@ -117,9 +117,7 @@ fn quick_commands_do_what_the_pages_say() {
             symlink(root().join(folder), place.path().join(folder)).expect("a link");
         }
         // The program to which a page upgrades a server.
-        place.file("etcd-3.5", "#!/bin/sh\nexec etcd \"$@\"\n");
-        let runs = Permissions::from_mode(0o755);
-        fs::set_permissions(place.path().join("etcd-3.5"), runs).expect("a program");
+        place.script("etcd-3.5", "#!/bin/sh\nexec etcd \"$@\"\n");
         let mut is_missing = false;
         for command in commands(&page) {
             let typed = command.trim_start_matches("paxosctl ");

@@ -38,7 +38,7 @@ impl Site {
             |device| fs::metadata(device).is_ok_and(|it| it.permissions().mode() & 0o006 == 0o006);
         if nix::unistd::geteuid().is_root() && is_open("/dev/net/tun") {
             let path = site.place.path();
-            fs::copy(env!("CARGO_BIN_EXE_paxosctl"), path.join("paxosctl")).expect("a copy");
+            support::copy_program(env!("CARGO_BIN_EXE_paxosctl"), &path.join("paxosctl"));
             std::os::unix::fs::chown(path, Some(NOBODY), Some(NOBODY)).expect("given away");
             site.user = Some(NOBODY);
         }

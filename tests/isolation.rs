@@ -229,9 +229,7 @@ fn ends_are_told_as_they_were_and_missing_programs_by_name() {
     let refused = host.run(program(&dir, &["no-such-program"], &[]));
     let name = "no-such-program".to_owned();
     assert_eq!(refused, Err(Refused::NoProgram { program: name }));
-    let script = lan.place.file("s1/script", "#!/no/such/shell\n");
-    let open = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-    std::fs::set_permissions(&script, open).expect("a file");
+    lan.place.script("s1/script", "#!/no/such/shell\n");
     let refused = host
         .run(program(&dir, &["./script"], &[]))
         .expect_err("no shell");

@@ -407,11 +407,11 @@ fn a_server_is_upgraded_and_steps_are_taken_by_hand() {
         "#!/bin/sh\necho a new version\nexec '{}' \"$@\"\n",
         own_program()
     );
-    let new = place.file("counter-new", &new);
+    place.file("counter-new", &new);
     let upgrade = ["restart", "s2", "--program", "./counter-new"];
     let told = run(&upgrade, 2);
     assert!(told.contains("counter-new that can be run"), "{told}");
-    fs::set_permissions(&new, fs::Permissions::from_mode(0o700)).expect("its own file");
+    let new = place.script("counter-new", &new);
     run(&upgrade, 0);
     let printed = |node: &str| place.run(&["logs", node]).stdout;
     assert!(printed("s2").contains("a new version"));

@@ -220,21 +220,16 @@ fn nodes_can_be_named_and_left_alone() {
 fn a_program_that_is_no_node_is_told_why() {
     let place = Place::new();
     place.file("plain.txt", "no program");
-    let script = |name: &str, text: &str| {
-        let path = place.file(name, text);
-        let runs = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-        std::fs::set_permissions(path, runs).expect("a program");
-    };
-    script("ends.sh", "#!/bin/sh\necho 'no config' >&2\nexit 3\n");
-    script(
+    place.script("ends.sh", "#!/bin/sh\necho 'no config' >&2\nexit 3\n");
+    place.script(
         "prints.sh",
         "#!/bin/sh\necho 'my log' >&2\necho Starting\nread line\n",
     );
-    script("alien.sh", "#!/no/such/shell\n");
-    script("bare.py", "import sys\nprint('from where?')\n");
-    script("windows.py", "#!/usr/bin/env python3\r\nimport sys\r\n");
-    script("marked.py", "\u{feff}#!/usr/bin/env python3\nimport sys\n");
-    script("archive.jar", "PK\0\0");
+    place.script("alien.sh", "#!/no/such/shell\n");
+    place.script("bare.py", "import sys\nprint('from where?')\n");
+    place.script("windows.py", "#!/usr/bin/env python3\r\nimport sys\r\n");
+    place.script("marked.py", "\u{feff}#!/usr/bin/env python3\nimport sys\n");
+    place.script("archive.jar", "PK\0\0");
     for (program, told) in [
         ("./missing", &["missing: No such file"][..]),
         ("./plain.txt", &["chmod +x"]),
@@ -279,9 +274,7 @@ fn an_answer_of_another_form_is_quoted_at_the_end() {
                   if body['type'] == 'init': body = {'type': 'init_ok', 'msg_id': body['msg_id']}\n \
                   body['in_reply_to'] = body.pop('msg_id')\n \
                   print(json.dumps({'src': message['dest'], 'dest': message['src'], 'body': body}), flush=True)\n";
-    let path = place.file("mirror.py", node);
-    let runs = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-    std::fs::set_permissions(path, runs).expect("a program");
+    place.script("mirror.py", node);
     let test = [
         "maelstrom",
         "test",
@@ -347,9 +340,7 @@ fn why_nothing_is_acknowledged_is_told_at_the_end() {
                print(json.dumps(out), flush=True)\n"
         );
         let name = format!("wrong{number}.py");
-        let path = place.file(&name, &node);
-        let runs = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-        std::fs::set_permissions(path, runs).expect("a program");
+        place.script(&name, &node);
         let test = ["maelstrom", "test", "-w", "echo", "--bin", &name, "--fast"];
         let output = place.run(&[&test[..], &["--node-count", "1", "--time-limit", "2"]].concat());
         output.expect_code(4);
@@ -431,9 +422,7 @@ fn no_node_outlives_a_killed_run() {
         place.path().display(),
         node()
     );
-    let path = place.file("wrapper.sh", &text);
-    let runs = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-    std::fs::set_permissions(path, runs).expect("a program");
+    place.script("wrapper.sh", &text);
     let arguments = ["maelstrom", "test", "-w", "echo", "--bin", "./wrapper.sh"];
     let arguments = [&arguments[..], &["--progress", "plain"]].concat();
     let (mut run, _) = start_until(&place, &arguments, "traffic and faults", 1);

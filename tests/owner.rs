@@ -87,10 +87,8 @@ fn another_user_can_neither_read_nor_join_nor_stop_a_cluster() {
     let mut live = Live::up(&place, "plan.yaml");
     // The other user may be here, and has the program.
     let program = place.path().join("program");
-    fs::copy(env!("CARGO_BIN_EXE_paxosctl"), &program).expect("copied");
-    for open in [place.path(), &program] {
-        fs::set_permissions(open, Permissions::from_mode(0o755)).expect("opened");
-    }
+    support::copy_program(env!("CARGO_BIN_EXE_paxosctl"), &program);
+    fs::set_permissions(place.path(), Permissions::from_mode(0o755)).expect("opened");
     let as_nobody = |arguments: &[&str]| {
         let mut command = Command::new(&program);
         command.args(arguments).uid(NOBODY).gid(NOBODY);

@@ -182,8 +182,7 @@ fn programs_and_files_are_found_wherever_they_lie() {
     if !can_run(&work) {
         return;
     }
-    let server = programs.file("kv-1.2", "#!/bin/sh\necho up\nexec sleep 1000\n");
-    fs::set_permissions(&server, PermissionsExt::from_mode(0o755)).expect("its mode");
+    let server = programs.script("kv-1.2", "#!/bin/sh\necho up\nexec sleep 1000\n");
     symlink(&server, links.path().join("kv-server")).expect("a link");
     described.file("client.sh", CLIENT);
     let start = "\"sh -c 'echo up; exec sleep 1000'\"";

@@ -185,10 +185,8 @@ pub fn all_by_nobody() {
     let place = Place::new();
     let own = std::env::current_exe().expect("this program");
     let tests = place.path().join("tests");
-    fs::copy(own, &tests).expect("copied");
-    for path in [&tests, place.path()] {
-        fs::set_permissions(path, PermissionsExt::from_mode(0o755)).expect("opened");
-    }
+    super::copy_program(own, &tests);
+    fs::set_permissions(place.path(), PermissionsExt::from_mode(0o755)).expect("opened");
     let mut command = Command::new(tests);
     command
         .args(["--test-threads=4", "--nocapture"])

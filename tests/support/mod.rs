@@ -85,6 +85,17 @@ impl Place {
         path
     }
 
+    /// [`Place::file`] for a script that is to be run.
+    pub fn script(&self, name: &str, text: &str) -> PathBuf {
+        let (draft, path) = (
+            self.file(&format!("{name}.draft"), text),
+            self.path().join(name),
+        );
+        copy_program(&draft, &path);
+        fs::remove_file(draft).expect("removed");
+        path
+    }
+
     /// paxosctl in this place, in a plain environment.
     pub fn command(&self, arguments: &[&str]) -> Command {
         let mut command = self.plain(env!("CARGO_BIN_EXE_paxosctl"));
@@ -237,4 +248,12 @@ pub fn change_a_byte(segment: &Path) {
     let written = bytes.iter().rposition(|&byte| byte != 0);
     bytes[written.expect("something is written") / 2] ^= 1;
     fs::write(segment, bytes).expect("written");
+}
+
+/// Makes a copy that everybody may run. Another process writes it: Linux runs no file that is open for writing, and what
+/// this process has open is open, too, in every child that another test is just starting.
+pub fn copy_program(from: impl AsRef<Path>, to: &Path) {
+    let mut install = Command::new("install");
+    install.args(["-m", "755"]).arg(from.as_ref()).arg(to);
+    assert!(install.status().expect("install").success(), "{to:?}");
 }

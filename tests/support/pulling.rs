@@ -217,8 +217,7 @@ fn logins_come_from_dockers_file_and_its_helpers() {
     user.is_refused(name, "docker-credential-test failed");
     let answer = json!({"Username": "ann", "Secret": "secret"});
     let script = format!("#!/bin/sh\nread it; [ \"$1 $it\" = 'get {host}' ] && echo '{answer}'");
-    let helper = user.place.file("docker-credential-test", &script);
-    fs::set_permissions(helper, PermissionsExt::from_mode(0o755)).unwrap();
+    user.place.script("docker-credential-test", &script);
     let mut pull = user.command(&["pull", name]);
     finish(pull.env("PATH", user.place.path()).spawn().unwrap()).expect_code(0);
 }
