@@ -68,7 +68,7 @@ impl Met for Context<'_> {
 impl Context<'_> {
     /// How often a trouble met the disk of each server; none for faults of other kinds.
     fn disks_met(&self, firing: &Firing) -> Option<(Trouble, BTreeMap<String, u64>)> {
-        let trouble = trouble(self.plan, &firing.fault)?;
+        let trouble = trouble(self.plan, firing.fault)?;
         let time = firing.begun_us()..=firing.healed_us().unwrap_or(u64::MAX);
         let hits = self.evidence.hits.iter();
         let hits = hits.filter(|hits| hits.rule == firing.fault && time.contains(&hits.at_us));
