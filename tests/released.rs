@@ -212,3 +212,12 @@ fn parts_of_a_series_are_merged_as_before() {
     merged.expect_code(0);
     assert!(merged.stdout.contains("4 of 4 passed"), "{}", merged.stdout);
 }
+
+#[test]
+fn the_words_for_a_lost_power_are_called_as_before() {
+    let told = paxosctl_chaos::under_test::unsynced(120, &["log".to_owned()], 20);
+    assert_eq!(
+        told,
+        "120 unsynced bytes of log (20 of them older than 35 s)"
+    );
+}
