@@ -39,21 +39,21 @@ case $kind in
     balancer) event '"opened"' ;;
     server) [ "$name" = s1 ] && event '"leading","ballot":{"round":1,"server":1},"promised_by":[1,2],"after":0' ;;
     client)
-        event "\"joined\",\"client\":5,\"name\":\"$name\",\"server\":1"
-        id=0
-        pending=
-        while :; do
-            # Traps wait while bash reads, so it reads for a moment at a time.
-            IFS= read -r -t 0.05 line
-            status=$?
-            pending=$pending$line
-            [ $status -gt 128 ] && continue
-            [ $status -ne 0 ] && exit 0
-            [ "$pending" = '"leave"' ] && exit 0
-            pending=
-            id=$((id + 1))
-            event "\"read_asked\",\"client\":5,\"id\":$id"
+        # Traps wait while bash reads, and a read that times out breaks them off. So a child reads.
+        {
+            trap '' USR1
+            event "\"joined\",\"client\":5,\"name\":\"$name\",\"server\":1"
+            id=0
+            while IFS= read -r line && [ "$line" != '"leave"' ]; do
+                id=$((id + 1))
+                event "\"read_asked\",\"client\":5,\"id\":$id"
+            done
+        } <&0 &
+        reader=$!
+        while kill -0 $reader 2>/dev/null; do
+            wait $reader
         done
+        exit 0
         ;;
 esac
 while :; do
