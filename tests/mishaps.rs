@@ -182,7 +182,9 @@ traffic: [{at: 0s, for: 30s, load: {clients: 8, rate: 4000/s, bytes: 1024}}]
     if output.code() == 99 || output.stderr.contains("unshare: ") {
         return eprintln!("skipped: nothing can be mounted here");
     }
-    output.expect_code(4);
+    // A node may have found room for half an event, and later for more. Then evidence is lost, and nothing is judged.
+    let is_torn = output.stdout.contains("a node's event cannot be read");
+    output.expect_code(if is_torn { 3 } else { 4 });
     let told = "its history could not be written any more: No space left on device";
     assert!(output.stdout.contains(told), "{}", output.stdout);
     assert!(!output.stdout.contains("VIOLATED"), "{}", output.stdout);
