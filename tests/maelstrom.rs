@@ -388,12 +388,13 @@ fn faults_hit_what_they_name() {
 #[test]
 fn clients_go_on_when_their_node_is_there_again() {
     let place = Place::new();
+    // The load may write all of its own keys again before it reads one, and then nothing would show a loss.
     let plan = format!(
         "version: 1\n\
          system: {{maelstrom: \"{} lin-kv\"}}\n\
          workload: lin-kv\n\
          cluster: {{servers: 2}}\n\
-         traffic: [{{at: 0s, for: 4s, load: {{clients: 2}}}}]\n\
+         traffic: [{{at: 0s, as: ann, write: {{99: 1}}}}, {{at: 0s, for: 4s, load: {{clients: 2}}}}]\n\
          faults: [{{at: 1s, kill: n0, restart_after: 300ms}}]\n",
         node()
     );
