@@ -368,6 +368,14 @@ fn what_is_clicked_happens_to_the_chat() {
     assert!(place.run(&["ps"]).stderr.contains("nothing is running"));
 }
 
+/// Keeps the page busy with one answer for longer than the 2 s that it waits for the next, and notes whether it gives paxosctl up.
+const BUSY: &str = "(() => {
+  const list = document.body.classList;
+  window.answers = 0;
+  list.add = (name) => { window.given_up ||= name === 'gone'; };
+  list.remove = () => { if (answers++ === 0) for (const end = performance.now() + 2100; performance.now() < end;); };
+})()";
+
 #[test]
 fn a_saved_run_is_stepped_through_and_leads_to_its_violation() {
     let place = Place::new();
@@ -428,6 +436,11 @@ fn a_saved_run_is_stepped_through_and_leads_to_its_violation() {
     browser.open(&watch.address());
     browser.sees("#notices", "the history differs");
     browser.sees("#asked", "other");
+    browser.value(BUSY);
+    wait_until("the next answer", || {
+        (browser.value("answers > 1") == true).then_some(())
+    });
+    assert_eq!(browser.value("Boolean(window.given_up)"), false);
     drop(watch);
 
     saved_run(&place, "bad", 200);

@@ -34,7 +34,7 @@ function draw() {
 function listenToFilm() {
   const source = new EventSource("frames");
   const on = (name, take) => source.addEventListener(name, (event) => take(JSON.parse(event.data)));
-  let isNew = false, isChanged = false, shown = null;
+  let isNew = false, isChanged = false, isAnswered = false, shown = null;
   on("begin", (told) => {
     forgetFrames();
     about = told;
@@ -46,7 +46,7 @@ function listenToFilm() {
   });
   on("frame", addFrame);
   on("shown", (left) => {
-    heardAt = performance.now();
+    [heardAt, isAnswered] = [performance.now(), true];
     if (left > 0) return;
     if (isChanged || document.body.classList.contains("gone")) showAbout();
     document.body.classList.remove("gone");
@@ -60,8 +60,9 @@ function listenToFilm() {
     [isNew, isChanged, shown] = [false, false, frames.at(-1)];
     document.body.dataset.ready = "1";
   });
-  // Every answer ends, and the browser asks again: only a long silence means something.
+  // Every answer ends, and the browser asks again: only a long silence means something. The time to draw is none.
   source.addEventListener("error", () => {
+    if (isAnswered) [heardAt, isAnswered] = [performance.now(), false];
     const isGone = source.readyState === EventSource.CLOSED || performance.now() > heardAt + GONE_AFTER_MS;
     if (!isGone || document.body.classList.contains("gone")) return;
     document.body.classList.add("gone");
