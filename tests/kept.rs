@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream, ToSocketAddrs};
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -406,11 +407,11 @@ fn a_server_is_upgraded_and_steps_are_taken_by_hand() {
         "#!/bin/sh\necho a new version\nexec '{}' \"$@\"\n",
         own_program()
     );
-    place.file("counter-new", &new);
+    let new = place.file("counter-new", &new);
     let upgrade = ["restart", "s2", "--program", "./counter-new"];
     let told = run(&upgrade, 2);
     assert!(told.contains("counter-new that can be run"), "{told}");
-    let new = place.script("counter-new", &new);
+    fs::set_permissions(&new, fs::Permissions::from_mode(0o700)).expect("its own file");
     run(&upgrade, 0);
     let printed = |node: &str| place.run(&["logs", node]).stdout;
     assert!(printed("s2").contains("a new version"));
