@@ -213,6 +213,26 @@ impl History {
         answered.any(|one| one.call.tells_state())
     }
 
+    /// How many answers the search compares with other operations: the answers that depend on the state of a key
+    /// that somebody tried to change. With none, every order fits, and the history proves nothing.
+    pub fn comparisons(&self) -> u64 {
+        let mut changes = vec![0_u64; self.keys.len()];
+        for one in self.operations.iter().chain(&self.failed) {
+            let is_change = !matches!(one.call, Call::Read(_) | Call::Release(_));
+            changes[one.key as usize] += u64::from(is_change);
+        }
+        let is_compared = |one: &&Operation| {
+            let changes = changes[one.key as usize];
+            match one.call {
+                _ if one.returned.is_none() || !one.call.tells_state() => false,
+                // A lock that only one acquire asked for had no rival.
+                Call::Acquire(..) | Call::Release(_) => changes > 1,
+                _ => changes > 0,
+            }
+        };
+        self.operations.iter().filter(is_compared).count() as u64
+    }
+
     /// About how much memory it takes, in bytes.
     pub fn bytes(&self) -> usize {
         let values: usize = self

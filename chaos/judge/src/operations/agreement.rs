@@ -7,6 +7,7 @@
 
 use paxosctl_text::count;
 
+use super::checked::Checked;
 use super::context::Context;
 use super::findings::Findings;
 use super::register::{Seen, Writes};
@@ -16,10 +17,13 @@ use super::workload::{Function, Model, Outcome};
 /// So many of the elements that a read lacks are named.
 const NAMED: usize = 3;
 
-pub(crate) fn check(context: &Context) -> Findings {
+pub(crate) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("agreement");
     if context.may_end_stale() {
-        return findings.not_judged("no reads are marked as those at the end, so any may be stale");
+        return Checked::skipped(
+            "agreement",
+            "no reads are marked as those at the end, so any may be stale",
+        );
     }
     let mut compared = 0;
     match context.model {
@@ -49,9 +53,9 @@ pub(crate) fn check(context: &Context) -> Findings {
         _ => {}
     }
     if compared == 0 {
-        return findings.not_judged("nothing was read twice in the end");
+        return Checked::skipped("agreement", "nothing was read twice in the end");
     }
-    findings.finish(count(compared, "final read"))
+    Checked::new(findings.finish(count(compared, "final read")), compared)
 }
 
 /// Compares the final reads of one counter, whose operations stand at these places.

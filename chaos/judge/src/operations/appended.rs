@@ -6,13 +6,14 @@ use std::collections::{HashMap, HashSet};
 use paxosctl_text::{count, moment, plain};
 use serde_json::json;
 
+use super::checked::Checked;
 use super::context::Context;
 use super::findings::Findings;
 use super::heard::Heard;
 use super::history::Operation;
 use crate::values::Datum;
 
-pub(crate) fn check(context: &Context) -> Findings {
+pub(crate) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("lost");
     let values = &context.history.values;
     // Each list as any server had it in the end.
@@ -54,13 +55,16 @@ pub(crate) fn check(context: &Context) -> Findings {
         }
     }
     if acked == 0 {
-        return findings.not_judged("nothing was acknowledged");
+        return Checked::skipped("lost", "nothing was acknowledged");
     }
     heard.tell(context, &mut findings);
     if unread > 0 {
         findings.undecided(context.without_last_reads().to_owned());
     }
-    findings.finish(count(acked, "acknowledged element"))
+    Checked::new(
+        findings.finish(count(acked, "acknowledged element")),
+        acked - unread,
+    )
 }
 
 /// What each step does, its key, and what it read or wrote.

@@ -8,6 +8,7 @@
 
 use paxosctl_text::count;
 
+use super::checked::Checked;
 use super::context::Context;
 use super::findings::Findings;
 use super::history::Operation;
@@ -56,6 +57,8 @@ struct Read {
     least: i64,
     most: i64,
     is_last: bool,
+    /// Whether an addition was acknowledged before the read began.
+    follows_ack: bool,
     /// Whether it has nothing that was not added. It may miss anything, as on a server that is behind.
     is_possible: bool,
     /// Whether it misses nothing either.
@@ -102,6 +105,7 @@ fn counters<'a>(context: &Context<'a>, findings: &mut Findings) -> Vec<Counter<'
                     least: 0,
                     most: 0,
                     is_last: context.tells_end(operation),
+                    follows_ack: false,
                     is_possible: true,
                     is_right: true,
                 }),
@@ -133,6 +137,7 @@ impl Counter<'_> {
                 true => acked.before(operation.called_us),
                 false => (0, 0),
             };
+            read.follows_ack = acked.before(operation.called_us) != (0, 0);
             read.least = sure_up.saturating_add(down);
             read.most = up.saturating_add(sure_down);
             read.is_possible = read.value <= read.most;
@@ -247,8 +252,15 @@ fn reads(counters: &[Counter]) -> u64 {
     counters.iter().map(|one| one.reads.len() as u64).sum()
 }
 
+/// How many of the chosen reads are of a counter that somebody added to.
+fn comparisons(counters: &[Counter], is_chosen: impl Fn(&Read) -> bool) -> u64 {
+    let changed = counters.iter().filter(|one| !one.adds.is_empty());
+    let reads = changed.flat_map(|one| &one.reads);
+    reads.filter(|read| is_chosen(read)).count() as u64
+}
+
 /// The counter is too low in the end.
-pub(super) fn too_little(context: &Context, mut findings: Findings) -> Findings {
+pub(super) fn too_little(context: &Context, mut findings: Findings) -> Checked {
     let counters = counters(context, &mut findings);
     for counter in &counters {
         let last = || counter.reads.iter().filter(|read| read.is_last);
@@ -260,11 +272,13 @@ pub(super) fn too_little(context: &Context, mut findings: Findings) -> Findings 
             told(context, read, &mut findings);
         }
     }
-    findings.finish(count(reads(&counters), "read"))
+    let findings = findings.finish(count(reads(&counters), "read"));
+    let compared = comparisons(&counters, |read| read.is_last && read.follows_ack);
+    Checked::or_skipped(findings, compared, "nothing was acknowledged")
 }
 
 /// The counter is what it never was.
-pub(super) fn too_much(context: &Context, mut findings: Findings) -> Findings {
+pub(super) fn too_much(context: &Context, mut findings: Findings) -> Checked {
     let counters = counters(context, &mut findings);
     for read in counters.iter().flat_map(Counter::invented) {
         told(context, read, &mut findings);
@@ -278,11 +292,12 @@ pub(super) fn too_much(context: &Context, mut findings: Findings) -> Findings {
         evidence +=
             ", judged by the least and the most that they can be: there are too many sums between";
     }
-    findings.finish(evidence)
+    let compared = comparisons(&counters, |_| true);
+    Checked::or_undecided(findings.finish(evidence), compared, "nothing was added")
 }
 
 /// A read misses what had been acknowledged, and what is not lost for good; or no order gives all answers.
-pub(super) fn behind(context: &Context, mut findings: Findings) -> Findings {
+pub(super) fn behind(context: &Context, mut findings: Findings) -> Checked {
     let counters = counters(context, &mut findings);
     let mut is_sound = true;
     for counter in &counters {
@@ -296,7 +311,7 @@ pub(super) fn behind(context: &Context, mut findings: Findings) -> Findings {
     }
     let reads = reads(&counters);
     if reads == 0 {
-        return findings.not_judged("nothing was read");
+        return Checked::skipped("stale", "nothing was read");
     }
     // What is plainly wrong or right needs no search.
     let is_open =
@@ -306,5 +321,6 @@ pub(super) fn behind(context: &Context, mut findings: Findings) -> Findings {
         evidence += ", each between the least and the most that it can be; whether one order gives them all could \
                      not be decided";
     }
-    findings.finish(evidence)
+    let compared = comparisons(&counters, |_| true);
+    Checked::or_skipped(findings.finish(evidence), compared, "nothing was added")
 }

@@ -3,28 +3,31 @@
 
 use paxosctl_text::count;
 
+use super::checked::Checked;
 use super::context::Context;
 use super::findings::Findings;
 use super::tally::{Counts, Element, Tally};
 use super::workload::Model;
 
-pub(crate) fn check(context: &Context) -> Findings {
+pub(crate) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("doubled");
-    let mut elements = 0;
+    let (mut elements, mut compared) = (0, 0);
     for tally in &context.tallies {
         elements += tally.elements.len() as u64;
         match context.model {
             Model::Queue => {
+                compared += tally.elements.iter().filter(|one| one.last > 0).count() as u64;
                 taken(context, tally, &mut findings);
                 too_early(context, tally, &mut findings);
             }
-            _ => read(context, tally, &mut findings),
+            _ => compared += read(context, tally, &mut findings),
         }
     }
     if context.tallies.iter().all(|tally| tally.reads.is_empty()) {
-        return findings.not_judged("nothing was read");
+        return Checked::skipped("doubled", "nothing was read");
     }
-    findings.finish(count(elements, "element"))
+    let findings = findings.finish(count(elements, "element"));
+    Checked::or_skipped(findings, compared, "no read returned an element")
 }
 
 /// How often an element can be there. What nobody added is no finding of this check.
@@ -36,7 +39,9 @@ fn most(context: &Context, element: &Element) -> u32 {
     }
 }
 
-fn read(context: &Context, tally: &Tally, findings: &mut Findings) {
+/// Counts the elements of each read. Returns how many different elements were read.
+fn read(context: &Context, tally: &Tally, findings: &mut Findings) -> u64 {
+    let mut is_read = vec![false; tally.elements.len()];
     let mut counts = Counts::default();
     let mut told = vec![false; tally.elements.len()];
     for &read in &tally.reads {
@@ -46,6 +51,7 @@ fn read(context: &Context, tally: &Tally, findings: &mut Findings) {
                 continue;
             };
             let element = &tally.elements[place as usize];
+            is_read[place as usize] = true;
             let count = counts.count(place);
             if count > most(context, element) && !told[place as usize] {
                 told[place as usize] = true;
@@ -53,6 +59,7 @@ fn read(context: &Context, tally: &Tally, findings: &mut Findings) {
             }
         }
     }
+    is_read.into_iter().map(u64::from).sum()
 }
 
 fn taken(context: &Context, tally: &Tally, findings: &mut Findings) {

@@ -2,10 +2,11 @@
 
 use paxosctl_text::count;
 
+use super::checked::Checked;
 use super::context::Context;
 use super::findings::Findings;
 
-pub(crate) fn check(context: &Context) -> Findings {
+pub(crate) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("echoed");
     let mut answered = 0;
     for (place, operation) in (0..).zip(&context.history.operations) {
@@ -20,8 +21,6 @@ pub(crate) fn check(context: &Context) -> Findings {
             });
         }
     }
-    match answered {
-        0 => findings.not_judged("nothing was answered"),
-        answered => findings.finish(count(answered, "answer")),
-    }
+    let findings = findings.finish(count(answered, "answer"));
+    Checked::or_skipped(findings, answered, "nothing was answered")
 }

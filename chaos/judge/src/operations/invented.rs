@@ -4,6 +4,7 @@
 
 use paxosctl_text::count;
 
+use super::checked::Checked;
 use super::context::Context;
 use super::counter;
 use super::findings::Findings;
@@ -14,28 +15,30 @@ use super::workload::{Function, Model, Outcome};
 use crate::numbers::ByNumber;
 use crate::values::Datum;
 
-pub(crate) fn check(context: &Context) -> Findings {
+pub(crate) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("invented");
-    let mut reads = 0;
+    let (mut reads, mut compared) = (0, 0);
     match context.model {
         Model::Counter => return counter::too_much(context, findings),
-        Model::Register => reads = register(context, &mut findings),
+        Model::Register => (reads, compared) = register(context, &mut findings),
         Model::Set | Model::Log | Model::Queue => {
             for tally in &context.tallies {
                 reads += tally.reads.len() as u64;
-                elements(context, tally, &mut findings);
+                compared += elements(context, tally, &mut findings);
             }
         }
         _ => {}
     }
     if reads == 0 {
-        return findings.not_judged("nothing was read");
+        return Checked::skipped("invented", "nothing was read");
     }
-    findings.finish(count(reads, "read"))
+    let findings = findings.finish(count(reads, "read"));
+    Checked::or_skipped(findings, compared, "no read returned a value")
 }
 
-/// Each element is told once, with the first read that has it.
-fn elements(context: &Context, tally: &Tally, findings: &mut Findings) {
+/// Each element is told once, with the first read that has it. Returns how many reads had any element.
+fn elements(context: &Context, tally: &Tally, findings: &mut Findings) -> u64 {
+    let mut compared = 0;
     let mut known: ByNumber<Datum, ()> = ByNumber::default();
     for &read in &tally.reads {
         let operation = context.operation(read);
@@ -45,6 +48,7 @@ fn elements(context: &Context, tally: &Tally, findings: &mut Findings) {
             Model::Queue => &one[..],
             _ => context.elements(operation.value),
         };
+        compared += u64::from(!read_back.is_empty());
         for &value in read_back {
             let element = tally.element(value);
             let called_us = element.map_or(NEVER, |element| element.called_us);
@@ -64,6 +68,7 @@ fn elements(context: &Context, tally: &Tally, findings: &mut Findings) {
             });
         }
     }
+    compared
 }
 
 /// Why the value cannot have been there, and the operation that could have put it there.
@@ -80,8 +85,9 @@ fn explained(context: &Context, by: Option<u32>, called_us: u64) -> (String, Opt
     }
 }
 
-fn register(context: &Context, findings: &mut Findings) -> u64 {
-    let mut reads = 0;
+/// Returns how many reads there are, and how many of them returned a value.
+fn register(context: &Context, findings: &mut Findings) -> (u64, u64) {
+    let (mut reads, mut compared) = (0, 0);
     for key in &Writes::of(context).keys {
         // When each value can have been there first, and by which operation.
         let mut left_by: ByNumber<Datum, (u64, u32)> = ByNumber::default();
@@ -94,6 +100,7 @@ fn register(context: &Context, findings: &mut Findings) -> u64 {
         }
         for &Seen { by: read, value } in &key.reads {
             reads += 1;
+            compared += u64::from(!value.is_nothing());
             let operation = context.operation(read);
             let left = left_by.get(&value).copied();
             let called_us = left.map_or(NEVER, |(called_us, _)| called_us);
@@ -111,7 +118,7 @@ fn register(context: &Context, findings: &mut Findings) -> u64 {
             });
         }
     }
-    reads
+    (reads, compared)
 }
 
 /// A change that failed and would have left what was read.

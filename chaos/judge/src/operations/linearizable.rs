@@ -11,6 +11,7 @@ use std::time::Duration;
 use nix::time::{ClockId, clock_gettime};
 use paxosctl_text::{count, plain};
 
+use super::checked::Checked;
 use super::context::Context;
 use super::findings::{Findings, Violation};
 use super::history::Operation;
@@ -18,33 +19,38 @@ use super::order::{self, Misfit};
 use super::parts::{Part, parts};
 use super::workload::{Function, Model};
 use crate::linear::{Budget, Judgement, Undecided, Verdict, first_look, judge};
+use crate::numbers::ByNumber;
 use crate::parallel::{available_threads, in_order};
+use crate::values::Datum;
 
 /// What deciding may take: so much processor time for each thread, as a busy machine makes no history
 /// harder, and so much memory in all.
 const MOST_TIME: Duration = Duration::from_secs(30);
 const MOST_BYTES: usize = 2 << 30;
 
+const NO_COMPARISON: &str = "nothing that was read was ever written";
+
 /// `others`: the checks that tell more plainly what is wrong with a set or a log.
-pub(crate) fn check(context: &Context, others: &[Findings]) -> Findings {
+pub(crate) fn check(context: &Context, others: &[Checked]) -> Checked {
     let mut findings = Findings::new("linearizable");
     let all = count(context.history.operations.len() as u64, "operation");
     if context.model == Model::Register {
         let keys = search(context, &mut findings).unwrap_or_default();
-        let operations = &context.history.operations;
-        let tells =
-            |one: &Operation| one.is_ok() && matches!(one.function, Function::Read | Function::Cas);
-        if !operations.iter().any(tells) {
+        if !context.history.operations.iter().any(observes) {
             findings.undecided("nothing was read".to_owned());
         }
-        return findings.finish(format!("{all} on {}", count(keys as u64, "key")));
+        let findings = findings.finish(format!("{all} on {}", count(keys as u64, "key")));
+        return Checked::or_undecided(findings, comparisons(context), NO_COMPARISON);
     }
     let mut violated = others.iter().filter(|other| !other.violations.is_empty());
     if let Some(other) = violated.next() {
-        return findings.not_judged(&format!("{} tells what is wrong", other.property));
+        return Checked::skipped(
+            "linearizable",
+            &format!("{} tells what is wrong", other.property),
+        );
     }
     if context.tallies.iter().all(|tally| tally.reads.is_empty()) {
-        return findings.not_judged("nothing was read");
+        return Checked::skipped("linearizable", "nothing was read");
     }
     let told = |tally: &&_| order::is_told(context, tally);
     for tally in context.tallies.iter().filter(told) {
@@ -55,7 +61,21 @@ pub(crate) fn check(context: &Context, others: &[Findings]) -> Findings {
     if !context.tallies.iter().all(|tally| told(&tally)) {
         search(context, &mut findings);
     }
-    findings.finish(all)
+    Checked::or_undecided(findings.finish(all), comparisons(context), NO_COMPARISON)
+}
+
+/// Counts the answered reads and compare-and-sets of keys that somebody tried to change.
+fn comparisons(context: &Context) -> u64 {
+    let operations = || context.history.operations.iter();
+    let changes = operations().filter(|one| one.function != Function::Read);
+    let changed: ByNumber<Datum, ()> = changes.map(|one| (one.key, ())).collect();
+    let compared = operations().filter(|one| observes(one) && changed.contains_key(&one.key));
+    compared.count() as u64
+}
+
+/// Whether the answer to an operation depends on the state.
+fn observes(operation: &Operation) -> bool {
+    operation.is_ok() && matches!(operation.function, Function::Read | Function::Cas)
 }
 
 fn explained(context: &Context, misfit: &Misfit) -> Violation {

@@ -5,6 +5,7 @@
 
 use paxosctl_text::count;
 
+use super::checked::Checked;
 use super::context::Context;
 use super::findings::Findings;
 use super::history::NEVER;
@@ -21,7 +22,7 @@ struct Hold {
 }
 
 /// Where less is claimed than linearizable, two may hold a lock at once, and tokens are all that protects.
-pub(super) fn checks(context: &Context) -> Vec<Findings> {
+pub(super) fn checks(context: &Context) -> Vec<Checked> {
     let (mut exclusive, mut fencing) = (Findings::new("exclusive"), Findings::new("fencing"));
     let calls = context.history.operations.iter();
     let last_call_us: ByNumber<u32, u64> = calls.map(|one| (one.process, one.called_us)).collect();
@@ -46,7 +47,10 @@ pub(super) fn checks(context: &Context) -> Vec<Findings> {
             "{}, {shared} given while another held the lock",
             count(tokens, "token")
         );
-        return vec![fencing.finish(evidence)];
+        return vec![Checked::new(
+            fencing.finish(evidence),
+            tokens.saturating_sub(1),
+        )];
     }
     if !is_contended {
         exclusive.undecided(
@@ -58,8 +62,11 @@ pub(super) fn checks(context: &Context) -> Vec<Findings> {
         _ => fencing.finish(count(tokens, "token")),
     };
     vec![
-        exclusive.finish(format!("acquired {}", count(held, "time"))),
-        fencing,
+        Checked::new(
+            exclusive.finish(format!("acquired {}", count(held, "time"))),
+            held,
+        ),
+        Checked::new(fencing, tokens.saturating_sub(1)),
     ]
 }
 

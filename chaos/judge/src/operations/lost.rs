@@ -6,6 +6,7 @@
 
 use paxosctl_text::count;
 
+use super::checked::Checked;
 use super::context::Context;
 use super::findings::{Findings, Verdict};
 use super::heard::Heard;
@@ -14,30 +15,36 @@ use super::tally::Tally;
 use super::workload::{Function, Model};
 use super::{counter, polled};
 
-pub(crate) fn check(context: &Context) -> Findings {
+pub(crate) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("lost");
     match context.model {
         Model::Register | Model::RwRegister => register(context, findings),
         Model::Counter => sum(context, findings),
         Model::Set | Model::Log | Model::Queue => {
             let mut heard = Heard::of(context);
-            let mut acked = 0;
+            let (mut acked, mut compared) = (0, 0);
             for tally in &context.tallies {
-                acked += elements(context, tally, &mut heard, &mut findings);
+                acked += tally.elements.iter().filter(|one| one.acked > 0).count() as u64;
+                compared += elements(context, tally, &mut heard, &mut findings);
             }
             heard.tell(context, &mut findings);
             if acked == 0 {
-                return findings.not_judged("nothing was acknowledged");
+                return Checked::skipped("lost", "nothing was acknowledged");
             }
-            findings.finish(count(acked, "acknowledged element"))
+            let findings = findings.finish(count(acked, "acknowledged element"));
+            Checked::or_skipped(
+                findings,
+                compared,
+                "no acknowledged element had to be in a final read",
+            )
         }
         Model::Stream => polled::check(context, findings),
-        _ => findings.not_judged("nothing is kept"),
+        _ => Checked::skipped("lost", "nothing is kept"),
     }
 }
 
 /// The sum of a counter is not too low in the end.
-fn sum(context: &Context, findings: Findings) -> Findings {
+fn sum(context: &Context, findings: Findings) -> Checked {
     let found = counter::too_little(context, findings);
     if found.verdict() != Verdict::Violated {
         return found;
@@ -52,11 +59,11 @@ fn sum(context: &Context, findings: Findings) -> Findings {
     heard.tell(context, &mut findings);
     match findings.is_silent() {
         true => found,
-        false => findings.finish(String::new()),
+        false => Checked::new(findings, found.comparisons()),
     }
 }
 
-/// How many elements were acknowledged.
+/// Looks for the acknowledged elements in the final reads. Returns how many elements had to be there.
 fn elements(context: &Context, tally: &Tally, heard: &mut Heard, findings: &mut Findings) -> u64 {
     let acked = tally.elements.iter().filter(|element| element.acked > 0);
     let number = acked.count() as u64;
@@ -77,8 +84,9 @@ fn elements(context: &Context, tally: &Tally, heard: &mut Heard, findings: &mut 
             }
             _ => context.without_last_reads().to_owned(),
         });
-        return number;
+        return 0;
     }
+    let mut compared = 0;
     // Each dequeue without an answer may have taken one, if it was called before the queue was found empty.
     let takes_us = &tally.unknown_takes_us;
     let mut excused = takes_us.partition_point(|&at_us| at_us <= tally.last_returned_us) as u64;
@@ -91,6 +99,7 @@ fn elements(context: &Context, tally: &Tally, heard: &mut Heard, findings: &mut 
         let missing = owed.saturating_sub(element.last);
         let excuse = excused.min(u64::from(missing));
         excused -= excuse;
+        compared += u64::from(excuse < u64::from(owed));
         let key = context.operation(element.by).key;
         if u64::from(missing) == excuse || !heard.is_gone(context, key, element.by) {
             continue;
@@ -114,11 +123,11 @@ fn elements(context: &Context, tally: &Tally, heard: &mut Heard, findings: &mut 
             )
         });
     }
-    number
+    compared
 }
 
 /// The final read of a register shows the last acknowledged write, or one that can have come after it.
-fn register(context: &Context, mut findings: Findings) -> Findings {
+fn register(context: &Context, mut findings: Findings) -> Checked {
     let writes = Writes::of(context);
     let mut heard = Heard::of(context);
     let mut keys = 0;
@@ -165,7 +174,7 @@ fn register(context: &Context, mut findings: Findings) -> Findings {
         });
     }
     if keys == 0 && unread == 0 {
-        return findings.not_judged("nothing was acknowledged");
+        return Checked::skipped("lost", "nothing was acknowledged");
     }
-    findings.finish(count(keys, "key"))
+    Checked::new(findings.finish(count(keys, "key")), keys)
 }

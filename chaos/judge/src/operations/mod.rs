@@ -3,6 +3,7 @@
 
 mod agreement;
 mod appended;
+mod checked;
 mod context;
 mod counter;
 mod doubled;
@@ -31,6 +32,7 @@ mod unchanged;
 mod workload;
 
 pub use appended::steps;
+pub use checked::Checked;
 pub use context::{Context, End};
 pub use findings::{Findings, Verdict, Violation};
 pub use foreign::{Stable, stable};
@@ -40,18 +42,18 @@ pub use session::{Guarantee, SessionOrder};
 pub use unchanged::Unchanged;
 pub use workload::{ACCOUNTS, Foreign, Function, Model, Outcome, Workload};
 
-/// What the workload demands, one property after the other. Which isolation levels transactions keep is for
+/// Checks what the workload demands, one property after the other. Isolation levels of transactions are checked by
 /// [`txn`](crate::txn).
-pub fn judge(context: &Context, workload: &Workload) -> Vec<Findings> {
+pub fn check(context: &Context, workload: &Workload) -> Vec<Checked> {
     match workload {
         Workload::Planned(_) => planned(context),
         Workload::Foreign(foreign) => foreign::checks(context, foreign),
     }
 }
 
-/// What a register, a set or a log demands whose reads may be stale, and that sessions see operations in this order. In a
-/// history from elsewhere, only reads that are marked as the last ones must be up to date.
-pub fn judge_sessions(context: &Context, order: SessionOrder) -> Vec<Findings> {
+/// Checks a register, a set or a log whose reads may be stale, and whose sessions must see operations in this order.
+/// In an imported history, only reads that are marked as final must be up to date.
+pub fn check_sessions(context: &Context, order: SessionOrder) -> Vec<Checked> {
     let mut checks = planned(context);
     if context.may_end_stale() {
         checks.retain(|found| ["invented", "doubled"].contains(&found.property));
@@ -60,7 +62,26 @@ pub fn judge_sessions(context: &Context, order: SessionOrder) -> Vec<Findings> {
     checks
 }
 
-fn planned(context: &Context) -> Vec<Findings> {
+/// Checks a queue that may deliver an element more than once.
+pub fn check_at_least_once(context: &Context, workload: &Workload) -> Vec<Checked> {
+    let mut checks = check(context, workload);
+    checks.retain(|found| found.property != "doubled");
+    checks
+}
+
+/// [`check`] without the counts of comparisons.
+pub fn judge(context: &Context, workload: &Workload) -> Vec<Findings> {
+    let checks = check(context, workload).into_iter();
+    checks.map(Checked::into_findings).collect()
+}
+
+/// [`check_sessions`] without the counts of comparisons.
+pub fn judge_sessions(context: &Context, order: SessionOrder) -> Vec<Findings> {
+    let checks = check_sessions(context, order).into_iter();
+    checks.map(Checked::into_findings).collect()
+}
+
+fn planned(context: &Context) -> Vec<Checked> {
     let (model, is_linearizable) = (context.model, context.is_linearizable());
     match model {
         Model::Stream => return vec![offsets::check(context), lost::check(context)],

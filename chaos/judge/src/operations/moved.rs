@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 
 use paxosctl_text::count;
 
+use super::checked::Checked;
 use super::context::Context;
 use super::findings::Findings;
 use super::heard::Heard;
 use super::workload::{Function, Outcome};
 use crate::values::Datum;
 
-pub(super) fn check(context: &Context) -> Findings {
+pub(super) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("lost");
     let values = &context.history.values;
     // The least and the most that each account can hold.
@@ -34,7 +35,7 @@ pub(super) fn check(context: &Context) -> Findings {
     }
     let Some(&last_acked) = acked.last() else {
         findings.undecided("no transfer was acknowledged".to_owned());
-        return findings;
+        return Checked::new(findings, 0);
     };
     let wrong = |&read: &u32| {
         let found = values.json(context.operation(read).value);
@@ -64,5 +65,6 @@ pub(super) fn check(context: &Context) -> Findings {
         }
         _ => heard.tell(context, &mut findings),
     }
-    findings.finish(count(acked.len() as u64, "acknowledged transfer"))
+    let findings = findings.finish(count(acked.len() as u64, "acknowledged transfer"));
+    Checked::new(findings, (last_reads.len() * bounds.len()) as u64)
 }

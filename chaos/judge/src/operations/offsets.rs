@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use paxosctl_text::{count, plain};
 use serde_json::Value as Json;
 
+use super::checked::Checked;
 use super::context::Context;
 use super::findings::Findings;
 use super::workload::Function;
@@ -23,7 +24,7 @@ struct Polled {
     messages: Vec<(i64, Json)>,
 }
 
-pub(crate) fn check(context: &Context) -> Findings {
+pub(crate) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("offsets");
     let mut logs: BTreeMap<String, Log> = BTreeMap::new();
     let mut polls = Vec::new();
@@ -60,18 +61,27 @@ pub(crate) fn check(context: &Context) -> Findings {
             });
         }
     }
-    for poll in &polls {
+    for poll in polls.iter().filter(|poll| !poll.messages.is_empty()) {
         judge(context, poll, &logs[&poll.key], &mut findings);
     }
     let known: usize = logs.values().map(BTreeMap::len).sum();
-    match known {
-        0 => findings.not_judged("no message has an offset"),
-        known => findings.finish(format!(
-            "{}, {}",
-            count(known as u64, "message"),
-            count(polls.len() as u64, "polled log")
-        )),
+    if known == 0 {
+        return Checked::skipped("offsets", "no message has an offset");
     }
+    // Each polled message is compared with its predecessor and its offset, each further message of a log with the
+    // offsets that are taken.
+    let polled: usize = polls.iter().map(|poll| poll.messages.len()).sum();
+    let evidence = format!(
+        "{}, {}",
+        count(known as u64, "message"),
+        count(polls.len() as u64, "polled log")
+    );
+    let comparisons = (polled + known - logs.len()) as u64;
+    Checked::or_skipped(
+        findings.finish(evidence),
+        comparisons,
+        "no message was polled",
+    )
 }
 
 /// `[3, "x"]`: an offset and what is there.

@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, HashSet};
 
 use paxosctl_text::{count, plain};
 
+use super::checked::Checked;
 use super::context::Context;
 use super::findings::Findings;
 use super::heard::Heard;
 use super::offsets::message;
 use super::workload::Function;
 
-pub(super) fn check(context: &Context, mut findings: Findings) -> Findings {
+pub(super) fn check(context: &Context, mut findings: Findings) -> Checked {
     let values = &context.history.values;
     let mut polled: HashSet<(String, i64)> = HashSet::new();
     // The last offset that was polled of each log.
@@ -42,13 +43,14 @@ pub(super) fn check(context: &Context, mut findings: Findings) -> Findings {
         }
     }
     if sent.is_empty() {
-        return findings.not_judged("nothing was acknowledged");
+        return Checked::skipped("lost", "nothing was acknowledged");
     }
-    let number = count(sent.len() as u64, "acknowledged message");
+    let acked = sent.len() as u64;
+    let number = count(acked, "acknowledged message");
     sent.retain(|(_, (key, (offset, _)))| !polled.contains(&(key.clone(), *offset)));
     if context.end.last_reads_us == u64::MAX && !sent.is_empty() {
         findings.undecided(context.without_last_reads().to_owned());
-        return findings.finish(number);
+        return Checked::new(findings.finish(number), acked - sent.len() as u64);
     }
     let mut heard = Heard::of(context);
     for (place, (key, (offset, message))) in sent {
@@ -67,5 +69,5 @@ pub(super) fn check(context: &Context, mut findings: Findings) -> Findings {
         });
     }
     heard.tell(context, &mut findings);
-    findings.finish(number)
+    Checked::new(findings.finish(number), acked)
 }

@@ -5,6 +5,7 @@
 
 use paxosctl_text::count;
 
+use super::checked::Checked;
 use super::context::Context;
 use super::findings::Findings;
 use super::history::NEVER;
@@ -13,23 +14,32 @@ use super::tally::Tally;
 /// In the ranks: no place in the order.
 const NOWHERE: u32 = u32::MAX;
 
-pub(crate) fn check(context: &Context) -> Findings {
+pub(crate) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("reordered");
-    let mut length = 0;
+    let (mut length, mut compared) = (0, 0);
     for tally in &context.tallies {
         let Some(order) = Order::of(context, tally) else {
             continue;
         };
         length += order.elements.len() as u64;
+        if order.elements.len() > 1 {
+            let is_compared = |read: &&u32| {
+                **read != order.read
+                    && !context.elements(context.operation(**read).value).is_empty()
+            };
+            compared +=
+                (order.elements.len() - 1 + tally.reads.iter().filter(is_compared).count()) as u64;
+        }
         real_time(context, tally, &order, &mut findings);
         for &read in &tally.reads {
             one_read(context, tally, &order, read, &mut findings);
         }
     }
     if length == 0 {
-        return findings.not_judged("nothing was read");
+        return Checked::skipped("reordered", "nothing was read");
     }
-    findings.finish(format!("{} in order", count(length, "element")))
+    let findings = findings.finish(format!("{} in order", count(length, "element")));
+    Checked::or_skipped(findings, compared, "no read returned two elements")
 }
 
 /// The order of a log, by its last read; without one, by the longest.

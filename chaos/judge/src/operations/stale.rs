@@ -5,20 +5,26 @@
 
 use paxosctl_text::count;
 
+use super::checked::Checked;
 use super::context::Context;
 use super::findings::{Findings, Violation};
 use super::tally::{Counts, Element, Tally};
 use super::workload::Model;
 use super::{counter, inside};
 
-pub(crate) fn check(context: &Context) -> Findings {
+pub(crate) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("stale");
     if context.model == Model::Counter {
         return counter::behind(context, findings);
     }
-    let mut reads = 0;
+    let (mut reads, mut compared) = (0, 0);
     for tally in &context.tallies {
         reads += tally.reads.len() as u64;
+        // Only a read that began after an acknowledgement can miss anything.
+        let acked_us = tally.elements.iter().map(|element| element.acked_us).min();
+        let is_later =
+            |read: &&u32| acked_us.is_some_and(|us| us < context.operation(**read).called_us);
+        compared += tally.reads.iter().filter(is_later).count() as u64;
         match context.model {
             Model::Queue => {
                 let reads = tally.reads.iter().copied();
@@ -29,9 +35,14 @@ pub(crate) fn check(context: &Context) -> Findings {
         }
     }
     if reads == 0 {
-        return findings.not_judged("nothing was read");
+        return Checked::skipped("stale", "nothing was read");
     }
-    findings.finish(count(reads, "read"))
+    let findings = findings.finish(count(reads, "read"));
+    Checked::or_skipped(
+        findings,
+        compared,
+        "no read began after a write was acknowledged",
+    )
 }
 
 /// The elements that were acknowledged and are not lost, by the time of that.

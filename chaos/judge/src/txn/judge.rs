@@ -7,7 +7,7 @@ use super::anomaly::{Anomaly, CYCLES, NEEDS, Needs};
 use super::cycles;
 use super::direct::{self, Case};
 use super::explain::{Example, of_case, of_cycle};
-use super::history::{Does, Ended, History, NONE, Unfit};
+use super::history::{Does, Ended, History, NONE, Step, Unfit};
 use super::level::Level;
 use super::versions::{Assumed, VersionOrder};
 use crate::OrderBy;
@@ -158,7 +158,7 @@ pub fn judge(history: &History, expected: &Expected) -> Judgement {
     } else if history.unfit.answers > 0 {
         let why = "not every answer is one to what was asked";
         (Verdict::Unknown, Some(why.into()))
-    } else if !is_told(history) {
+    } else if history.comparisons() == 0 {
         let why = "no transaction read what another one may have written, so nothing can be told";
         (Verdict::Unknown, Some(why.into()))
     } else {
@@ -191,8 +191,15 @@ fn needs(expected: &Expected) -> Vec<Needs> {
     NEEDS.into_iter().filter(|&needs| needs <= last).collect()
 }
 
-/// Whether any answer shows, or might have shown, what another transaction wrote.
-fn is_told(history: &History) -> bool {
+impl History {
+    /// How many reads show, or might have shown, what another transaction wrote. With none, the verdict is never
+    /// [`Verdict::Valid`].
+    pub fn comparisons(&self) -> u64 {
+        comparisons(self)
+    }
+}
+
+fn comparisons(history: &History) -> u64 {
     // For every key, the first that may have written it, and whether another one did.
     let mut writers = vec![(NONE, false); history.keys.len()];
     let numbers = || 0..history.transactions.len() as u32;
@@ -207,16 +214,15 @@ fn is_told(history: &History) -> bool {
             }
         }
     }
-    let mut all = numbers();
-    all.any(|number| {
-        let mut steps = history.steps_of(number).iter();
-        ended(number) == Ended::Ok
-            && steps.any(|step| {
-                let (first, has_others) = writers[step.key as usize];
-                let is_others = first != NONE && (first != number || has_others);
-                step.does != Does::Write && is_others
-            })
-    })
+    let committed = numbers().filter(|&number| ended(number) == Ended::Ok);
+    let reads = committed.map(|number| {
+        let is_compared = |step: &&Step| {
+            let (first, has_others) = writers[step.key as usize];
+            step.does != Does::Write && first != NONE && (first != number || has_others)
+        };
+        history.steps_of(number).iter().filter(is_compared).count() as u64
+    });
+    reads.sum()
 }
 
 /// The weakest levels that are ruled out, and the others.

@@ -6,6 +6,7 @@ use serde_json::Value as Json;
 
 use super::transfers::{Transfers, field};
 use crate::OrderBy;
+use crate::operations::checked::Checked;
 use crate::operations::context::Context;
 use crate::operations::findings::{Findings, Violation};
 use crate::operations::history::Operation;
@@ -44,11 +45,7 @@ impl Total {
 }
 
 /// `total`: what all accounts hold; if it is not given, what the first read found.
-pub(super) fn checks(
-    context: &Context,
-    total: Option<i64>,
-    allows_negative: bool,
-) -> Vec<Findings> {
+pub(super) fn checks(context: &Context, total: Option<i64>, allows_negative: bool) -> Vec<Checked> {
     let mut totals = Findings::new("total");
     let mut balances = Findings::new("balances");
     let wanted = total.map(|whole| Total {
@@ -64,7 +61,9 @@ pub(super) fn checks(
         totals.undecided("nothing was read".to_owned());
     }
     let evidence = count(reads, "read");
-    vec![totals.finish(evidence.clone()), balances.finish(evidence)]
+    [totals, balances]
+        .map(|found| Checked::new(found.finish(evidence.clone()), reads))
+        .into()
 }
 
 /// One bank. Returns how often it was read.

@@ -4,12 +4,13 @@
 use paxosctl_text::count;
 
 use crate::numbers::ByNumber;
+use crate::operations::checked::Checked;
 use crate::operations::context::Context;
 use crate::operations::findings::Findings;
 use crate::operations::workload::Function;
 use crate::values::Datum;
 
-pub(super) fn check(context: &Context) -> Findings {
+pub(super) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("comments");
     let mut reads = 0;
     for places in context.by_key() {
@@ -18,7 +19,7 @@ pub(super) fn check(context: &Context) -> Findings {
     if reads == 0 {
         findings.undecided("nothing was read".to_owned());
     }
-    findings.finish(count(reads, "read"))
+    Checked::new(findings.finish(count(reads, "read")), reads)
 }
 
 /// The comments of one key. Returns how often they were read.

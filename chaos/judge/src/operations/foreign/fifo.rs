@@ -13,6 +13,7 @@ use paxosctl_text::count;
 
 use crate::OrderBy;
 use crate::numbers::ByNumber;
+use crate::operations::checked::Checked;
 use crate::operations::context::Context;
 use crate::operations::findings::{Findings, Violation};
 use crate::operations::history::{NEVER, Operation};
@@ -66,7 +67,7 @@ struct Queue {
     repeated: Option<Datum>,
 }
 
-pub(super) fn check(context: &Context) -> Findings {
+pub(super) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("fifo");
     if context.tallies.iter().all(|tally| tally.reads.is_empty()) {
         findings.undecided("nothing was taken out".to_owned());
@@ -81,7 +82,13 @@ pub(super) fn check(context: &Context) -> Findings {
         }
         judge(context, queue, &mut findings);
     }
-    findings.finish(count(context.history.operations.len() as u64, "operation"))
+    let filled = context
+        .tallies
+        .iter()
+        .filter(|tally| !tally.elements.is_empty());
+    let dequeues = filled.map(|tally| tally.reads.len() as u64).sum();
+    let findings = findings.finish(count(context.history.operations.len() as u64, "operation"));
+    Checked::or_undecided(findings, dequeues, "nothing was enqueued")
 }
 
 fn queues(context: &Context) -> Vec<Queue> {

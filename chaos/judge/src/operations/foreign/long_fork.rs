@@ -10,6 +10,7 @@ use paxosctl_text::count;
 
 use crate::OrderBy;
 use crate::numbers::ByNumber;
+use crate::operations::checked::Checked;
 use crate::operations::context::Context;
 use crate::operations::findings::Findings;
 use crate::operations::workload::Outcome;
@@ -22,7 +23,7 @@ type Read = (u32, Vec<(Datum, Datum)>);
 type Written = HashMap<(Datum, Datum), u64>;
 
 /// `group`: how many keys each read must have.
-pub(super) fn checks(context: &Context, group: Option<usize>) -> Vec<Findings> {
+pub(super) fn checks(context: &Context, group: Option<usize>) -> Vec<Checked> {
     let mut findings = Findings::new("long-fork");
     let mut invented = Findings::new("invented");
     let mut reads = 0;
@@ -33,7 +34,9 @@ pub(super) fn checks(context: &Context, group: Option<usize>) -> Vec<Findings> {
         findings.undecided("no transaction only reads".to_owned());
     }
     let evidence = count(reads, "read");
-    vec![findings.finish(evidence.clone()), invented.finish(evidence)]
+    [findings, invented]
+        .map(|found| Checked::new(found.finish(evidence.clone()), reads))
+        .into()
 }
 
 /// The transactions that name the same key of their own, or none. Returns how many only read.

@@ -11,13 +11,13 @@ mod unique_ids;
 
 pub use set_full::{Stable, stable};
 
+use crate::operations::checked::Checked;
 use crate::operations::context::Context;
-use crate::operations::findings::Findings;
 use crate::operations::workload::Foreign;
 use crate::operations::{doubled, invented};
 
 /// What the workload demands.
-pub(super) fn checks(context: &Context, foreign: &Foreign) -> Vec<Findings> {
+pub(super) fn checks(context: &Context, foreign: &Foreign) -> Vec<Checked> {
     match foreign {
         Foreign::UniqueIds => vec![unique_ids::check(context)],
         Foreign::FifoQueue => vec![

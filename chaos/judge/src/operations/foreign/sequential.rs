@@ -6,12 +6,13 @@
 
 use paxosctl_text::count;
 
+use crate::operations::checked::Checked;
 use crate::operations::context::Context;
 use crate::operations::findings::Findings;
 use crate::operations::tally::Tally;
 use crate::values::Datum;
 
-pub(super) fn check(context: &Context) -> Findings {
+pub(super) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("sequential");
     let mut reads = 0;
     for tally in &context.tallies {
@@ -23,7 +24,7 @@ pub(super) fn check(context: &Context) -> Findings {
     if reads == 0 {
         findings.undecided("nothing was read".to_owned());
     }
-    findings.finish(count(reads, "read"))
+    Checked::new(findings.finish(count(reads, "read")), reads)
 }
 
 fn judge(context: &Context, tally: &Tally, read: u32, findings: &mut Findings) {

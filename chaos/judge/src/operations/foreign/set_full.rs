@@ -8,6 +8,7 @@ use paxosctl_text::{count, time};
 
 use crate::OrderBy;
 use crate::numbers::ByNumber;
+use crate::operations::checked::Checked;
 use crate::operations::context::Context;
 use crate::operations::findings::Findings;
 use crate::operations::history::NEVER;
@@ -45,17 +46,19 @@ struct Fates {
     never_read: u64,
 }
 
-pub(super) fn checks(context: &Context) -> Vec<Findings> {
+pub(super) fn checks(context: &Context) -> Vec<Checked> {
     let (fates, reads, [mut lost, stale, doubled]) = fates(context);
     if fates.stable_us.is_empty() && fates.lost_us.is_empty() {
         lost.undecided("no read tells of any element whether it stayed".to_owned());
     }
+    let stable = fates.stable_us.len() as u64;
+    let decided = stable + fates.lost_us.len() as u64;
     let mut checks = vec![
-        lost.finish(fates.told()),
-        doubled.finish(count(reads, "read")),
+        Checked::new(lost.finish(fates.told()), decided),
+        Checked::new(doubled.finish(count(reads, "read")), stable),
     ];
     if context.is_linearizable() {
-        checks.push(stale.finish(count(reads, "read")));
+        checks.push(Checked::new(stale.finish(count(reads, "read")), stable));
     }
     checks
 }

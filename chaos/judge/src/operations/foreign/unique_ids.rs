@@ -3,6 +3,7 @@
 use paxosctl_text::count;
 
 use crate::numbers::ByNumber;
+use crate::operations::checked::Checked;
 use crate::operations::context::Context;
 use crate::operations::findings::Findings;
 use crate::values::Datum;
@@ -10,7 +11,7 @@ use crate::values::Datum;
 /// How many of the operations that were answered the same id are shown.
 const SHOWN: usize = 8;
 
-pub(super) fn check(context: &Context) -> Findings {
+pub(super) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("unique");
     let mut answered = 0;
     for places in context.by_key() {
@@ -19,7 +20,12 @@ pub(super) fn check(context: &Context) -> Findings {
     if answered == 0 {
         findings.undecided("no id was generated".to_owned());
     }
-    findings.finish(count(answered, "id"))
+    let findings = findings.finish(count(answered, "id"));
+    Checked::or_undecided(
+        findings,
+        answered.saturating_sub(1),
+        "only one id was generated",
+    )
 }
 
 /// The ids of one key. Returns how many there are.

@@ -17,6 +17,7 @@ use std::cell::Cell;
 use paxosctl_text::count;
 use serde::{Deserialize, Serialize};
 
+use super::checked::Checked;
 use super::context::Context;
 use super::findings::{Findings, Verdict};
 use super::linearizable;
@@ -138,14 +139,22 @@ impl Budget {
 }
 
 /// One result for each guarantee that is claimed, or one for `sequential`.
-pub(super) fn checks(context: &Context, order: SessionOrder) -> Vec<Findings> {
+pub(super) fn checks(context: &Context, order: SessionOrder) -> Vec<Checked> {
     let steps = Steps::of(context);
+    let reads = steps.all.iter().filter(|step| step.reads && step.is_sure);
+    let reads = reads.count() as u64;
+    let counted = |found| Checked::new(found, reads);
     let guarantees = match &order {
         SessionOrder::Only(guarantee) => std::slice::from_ref(guarantee),
         SessionOrder::Session => &Guarantee::ALL,
         SessionOrder::Sequential => {
             let broken = "no order of all operations has those of each session in their order";
-            return vec![check(&steps, order.word(), Demand::Sequential, broken)];
+            return vec![counted(check(
+                &steps,
+                order.word(),
+                Demand::Sequential,
+                broken,
+            ))];
         }
     };
     let mut checks: Vec<Findings> = Vec::new();
@@ -164,7 +173,7 @@ pub(super) fn checks(context: &Context, order: SessionOrder) -> Vec<Findings> {
         first.is_judged = true;
         first.undecided(guarantees[0].untried().to_owned());
     }
-    checks
+    checks.into_iter().map(counted).collect()
 }
 
 /// Judges the last of these guarantees.

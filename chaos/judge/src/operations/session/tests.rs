@@ -43,7 +43,8 @@ fn judged(model: Model, order: SessionOrder, ops: &[Op]) -> Vec<Findings> {
         servers: 3,
         running: 3,
     };
-    checks(&Context::new(&history, model, false, end), order)
+    let checked = checks(&Context::new(&history, model, false, end), order);
+    checked.into_iter().map(Checked::into_findings).collect()
 }
 
 fn violated(model: Model, order: SessionOrder, ops: &[Op]) -> String {

@@ -114,7 +114,8 @@ proptest! {
     fn a_queue_in_order_is_judged_as_by_the_twin(draws in prop::collection::vec(any::<Draw>(), 1..11)) {
         let ops = served(&draws);
         let text = told(&ops);
-        let is_judged = ops.iter().any(|op| !op.enqueues && op.returned.is_some());
+        let is_dequeued = ops.iter().any(|op| !op.enqueues && op.returned.is_some());
+        let is_judged = is_dequeued && ops.iter().any(|op| op.enqueues);
         let wanted = match twin(&ops, true, 0, &[]) {
             true if !is_judged => Verdict::Inconclusive,
             true => Verdict::Pass,
