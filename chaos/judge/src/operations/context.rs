@@ -1,5 +1,7 @@
 //! What several checks need, worked out once.
 
+use std::time::Instant;
+
 use paxosctl_text::{self as text, moment, plain};
 
 use super::findings::Violation;
@@ -42,6 +44,7 @@ pub struct Context<'a> {
     /// Each process's number among those of its client, from 1; and how many each client had.
     numbers: Vec<u32>,
     processes: Vec<u32>,
+    deadline: Option<Instant>,
 }
 
 impl<'a> Context<'a> {
@@ -64,6 +67,7 @@ impl<'a> Context<'a> {
             tallies: Vec::new(),
             numbers,
             processes,
+            deadline: None,
         };
         if context.may_end_stale() {
             context.read_us = read_us(history);
@@ -72,6 +76,15 @@ impl<'a> Context<'a> {
             context.tallies = tallies(&context);
         }
         context
+    }
+
+    /// Replaces the default limits of all searches by a deadline. What is not decided by then is undecided.
+    pub fn set_deadline(&mut self, deadline: Instant) {
+        self.deadline = Some(deadline);
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.deadline
     }
 
     /// Whether each operation is to take effect at one moment between its call and its answer.

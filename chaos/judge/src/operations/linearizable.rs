@@ -6,7 +6,7 @@
 //! has nothing to add. Counters are searched for [`super::counter`].
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::time::{ClockId, clock_gettime};
 use paxosctl_text::{count, plain};
@@ -123,7 +123,10 @@ pub(super) fn search(context: &Context, findings: &mut Findings) -> Option<usize
         let own = || own_ns().saturating_sub(began_ns);
         let budget = Budget {
             bytes: (MOST_BYTES / threads).saturating_sub(history.bytes()),
-            give_up: &|| taken_ns.load(Ordering::Relaxed).saturating_add(own()) > most_ns,
+            give_up: &|| match context.deadline() {
+                Some(deadline) => Instant::now() > deadline,
+                None => taken_ns.load(Ordering::Relaxed).saturating_add(own()) > most_ns,
+            },
         };
         let judgement = judge(&history, &budget);
         taken_ns.fetch_add(own(), Ordering::Relaxed);
@@ -172,11 +175,17 @@ fn tell<'a>(
         let whose = first
             .key
             .map_or_else(String::new, |key| format!(" of {}", plain(&key)));
+        let time = match context.deadline() {
+            Some(_) => "the time budget".to_owned(),
+            None => format!(
+                "{} s of processor time",
+                Duration::from_nanos(most_ns).as_secs()
+            ),
+        };
         findings.undecided(format!(
-            "{} could not be decided within {} s of processor time and {} GiB, the first with {}{whose}: fewer clients a \
+            "{} could not be decided within {time} and {} GiB, the first with {}{whose}: fewer clients a \
              key, more keys or a shorter load make it easier",
             count(keys as u64, "key"),
-            Duration::from_nanos(most_ns).as_secs(),
             MOST_BYTES >> 30,
             count(first.operations as u64, "operation"),
         ));

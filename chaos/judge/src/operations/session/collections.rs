@@ -1,139 +1,310 @@
-//! Sets and logs, where a read tells all the writes to its key that it saw. The work grows with the length of all reads,
-//! and for `writes-follow-reads` with that times the number of sessions.
+//! Sets and logs, where a read shows all the writes to its key that it saw. The work grows with the total length of the
+//! reads, and for `writes-follow-reads` with that times the number of sessions that are active at a time.
 
-use std::collections::HashSet;
-
-use super::graph::sorted;
+use super::budget::Budget;
+use super::graph::Graph;
 use super::steps::{Steps, number};
-use super::{Budget, Demand, Guarantee};
+use super::{Demand, Guarantee};
 use crate::OrderBy;
 use crate::numbers::ByNumber;
 use crate::operations::workload::Model;
 
-/// Nobody can tell which add of an element was seen that was added twice: with such, steps are not known to fit.
-pub(super) fn fit(steps: &Steps, demand: Demand, budget: &Budget) -> Option<bool> {
-    let adds = steps.all.iter().enumerate().filter(|(_, step)| step.writes);
-    let is_plain = adds.clone().all(|(_, add)| add.writers_of_written == 1);
-    let added_by: ByNumber<_, usize> = (adds.filter(|(_, add)| add.writers_of_written == 1))
-        .map(|(at, add)| ((add.key, add.written), at))
-        .collect();
-    // For each read the adds that it saw, once each, in its order.
-    let mut seen = vec![Vec::new(); steps.all.len()];
-    let mut last_seen_by = vec![None; steps.all.len()];
-    for (at, read) in steps.all.iter().enumerate().filter(|(_, step)| step.reads) {
-        let elements = steps.context.elements(read.read);
-        budget.spend(elements.len() / 4)?;
-        let adds = elements
-            .iter()
-            .filter_map(|element| added_by.get(&(read.key, *element)));
-        seen[at].extend(adds.filter(|&&add| last_seen_by[add].replace(at) != Some(at)));
-    }
-    let fits = match demand {
-        Demand::Guarantees(all) => keeps(steps, &seen, all[all.len() - 1]),
-        Demand::Sequential => is_sequential(steps, &seen),
-    };
-    (is_plain || !fits).then_some(fits)
+/// How many elements are looked at for one unit of the budget.
+const ELEMENTS_PER_WORK: usize = 4;
+
+/// The adds that each read saw, once each, in the read's order. Reads and adds are indices of steps.
+struct Seen {
+    adds: Vec<u32>,
+    /// Where the adds of each step begin, and at last where they end.
+    starts: Vec<usize>,
+    /// The reads that returned their elements.
+    reads: Vec<usize>,
 }
 
-/// Each key by itself. A session's *past* is what it wrote so far, or what it read: that is owed to its own reads, or to
-/// all reads that see its next write.
-fn keeps(steps: &Steps, seen: &[Vec<usize>], guarantee: Guarantee) -> bool {
-    let past_is_read = matches!(
-        guarantee,
-        Guarantee::MonotonicReads | Guarantee::WritesFollowReads
-    );
-    let mut numbers = ByNumber::default();
-    let mut pasts: Vec<Vec<usize>> = Vec::new();
-    let mut known = HashSet::new();
-    // For each step, which past it has, and how much of that.
-    let mut owed = Vec::new();
-    for (at, step) in steps.all.iter().enumerate() {
-        let past = number(&mut numbers, (step.session, step.key));
-        pasts.resize(numbers.len(), Vec::new());
-        owed.push((past, pasts[past].len()));
-        if past_is_read {
-            pasts[past].extend(seen[at].iter().filter(|&&add| known.insert((past, add))));
-        } else if step.writes && step.writers_of_written == 1 {
-            pasts[past].push(at);
+impl Seen {
+    fn of(steps: &Steps, budget: &Budget) -> Option<Seen> {
+        let adds = (0..).zip(&steps.all);
+        let adds = adds.filter(|(_, add)| add.writes && add.writers_of_written == 1);
+        let added_by: ByNumber<_, u32> =
+            adds.map(|(at, add)| ((add.key, add.written), at)).collect();
+        let mut seen = Seen {
+            adds: Vec::new(),
+            starts: vec![0],
+            reads: Vec::new(),
+        };
+        let mut last_reader = vec![usize::MAX; steps.all.len()];
+        for (at, step) in steps.all.iter().enumerate() {
+            if step.reads && !steps.is_opaque(step) {
+                let elements = steps.context.elements(step.read);
+                budget.spend(1 + elements.len() / ELEMENTS_PER_WORK)?;
+                let adds = elements
+                    .iter()
+                    .filter_map(|element| added_by.get(&(step.key, *element)));
+                let is_new =
+                    |&&add: &&u32| std::mem::replace(&mut last_reader[add as usize], at) != at;
+                seen.adds.extend(adds.filter(is_new));
+                seen.reads.push(at);
+            }
+            seen.starts.push(seen.adds.len());
+        }
+        Some(seen)
+    }
+
+    fn by(&self, step: usize) -> &[u32] {
+        &self.adds[self.starts[step]..self.starts[step + 1]]
+    }
+}
+
+/// Steps are not known to fit where a read does not identify the adds that it saw: if an element was added twice, or
+/// a read returned only the length of a log.
+pub(super) fn fit(steps: &Steps, demand: Demand, budget: &Budget) -> Option<bool> {
+    let seen = Seen::of(steps, budget)?;
+    let guarantees = match demand {
+        Demand::Guarantees(guarantees) => guarantees,
+        Demand::Sequential => &Guarantee::ALL,
+    };
+    let has_opaque_reads = steps.all.iter().any(|step| steps.is_opaque(step));
+    let mut fits = !has_opaque_reads || lengths_fit(steps, &seen, guarantees);
+    match demand {
+        Demand::Guarantees(_) => {
+            for &guarantee in guarantees {
+                fits = fits && keeps(steps, &seen, guarantee, budget)?;
+            }
+        }
+        Demand::Sequential => fits = fits && is_sequential(steps, &seen),
+    }
+    let is_exact = !has_opaque_reads && !steps.has_repeated_values();
+    (is_exact || !fits).then_some(fits)
+}
+
+/// Whether no length of a log is less than what its session had appended or read, or more than what it reads later.
+fn lengths_fit(steps: &Steps, seen: &Seen, guarantees: &[Guarantee]) -> bool {
+    #[derive(Default)]
+    struct Known {
+        appended: i64,
+        /// The most elements that a read of the session saw, and the greatest length that one returned.
+        elements: i64,
+        length: i64,
+    }
+    if steps.context.model != Model::Log {
+        return true;
+    }
+    let your_writes = guarantees.contains(&Guarantee::ReadYourWrites);
+    let monotonic = guarantees.contains(&Guarantee::MonotonicReads);
+    let mut sessions: ByNumber<_, Known> = ByNumber::default();
+    steps.all.iter().enumerate().all(|(at, step)| {
+        let known = sessions.entry((step.session, step.key)).or_default();
+        if step.writes {
+            known.appended += 1;
+            return true;
+        }
+        if !steps.is_opaque(step) {
+            known.elements = known.elements.max(seen.by(at).len() as i64);
+            return !monotonic || steps.context.elements(step.read).len() as i64 >= known.length;
+        }
+        let Some(length) = step.read.as_int() else {
+            return true;
+        };
+        known.length = known.length.max(length);
+        (!your_writes || length >= known.appended)
+            && (!monotonic || length >= known.length.max(known.elements))
+    })
+}
+
+/// The *past* of each session on each key: the adds that it made, or those that it read, in the order in which it came
+/// to know them.
+struct Pasts {
+    adds: Vec<u32>,
+    /// For each step, where its past begins in `adds` and where it ends before the step.
+    ranges: Vec<(usize, usize)>,
+    /// For each step, the number of its past, and the last read of the key by its session before it.
+    numbers: Vec<usize>,
+    previous_reads: Vec<Option<usize>>,
+}
+
+impl Pasts {
+    fn of(steps: &Steps, seen: &Seen, are_of_reads: bool) -> Pasts {
+        let count = steps.all.len();
+        let mut known = ByNumber::default();
+        let numbers = steps.all.iter();
+        let numbers = numbers.map(|step| number(&mut known, (step.session, step.key)));
+        let numbers: Vec<usize> = numbers.collect();
+        let mut grouped: Vec<usize> = (0..count).collect();
+        grouped.order_by(|&at| numbers[at]);
+        let mut adds = Vec::new();
+        let mut ranges = vec![(0, 0); count];
+        let mut previous_reads = vec![None; count];
+        let mut last_past = vec![usize::MAX; count];
+        for group in grouped.chunk_by(|&one, &other| numbers[one] == numbers[other]) {
+            let (start, past, mut last_read) = (adds.len(), numbers[group[0]], None);
+            for &at in group {
+                let step = &steps.all[at];
+                ranges[at] = (start, adds.len());
+                previous_reads[at] = last_read;
+                if step.reads && !steps.is_opaque(step) {
+                    last_read = Some(at);
+                }
+                if are_of_reads {
+                    let is_new = |&&add: &&u32| {
+                        std::mem::replace(&mut last_past[add as usize], past) != past
+                    };
+                    adds.extend(seen.by(at).iter().filter(is_new));
+                } else if step.writes && step.writers_of_written == 1 {
+                    adds.push(at as u32);
+                }
+            }
+        }
+        Pasts {
+            adds,
+            ranges,
+            numbers,
+            previous_reads,
         }
     }
-    let is_in_order = steps.context.model == Model::Log && guarantee.is_of_writes();
-    let mut seen_by = vec![None; steps.all.len()];
-    // For each past, the read that looked at it last, and how far.
-    let mut looked = vec![(None, 0); pasts.len()];
-    let mut reads = (0..steps.all.len()).filter(|&at| steps.all[at].reads);
-    reads.all(|read| {
-        if !is_in_order {
-            seen[read].iter().for_each(|&add| seen_by[add] = Some(read));
+}
+
+/// Where each add stands in the read that is being checked.
+struct Positions {
+    read: usize,
+    /// For each add, the last read that saw it, and its position there.
+    of: Vec<(usize, usize)>,
+}
+
+impl Positions {
+    fn load(&mut self, read: usize, adds: &[u32]) {
+        self.read = read;
+        for (position, &add) in adds.iter().enumerate() {
+            self.of[add as usize] = (read, position);
         }
-        let has_past = |&step: &usize| {
-            let (past, length) = owed[step];
-            let from = match looked[past] {
-                (by, far) if by == Some(read) => far,
-                _ => 0,
-            };
-            let to = length.max(from);
-            looked[past] = (Some(read), to);
-            let has_all = pasts[past][from..to]
-                .iter()
-                .all(|&add| seen_by[add] == Some(read));
-            seen_by[step] = Some(read);
-            has_all
-        };
-        match guarantee.is_of_writes() {
-            true => seen[read].iter().all(has_past),
-            false => [read].iter().all(has_past),
+    }
+
+    fn get(&self, add: u32) -> Option<usize> {
+        let (read, position) = self.of[add as usize];
+        (read == self.read).then_some(position)
+    }
+
+    /// Whether the read has all these adds before position `end`.
+    fn has_before(&self, adds: &[u32], end: usize) -> bool {
+        let is_before = |&add: &u32| self.get(add).is_some_and(|position| position < end);
+        adds.iter().all(is_before)
+    }
+
+    /// Whether the read has all these adds, and if `in_order` in their order.
+    fn has(&self, adds: &[u32], in_order: bool) -> bool {
+        self.has_before(adds, usize::MAX)
+            && (!in_order || adds.iter().map(|&add| self.get(add)).is_sorted())
+    }
+}
+
+/// Checks each key by itself. The past of a session is owed to its own reads, or to all reads that see its next write.
+fn keeps(steps: &Steps, seen: &Seen, guarantee: Guarantee, budget: &Budget) -> Option<bool> {
+    use Guarantee::{MonotonicReads, WritesFollowReads};
+    budget.spend(steps.all.len())?;
+    let are_of_reads = matches!(guarantee, MonotonicReads | WritesFollowReads);
+    let pasts = Pasts::of(steps, seen, are_of_reads);
+    let is_log = steps.context.model == Model::Log;
+    let mut positions = Positions {
+        read: 0,
+        of: vec![(usize::MAX, 0); steps.all.len()],
+    };
+    // For each past, the last read that was checked against it, and how far.
+    let mut checked = vec![(usize::MAX, 0); steps.all.len()];
+    let mut settled_for = vec![usize::MAX; steps.all.len()];
+    for &read in &seen.reads {
+        let adds = seen.by(read);
+        positions.load(read, adds);
+        budget.spend(adds.len() / ELEMENTS_PER_WORK)?;
+        if !guarantee.is_of_writes() {
+            let (start, end) = pasts.ranges[read];
+            let previous = pasts.previous_reads[read].filter(|_| is_log && are_of_reads);
+            let keeps_order = previous.is_none_or(|before| positions.has(seen.by(before), true));
+            if !keeps_order || !positions.has(&pasts.adds[start..end], false) {
+                return Some(false);
+            }
+            continue;
         }
-    })
+        if guarantee == WritesFollowReads {
+            // The adds of a smaller read that this read contains need no check here: that read is checked for their
+            // pasts. Without this, every read would be compared with every session that ever wrote.
+            let size = |&read: &usize| (seen.by(read).len(), read);
+            let earlier = adds.iter();
+            let earlier = earlier.filter_map(|&add| pasts.previous_reads[add as usize]);
+            let base = earlier
+                .filter(|base| size(base) < size(&read))
+                .max_by_key(size);
+            let base = base.map_or(&[][..], |base| seen.by(base));
+            if positions.has(base, is_log) {
+                base.iter()
+                    .for_each(|&add| settled_for[add as usize] = read);
+            }
+        }
+        for (position, &add) in adds.iter().enumerate() {
+            let add = add as usize;
+            if settled_for[add] == read {
+                continue;
+            }
+            let (start, end) = pasts.ranges[add];
+            let (last_read, done) = &mut checked[pasts.numbers[add]];
+            if *last_read != read {
+                (*last_read, *done) = (read, start);
+            }
+            let owed = &pasts.adds[end.min(*done)..end];
+            *done = end.max(*done);
+            budget.spend(owed.len() / ELEMENTS_PER_WORK)?;
+            if !positions.has_before(owed, if is_log { position } else { usize::MAX }) {
+                return Some(false);
+            }
+        }
+    }
+    Some(true)
 }
 
 /// The reads of a key must contain each other. Then each stands between the adds that it has and those that it lacks, and
 /// all that is left to ask is whether the sessions agree with that.
-fn is_sequential(steps: &Steps, seen: &[Vec<usize>]) -> bool {
+fn is_sequential(steps: &Steps, seen: &Seen) -> bool {
     let is_log = steps.context.model == Model::Log;
-    let previous = steps.previous().into_iter().enumerate();
-    let mut edges: Vec<(usize, usize)> = previous
-        .filter_map(|(at, before)| Some((before?, at)))
-        .collect();
-    let mut reads: Vec<usize> = (0..steps.all.len())
-        .filter(|&at| steps.all[at].reads)
-        .collect();
-    reads.order_by(|&read| seen[read].len());
-    let mut nodes = steps.all.len();
+    let mut graph = Graph::new(steps.all.len());
+    for (at, before) in steps.previous().into_iter().enumerate() {
+        if let Some(before) = before {
+            graph.add_edge(before, at);
+        }
+    }
+    let mut reads = seen.reads.clone();
+    reads.order_by(|&read| seen.by(read).len());
     // For each key what was read of it so far, and the nodes at which that state begins and ends.
-    let mut states: Vec<Option<(&[usize], usize, usize)>> = vec![None; steps.keys];
-    let mut is_seen = vec![false; nodes];
+    let mut states: Vec<Option<(&[u32], usize, usize)>> = vec![None; steps.keys];
+    let mut is_seen = vec![false; steps.all.len()];
     for read in reads {
-        let (found, state) = (&seen[read], &mut states[steps.all[read].key]);
+        let (found, state) = (seen.by(read), &mut states[steps.all[read].key]);
         let before = state.map_or(&[][..], |(before, ..)| before);
-        let new: Vec<usize> = found.iter().copied().filter(|&add| !is_seen[add]).collect();
+        let new = found.iter().map(|&add| add as usize);
+        let new: Vec<usize> = new.filter(|&add| !is_seen[add]).collect();
         if before.len() + new.len() != found.len() || (is_log && !found.starts_with(before)) {
             return false;
         }
         let (begins, ends) = match *state {
             Some((_, begins, ends)) if new.is_empty() => (begins, ends),
-            _ => {
-                nodes += 2;
-                (nodes - 2, nodes - 1)
-            }
+            _ => (graph.add_node(), graph.add_node()),
         };
         for &add in &new {
             is_seen[add] = true;
-            edges.extend(state.map(|(.., ended)| (ended, add)));
-            edges.push((add, begins));
+            if let Some((.., ended)) = *state {
+                graph.add_edge(ended, add);
+            }
+            graph.add_edge(add, begins);
         }
-        edges.extend(
-            new.windows(2)
-                .filter(|_| is_log)
-                .map(|two| (two[0], two[1])),
-        );
-        edges.extend([(begins, read), (read, ends)]);
+        for two in new.windows(2).filter(|_| is_log) {
+            graph.add_edge(two[0], two[1]);
+        }
+        graph.add_edge(begins, read);
+        graph.add_edge(read, ends);
         *state = Some((found, begins, ends));
     }
     for (at, add) in steps.all.iter().enumerate() {
-        if add.writes && add.writers_of_written == 1 && !is_seen[at] {
-            edges.extend(states[add.key].map(|(.., ended)| (ended, at)));
+        let is_unseen = add.writes && add.writers_of_written == 1 && !is_seen[at];
+        if let Some((.., ended)) = states[add.key].filter(|_| is_unseen) {
+            graph.add_edge(ended, at);
         }
     }
-    sorted(nodes, &edges).is_some()
+    graph.is_acyclic()
 }

@@ -1,24 +1,87 @@
-//! What must come before what.
+//! A directed graph of ordering constraints.
 
-/// The nodes from 0 up to `nodes` in an order in which each edge leads forward; `None` if there is a cycle (Kahn 1962).
-pub(super) fn sorted(nodes: usize, edges: &[(usize, usize)]) -> Option<Vec<usize>> {
-    // The edges that leave a node are a linked list.
-    let mut first = vec![None; nodes];
-    let mut next = Vec::with_capacity(edges.len());
-    let mut waits_for = vec![0_u32; nodes];
-    for (edge, &(from, to)) in edges.iter().enumerate() {
-        next.push(first[from].replace(edge));
-        waits_for[to] += 1;
-    }
-    let mut order: Vec<usize> = (0..nodes).filter(|&node| waits_for[node] == 0).collect();
-    for done in 0..nodes {
-        for edge in std::iter::successors(first[*order.get(done)?], |&edge| next[edge]) {
-            let to = edges[edge].1;
-            waits_for[to] -= 1;
-            if waits_for[to] == 0 {
-                order.push(to);
-            }
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+/// Nodes are numbered from 0. An edge leads from what must come first to what must come later.
+pub(super) struct Graph {
+    nodes: usize,
+    edges: Vec<(u32, u32)>,
+}
+
+impl Graph {
+    pub fn new(nodes: usize) -> Graph {
+        Graph {
+            nodes,
+            edges: Vec::new(),
         }
     }
-    Some(order)
+
+    pub fn nodes(&self) -> usize {
+        self.nodes
+    }
+
+    pub fn edges(&self) -> usize {
+        self.edges.len()
+    }
+
+    pub fn add_node(&mut self) -> usize {
+        self.nodes += 1;
+        u32::try_from(self.nodes).expect("a history in memory has fewer nodes");
+        self.nodes - 1
+    }
+
+    pub fn add_edge(&mut self, from: usize, to: usize) {
+        self.edges.push((from as u32, to as u32));
+    }
+
+    /// Removes duplicates among all edges but the first `kept`.
+    pub fn dedup_after(&mut self, kept: usize) {
+        let mut later = self.edges.split_off(kept);
+        later.sort_unstable();
+        later.dedup();
+        self.edges.append(&mut later);
+    }
+
+    pub fn is_acyclic(&self) -> bool {
+        self.sorted(|_| false).is_some()
+    }
+
+    /// A topological order (Kahn 1962); `None` if there is a cycle. Deferred nodes are taken only when no other node is
+    /// ready, the lowest number first.
+    pub fn sorted(&self, is_deferred: impl Fn(usize) -> bool) -> Option<Vec<u32>> {
+        // The successors of `node` are `successors[starts[node]..starts[node + 1]]`.
+        let mut starts = vec![0_u32; self.nodes + 1];
+        let mut in_degree = vec![0_u32; self.nodes];
+        for &(from, to) in &self.edges {
+            starts[from as usize] += 1;
+            in_degree[to as usize] += 1;
+        }
+        for node in 0..self.nodes {
+            starts[node + 1] += starts[node];
+        }
+        let mut successors = vec![0; self.edges.len()];
+        for &(from, to) in &self.edges {
+            starts[from as usize] -= 1;
+            successors[starts[from as usize] as usize] = to;
+        }
+        let roots = (0..self.nodes as u32).filter(|&node| in_degree[node as usize] == 0);
+        let (deferred, mut ready): (Vec<u32>, Vec<u32>) =
+            roots.partition(|&node| is_deferred(node as usize));
+        let mut deferred: BinaryHeap<_> = deferred.into_iter().map(Reverse).collect();
+        let mut order = Vec::with_capacity(self.nodes);
+        while let Some(node) = ready.pop().or_else(|| Some(deferred.pop()?.0)) {
+            order.push(node);
+            let (from, to) = (starts[node as usize], starts[node as usize + 1]);
+            for &next in &successors[from as usize..to as usize] {
+                in_degree[next as usize] -= 1;
+                match in_degree[next as usize] {
+                    0 if is_deferred(next as usize) => deferred.push(Reverse(next)),
+                    0 => ready.push(next),
+                    _ => {}
+                }
+            }
+        }
+        (order.len() == self.nodes).then_some(order)
+    }
 }

@@ -4,7 +4,10 @@
 //! Each file only decides whether some steps can be explained. Where they cannot, steps are left out as long as that
 //! stays so, and the few that remain are shown.
 
+mod budget;
+mod causal;
 mod collections;
+mod comparisons;
 mod graph;
 mod registers;
 mod search;
@@ -12,7 +15,8 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
-use std::cell::Cell;
+use std::cell::OnceCell;
+use std::time::Instant;
 
 use paxosctl_text::count;
 use serde::{Deserialize, Serialize};
@@ -22,10 +26,12 @@ use super::context::Context;
 use super::findings::{Findings, Verdict};
 use super::linearizable;
 use super::workload::Model;
+use budget::{Budget, halfway};
+use causal::Scan;
 use steps::Steps;
 
-/// How many steps may be looked at to decide one property, and again to make its violation small.
-const MOST_WORK: usize = 300_000_000;
+/// A history of at most this many steps is tested for linearizability even after the deadline.
+const SHORT: usize = 10_000;
 
 /// What a system may promise to each session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,9 +90,9 @@ impl Guarantee {
     fn untried(self) -> &'static str {
         match self {
             Guarantee::ReadYourWrites => "no session read where it had written",
-            Guarantee::MonotonicReads => "no session read the same twice",
-            Guarantee::MonotonicWrites => "no session wrote twice",
-            Guarantee::WritesFollowReads => "no session wrote after a read",
+            Guarantee::MonotonicReads => "no session read a written key twice",
+            Guarantee::MonotonicWrites => "no read tested the order of a session's writes",
+            Guarantee::WritesFollowReads => "no read tested a write that followed a read",
         }
     }
 
@@ -118,142 +124,181 @@ impl SessionOrder {
 /// What steps are to fit.
 #[derive(Debug, Clone, Copy)]
 enum Demand<'a> {
-    /// The last of these guarantees, given the others.
+    /// All these guarantees at once.
     Guarantees(&'a [Guarantee]),
     Sequential,
 }
 
-/// Work that may still be done. It is counted, not timed, so that a busy machine changes no verdict.
-struct Budget(Cell<usize>);
-
-impl Budget {
-    fn new() -> Budget {
-        Budget(Cell::new(MOST_WORK))
-    }
-
-    /// `None` when it is used up.
-    fn spend(&self, work: usize) -> Option<()> {
-        self.0.set(self.0.get().saturating_sub(work));
-        (self.0.get() > 0).then_some(())
-    }
-}
-
 /// One result for each guarantee that is claimed, or one for `sequential`.
 pub(super) fn checks(context: &Context, order: SessionOrder) -> Vec<Checked> {
-    let steps = Steps::of(context);
-    let reads = steps.all.iter().filter(|step| step.reads && step.is_sure);
-    let reads = reads.count() as u64;
-    let counted = |found| Checked::new(found, reads);
+    let mut checker = Checker {
+        steps: Steps::of(context),
+        is_linearizable: OnceCell::new(),
+        holds_all: false,
+    };
     let guarantees = match &order {
         SessionOrder::Only(guarantee) => std::slice::from_ref(guarantee),
         SessionOrder::Session => &Guarantee::ALL,
-        SessionOrder::Sequential => {
-            let broken = "no order of all operations has those of each session in their order";
-            return vec![counted(check(
-                &steps,
-                order.word(),
-                Demand::Sequential,
-                broken,
-            ))];
-        }
+        SessionOrder::Sequential => return vec![checker.sequential()],
     };
-    let mut checks: Vec<Findings> = Vec::new();
+    if order == SessionOrder::Session {
+        // What keeps all four guarantees keeps any of them, so a sound history is decided once.
+        let budget = checker.first_budget();
+        let demand = Demand::Guarantees(guarantees);
+        let fits = fits(&checker.steps, demand, &budget);
+        checker.holds_all = fits.unwrap_or_else(|| checker.is_linearizable());
+    }
+    let mut checks = Vec::new();
     // Some histories keep each guarantee, and not all at once. So each is judged together with those that held.
     let mut held = Vec::new();
     for &guarantee in guarantees {
         held.push(guarantee);
-        let found = check_guarantee(&steps, &held, order);
+        let found = checker.guarantee(&held, order);
         if found.verdict() == Verdict::Violated {
             held.pop();
         }
         checks.push(found);
     }
     if checks.iter().all(|found| !found.is_judged) {
-        let first = &mut checks[0];
-        first.is_judged = true;
-        first.undecided(guarantees[0].untried().to_owned());
+        let first = guarantees[0];
+        checks[0] = Checked::or_undecided(Findings::new(first.word()), 0, first.untried());
     }
-    checks.into_iter().map(counted).collect()
+    checks
 }
 
-/// Judges the last of these guarantees.
-fn check_guarantee(steps: &Steps, held: &[Guarantee], order: SessionOrder) -> Findings {
-    let guarantee = held[held.len() - 1];
-    let judge = |all| {
-        check(
-            steps,
-            guarantee.word(),
-            Demand::Guarantees(all),
-            guarantee.broken(),
+/// The steps of a history, and the results that the checks of its guarantees share.
+struct Checker<'a> {
+    steps: Steps<'a>,
+    is_linearizable: OnceCell<bool>,
+    /// Whether all four guarantees are already known to hold.
+    holds_all: bool,
+}
+
+impl Checker<'_> {
+    fn sequential(&self) -> Checked {
+        let broken = "no order of all operations has those of each session in their order";
+        let found = self.check(SessionOrder::Sequential.word(), Demand::Sequential, broken);
+        let untried = "no session read a written key after another operation";
+        Checked::or_undecided(found, comparisons::sequential(&self.steps), untried)
+    }
+
+    /// Judges the last of these guarantees.
+    fn guarantee(&self, held: &[Guarantee], order: SessionOrder) -> Checked {
+        let guarantee = held[held.len() - 1];
+        let is_register = self.steps.context.model == Model::Register;
+        // In sets and logs the guarantees are independent of each other.
+        let together = if is_register { held } else { &[guarantee] };
+        let demand = Demand::Guarantees(together);
+        let found = self.check(guarantee.word(), demand, guarantee.broken());
+        let comparisons = comparisons::guarantee(&self.steps, guarantee);
+        let counted = |found| Checked::or_skipped(found, comparisons, guarantee.untried());
+        // A read of a register shows one write. That another one is missing, only a second read shows.
+        let needs_two_reads =
+            is_register && guarantee.is_of_writes() && !held.contains(&Guarantee::MonotonicReads);
+        if found.verdict() != Verdict::Holds || comparisons == 0 || !needs_two_reads {
+            return counted(found);
+        }
+        if order == SessionOrder::Session {
+            return Checked::skipped(guarantee.word(), "monotonic-reads tells what is wrong");
+        }
+        let both = [Guarantee::MonotonicReads, guarantee];
+        let doubt = "either this or monotonic-reads does not hold; reads of a set or a log would tell which";
+        let mut found = self.check(guarantee.word(), Demand::Guarantees(&both), doubt);
+        if let Some(violation) = found.violations.pop() {
+            found.undecided(violation.message);
+        }
+        counted(found)
+    }
+
+    fn check(&self, property: &'static str, demand: Demand, broken: &str) -> Findings {
+        let steps = &self.steps;
+        let mut findings = Findings::new(property);
+        match self.decide(demand) {
+            Some(false) => findings.violate(|| smallest(steps, demand).violation(broken)),
+            Some(true) if !steps.all.iter().any(|step| step.reads && step.is_sure) => {
+                findings.undecided("no session read anything".to_owned());
+            }
+            Some(true) if steps.sessions == steps.all.len() => {
+                findings.undecided("no session did more than one operation".to_owned());
+            }
+            Some(true) => {}
+            None => findings.undecided(self.why_undecided()),
+        }
+        let operations = count(steps.all.len() as u64, "operation");
+        findings.finish(format!(
+            "{operations} in {}",
+            count(steps.sessions as u64, "session")
+        ))
+    }
+
+    /// Tries the default amount of work, then linearizability, then half of the time left until the deadline: the other
+    /// half is for the guarantees that follow.
+    fn decide(&self, demand: Demand) -> Option<bool> {
+        if self.holds_all {
+            return Some(true);
+        }
+        let budget = self.first_budget();
+        let first = fits(&self.steps, demand, &budget);
+        let decided = first.or_else(|| self.is_linearizable().then_some(true));
+        decided.or_else(|| {
+            let deadline = self.steps.context.deadline();
+            let deadline = deadline.filter(|_| budget.is_exhausted())?;
+            fits(&self.steps, demand, &Budget::until(halfway(deadline)))
+        })
+    }
+
+    /// The search among repeated values may never end, so it leaves half of the time to linearizability.
+    fn first_budget(&self) -> Budget {
+        let deadline = self.steps.context.deadline();
+        match self.steps.has_repeated_values() {
+            true => Budget::new(deadline.map(halfway)),
+            false => Budget::new(deadline),
+        }
+    }
+
+    /// What is linearizable keeps all that is judged here, and that is often easier to decide.
+    fn is_linearizable(&self) -> bool {
+        *self.is_linearizable.get_or_init(|| {
+            let context = self.steps.context;
+            let is_late = |deadline| Instant::now() >= deadline;
+            let is_late = self.steps.all.len() > SHORT && context.deadline().is_some_and(is_late);
+            // The search has no model of a set.
+            if is_late || context.model == Model::Set {
+                return false;
+            }
+            let mut findings = Findings::new("");
+            linearizable::search(context, &mut findings);
+            findings.is_silent()
+        })
+    }
+
+    fn why_undecided(&self) -> String {
+        let (steps, context) = (&self.steps, self.steps.context);
+        if let Some(read) = steps.all.iter().find(|step| steps.is_opaque(step)) {
+            let read = context.told_at(read.place);
+            return format!("a read does not show which elements it saw: {read}");
+        }
+        let limit = match context.deadline() {
+            Some(_) => " within the time budget",
+            None => "",
+        };
+        format!(
+            "it could not be decided{limit}: that is easier where no value is written twice, and in a shorter history"
         )
-    };
-    let found = judge(held);
-    if found.verdict() != Verdict::Holds {
-        return found;
     }
-    if !steps.put_to_the_test(guarantee) {
-        return found.not_judged(guarantee.untried());
-    }
-    // A read of a register shows one write. That another one is missing, only a second read shows.
-    let needs_two_reads = steps.context.model == Model::Register && guarantee.is_of_writes();
-    if !needs_two_reads || held.contains(&Guarantee::MonotonicReads) {
-        return found;
-    }
-    if order == SessionOrder::Session {
-        return found.not_judged("monotonic-reads tells what is wrong");
-    }
-    let both = [Guarantee::MonotonicReads, guarantee];
-    let doubt =
-        "either this or monotonic-reads does not hold; reads of a set or a log would tell which";
-    let mut found = check(steps, guarantee.word(), Demand::Guarantees(&both), doubt);
-    if let Some(violation) = found.violations.pop() {
-        found.undecided(violation.message);
-    }
-    found
-}
-
-fn check(steps: &Steps, property: &'static str, demand: Demand, broken: &str) -> Findings {
-    let mut findings = Findings::new(property);
-    match fits(steps, demand, &Budget::new()) {
-        Some(false) => findings.violate(|| smallest(steps, demand).violation(broken)),
-        Some(true) if !steps.all.iter().any(|step| step.reads && step.is_sure) => {
-            findings.undecided("no session read anything".to_owned());
-        }
-        Some(true) if steps.sessions == steps.all.len() => {
-            findings.undecided("no session did more than one operation".to_owned());
-        }
-        Some(true) => {}
-        None if is_linearizable(steps.context) => {}
-        None => findings.undecided(
-            "it could not be decided: that is easier where no value is written twice, and with fewer sessions"
-                .to_owned(),
-        ),
-    }
-    let operations = count(steps.all.len() as u64, "operation");
-    findings.finish(format!(
-        "{operations} in {}",
-        count(steps.sessions as u64, "session")
-    ))
 }
 
 /// Whether the steps can be explained; `None` if that is not known.
 fn fits(steps: &Steps, demand: Demand, budget: &Budget) -> Option<bool> {
     match steps.context.model {
-        Model::Register => registers::fit(steps, demand, budget),
+        Model::Register => registers::fit(steps, demand, Scan::DEFAULT, budget),
         _ => collections::fit(steps, demand, budget),
     }
 }
 
-/// What is linearizable keeps all that is judged here, and that is often easier to decide.
-fn is_linearizable(context: &Context) -> bool {
-    let mut findings = Findings::new("");
-    linearizable::search(context, &mut findings);
-    findings.is_silent()
-}
-
 /// Leaves out ever shorter runs of steps that do not fit, as long as the rest does not fit either.
 fn smallest<'a>(steps: &Steps<'a>, demand: Demand) -> Steps<'a> {
-    let budget = Budget::new();
+    let budget = Budget::new(steps.context.deadline());
     let mut least = steps.clone();
     let mut length = least.all.len();
     while length > 1 {

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Budget;
+use super::budget::Budget;
 use super::registers::Sources;
 use super::steps::Steps;
 use crate::OrderBy;

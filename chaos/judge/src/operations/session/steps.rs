@@ -1,12 +1,10 @@
 //! The operations that may have happened, each with its session: all of a history, or some of them.
 
-use std::collections::HashSet;
 use std::hash::Hash;
 use std::ops::Range;
 
 use paxosctl_text::{self as text, plain};
 
-use super::Guarantee;
 use crate::numbers::ByNumber;
 use crate::operations::context::Context;
 use crate::operations::findings::Violation;
@@ -54,10 +52,8 @@ pub(super) fn number<K: Hash + Eq>(known: &mut ByNumber<K, usize>, thing: K) -> 
 impl<'a> Steps<'a> {
     pub fn of(context: &'a Context<'a>) -> Steps<'a> {
         let history = context.history;
-        // Those belong to no session: they are asked of all servers, several at a time.
-        let is_last_read = |one: &Operation| !context.may_end_stale() && context.is_last(one);
         let counts = |one: &Operation| match one.function {
-            Function::Read => one.is_ok() && !is_last_read(one),
+            Function::Read => one.is_ok(),
             _ => one.outcome != Outcome::Fail,
         };
         let operations = (0..)
@@ -140,24 +136,18 @@ impl<'a> Steps<'a> {
             .collect()
     }
 
-    /// Whether some session did two things that the guarantee speaks of.
-    pub fn put_to_the_test(&self, guarantee: Guarantee) -> bool {
-        let mut begun = HashSet::new();
-        self.all.iter().any(|step| {
-            let (is_first, is_second) = match guarantee {
-                Guarantee::ReadYourWrites => (step.writes, step.reads),
-                Guarantee::MonotonicReads => (step.reads, step.reads),
-                Guarantee::MonotonicWrites => (step.writes, step.writes),
-                Guarantee::WritesFollowReads => (step.reads, step.writes),
-            };
-            let of = (
-                step.session,
-                (!guarantee.is_of_writes()).then_some(step.key),
-            );
-            let follows = is_second && begun.contains(&of);
-            begun.extend(is_first.then_some(of));
-            follows
-        })
+    /// Whether the step read a set or a log and got something else than its elements, such as a length.
+    pub fn is_opaque(&self, step: &Step) -> bool {
+        step.reads
+            && self.context.model != Model::Register
+            && !step.read.is_nothing()
+            && self.context.history.values.list(step.read).is_none()
+    }
+
+    /// Whether some value is written twice to one key, so that a read does not identify the write that it saw.
+    pub fn has_repeated_values(&self) -> bool {
+        let mut writes = self.all.iter().filter(|step| step.writes);
+        writes.any(|write| write.writers_of_written > 1)
     }
 
     /// These steps as a violation, with a line for each session.
@@ -184,7 +174,7 @@ impl<'a> Steps<'a> {
         let context = self.context;
         let operation = context.operation(step.place);
         let mut words = context.words(operation);
-        if step.reads && context.model != Model::Register {
+        if step.reads && context.model != Model::Register && !self.is_opaque(step) {
             let adds = others
                 .iter()
                 .filter(|add| add.writes && add.key == step.key);

@@ -1,5 +1,7 @@
 //! Histories with a known truth: written out, judged by trying every order, or made by replicas that lag.
 
+mod reference;
+
 use std::collections::BTreeMap;
 
 use rand::seq::SliceRandom;
@@ -14,9 +16,16 @@ use crate::operations::{End, Function, Outcome};
 /// Session, what it does, key, value, and whether it surely happened.
 type Op = (u32, Function, u32, Json, bool);
 
-fn judged(model: Model, order: SessionOrder, ops: &[Op]) -> Vec<Findings> {
+const END: End = End {
+    last_reads_us: NEVER,
+    is_complete: true,
+    servers: 3,
+    running: 3,
+};
+
+fn history(ops: &[Op]) -> History {
     let mut history = History::default();
-    for client in 0..20 {
+    for client in 0..=ops.iter().map(|op| op.0).max().unwrap_or(0) {
         history.clients.push(format!("c{client}"));
         history.processes.push(Process { client, number: 0 });
     }
@@ -37,14 +46,11 @@ fn judged(model: Model, order: SessionOrder, ops: &[Op]) -> Vec<Findings> {
             },
         });
     }
-    let end = End {
-        last_reads_us: NEVER,
-        is_complete: true,
-        servers: 3,
-        running: 3,
-    };
-    let checked = checks(&Context::new(&history, model, false, end), order);
-    checked.into_iter().map(Checked::into_findings).collect()
+    history
+}
+
+fn judged(model: Model, order: SessionOrder, ops: &[Op]) -> Vec<Checked> {
+    checks(&Context::new(&history(ops), model, false, END), order)
 }
 
 fn violated(model: Model, order: SessionOrder, ops: &[Op]) -> String {
@@ -101,6 +107,12 @@ fn each_guarantee_is_told_from_the_others() {
         (Set, "w0=1 w0=2? | r0=[2]", "monotonic-writes"),
         (Set, "w0=1 | r0=[1] w0=2 | r0=[2]", "writes-follow-reads"),
         (Set, "w0=1 r0=[1] | w0=2 r0=[2]", ""),
+        (Log, "w0=1 | w0=2 | r0=[1,2] r0=[2,1]", "monotonic-reads"),
+        (Log, "w0=1 | w0=2 | r0=[2] r0=[1,2]", ""),
+        (Log, "w0=1 w0=2 r0=1", "read-your-writes"),
+        (Log, "w0=1 | w0=2 | r0=2 r0=1", "monotonic-reads"),
+        (Log, "w0=1 | w0=2 | r0=[1,2] r0=1", "monotonic-reads"),
+        (Log, "w0=1 | w0=2 | r0=2 r0=[1]", "monotonic-reads"),
         (Log, "w0=1 w0=2 | r0=[2,1]", "monotonic-writes"),
         (Log, "w0=1 | r0=[1] w0=2 | r0=[2,1]", "writes-follow-reads"),
     ] {
@@ -131,12 +143,98 @@ fn each_guarantee_is_told_from_the_others() {
 
 #[test]
 fn what_shows_nothing_is_undecided() {
-    for text in ["w0=1 w0=2", "w0=1 | r0=1", "w0=1? r0=null"] {
+    for text in [
+        "w0=1 w0=2",
+        "w0=1 | r0=1",
+        "w0=1? r0=null",
+        "r0=null r0=null",
+        "w1=1 r0=null r0=null",
+        "w0=1 w0=2 | r0=2",
+    ] {
         for order in [SessionOrder::Session, SessionOrder::Sequential] {
             let found = judged(Model::Register, order, &script(Model::Register, text));
             assert_eq!(found[0].verdict(), Verdict::Undecided, "{text}");
         }
     }
+}
+
+#[test]
+fn only_constrained_reads_count_as_comparisons() {
+    use Model::{Register, Set};
+    for (model, text, counts) in [
+        (Register, "w0=1 r0=1 r1=null", [1, 0, 0, 0]),
+        (Register, "w0=1 | r0=null r0=null r0=1 r0=1", [0, 2, 0, 0]),
+        (Register, "w0=1 w1=2 | r1=2 r0=1", [0, 0, 1, 0]),
+        (Register, "w0=1 | r0=1 w1=2 | r1=2 r0=1", [0, 0, 0, 1]),
+        (Register, "w0=1 | r0=null w1=2 | r1=2 r0=1", [0, 0, 0, 0]),
+        (Set, "w0=1 w0=2 | r0=[1] | r0=[1,2]", [0, 0, 1, 0]),
+        (Set, "w0=1 | r0=[1] w0=2 | r0=[1,2] r0=[1,2]", [0, 1, 0, 2]),
+    ] {
+        let found = judged(model, SessionOrder::Session, &script(model, text));
+        let found: Vec<u64> = found.iter().map(Checked::comparisons).collect();
+        assert_eq!(found, counts, "{text}");
+    }
+}
+
+#[test]
+fn the_length_of_a_log_is_not_taken_for_an_empty_log() {
+    let verdict = |text: &str| {
+        let ops = script(Model::Log, text);
+        judged(Model::Log, SessionOrder::Session, &ops)[0].verdict()
+    };
+    assert_eq!(verdict("w0=1 r0=1"), Verdict::Holds);
+    // The length is stale, and does not show which appends it counts.
+    let writes: String = (2..20).map(|value| format!("w0={value} ")).collect();
+    assert_eq!(
+        verdict(&format!("{writes} | w0=1 r0=1")),
+        Verdict::Undecided
+    );
+}
+
+#[test]
+fn final_reads_count_for_their_session() {
+    let ops = script(Model::Register, "w0=2? | w0=1 r0=1 r0=2 r0=1");
+    let history = history(&ops);
+    let end = End {
+        last_reads_us: history.operations[4].called_us,
+        ..END
+    };
+    let context = Context::new(&history, Model::Register, false, end);
+    for order in [SessionOrder::Session, SessionOrder::Sequential] {
+        let found = checks(&context, order);
+        let is_violated = |check: &Checked| check.verdict() == Verdict::Violated;
+        assert!(found.iter().any(is_violated), "{found:?}");
+    }
+}
+
+/// Sessions that each read the last but one write, write twice, and end with an indeterminate write.
+fn short_sessions(sessions: u32) -> Vec<Op> {
+    let session = |number: u32| {
+        let (read, first) = (json!((3 * number).checked_sub(3)), 3 * number);
+        let write = |nth: u32| (number, Function::Write, 0, json!(first + nth), nth < 2);
+        let read = || (number, Function::Read, 0, read.clone(), true);
+        [read(), read(), write(0), write(1), write(2)]
+    };
+    (0..sessions).flat_map(session).collect()
+}
+
+#[test]
+fn the_work_does_not_grow_with_the_number_of_sessions() {
+    let ops = short_sessions(10_000);
+    let found = judged(Model::Register, SessionOrder::Session, &ops);
+    let verdicts: Vec<Verdict> = found.iter().map(|check| check.verdict()).collect();
+    assert!(verdicts.contains(&Verdict::Holds), "{found:?}");
+    assert!(found.iter().all(|check| check.is_silent()), "{found:?}");
+}
+
+#[test]
+fn a_deadline_ends_the_search() {
+    let history = history(&short_sessions(40_000));
+    let mut context = Context::new(&history, Model::Register, false, END);
+    context.set_deadline(Instant::now());
+    let found = checks(&context, SessionOrder::Only(Guarantee::MonotonicWrites));
+    assert_eq!(found[0].verdict(), Verdict::Undecided, "{found:?}");
+    assert!(found[0].undecided[0].contains("time budget"), "{found:?}");
 }
 
 #[test]

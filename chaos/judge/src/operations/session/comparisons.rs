@@ -1,0 +1,109 @@
+//! Counts the reads that put a guarantee to the test: those that it constrains, given the rest of the history.
+
+use super::Guarantee;
+use super::steps::{Step, Steps};
+use crate::numbers::ByNumber;
+use crate::operations::workload::Model;
+
+/// How many reads could have violated this guarantee.
+pub(super) fn guarantee(steps: &Steps, guarantee: Guarantee) -> u64 {
+    let count = match guarantee {
+        Guarantee::ReadYourWrites => after_own_write(steps),
+        Guarantee::MonotonicReads => after_own_read(steps),
+        Guarantee::MonotonicWrites => of_dependent_writes(steps, |step| step.writes),
+        Guarantee::WritesFollowReads => of_dependent_writes(steps, |step| saw_write(steps, step)),
+    };
+    count as u64
+}
+
+/// How many reads could have violated sequential consistency. The first read of a session can be placed directly after
+/// any write, unless it is a `cas` or shows several writes.
+pub(super) fn sequential(steps: &Steps) -> u64 {
+    let writes = writes_by_key(steps);
+    let is_register = steps.context.model == Model::Register;
+    let mut has_begun = vec![false; steps.sessions];
+    let reads = steps.all.iter().filter(|step| {
+        let follows = std::mem::replace(&mut has_begun[step.session], true);
+        let shows_order = (!is_register || step.writes) && writes[step.key] > 1;
+        is_read(step) && writes[step.key] > 0 && (follows || shows_order)
+    });
+    reads.count() as u64
+}
+
+fn is_read(step: &Step) -> bool {
+    step.reads && step.is_sure
+}
+
+/// Whether the step read something else than the initial state.
+fn saw_write(steps: &Steps, step: &Step) -> bool {
+    is_read(step)
+        && match steps.context.model {
+            Model::Register => step.writers_of_read > 0,
+            _ if steps.is_opaque(step) => step.read.as_int() != Some(0),
+            _ => !steps.context.elements(step.read).is_empty(),
+        }
+}
+
+fn writes_by_key(steps: &Steps) -> Vec<usize> {
+    let mut writes = vec![0; steps.keys];
+    for step in &steps.all {
+        writes[step.key] += usize::from(step.writes);
+    }
+    writes
+}
+
+/// Reads of a key that their session wrote before.
+fn after_own_write(steps: &Steps) -> usize {
+    let mut has_written: ByNumber<_, bool> = ByNumber::default();
+    let reads = steps.all.iter().filter(|step| {
+        let has_written = has_written.entry((step.session, step.key)).or_default();
+        let is_tested = is_read(step) && *has_written;
+        *has_written |= step.writes;
+        is_tested
+    });
+    reads.count()
+}
+
+/// Reads of a key that their session read before, unless both reads found the initial state.
+fn after_own_read(steps: &Steps) -> usize {
+    let mut saw_before: ByNumber<_, bool> = ByNumber::default();
+    let reads = steps.all.iter().filter(|step| is_read(step));
+    let reads = reads.filter(|step| {
+        let sees = saw_write(steps, step);
+        let before = saw_before.insert((step.session, step.key), sees);
+        before.is_some_and(|saw| saw || sees)
+    });
+    reads.count()
+}
+
+/// Reads that test a *dependent* write: one that follows, in its session, a step that `is_dependency`. A read of a set
+/// or a log tests the dependent writes that it contains. A read of a register shows a single write, so it tests those
+/// that its session read before.
+fn of_dependent_writes(steps: &Steps, is_dependency: impl Fn(&Step) -> bool) -> usize {
+    let is_register = steps.context.model == Model::Register;
+    let mut has_dependency: ByNumber<_, bool> = ByNumber::default();
+    let mut dependent: ByNumber<_, ()> = ByNumber::default();
+    for step in &steps.all {
+        let scope = (step.session, if is_register { 0 } else { step.key });
+        let has_dependency = has_dependency.entry(scope).or_default();
+        if step.writes && *has_dependency {
+            dependent.insert((step.key, step.written), ());
+        }
+        *has_dependency |= is_dependency(step);
+    }
+    let writes = writes_by_key(steps);
+    let mut saw_dependent = vec![false; steps.sessions];
+    let reads = steps.all.iter().filter(|step| is_read(step));
+    let reads = reads.filter(|read| {
+        let is_dependent = |value| dependent.contains_key(&(read.key, value));
+        if !is_register {
+            let elements = steps.context.elements(read.read);
+            return elements.iter().copied().any(is_dependent);
+        }
+        let saw = &mut saw_dependent[read.session];
+        let is_tested = *saw && writes[read.key] > 0;
+        *saw = *saw || is_dependent(read.read);
+        is_tested
+    });
+    reads.count()
+}
