@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
 
@@ -10,6 +11,13 @@ use paxosctl_hosts::{Host, HostSpec, Network, Program, Rule, Table, What};
 use paxosctl_judge::linear::{Budget, ModelKind, Verdict, import, judge};
 
 const PATIENCE: Duration = Duration::from_secs(10);
+
+/// The `register` example, which `cargo test` builds. For a `[[bin]]` this would be `env!("CARGO_BIN_EXE_register")`.
+fn server_program() -> PathBuf {
+    let test = std::env::current_exe().expect("the path of this test");
+    let profile_dir = test.ancestors().nth(2).expect("target/PROFILE/deps/TEST");
+    profile_dir.join("examples/register")
+}
 
 fn address(number: u8) -> SocketAddrV4 {
     SocketAddrV4::new(Ipv4Addr::new(10, 0, 0, number + 1), 7000)
@@ -36,10 +44,7 @@ fn who_is_cut_off_serves_nobody_and_comes_back() {
         fs::create_dir(&dir).expect("a directory");
         let spec = HostSpec::new(&name, *address(number).ip(), &dir);
         let mut host = Host::start(&network, &spec).unwrap_or_else(|refused| panic!("{refused}"));
-        let mut argv = vec![
-            env!("CARGO_BIN_EXE_register").into(),
-            number.to_string().into(),
-        ];
+        let mut argv = vec![server_program().into(), number.to_string().into()];
         argv.extend((0..3).map(|number| address(number).to_string().into()));
         let words = File::create(dir.join("words")).expect("a file");
         let program = Program::new(argv, &dir, words).expect("a program");
