@@ -3,13 +3,12 @@
 //!
 //! A script stands in for etcd where the two are compared.
 
-mod support;
-
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use support::{Output, Place, finish, nothing_is_left, start_until, wait_until};
+use crate::harness::{Need, require};
+use crate::support::{Place, finish, nothing_is_left, start_until, wait_until};
 
 /// The JSON lines that a command printed.
 fn rows(stdout: &str) -> Vec<Value> {
@@ -31,7 +30,7 @@ fn nothing_stays(place: &Place) {
     assert!(!place.path().join(".paxosctl/bench").exists());
 }
 
-#[test]
+#[apply(slow!)]
 fn a_row_for_each_number_of_clients_and_nothing_is_left() {
     let place = Place::new();
     let output = place.run(&["bench", "--clients", "1,4", "--seconds", "1", "--json"]);
@@ -72,7 +71,7 @@ fn a_row_for_each_number_of_clients_and_nothing_is_left() {
     nothing_stays(&place);
 }
 
-#[test]
+#[apply(slow!)]
 fn many_clients_share_few_connections_with_many_messages_under_way() {
     let place = Place::new();
     let load = "--servers 1 --clients 40 --connections 3 --in-flight 8 --bytes 7 --seconds 1";
@@ -86,7 +85,7 @@ fn many_clients_share_few_connections_with_many_messages_under_way() {
     nothing_stays(&place);
 }
 
-#[test]
+#[apply(slow!)]
 fn the_gap_after_a_killed_leader_is_measured() {
     let place = Place::new();
     let arguments = [
@@ -111,7 +110,7 @@ fn the_gap_after_a_killed_leader_is_measured() {
     nothing_stays(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn both_directions_of_a_start_are_measured() {
     let place = Place::new();
     let output = place.run(&["bench", "startup", "--rounds", "2", "--json"]);
@@ -125,25 +124,12 @@ fn both_directions_of_a_start_are_measured() {
     nothing_stays(&place);
 }
 
-/// Where the machine refuses hosts, a test says so and is to pass, unless `PAXOSCTL_REQUIRE_SYSTEMS=1`.
-fn lets_no_hosts(output: &Output) -> bool {
-    let refused = output.code() == 3 && output.stderr.contains("lets no isolated hosts be made");
-    if refused {
-        let required = std::env::var("PAXOSCTL_REQUIRE_SYSTEMS");
-        assert!(required.as_deref() != Ok("1"), "{}", output.stderr);
-        eprintln!("skipped: {}", output.stderr);
-    }
-    refused
-}
-
-#[test]
+#[apply(slow!)]
 fn isolated_hosts_are_measured_beside_loopback() {
+    require(&[Need::Hosts]);
     let place = Place::new();
     let line = "bench network --rounds 1 --ms 300 --clients 2 --json";
     let output = place.run(&line.split(' ').collect::<Vec<_>>());
-    if lets_no_hosts(&output) {
-        return;
-    }
     output.expect_code(0);
     let rows = rows(&output.stdout);
     let over: Vec<&str> = rows.iter().filter_map(|row| row["over"].as_str()).collect();
@@ -165,13 +151,11 @@ fn isolated_hosts_are_measured_beside_loopback() {
     nothing_stays(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn disks_of_hosts_are_measured_beside_the_plain_directory() {
+    require(&[Need::Disks]);
     let place = Place::new();
     let output = place.run(&["bench", "disk", "--rounds", "1", "--json"]);
-    if lets_no_hosts(&output) {
-        return;
-    }
     output.expect_code(0);
     let rows = rows(&output.stdout);
     assert_eq!(rows.len(), 1);
@@ -181,7 +165,7 @@ fn disks_of_hosts_are_measured_beside_the_plain_directory() {
     nothing_stays(&place);
 }
 
-#[test]
+#[apply(slow!)]
 fn a_history_is_told_step_by_step() {
     let place = Place::new();
     let output = place.run(&["bench", "history", "--messages", "2k", "--json"]);
@@ -203,7 +187,7 @@ fn a_history_is_told_step_by_step() {
     nothing_stays(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn what_cannot_be_measured_is_refused() {
     let place = Place::new();
     for wrong in [
@@ -231,7 +215,7 @@ fn what_cannot_be_measured_is_refused() {
     assert!(!place.path().join(".paxosctl").exists());
 }
 
-#[test]
+#[apply(slow!)]
 fn a_limit_of_open_files_is_named_at_once() {
     let place = Place::new();
     let line = "ulimit -n 200; exec paxosctl bench --clients 300 --connections 300";
@@ -241,7 +225,7 @@ fn a_limit_of_open_files_is_named_at_once() {
     nothing_stays(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_comparison_says_what_to_install() {
     let place = Place::new();
     let mut command = place.command(&["bench", "--compare", "etcd"]);
@@ -273,7 +257,7 @@ const COMPARE: [&str; 9] = [
     "./etcd",
 ];
 
-#[test]
+#[apply(slow!)]
 fn a_companion_that_does_not_start_is_told_with_its_last_words() {
     let place = Place::new();
     stand_in(&place, "echo no such flag >&2; exit 7");
@@ -290,7 +274,7 @@ fn a_companion_that_does_not_start_is_told_with_its_last_words() {
 /// It names the place on its command line as long as it runs.
 const LASTING: &str = "exec tail -f \"$PWD/etcd\"";
 
-#[test]
+#[apply(slow!)]
 fn an_interrupted_measurement_takes_everything_down() {
     let place = Place::new();
     stand_in(&place, LASTING);
@@ -303,7 +287,7 @@ fn an_interrupted_measurement_takes_everything_down() {
     nothing_stays(&place);
 }
 
-#[test]
+#[apply(slow!)]
 fn nothing_outlives_a_killed_measurement() {
     let place = Place::new();
     stand_in(&place, LASTING);

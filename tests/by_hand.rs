@@ -1,7 +1,5 @@
 //! Faults by hand on clusters that are up, and the plan that does them again.
 
-mod support;
-
 use std::fs::{self, File};
 use std::io::Write;
 use std::net::TcpListener;
@@ -13,7 +11,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use paxosctl::interrupt::hangup_is_ignored;
 use serde_json::Value;
-use support::{Place, finish, start_until, wait_until};
+
+use crate::support::{Place, finish, start_until, wait_until};
 
 const PLAN: &str = "\
 version: 1
@@ -100,7 +99,7 @@ fn chat(place: &Place, line: &str) {
     finish(chat).expect_code(0);
 }
 
-#[test]
+#[apply(slow!)]
 fn what_was_done_by_hand_is_a_plan_that_does_it_again() {
     let place = up();
     says(&place, &["kill", "s2"], 0, "kill s2 → s2 (gone)");
@@ -148,7 +147,7 @@ fn what_was_done_by_hand_is_a_plan_that_does_it_again() {
 }
 
 /// The disks of a cluster that a run left behind lie in the run's directory.
-#[test]
+#[apply(fast!)]
 fn what_was_said_in_the_cluster_of_a_run_is_exported_when_it_is_down_too() {
     let place = Place::new();
     place.file("chat.yaml", PLAN);
@@ -170,7 +169,7 @@ fn what_was_said_in_the_cluster_of_a_run_is_exported_when_it_is_down_too() {
     assert_eq!(later.expect_code(0).stdout, exported.stdout);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_fault_that_changes_nothing_says_so_and_one_that_is_misspelled_is_no_fault() {
     let place = up();
     place.run(&["kill", "s2"]).expect_code(0);
@@ -202,7 +201,7 @@ fn a_fault_that_changes_nothing_says_so_and_one_that_is_misspelled_is_no_fault()
     says(&place, &["kill", "s1"], 3, "no such cluster is up");
 }
 
-#[test]
+#[apply(fast!)]
 fn targets_mean_what_they_mean_in_a_plan() {
     let place = up();
     let killed = place.run(&["kill", "leader"]);
@@ -247,7 +246,7 @@ fn targets_mean_what_they_mean_in_a_plan() {
     down(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn link_faults_add_up_until_they_are_healed_whoever_sets_them() {
     let place = up();
     let cuts = [
@@ -287,7 +286,7 @@ fn link_faults_add_up_until_they_are_healed_whoever_sets_them() {
     down(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn every_link_verb_of_a_plan_can_be_done_by_hand() {
     let place = up();
     for (arguments, words) in [
@@ -324,7 +323,7 @@ fn every_link_verb_of_a_plan_can_be_done_by_hand() {
     down(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn the_chat_loses_what_was_not_synced_and_gets_older_logs_by_hand() {
     let place = Place::new();
     place.file("chat.yaml", PLAN);
@@ -367,7 +366,7 @@ fn the_chat_loses_what_was_not_synced_and_gets_older_logs_by_hand() {
     down(&place);
 }
 
-#[test]
+#[apply(slow!)]
 fn the_disks_of_the_chat_are_broken_by_hand() {
     let place = up();
     let told = "start it with `paxosctl up … --disk breakable`";
@@ -412,7 +411,7 @@ fn the_disks_of_the_chat_are_broken_by_hand() {
     assert!(!place.path().join(table).exists());
 }
 
-#[test]
+#[apply(slow!)]
 fn a_node_that_cannot_come_back_is_a_failure_and_nothing_of_it_is_left() {
     let place = up();
     place.run(&["kill", "s2"]).expect_code(0);
@@ -437,7 +436,7 @@ fn a_node_that_cannot_come_back_is_a_failure_and_nothing_of_it_is_left() {
     down(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn down_waits_for_another_command_that_is_at_work() {
     let place = up();
     let lock = File::open(place.path().join(".paxosctl/clusters/chat/lock")).expect("a file");
@@ -448,7 +447,7 @@ fn down_waits_for_another_command_that_is_at_work() {
     assert!(place.processes().is_empty());
 }
 
-#[test]
+#[apply(fast!)]
 fn an_interrupt_heals_what_was_to_last() {
     let place = up();
     if !hangup_is_ignored() {
@@ -485,7 +484,7 @@ fn healers(place: &Place) -> Vec<u32> {
     healers.map(|healer| pid(healer).expect("a pid")).collect()
 }
 
-#[test]
+#[apply(slow!)]
 fn what_was_to_last_ends_in_time_though_its_command_is_killed() {
     let place = up();
     for (arguments, state_meanwhile) in [
@@ -503,7 +502,7 @@ fn what_was_to_last_ends_in_time_though_its_command_is_killed() {
     down(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn who_waits_to_heal_something_ends_with_the_cluster() {
     let place = up();
     let arguments = ["delay", "s1->s2", "--by", "5ms", "--for", "100s"];
@@ -517,7 +516,7 @@ fn who_waits_to_heal_something_ends_with_the_cluster() {
     until(&errors, "the cluster was stopped meanwhile");
 }
 
-#[test]
+#[apply(fast!)]
 fn a_foreground_cluster_tells_what_is_done_to_it() {
     let place = Place::new();
     place.file("chat.yaml", PLAN);
@@ -539,7 +538,7 @@ fn a_foreground_cluster_tells_what_is_done_to_it() {
     });
 }
 
-#[test]
+#[apply(fast!)]
 fn a_chat_client_can_be_cut_off_and_is_not_ours_to_kill() {
     let place = up();
     let mut chat = place

@@ -1,7 +1,5 @@
 //! The chat's window in terminals of several sizes, as a person sees it.
 
-mod support;
-
 use std::fs;
 use std::io::{Read, Write};
 use std::num::NonZeroU16;
@@ -9,8 +7,8 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use support::live::Live;
-use support::{Place, wait_until};
+use crate::support::live::Live;
+use crate::support::{Place, wait_until};
 
 const PLAN: &str = "\
 version: 1
@@ -101,7 +99,7 @@ fn up(place: &Place) -> Live<'_> {
     Live::up(place, "plan.yaml")
 }
 
-#[test]
+#[apply(fast!)]
 fn messages_outlive_every_change_of_the_size() {
     let place = Place::new();
     let live = up(&place);
@@ -129,7 +127,7 @@ fn messages_outlive_every_change_of_the_size() {
     live.down();
 }
 
-#[test]
+#[apply(slow!)]
 fn what_was_said_is_seen_before_it_is_stored_and_people_are_noticed() {
     let place = Place::new();
     let live = up(&place);

@@ -1,12 +1,11 @@
 //! Clocks of described systems that a plan sets wrong, or somebody by hand.
 
-mod support;
-
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::Value as Json;
-use support::hosts::Lan;
-use support::{Output, Place};
+
+use crate::harness::{Need, require};
+use crate::support::{Output, Place};
 
 /// Its servers do nothing; `exec` asks for the time there.
 const TELLER: &str = r#"
@@ -28,12 +27,11 @@ impl Drop for Teller {
 }
 
 impl Teller {
-    /// None where no host can be made.
-    fn new() -> Option<Teller> {
-        Lan::of(1)?;
+    fn new() -> Teller {
+        require(&[Need::Hosts]);
         let place = Place::new();
         place.file("teller.yaml", TELLER);
-        Some(Teller(place))
+        Teller(place)
     }
 
     #[track_caller]
@@ -55,9 +53,9 @@ impl Teller {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn clocks_are_set_by_hand_and_outlive_their_servers() {
-    let Some(teller) = Teller::new() else { return };
+    let teller = Teller::new();
     teller.run("up teller.yaml -d");
     assert_eq!(teller.hours_ahead("s2", "s1"), 0);
     let told = teller.run("clock s2 --jump +3h").stderr;
@@ -87,10 +85,11 @@ traffic: [{at: 0s, for: 2s, load: {clients: 1, rate: 50/s, mix: {add: 1}}}]
 faults: [{at: 500ms, for: 500ms, clock: {node: s1, jump: +5h}}]
 "#;
 
-#[test]
+#[apply(slow!)]
 fn a_plan_sets_clocks_from_the_beginning_and_by_faults() {
-    let Some(teller) = Teller::new() else { return };
+    let teller = Teller::new();
     teller.0.file("plan.yaml", PLAN);
+    require(&[Need::Python]);
     teller.0.file("set.py", include_str!("support/set.py"));
     let done = teller.run("run plan.yaml --report json");
     let result: Json = serde_json::from_str(&done.stdout).expect("JSON");

@@ -1,7 +1,5 @@
 //! Whole clusters of real nodes: `run`, `up`, `ps`, `down`, and that nothing is ever left behind.
 
-mod support;
-
 use std::fs;
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
@@ -10,7 +8,10 @@ use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
-use support::{Output, Place, change_a_byte, finish, nothing_is_left, start_until, wait_until};
+
+use crate::support::{
+    Output, Place, change_a_byte, finish, nothing_is_left, start_until, wait_until,
+};
 
 /// Two seconds of chat with a server killed and restarted in between.
 const PLAN: &str = "\
@@ -58,7 +59,7 @@ fn json(place: &Place, path: &str) -> Value {
     serde_json::from_str(&text).expect("JSON")
 }
 
-#[test]
+#[apply(fast!)]
 fn a_run_is_judged_reported_saved_and_leaves_nothing() {
     let place = place();
     let output = place.run(&["run", "small.yaml", "--report", "json=out/report.json"]);
@@ -105,7 +106,7 @@ fn a_run_is_judged_reported_saved_and_leaves_nothing() {
     assert!(again.stdout.contains("\nPASS  small "), "{}", again.stdout);
 }
 
-#[test]
+#[apply(fast!)]
 fn check_notices_a_changed_byte_on_a_disk() {
     let place = place();
     place
@@ -130,7 +131,7 @@ fn check_notices_a_changed_byte_on_a_disk() {
         .expect_code(2);
 }
 
-#[test]
+#[apply(fast!)]
 fn the_verdict_does_not_need_a_reader() {
     let place = place();
     let mut child = place
@@ -144,7 +145,7 @@ fn the_verdict_does_not_need_a_reader() {
     assert_eq!(json(&place, "run/result.json")["verdict"], "pass");
 }
 
-#[test]
+#[apply(slow!)]
 fn several_runs_have_a_directory_each() {
     let place = place();
     let output = place.run(&["run", "small.yaml", "--runs", "2", "--out", "all"]);
@@ -158,7 +159,7 @@ fn several_runs_have_a_directory_each() {
     assert!(output.stdout.ends_with(ending), "{}", output.stdout);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_killed_run_leaves_no_process_not_even_a_paused_one() {
     let place = place();
     let (mut run, _) = start_until(&place, &["run", "long.yaml"], "pause s2 → s2 (paused)", 1);
@@ -168,7 +169,7 @@ fn a_killed_run_leaves_no_process_not_even_a_paused_one() {
     nothing_is_left(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn an_interrupted_run_heals_tears_down_and_says_so() {
     for (name, code) in [(Signal::SIGINT, 130), (Signal::SIGTERM, 143)] {
         let place = place();
@@ -195,7 +196,7 @@ fn an_interrupted_run_heals_tears_down_and_says_so() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn up_ps_and_down() {
     let place = place();
     // Open in whoever calls, as a shell's lock is.
@@ -254,7 +255,7 @@ fn up_ps_and_down() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_cluster_goes_on_with_its_disks_unless_told_otherwise() {
     let place = place();
     let promised = |output: &Output| output.stdout.contains("recovered");
@@ -284,7 +285,7 @@ fn a_cluster_goes_on_with_its_disks_unless_told_otherwise() {
     place.run(&["down"]).expect_code(0);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_cluster_that_lost_the_disks_of_a_majority_says_at_once_why_it_cannot_come_up() {
     let place = place();
     place.run(&["up", "small.yaml", "-d"]).expect_code(0);
@@ -301,7 +302,7 @@ fn a_cluster_that_lost_the_disks_of_a_majority_says_at_once_why_it_cannot_come_u
     assert_eq!(place.processes(), Vec::<u32>::new());
 }
 
-#[test]
+#[apply(fast!)]
 fn a_node_of_a_detached_cluster_is_restarted_dead_or_alive() {
     let place = place();
     place.run(&["up", "small.yaml", "-d"]).expect_code(0);
@@ -346,7 +347,7 @@ fn a_node_of_a_detached_cluster_is_restarted_dead_or_alive() {
     nothing_is_left(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn two_clusters_side_by_side() {
     let place = place();
     place.run(&["up", "small.yaml", "-d"]).expect_code(0);
@@ -361,7 +362,7 @@ fn two_clusters_side_by_side() {
     place.run(&["down"]).expect_code(0);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_foreground_cluster_ends_with_a_down_elsewhere_or_a_signal() {
     let place = place();
     let (up, _) = start_until(&place, &["up", "small.yaml"], "is ready", 1);
@@ -385,7 +386,7 @@ fn a_foreground_cluster_ends_with_a_down_elsewhere_or_a_signal() {
     place.run(&["down"]).expect_code(0);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_busy_port_of_the_plan_is_named() {
     let place = place();
     let busy = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -410,11 +411,11 @@ fn a_busy_port_of_the_plan_is_named() {
     place.run(&["down"]).expect_code(0);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_program_that_is_replaced_meanwhile_runs_on() {
     let place = place();
     let copy = place.path().join("copy-of-paxosctl");
-    support::copy_program(env!("CARGO_BIN_EXE_paxosctl"), &copy);
+    crate::support::copy_program(env!("CARGO_BIN_EXE_paxosctl"), &copy);
     let child = Command::new(&copy)
         .args(["run", "small.yaml"])
         .current_dir(place.path())
@@ -429,7 +430,7 @@ fn a_program_that_is_replaced_meanwhile_runs_on() {
     finish(child).expect_code(0);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_run_can_leave_its_cluster_running() {
     let place = place();
     let run = place.run(&["run", "small.yaml", "--keep"]);

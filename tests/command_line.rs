@@ -1,11 +1,9 @@
 //! The command line without a cluster: what is refused, how, and where the words go.
 
-mod support;
-
 use std::io::Read;
 use std::process::Stdio;
 
-use support::{Place, finish};
+use crate::support::{Place, finish};
 
 const PLAN: &str = "\
 version: 1
@@ -20,7 +18,7 @@ faults:
 ";
 
 /// What is built for tests is slower and can have planted bugs, and says so.
-#[test]
+#[apply(fast!)]
 fn a_program_with_planted_bugs_says_so_and_plants_no_bug_that_it_does_not_know() {
     let place = Place::new();
     let version = place.run(&["--version"]);
@@ -35,7 +33,7 @@ fn a_program_with_planted_bugs_says_so_and_plants_no_bug_that_it_does_not_know()
     assert!(output.stderr.contains(said), "{}", output.stderr);
 }
 
-#[test]
+#[apply(fast!)]
 fn help_is_data_and_mistakes_are_not() {
     let place = Place::new();
     let help = place.run(&["--help"]);
@@ -54,7 +52,7 @@ fn help_is_data_and_mistakes_are_not() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn an_unknown_report_kind_is_refused() {
     let output = Place::new().run(&["run", "x.yaml", "--report", "pdf"]);
     output.expect_code(2);
@@ -62,7 +60,7 @@ fn an_unknown_report_kind_is_refused() {
     assert!(output.stderr.contains(known), "{}", output.stderr);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_time_scale_has_bounds_and_scales_the_timeline() {
     let place = Place::new();
     place.file("small.yaml", PLAN);
@@ -80,7 +78,7 @@ fn a_time_scale_has_bounds_and_scales_the_timeline() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_wrong_mode_of_a_server_is_refused_with_what_is_right() {
     let node = "node server --dir d --cluster 1 --id 1 --members s1=127.0.0.1:7001 \
                 --balancer 127.0.0.1:7000 --mode";
@@ -97,7 +95,7 @@ fn a_wrong_mode_of_a_server_is_refused_with_what_is_right() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn validate_tells_all_mistakes_of_all_plans() {
     let place = Place::new();
     place.file("good.yaml", PLAN);
@@ -122,7 +120,7 @@ fn validate_tells_all_mistakes_of_all_plans() {
     assert!(missing.stderr.contains("nowhere.yaml"));
 }
 
-#[test]
+#[apply(fast!)]
 fn a_fault_that_can_disturb_nobody_is_a_warning() {
     let place = Place::new();
     let cut = "{at: 2s, for: 1s, drop: {link: \"ann -> s1\", kinds: [accept]}}";
@@ -135,7 +133,7 @@ fn a_fault_that_can_disturb_nobody_is_a_warning() {
     assert!(output.stderr.starts_with(told), "{}", output.stderr);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_bad_plan_is_told_before_anything_starts() {
     let place = Place::new();
     place.file(
@@ -150,7 +148,7 @@ fn a_bad_plan_is_told_before_anything_starts() {
     assert!(!place.path().join(".paxosctl").exists());
 }
 
-#[test]
+#[apply(fast!)]
 fn a_dry_run_shows_the_timeline_and_starts_nothing() {
     let place = Place::new();
     place.file("small.yaml", PLAN);
@@ -172,7 +170,7 @@ fn a_dry_run_shows_the_timeline_and_starts_nothing() {
     assert!(other.stdout.contains("seed 8") && other.stdout.contains("seed 9"));
 }
 
-#[test]
+#[apply(fast!)]
 fn completions_are_scripts() {
     for (shell, word) in [
         ("bash", "_paxosctl"),
@@ -185,7 +183,7 @@ fn completions_are_scripts() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn with_nothing_running_there_is_nothing_to_do() {
     let place = Place::new();
     for command in [&["down"][..], &["down", "chat"], &["ps"], &["ps", "chat"]] {
@@ -204,7 +202,7 @@ fn with_nothing_running_there_is_nothing_to_do() {
     assert!(chat.stderr.contains("paxosctl up PLAN -d"));
 }
 
-#[test]
+#[apply(fast!)]
 fn what_is_no_run_and_no_log_is_refused() {
     let place = Place::new();
     let check = place.run(&["check", "."]);
@@ -215,7 +213,7 @@ fn what_is_no_run_and_no_log_is_refused() {
     assert!(dump.stderr.contains("log"));
 }
 
-#[test]
+#[apply(fast!)]
 fn a_server_must_be_among_its_members() {
     let place = Place::new();
     let mut arguments = vec![
@@ -239,7 +237,7 @@ fn a_server_must_be_among_its_members() {
     assert!(output.stderr.contains("s3"), "{}", output.stderr);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_closed_pipe_is_no_failure() {
     let place = Place::new();
     let mut child = place

@@ -1,8 +1,6 @@
 //! `paxosctl crash` finds what a write-ahead log does wrong, and has nothing against its right twin, nor against the
 //! chat's own log.
 
-mod support;
-
 use std::io::stdin;
 use std::path::Path;
 use std::sync::Arc;
@@ -12,21 +10,22 @@ use paxosctl_node::ids::{Ballot, ClientId, ServerId, Slot};
 use paxosctl_node::log::{Identity, Log, LogLimits, Record};
 use paxosctl_node::value::{Command, Value};
 use serde_json::{Value as Json, json};
-use support::Place;
-use support::hosts::Lan;
 
-/// Set where [`log_role`] is a server.
-const LOG_ROLE: &str = "LOG_ROLE";
+use crate::harness::{Need, ROLE_FLAG, require};
+use crate::support::Place;
 
 /// Tries all disks of the store in `tests/crash/log.py`, and returns the exit code with the check of the power cuts.
-fn crash(fault: &str) -> Option<(i32, Json)> {
-    crash_of(&format!("python3 -S {{here}}/log.py {fault}"))
+fn crash(fault: &str) -> (i32, Json) {
+    require(&[Need::Python]);
+    crash_of(&format!("python3 -S {{here}}/log.py {fault}"), 5)
 }
 
-/// The same of any program that `paxosctl serve` can run. It ends when all disks are tried.
-fn crash_of(store: &str) -> Option<(i32, Json)> {
-    // The machine may let no hosts be made.
-    Lan::of(1)?;
+/// Tries all disks of any store that `paxosctl serve` can run, recorded at `rate` operations per second.
+///
+/// Operations fail while the server restarts, which takes up to two seconds on a busy machine. The load therefore runs
+/// for as long as `crash` allows: the first checkpoint precedes the kill, and acknowledgements follow the restart.
+fn crash_of(store: &str, rate: u32) -> (i32, Json) {
+    require(&[Need::Disks]);
     let place = Place::new();
     place.file("log.py", include_str!("crash/log.py"));
     let plan = format!(
@@ -34,14 +33,13 @@ fn crash_of(store: &str) -> Option<(i32, Json)> {
 system:
   servers:
     start: \"paxosctl serve {{ip}}:7000 {store}\"
-    env: {{{LOG_ROLE}: yes}}
     stop: SIGTERM
     ready: {{tcp: 7000}}
   clients: {{speaks: lines}}
   workloads: [set]
 cluster: {{servers: 1}}
-traffic: [{{at: 0s, for: 1200ms, load: {{clients: 2, rate: 20/s, mix: {{add: 1}}}}}}]
-faults: [{{at: 600ms, kill: s1, restart_after: 10ms}}]
+traffic: [{{at: 0s, for: 5s, load: {{clients: 2, rate: {rate}/s, mix: {{add: 1}}}}}}]
+faults: [{{at: 2s, kill: s1, restart_after: 10ms}}]
 "
     );
     place.file("log.yaml", &plan);
@@ -53,49 +51,42 @@ faults: [{{at: 600ms, kill: s1, restart_after: 10ms}}]
         .unwrap_or_else(|error| panic!("{error}: {}", output.stderr));
     let mut checks = result["checks"].as_array().expect("checks").iter();
     let cuts = checks.find(|check| check["property"] == "power-cuts");
-    Some((output.code(), cuts.expect("a check").clone()))
+    (output.code(), cuts.expect("a check").clone())
 }
 
 /// The first line of what is wrong, and the second, which says what is enough for that.
-fn wrong(fault: &str) -> Option<(String, String)> {
-    let (code, cuts) = crash(fault)?;
+fn wrong(fault: &str) -> (String, String) {
+    let (code, cuts) = crash(fault);
     assert_eq!((code, &cuts["outcome"]), (1, &"violated".into()), "{cuts}");
     let message = cuts["violations"][0]["message"].as_str().expect("a text");
     let mut lines = message.lines().map(str::to_owned);
-    Some((lines.next()?, lines.next()?))
+    let mut line = || lines.next().expect("two lines");
+    (line(), line())
 }
 
-#[test]
+#[apply(slow!)]
 fn a_log_that_syncs_all_it_must_survives_every_cut() {
-    let Some((code, cuts)) = crash("nothing") else {
-        return;
-    };
+    let (code, cuts) = crash("nothing");
     assert_eq!((code, &cuts["outcome"]), (0, &"holds".into()), "{cuts}");
 }
 
-#[test]
+#[apply(slow!)]
 fn a_missing_sync_loses_what_was_acknowledged() {
-    let Some((what, enough)) = wrong("no-sync") else {
-        return;
-    };
+    let (what, enough) = wrong("no-sync");
     assert!(what.starts_with("lost: "), "{what}");
     assert!(enough.contains("this is lost: write log."), "{enough}");
 }
 
-#[test]
+#[apply(slow!)]
 fn a_file_that_gets_its_name_before_it_is_synced_may_be_empty() {
-    let Some((what, enough)) = wrong("wrong-order") else {
-        return;
-    };
+    let (what, enough) = wrong("wrong-order");
     assert!(what.starts_with("does not start: "), "{what}");
     assert!(enough.contains("write checkpoint 0+"), "{enough}");
 }
 
-#[test]
+#[apply(slow!)]
 fn a_directory_that_is_not_synced_loses_what_was_acknowledged_after_it() {
-    let Some((what, enough)) = wrong("no-sync-of-the-directory") else {
-        return;
-    };
+    let (what, enough) = wrong("no-sync-of-the-directory");
     assert!(what.starts_with("lost: "), "{what}");
     assert!(
         enough.contains("rename checkpoint.new to checkpoint"),
@@ -103,11 +94,9 @@ fn a_directory_that_is_not_synced_loses_what_was_acknowledged_after_it() {
     );
 }
 
-#[test]
+#[apply(slow!)]
 fn what_is_lost_silently_is_told_before_a_start_that_fails() {
-    let Some((_, cuts)) = crash("wrong-order no-sync") else {
-        return;
-    };
+    let (_, cuts) = crash("wrong-order no-sync");
     let violations = cuts["violations"].as_array().expect("violations");
     let kinds = violations.iter().filter_map(|one| {
         let (kind, _) = one["message"].as_str()?.split_once(':')?;
@@ -118,29 +107,23 @@ fn what_is_lost_silently_is_told_before_a_start_that_fails() {
     assert_eq!(kinds.collect::<Vec<_>>(), ["lost", "does not start"]);
 }
 
-#[test]
+#[apply(slow!)]
 fn a_store_that_dies_when_it_is_read_is_told_with_its_signal() {
-    let Some((_, cuts)) = crash("dies-of-a-leftover") else {
-        return;
-    };
+    let (_, cuts) = crash("dies-of-a-leftover");
     let message = cuts["violations"][0]["message"].as_str().expect("a text");
     assert!(message.contains("; s1 ended (exit 137)\n"), "{message}");
     assert!(message.contains("python3 ended: signal 9"), "{message}");
 }
 
-#[test]
+#[apply(slow!)]
 fn where_a_kill_is_enough_no_power_cut_is_blamed() {
-    let Some((_, enough)) = wrong("removes-first") else {
-        return;
-    };
+    let (_, enough) = wrong("removes-first");
     assert!(enough.starts_with("no power cut is needed: "), "{enough}");
 }
 
-#[test]
+#[apply(slow!)]
 fn a_plan_without_faults_is_recorded_for_as_long_as_it_says() {
-    if Lan::of(1).is_none() {
-        return;
-    }
+    require(&[Need::Disks, Need::Python]);
     let place = Place::new();
     let plan = "version: 1
 system: sqlite
@@ -156,12 +139,8 @@ traffic: [{at: 0s, for: 8s, load: {clients: 1, rate: 10/s}}]
 }
 
 /// A set in the chat's own log, which has small files here so that there are many. Not a test of its own.
-#[test]
-#[ignore = "a part that another test starts"]
+#[apply(role!)]
 fn log_role() {
-    if std::env::var_os(LOG_ROLE).is_none() {
-        return;
-    }
     let identity = Identity {
         cluster: 1,
         server: ServerId(1),
@@ -180,8 +159,7 @@ fn log_role() {
     for slot in indexed + 1..=log.history.chosen().0 {
         log.history.note_index(Slot(slot), slot + 1, &[]);
     }
-    // What the harness of tests prints stands on a line of its own.
-    println!("\n{}", json!({"type": "ready"}));
+    println!("{}", json!({"type": "ready"}));
     for line in stdin().lines() {
         let asked: Json = serde_json::from_str(&line.expect("text")).expect("an operation");
         let mut answer = json!({"id": asked["id"], "type": "ok"});
@@ -224,20 +202,25 @@ fn log_role() {
     }
 }
 
-#[test]
+#[apply(fast!)]
+fn a_few_writes_to_the_chat_s_own_log_survive_every_cut() {
+    own_log_survives(1);
+}
+
+#[apply(slow!)]
 fn the_chat_s_own_log_survives_every_cut() {
+    own_log_survives(5);
+}
+
+fn own_log_survives(rate: u32) {
     let program = std::env::current_exe().expect("this program");
-    let words = "log_role --exact --ignored --nocapture --test-threads 1";
-    let log = crash_of(&format!("{} {words}", program.display()));
-    let Some((code, cuts)) = log else { return };
+    let (code, cuts) = crash_of(&format!("{} {ROLE_FLAG} log_role", program.display()), rate);
     assert_eq!((code, &cuts["outcome"]), (0, &"holds".into()), "{cuts}");
 }
 
-#[test]
+#[apply(slow!)]
 fn the_chat_is_tried_as_any_other_system() {
-    if Lan::of(1).is_none() {
-        return;
-    }
+    require(&[Need::Disks]);
     let output = Place::new().run(&["crash", "chat", "--seed", "1", "--for", "10m"]);
     let told = &output.expect_code(0).stdout;
     assert!(told.contains(" disks tried, and "), "{told}");

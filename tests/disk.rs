@@ -1,8 +1,6 @@
 //! Disks that can lose their power: programs notice nothing of them, and what they synced survives.
 //!
-//! They can also fail and be damaged. `cargo test --test disk posix -- --ignored` runs a public suite on one.
-
-mod support;
+//! They can also fail and be damaged. `cargo test --test e2e manual_the_posix -- --ignored` runs a public suite on one.
 
 use std::alloc::Layout;
 use std::fs::{self, File};
@@ -20,17 +18,17 @@ use nix::libc;
 use nix::unistd::{Whence, linkat, lseek64};
 use paxosctl_chaos::verb::{Keep, Place};
 use paxosctl_node::machine::{Machine as Table, MachineRule, Trouble};
-use support::hosts::{ROLE, all_by_nobody, end, outside, play, shell, told};
-use support::machine::Machine;
-use support::wait_until;
+
+use crate::harness::{Need, ROLE_FLAG, require, unavailable};
+use crate::support::hosts::{ROLE, all_by_nobody, end, outside, play, shell, told};
+use crate::support::machine::Machine;
+use crate::support::wait_until;
 
 const PAGE: u64 = 4096;
 
 /// Does to files what programs do, and fails where the answer is not that of a plain directory.
-#[test]
-#[ignore = "a role in the other tests"]
+#[apply(role!)]
 fn files_role() {
-    let Some(_) = told() else { return };
     let new = |name: &str| {
         let mut options = File::options();
         options.read(true).write(true).create_new(true);
@@ -223,11 +221,9 @@ impl Drop for Map {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn programs_find_a_plain_directory() {
-    let Some(mut machine) = Machine::new() else {
-        return;
-    };
+    let mut machine = Machine::new();
     let dir = machine.dir.clone();
     let pid = play(machine.host(), &dir, "files_role", "go");
     let (how, out) = end(machine.host(), &dir, pid);
@@ -239,10 +235,8 @@ fn programs_find_a_plain_directory() {
 }
 
 /// Writes files, syncs some of them, and says so.
-#[test]
-#[ignore = "a role in the other tests"]
+#[apply(role!)]
 fn writer_role() {
-    let Some(_) = told() else { return };
     let new = |name: &str| File::create(name).expect("a new file");
     fs::create_dir("dir").expect("a directory");
     fs::write("replaced", "old").expect("written");
@@ -259,7 +253,7 @@ fn writer_role() {
     fs::rename("dir", "moved").expect("renamed");
     let mut options = File::options();
     options.write(true).create(true).custom_flags(libc::O_DSYNC);
-    if told().as_deref() == Some("sync") {
+    if told() == "sync" {
         let mut last = options.open("last").expect("open");
         last.write_all(b"at once").expect("written");
     }
@@ -280,11 +274,9 @@ fn write(machine: &mut Machine, told: &str) {
     });
 }
 
-#[test]
+#[apply(fast!)]
 fn what_was_synced_survives_and_what_was_not_is_gone() {
-    let Some(mut machine) = Machine::new() else {
-        return;
-    };
+    let mut machine = Machine::new();
     write(&mut machine, "");
     let lost = machine.lose(Keep::None);
     // The names are those of the sync, and of the files only the synced one has contents.
@@ -297,11 +289,9 @@ fn what_was_synced_survives_and_what_was_not_is_gone() {
     assert!(lost.bytes >= 6 + 3 + 3 + 3 + 4, "{lost:?}");
 }
 
-#[test]
+#[apply(fast!)]
 fn a_sync_commits_the_names_before_and_no_contents_of_others() {
-    let Some(mut machine) = Machine::new() else {
-        return;
-    };
+    let mut machine = Machine::new();
     write(&mut machine, "sync");
     machine.lose(Keep::None);
     // What replaced another has its length, and zeros.
@@ -310,11 +300,9 @@ fn a_sync_commits_the_names_before_and_no_contents_of_others() {
     assert_eq!(machine.says(line), expected);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_new_name_is_not_synced_with_data_that_had_its_place() {
-    let Some(mut machine) = Machine::new() else {
-        return;
-    };
+    let mut machine = Machine::new();
     let mut left = |sync: &str| {
         let write = format!("echo 2 | dd of=new conv=notrunc,{sync} status=none");
         machine.says(&format!(
@@ -327,11 +315,9 @@ fn a_new_name_is_not_synced_with_data_that_had_its_place() {
     assert_eq!(left("fsync"), "new:2\n");
 }
 
-#[test]
+#[apply(fast!)]
 fn a_write_through_o_dsync_saves_its_own_page_and_a_sync_behind_it_all() {
-    let Some(mut machine) = Machine::new() else {
-        return;
-    };
+    let mut machine = Machine::new();
     let mut left = |also: &str| {
         machine.says(&format!(
             "yes old | head -c 8192 >pages; sync pages; \
@@ -345,11 +331,9 @@ fn a_write_through_o_dsync_saves_its_own_page_and_a_sync_behind_it_all() {
     assert_eq!(left(",fdatasync"), "newnew");
 }
 
-#[test]
+#[apply(fast!)]
 fn what_paxosctl_changes_itself_is_left_alone() {
-    let Some(mut machine) = Machine::new() else {
-        return;
-    };
+    let mut machine = Machine::new();
     machine.says("mkdir d; echo a >d/x; echo b >y; echo c >z; rm z");
     let dir = machine.dir.clone();
     let file = |name| dir.join(name);
@@ -364,11 +348,9 @@ fn what_paxosctl_changes_itself_is_left_alone() {
     assert_eq!(machine.says("cat d/conf z; ls d"), "123456zconf\n");
 }
 
-#[test]
+#[apply(fast!)]
 fn a_killed_host_loses_nothing() {
-    let Some(mut machine) = Machine::new() else {
-        return;
-    };
+    let mut machine = Machine::new();
     write(&mut machine, "sync");
     machine.boot();
     assert_eq!(
@@ -402,11 +384,9 @@ fn strike(machine: &Machine) -> (u64, String) {
     (strike.hits, strike.what.clone())
 }
 
-#[test]
+#[apply(fast!)]
 fn a_failed_sync_loses_what_it_should_have_written() {
-    let Some(mut machine) = Machine::new() else {
-        return;
-    };
+    let mut machine = Machine::new();
     machine.says("echo old >x; sync x");
     machine.disk.set_troubles(&trouble(Trouble::FailSync));
     let out = machine.says("echo new >x; sync x || echo failed; sync x && cat x");
@@ -435,11 +415,9 @@ fn slow(by_us: u64) -> Table {
     })
 }
 
-#[test]
+#[apply(fast!)]
 fn syncs_are_held_up() {
-    let Some(mut machine) = Machine::new() else {
-        return;
-    };
+    let mut machine = Machine::new();
     machine.disk.set_troubles(&slow(100_000));
     let began = Instant::now();
     // Two at a time take no longer than one, and whoever does not sync does not wait.
@@ -451,11 +429,9 @@ fn syncs_are_held_up() {
     assert_eq!(strike(&machine).0, 7);
 }
 
-#[test]
+#[apply(fast!)]
 fn nobody_who_was_killed_waits_for_a_slow_disk() {
-    let Some(mut machine) = Machine::new() else {
-        return;
-    };
+    let mut machine = Machine::new();
     machine.disk.set_troubles(&slow(600_000_000));
     machine.says("echo new >x; sync x &");
     wait_until("a sync is held up", || machine.disk.strikes().pop());
@@ -464,11 +440,9 @@ fn nobody_who_was_killed_waits_for_a_slow_disk() {
     assert_eq!(machine.says("cat x"), "new\n");
 }
 
-#[test]
+#[apply(fast!)]
 fn a_full_disk_takes_what_fits() {
-    let Some(mut machine) = Machine::new() else {
-        return;
-    };
+    let mut machine = Machine::new();
     machine.says("head -c 10000 /dev/zero | tr '\\0' a >there");
     let full = Trouble::Full { after_bytes: 5000 };
     machine.disk.set_troubles(&trouble(full));
@@ -481,11 +455,9 @@ fn a_full_disk_takes_what_fits() {
     assert!(strike(&machine).1.starts_with("no space left"));
 }
 
-#[test]
+#[apply(fast!)]
 fn a_torn_write_turns_the_power_off() {
-    let Some(mut machine) = Machine::new() else {
-        return;
-    };
+    let mut machine = Machine::new();
     machine.says("echo old >x; sync x");
     machine.disk.set_troubles(&trouble(Trouble::TornAppend));
     let out = machine.says("printf 0123456789 >>x || cat x || echo off");
@@ -502,11 +474,9 @@ fn a_torn_write_turns_the_power_off() {
 }
 
 /// Does what needs to know files again, on a disk of whatever kind.
-#[test]
-#[ignore = "a role in the other tests"]
+#[apply(role!)]
 fn files_again_role() {
-    let Some(_) = told() else { return };
-    let mut machine = Machine::new().expect("the machine lets hosts be made");
+    let mut machine = Machine::new();
     let line =
         "mkdir -p d/e; echo 1 >d/f; sync d/f; mv d h; rmdir h/e; exec 3<h/f; rm h/f; cat <&3";
     assert_eq!(machine.says(line), "1\n");
@@ -514,12 +484,10 @@ fn files_again_role() {
     assert_eq!(machine.says("cat d/f; ls d"), "1\ne\nf\n");
 }
 
-#[test]
+#[apply(fast!)]
 fn an_overlay_over_two_file_systems_is_a_disk_too() {
-    if Machine::new().is_none() {
-        return;
-    }
-    let place = support::Place::new();
+    require(&[Need::Disks, Need::Namespaces]);
+    let place = crate::support::Place::new();
     let line = "cd $0 && mkdir lower upper all && mount -t tmpfs tmpfs upper && mkdir upper/u upper/w && \
                 mount -t overlay overlay -o lowerdir=lower,upperdir=upper/u,workdir=upper/w all || exit 77
                 TMPDIR=$0/all exec \"$@\"";
@@ -527,19 +495,17 @@ fn an_overlay_over_two_file_systems_is_a_disk_too() {
     command.args(["--user", "--map-root-user", "--mount", "sh", "-c", line]);
     command.arg(place.path());
     command.arg(std::env::current_exe().expect("this program"));
-    command.args(["--ignored", "--exact", "files_again_role", "--nocapture"]);
+    command.args([ROLE_FLAG, "files_again_role"]);
     let output = command.env(ROLE, "go").output().expect("unshare");
     match output.status.code() {
-        Some(77) => eprintln!("skipped: this kernel lets no user mount an overlay"),
+        Some(77) => unavailable("overlayfs in a user namespace"),
         code => assert_eq!(code, Some(0), "{output:?}"),
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn disks_are_changed_emptied_and_set_back() {
-    let Some(mut machine) = Machine::new() else {
-        return;
-    };
+    let mut machine = Machine::new();
     machine.says("mkdir d; printf aaaaaaaaaa >d/x; ln d/x y");
     machine.disk.remember().expect("a copy");
     let flipped = machine.disk.flip(Place::Anywhere, 5).expect("a change");
@@ -562,11 +528,11 @@ fn disks_are_changed_emptied_and_set_back() {
 }
 
 /// Runs the public POSIX suite on both a disk and the plain directory: `cargo install pjdfstest`, then
-/// `cargo test --test disk posix -- --ignored --nocapture`.
-#[test]
-#[ignore = "needs pjdfstest, and takes minutes"]
-fn the_posix_suite_finds_no_difference() {
-    let mut machine = Machine::new().expect("a host");
+/// `cargo test --test e2e manual_the_posix -- --ignored --nocapture`.
+#[apply(slow!)]
+fn manual_the_posix_suite_finds_no_difference() {
+    require(&[Need::Optional("pjdfstest")]);
+    let mut machine = Machine::new();
     let path = std::env::var("PATH").expect("a path");
     let users = "[dummy_auth]\nentries = [['nobody', 'nogroup'], ['root', 'root']]";
     let features = "[features]\nposix_fallocate = {}\nutimensat = {}\nutime_now = {}";
@@ -592,11 +558,10 @@ fn the_posix_suite_finds_no_difference() {
 }
 
 /// Has a machine in which a program writes for ever, says where, and lives until it is killed.
-#[test]
-#[ignore = "a role in the other tests"]
-fn owner_role() {
-    let Some(told) = told() else { return };
-    let mut machine = Machine::new().expect("the machine lets hosts be made");
+#[apply(role!)]
+fn disk_owner_role() {
+    let told = told();
+    let mut machine = Machine::new();
     let dir = machine.dir.clone();
     shell(
         machine.host(),
@@ -610,14 +575,12 @@ fn owner_role() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_killed_paxosctl_leaves_a_whole_directory() {
-    let Some(machine) = Machine::new() else {
-        return;
-    };
+    let machine = Machine::new();
     let place = &machine.lan.place;
     let said = place.path().join("said");
-    let mut owner = outside(place, "owner_role", &said.display().to_string());
+    let mut owner = outside(place, "disk_owner_role", &said.display().to_string());
     let told = wait_until("the host runs", || {
         let told = fs::read_to_string(&said).ok()?;
         told.strip_suffix('\n').map(str::to_owned)
@@ -642,7 +605,8 @@ fn a_killed_paxosctl_leaves_a_whole_directory() {
     fs::remove_dir_all(place).expect("nothing is mounted there");
 }
 
-#[test]
+#[apply(slow!)]
 fn an_ordinary_user_has_disks_too() {
-    all_by_nobody();
+    require(&[Need::Disks]);
+    all_by_nobody("disk::", &["/dev/net/tun", "/dev/fuse"]);
 }

@@ -1,14 +1,14 @@
 //! Real databases on disks that lose their power: each keeps what it acknowledged exactly where its settings
 //! promise that.
 
-mod support;
-
 use std::fs;
 
 use paxosctl_chaos::verb::Keep;
-use support::hosts::{is_installed, shell};
-use support::machine::Machine;
-use support::wait_until;
+
+use crate::harness::{Need, require};
+use crate::support::hosts::shell;
+use crate::support::machine::Machine;
+use crate::support::wait_until;
 
 /// How many writes are acknowledged at least before the power goes off.
 const ENOUGH: usize = 20;
@@ -25,11 +25,11 @@ struct System {
 }
 
 /// Returns how many writes were acknowledged, and how many of these are still there after a power loss.
-fn after_a_power_loss(system: &System) -> Option<(usize, usize)> {
-    if !system.programs.iter().all(|program| is_installed(program)) {
-        return None;
+fn after_a_power_loss(system: &System) -> (usize, usize) {
+    for program in system.programs {
+        require(&[Need::Program(program)]);
     }
-    let mut machine = Machine::new()?;
+    let mut machine = Machine::new();
     let dir = machine.dir.clone();
     let System {
         start,
@@ -51,11 +51,11 @@ fn after_a_power_loss(system: &System) -> Option<(usize, usize)> {
     let acked = acked();
     let out = machine.says(&format!("{start}\n{count}"));
     let there = out.lines().last().and_then(|line| line.trim().parse().ok());
-    Some((acked, there.unwrap_or_else(|| panic!("no count: {out}"))))
+    (acked, there.unwrap_or_else(|| panic!("no count: {out}")))
 }
 
 /// A program that commits one row at a time, with these settings.
-fn sqlite(settings: &str) -> Option<(usize, usize)> {
+fn sqlite(settings: &str) -> (usize, usize) {
     let open = format!(
         "import sqlite3; c = sqlite3.connect('db')\n\
          for s in '{settings}'.split(','): c.execute('pragma ' + s).fetchall()\n"
@@ -77,12 +77,10 @@ fn sqlite(settings: &str) -> Option<(usize, usize)> {
     })
 }
 
-#[test]
+#[apply(slow!)]
 fn sqlite_keeps_what_it_committed_if_it_syncs_enough() {
     for settings in ["journal_mode=wal,synchronous=full", "synchronous=extra"] {
-        let Some((acked, there)) = sqlite(settings) else {
-            return;
-        };
+        let (acked, there) = sqlite(settings);
         assert!(
             (acked..=acked + 1).contains(&there),
             "{settings}: {there} of {acked}"
@@ -90,13 +88,13 @@ fn sqlite_keeps_what_it_committed_if_it_syncs_enough() {
     }
     // Its manual says that without `extra` the last commit may be rolled back by a power loss: the
     // journal was removed, and nobody synced that.
-    let (acked, there) = sqlite("synchronous=full").expect("it is installed");
+    let (acked, there) = sqlite("synchronous=full");
     assert!((acked - 1..=acked).contains(&there), "{there} of {acked}");
-    let (acked, there) = sqlite("journal_mode=wal,synchronous=off").expect("it is installed");
+    let (acked, there) = sqlite("journal_mode=wal,synchronous=off");
     assert!(there < acked, "{there} of {acked}");
 }
 
-fn redis(how: &str) -> Option<(usize, usize)> {
+fn redis(how: &str) -> (usize, usize) {
     let start = format!(
         "redis-server --port 6379 --appendonly yes --appendfsync {how} --save '' --daemonize yes \
          >/dev/null; until redis-cli ping 2>&1 | grep -q PONG; do sleep 0.02; done"
@@ -109,17 +107,15 @@ fn redis(how: &str) -> Option<(usize, usize)> {
     })
 }
 
-#[test]
+#[apply(slow!)]
 fn redis_keeps_what_it_synced() {
-    let Some((acked, there)) = redis("always") else {
-        return;
-    };
+    let (acked, there) = redis("always");
     assert!((acked..=acked + 1).contains(&there), "{there} of {acked}");
-    let (acked, there) = redis("no").expect("it is installed");
+    let (acked, there) = redis("no");
     assert!(there < acked, "{there} of {acked}");
 }
 
-#[test]
+#[apply(slow!)]
 fn etcd_keeps_what_it_acknowledged() {
     let system = System {
         programs: &["etcd", "etcdctl"],
@@ -128,12 +124,11 @@ fn etcd_keeps_what_it_acknowledged() {
         write: "i=0; while etcdctl put k$((i = i + 1)) v >/dev/null; do echo ack; done",
         count: "etcdctl get k --prefix --keys-only | grep -c k",
     };
-    if let Some((acked, there)) = after_a_power_loss(&system) {
-        assert!((acked..=acked + 1).contains(&there), "{there} of {acked}");
-    }
+    let (acked, there) = after_a_power_loss(&system);
+    assert!((acked..=acked + 1).contains(&there), "{there} of {acked}");
 }
 
-#[test]
+#[apply(slow!)]
 fn postgresql_keeps_what_it_committed() {
     let system = System {
         programs: &["psql", "initdb"],
@@ -144,9 +139,8 @@ fn postgresql_keeps_what_it_committed() {
         write: "yes \"insert into t values(1) returning 'ack';\" | psql -qAt postgres",
         count: "psql -At postgres -c 'select count(*) from t'; pg_ctl -D data -m fast stop >>log",
     };
-    if let Some((acked, there)) = after_a_power_loss(&system) {
-        assert!((acked..=acked + 1).contains(&there), "{there} of {acked}");
-    }
+    let (acked, there) = after_a_power_loss(&system);
+    assert!((acked..=acked + 1).contains(&there), "{there} of {acked}");
 }
 
 /// Writes whole pages past the cache, each durable when it is done, as TigerBeetle and ScyllaDB do: `aio` in a file that
@@ -194,7 +188,7 @@ for written in each():
     print('ack', flush=True)
 "#;
 
-#[test]
+#[apply(slow!)]
 fn writes_past_the_cache_are_durable_when_they_are_done() {
     for how in ["aio", "uring"] {
         let system = System {
@@ -203,9 +197,7 @@ fn writes_past_the_cache_are_durable_when_they_are_done() {
             write: format!("python3 store.py {how}").leak(),
             count: "python3 store.py count",
         };
-        let Some((acked, there)) = after_a_power_loss(&system) else {
-            return;
-        };
+        let (acked, there) = after_a_power_loss(&system);
         assert!(
             (acked..=acked + 1).contains(&there),
             "{how}: {there} of {acked}"
@@ -235,7 +227,7 @@ while 'error' in ask('$JS.API.STREAM.CREATE.S', '{"name":"S","subjects":["s"],"s
 while 'seq' in ask('s', 'x'): print('ack', flush=True)
 "#;
 
-fn nats(interval: &str) -> Option<(usize, usize)> {
+fn nats(interval: &str) -> (usize, usize) {
     let start = format!(
         "cat >conf <<'E'\nlisten: 127.0.0.1:4222\njetstream {{store_dir: store{interval}}}\nE\n\
          cat >client.py <<'E'\n{NATS}\nE\nnats-server -c conf >log 2>&1 &"
@@ -248,10 +240,9 @@ fn nats(interval: &str) -> Option<(usize, usize)> {
     })
 }
 
-#[test]
+#[apply(slow!)]
 fn nats_loses_what_it_acknowledged() {
     // It syncs every two minutes.
-    if let Some((acked, there)) = nats("") {
-        assert!(there < acked, "{there} of {acked}");
-    }
+    let (acked, there) = nats("");
+    assert!(there < acked, "{there} of {acked}");
 }

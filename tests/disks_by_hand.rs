@@ -3,12 +3,10 @@
 //!
 //! The servers are a shell that counts its lives in a file, and syncs nothing unless a test says so.
 
-mod support;
-
 use std::fs;
 
-use support::machine::Machine;
-use support::{Output, Place, finish, wait_until};
+use crate::harness::{Need, require};
+use crate::support::{Output, Place, finish, wait_until};
 
 const COUNTER: &str = r#"
 version: 1
@@ -31,12 +29,11 @@ impl Drop for Counter {
 }
 
 impl Counter {
-    /// None where no host, or no disk, can be made.
-    fn new() -> Option<Counter> {
-        Machine::new()?;
+    fn new() -> Counter {
+        require(&[Need::Disks]);
         let place = Place::new();
         place.file("counter.yaml", COUNTER);
-        Some(Counter(place))
+        Counter(place)
     }
 
     #[track_caller]
@@ -67,11 +64,9 @@ impl Counter {
     }
 }
 
-#[test]
+#[apply(slow!)]
 fn a_fault_of_some_files_leaves_the_others_alone() {
-    let Some(counter) = Counter::new() else {
-        return;
-    };
+    let counter = Counter::new();
     counter.run("up counter.yaml -d --disk breakable", 0);
     counter.run("exec s1 -- mkdir wal", 0);
     counter.run("exec s1 -- cp lives wal/1.blk", 0);
@@ -100,11 +95,9 @@ fn a_fault_of_some_files_leaves_the_others_alone() {
     );
 }
 
-#[test]
+#[apply(fast!)]
 fn disks_lose_what_was_not_synced_and_are_damaged() {
-    let Some(counter) = Counter::new() else {
-        return;
-    };
+    let counter = Counter::new();
     counter.run("up counter.yaml -d --disk breakable", 0);
     counter.run("restart s1", 0);
     assert_eq!(counter.lives("s1"), 2);
@@ -140,11 +133,9 @@ fn disks_lose_what_was_not_synced_and_are_damaged() {
     }
 }
 
-#[test]
+#[apply(slow!)]
 fn disks_that_fail_end_their_server_when_it_needs_them() {
-    let Some(counter) = Counter::new() else {
-        return;
-    };
+    let counter = Counter::new();
     counter.run("up counter.yaml -d --disk breakable", 0);
     counter.says("slow-disk s1 --by 1m", 0, "(in force)");
     let sync = "sync lives >/dev/null 2>&1 &";
@@ -173,11 +164,9 @@ fn disks_that_fail_end_their_server_when_it_needs_them() {
     assert!(!counter.run("ps", 0).stdout.contains("DISK FAULT"));
 }
 
-#[test]
+#[apply(fast!)]
 fn ordinary_directories_are_left_alone() {
-    let Some(counter) = Counter::new() else {
-        return;
-    };
+    let counter = Counter::new();
     // One that takes its time to end, though less than it may.
     let slow = COUNTER.replace("exit 5", "sleep 1.2; exit 5");
     counter.0.file("counter.yaml", &slow);
@@ -216,11 +205,9 @@ while read -r line; do
 done
 "#;
 
-#[test]
+#[apply(fast!)]
 fn a_server_may_end_after_the_disk_that_failed_it_was_healed() {
-    if Machine::new().is_none() {
-        return;
-    }
+    require(&[Need::Disks]);
     let place = Place::new();
     place.file("late.yaml", LATE);
     place.file("client.sh", CLIENT);
@@ -247,11 +234,9 @@ faults:
   - {at: 2s, power_off: s1, restart_after: 100ms}
 "#;
 
-#[test]
+#[apply(slow!)]
 fn what_a_failed_sync_leaves_behind_is_named() {
-    if Machine::new().is_none() {
-        return;
-    }
+    require(&[Need::Disks, Need::Python]);
     let place = Place::new();
     place.file("sulks.yaml", SULKS);
     place.file("set.py", include_str!("support/set.py"));

@@ -1,16 +1,15 @@
 //! What README.md and docs/ print works: every command is one that the program knows, the quick ones are
 //! run, and every link leads somewhere.
 
-mod support;
-
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use clap::Parser;
 use paxosctl::cli::Cli;
-use support::hosts::{Lan, is_installed};
-use support::{Place, finish, nothing_is_left};
+
+use crate::harness::{Kind, Need, Test, Tests, require};
+use crate::support::{Place, finish, nothing_is_left};
 
 /// What takes long, waits for a person, needs what a reader has to bring, or depends on how long somebody
 /// waits between commands.
@@ -93,7 +92,7 @@ fn words(command: &str) -> Vec<String> {
     words
 }
 
-#[test]
+#[apply(fast!)]
 fn every_printed_command_is_one() {
     let mut count = 0;
     for page in pages() {
@@ -107,48 +106,57 @@ fn every_printed_command_is_one() {
     assert!(count > 50, "{count} commands");
 }
 
-/// The quick ones of each page, one after the other, as somebody would type them who reads it in a clone
-/// of the repository.
-#[test]
-fn quick_commands_do_what_the_pages_say() {
-    for page in pages() {
-        let place = Place::new();
-        for folder in ["plans", "chaos"] {
-            symlink(root().join(folder), place.path().join(folder)).expect("a link");
-        }
-        // The program to which a page upgrades a server.
-        place.script("etcd-3.5", "#!/bin/sh\nexec etcd \"$@\"\n");
-        let mut is_missing = false;
-        for command in commands(&page) {
-            let typed = command.trim_start_matches("paxosctl ");
-            // What is done to a system that this machine lacks is left out until it is taken down.
-            is_missing |= typed.starts_with("up etcd") && !has_etcd();
-            if is_missing {
-                is_missing = typed != "down";
-                continue;
-            }
-            if NOT_RUN.iter().any(|slow| typed.starts_with(slow)) {
-                continue;
-            }
-            // Shown if it never ends.
-            println!("{command}");
-            let output = finish(place.shell(&command).spawn().expect("a shell"));
-            // A history that is shown for its violation ends with 1.
-            assert!(
-                matches!(output.code(), 0 | 1),
-                "{}: {command}\n{}\n{}",
-                page.display(),
-                output.stdout,
-                output.stderr
-            );
-        }
-        place.run(&["down", "--all"]).expect_code(0);
-        nothing_is_left(&place);
-    }
+inventory::submit!(Tests(|| {
+    let runnable = pages()
+        .into_iter()
+        .filter(|page| !quick_commands(page).is_empty());
+    let tests = runnable.map(|page| {
+        let name = page.file_stem().expect("a name").to_string_lossy();
+        let name = format!("commands_of_{name}_work");
+        Test::new(module_path!(), &name, Kind::Slow, move || {
+            run_commands(&page)
+        })
+    });
+    tests.collect()
+}));
+
+fn quick_commands(page: &Path) -> Vec<String> {
+    let mut commands = commands(page);
+    commands.retain(|command| {
+        let typed = command.trim_start_matches("paxosctl ");
+        !NOT_RUN.iter().any(|slow| typed.starts_with(slow))
+    });
+    commands
 }
 
-fn has_etcd() -> bool {
-    Lan::of(1).is_some() && is_installed("etcd") && is_installed("etcdctl")
+/// Runs the quick commands of a page in order, as a reader would in a clone of the repository.
+fn run_commands(page: &Path) {
+    let place = Place::new();
+    for folder in ["plans", "chaos"] {
+        symlink(root().join(folder), place.path().join(folder)).expect("a link");
+    }
+    // The program to which a page upgrades a server.
+    place.script("etcd-3.5", "#!/bin/sh\nexec etcd \"$@\"\n");
+    let commands = quick_commands(page);
+    if commands
+        .iter()
+        .any(|line| line.starts_with("paxosctl up etcd"))
+    {
+        require(&[Need::Hosts, Need::Program("etcd"), Need::Program("etcdctl")]);
+    }
+    for command in commands {
+        let output = finish(place.shell(&command).spawn().expect("a shell"));
+        // A history that is shown for its violation ends with 1.
+        assert!(
+            matches!(output.code(), 0 | 1),
+            "{}: {command}\n{}\n{}",
+            page.display(),
+            output.stdout,
+            output.stderr
+        );
+    }
+    place.run(&["down", "--all"]).expect_code(0);
+    nothing_is_left(&place);
 }
 
 /// The blocks of this language in a page.
@@ -160,7 +168,7 @@ fn blocks(page: &str, language: &str) -> Vec<String> {
     blocks.collect()
 }
 
-#[test]
+#[apply(fast!)]
 fn every_description_and_plan_of_the_tutorial_is_read() {
     let place = Place::new();
     let mut count = 0;
@@ -179,7 +187,7 @@ fn every_description_and_plan_of_the_tutorial_is_read() {
     assert!(count >= 3, "{count} blocks");
 }
 
-#[test]
+#[apply(fast!)]
 fn the_descriptions_of_images_are_read() {
     let place = Place::new();
     let all = blocks("docs/images.md", "yaml");
@@ -190,7 +198,7 @@ fn the_descriptions_of_images_are_read() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn every_link_leads_somewhere() {
     let mut links = 0;
     for page in pages() {
@@ -208,10 +216,13 @@ fn every_link_leads_somewhere() {
     assert!(links > 10, "{links} links");
 }
 
-/// ARCHITECTURE.md names modules as the code does, without `.rs`, below the folder of their crate.
-#[test]
+/// ARCHITECTURE.md and the recipes name modules as the code does, without `.rs`, below the folder of their crate.
+#[apply(fast!)]
 fn the_map_of_the_code_names_what_is_there() {
-    let text = fs::read_to_string(root().join("ARCHITECTURE.md")).expect("the map");
+    let read = |page: &str| fs::read_to_string(root().join(page)).expect("a page");
+    let contributing = read("docs/contributing.md");
+    let (_, recipes) = contributing.split_once("\n## Recipes\n").expect("recipes");
+    let text = read("ARCHITECTURE.md") + recipes;
     let folders = [
         "",
         "node",
@@ -259,7 +270,7 @@ fn the_map_of_the_code_names_what_is_there() {
     assert!(missing.is_empty(), "there is no {}", missing.join(", "));
 }
 
-#[test]
+#[apply(fast!)]
 fn the_table_of_verbs_is_that_of_their_declarations() {
     const BEGINS: &str = "<!-- verbs -->\n";
     let path = root().join("docs/plans.md");
@@ -273,6 +284,6 @@ fn the_table_of_verbs_is_that_of_their_declarations() {
     }
     assert_eq!(
         stored, derived,
-        "REWRITE=1 cargo test --test docs verbs writes it anew"
+        "REWRITE=1 cargo test --test e2e table_of_verbs writes it anew"
     );
 }

@@ -67,19 +67,19 @@ fn change(bytes: &mut Vec<u8>, rng: &mut ChaCha8Rng) {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn frames() {
     write_anew("frame", frames_of_every_kind);
     fuzz("frame", &[], 1000, targets::frame);
 }
 
-#[test]
+#[apply(fast!)]
 fn logs() {
     write_anew("log", some_logs);
     fuzz("log", &[], 300, targets::log);
 }
 
-#[test]
+#[apply(fast!)]
 fn plans() {
     let mut plans = files(&root().join("plans"));
     plans.extend(files(&root().join("plans/broken")));
@@ -90,7 +90,7 @@ fn plans() {
     fuzz("plan", &plans, 12, targets::plan);
 }
 
-#[test]
+#[apply(fast!)]
 fn link_tables() {
     write_anew("links", some_tables);
     fuzz("links", &[], 1000, targets::links);

@@ -1,8 +1,6 @@
 //! Histories from elsewhere on the command line: verdicts, exit codes, and what is said.
 
-mod support;
-
-use support::Place;
+use crate::support::Place;
 
 const GOOD: &str = "\
 INFO  jepsen.util - 0\t:invoke\t:write\t3
@@ -14,7 +12,7 @@ INFO  jepsen.util - 0\t:invoke\t:read\tnil
 INFO  jepsen.util - 0\t:ok\t:read\t4
 ";
 
-#[test]
+#[apply(fast!)]
 fn the_exit_code_is_the_verdict() {
     let place = Place::new();
     place.file("good.log", GOOD);
@@ -78,7 +76,7 @@ fn history(operations: &[&str]) -> String {
     lines.collect()
 }
 
-#[test]
+#[apply(fast!)]
 fn sets_logs_queues_and_counters_are_judged_by_the_checks_of_runs() {
     let place = Place::new();
     for (model, sound, wrong, violated) in [
@@ -133,7 +131,7 @@ fn sets_logs_queues_and_counters_are_judged_by_the_checks_of_runs() {
         .expect_code(4);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_queue_is_judged_by_what_came_out_and_by_who_found_it_empty() {
     let place = Place::new();
     let check = |last: &str| {
@@ -158,7 +156,7 @@ fn a_queue_is_judged_by_what_came_out_and_by_who_found_it_empty() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn options_say_what_the_words_of_a_history_mean() {
     let place = Place::new();
     let line = |process: u32, rest: &str| {
@@ -195,7 +193,7 @@ fn options_say_what_the_words_of_a_history_mean() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn where_no_answer_tells_what_was_there_nothing_is_judged() {
     let place = Place::new();
     place.file("none.edn", "[]");
@@ -244,7 +242,7 @@ fn where_no_answer_tells_what_was_there_nothing_is_judged() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn what_cannot_be_judged_says_what_to_do() {
     let place = Place::new();
     place.file("good.log", GOOD);
@@ -310,7 +308,7 @@ const WRITE_SKEW: &str = "\
 {:process 1 :type :ok :value [[:r y []] [:append x 1]]}
 ";
 
-#[test]
+#[apply(fast!)]
 fn transactions_are_judged_by_the_level_that_is_expected() {
     let place = Place::new();
     place.file("skew.edn", WRITE_SKEW);
@@ -357,7 +355,7 @@ fn transactions_are_judged_by_the_level_that_is_expected() {
 }
 
 /// As elle-cli is called, and what it prints.
-#[test]
+#[apply(fast!)]
 fn several_files_have_a_line_each() {
     let place = Place::new();
     place.file("skew.edn", WRITE_SKEW);
@@ -400,7 +398,7 @@ fn several_files_have_a_line_each() {
     assert!(reports.stderr.contains("--directory"), "{}", reports.stderr);
 }
 
-#[test]
+#[apply(fast!)]
 fn two_holders_of_a_lock_and_a_token_that_does_not_grow_are_shown() {
     let place = Place::new();
     let line = |process: u32, kind: &str, function: &str, value: &str| {
@@ -449,7 +447,7 @@ fn two_holders_of_a_lock_and_a_token_that_does_not_grow_are_shown() {
 }
 
 /// The models of Jepsen's checkers and of elle-cli: a sound history, a wrong one, and what is said of it.
-#[test]
+#[apply(fast!)]
 fn histories_for_the_checkers_of_jepsen_are_judged_as_by_those() {
     let place = Place::new();
     let transfer = "transfer {:from 1 :to 2 :amount 5}";
@@ -526,7 +524,7 @@ fn histories_for_the_checkers_of_jepsen_are_judged_as_by_those() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn options_of_the_checkers_of_jepsen_are_known() {
     let place = Place::new();
     let late = ["add 1", "read → []", "read → [1]"];

@@ -1,13 +1,11 @@
 //! The reports of histories from elsewhere: every form, whatever the verdict, and pictures that a
 //! person can read.
 
-mod support;
-
 use std::fmt::Write;
 use std::fs;
 
-use support::browser::{chromium, dom};
-use support::{Place, finish};
+use crate::support::browser::{chromium, dom};
+use crate::support::{Place, finish};
 
 const STALE: &str = "\
 {:process 0, :type :invoke, :f :write, :value 3}
@@ -50,7 +48,7 @@ fn reported(place: &Place, file: &str, more: &[&str], code: i32) -> [String; 6] 
     [output.stdout, table, json, junit, markdown, html]
 }
 
-#[test]
+#[apply(fast!)]
 fn a_violation_is_told_and_drawn_in_every_form() {
     let place = Place::new();
     place.file("stale.edn", STALE);
@@ -75,7 +73,7 @@ fn a_violation_is_told_and_drawn_in_every_form() {
     assert_eq!(html.matches("class=\"placed\"").count(), 2, "{html}");
 }
 
-#[test]
+#[apply(fast!)]
 fn a_history_that_holds_and_one_that_is_undecided_have_reports_too() {
     let place = Place::new();
     place.file(
@@ -113,7 +111,7 @@ const FAILED: &str = "\
 {:process 0, :type :ok, :f :read, :value 1, :time 4000}
 ";
 
-#[test]
+#[apply(fast!)]
 fn what_failed_is_drawn_as_what_did_not_happen() {
     let place = Place::new();
     place.file("failed.edn", FAILED);
@@ -128,7 +126,7 @@ fn what_failed_is_drawn_as_what_did_not_happen() {
     assert!(html.contains("called: line 3, time 3000"), "{html}");
 }
 
-#[test]
+#[apply(fast!)]
 fn github_is_told_where_the_history_is_wrong() {
     let place = Place::new();
     place.file("histories/failed.edn", FAILED);
@@ -170,7 +168,7 @@ fn long_history(operations: u64) -> String {
     text
 }
 
-#[test]
+#[apply(fast!)]
 fn of_a_long_history_what_matters_is_drawn() {
     let place = Place::new();
     place.file("long.edn", &long_history(20_000));
@@ -199,9 +197,9 @@ const outside = all.filter(({ frame, box }) => box.left < frame.left - 1 || box.
 document.title = `${all.length > 8 ? "some" : "no"} labels, ${clashes.length} clash, ${outside.length} outside`;
 </script></body>"#;
 
-#[test]
+#[apply(slow!)]
 fn no_label_stands_on_another() {
-    let Some(chromium) = chromium() else { return };
+    let chromium = chromium();
     let place = Place::new();
     place.file("stale.edn", STALE);
     // Wide letters, long values, and numbers of five digits.

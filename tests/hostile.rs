@@ -1,8 +1,6 @@
 //! Real clusters under attack: nodes killed by hand again and again, garbage and slow readers on
 //! every port, an emptied disk.
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Write;
@@ -17,8 +15,9 @@ use paxosctl_node::wire::frame::FrameDecoder;
 use paxosctl_node::wire::{ClientMessage, Hello, Introduction, Meeting, Role, Secret, Welcome};
 use rand::{Rng, RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use support::live::{Live, count, events, receive, say, send};
-use support::{Place, finish, wait_until};
+
+use crate::support::live::{Live, count, events, receive, say, send};
+use crate::support::{Place, finish, wait_until};
 
 const PLAN: &str = "\
 version: 1
@@ -64,7 +63,7 @@ fn common_log(live: &mut Live<'_>) -> Vec<Value> {
     })
 }
 
-#[test]
+#[apply(slow!)]
 fn fifty_kills_by_hand_lose_nothing() {
     let place = place();
     let mut live = Live::up(&place, "plan.yaml");
@@ -131,7 +130,7 @@ fn fifty_kills_by_hand_lose_nothing() {
     live.down();
 }
 
-#[test]
+#[apply(slow!)]
 fn garbage_disturbs_nobody() {
     let place = place();
     let mut live = Live::up(&place, "plan.yaml");
@@ -213,7 +212,7 @@ fn garbage_disturbs_nobody() {
 }
 
 /// Every user can read the cluster's id in a list of processes.
-#[test]
+#[apply(fast!)]
 fn who_knows_the_id_and_not_the_secret_is_let_in_under_no_role() {
     let place = place();
     let mut live = Live::up(&place, "plan.yaml");
@@ -247,7 +246,7 @@ fn who_knows_the_id_and_not_the_secret_is_let_in_under_no_role() {
     live.down();
 }
 
-#[test]
+#[apply(fast!)]
 fn who_takes_the_port_of_a_dead_server_learns_nothing() {
     let place = place();
     let mut live = Live::up(&place, "plan.yaml");
@@ -284,7 +283,7 @@ fn who_takes_the_port_of_a_dead_server_learns_nothing() {
     live.down();
 }
 
-#[test]
+#[apply(slow!)]
 fn who_does_not_read_the_answers_costs_little() {
     let place = place();
     let mut live = Live::up(&place, "plan.yaml");
@@ -350,7 +349,7 @@ fn who_does_not_read_the_answers_costs_little() {
     live.down();
 }
 
-#[test]
+#[apply(fast!)]
 fn a_server_with_an_emptied_disk_never_votes() {
     let place = place();
     let mut live = Live::up(&place, "plan.yaml");
@@ -395,7 +394,7 @@ fn a_server_with_an_emptied_disk_never_votes() {
     live.down();
 }
 
-#[test]
+#[apply(fast!)]
 fn a_client_is_told_why_it_is_refused_and_what_it_said_wrong() {
     let place = place();
     let mut live = Live::up(&place, "plan.yaml");

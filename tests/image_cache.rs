@@ -1,22 +1,19 @@
 //! Container images from files and engines, and the cache in which they lie.
 
-mod support;
-
-#[path = "support/pulling.rs"]
-mod pulling;
-
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
 use paxosctl_hosts::image::{Cache, Source};
-use support::finish;
-use support::images::{Layer, Packing, TestImage, layout, saved};
-use support::puller::{Puller, version};
-use support::registry::{Engine, Registry};
 
-#[test]
+use crate::harness::{Need, require};
+use crate::support::finish;
+use crate::support::images::{Layer, Packing, TestImage, layout, saved};
+use crate::support::puller::{Puller, version};
+use crate::support::registry::{Engine, Registry};
+
+#[apply(slow!)]
 fn programs_of_an_image_run_and_its_owners_are_known() {
     let user = Puller::new();
     let made = TestImage::redis();
@@ -30,7 +27,7 @@ fn programs_of_an_image_run_and_its_owners_are_known() {
     assert!(ran.unwrap().success());
 }
 
-#[test]
+#[apply(fast!)]
 fn every_form_of_file_gives_the_same_image() {
     let twice = Layer::new().file("twice", "");
     let made = version("1").layer(twice.clone()).layer(twice);
@@ -49,7 +46,7 @@ fn every_form_of_file_gives_the_same_image() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_tag_chooses_among_several_images() {
     let user = Puller::new();
     let (one, two) = (version("1"), version("2"));
@@ -65,7 +62,7 @@ fn a_tag_chooses_among_several_images() {
     assert_eq!(user.count("images"), 2);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_changed_file_is_read_again_and_a_pin_keeps_the_old_image() {
     let user = Puller::new();
     version("1").save(&user.at("kv.tar"));
@@ -86,7 +83,7 @@ fn a_changed_file_is_read_again_and_a_pin_keeps_the_old_image() {
     user.is_refused(&pinned, &format!("now holds {}", version("2").id()));
 }
 
-#[test]
+#[apply(fast!)]
 fn files_that_are_no_images_are_refused() {
     let user = Puller::new();
     let sound = saved(&[("kv:1", &version(&"sound ".repeat(999)))]);
@@ -109,7 +106,7 @@ fn files_that_are_no_images_are_refused() {
     assert_eq!(user.count("images"), 0);
 }
 
-#[test]
+#[apply(fast!)]
 fn an_image_in_use_is_not_removed() {
     let user = Puller::new();
     version("1").save(&user.at("a.tar"));
@@ -127,7 +124,7 @@ fn an_image_in_use_is_not_removed() {
     assert!(user.run(&["list"]).stderr.contains("no image is cached"));
 }
 
-#[test]
+#[apply(fast!)]
 fn engines_hand_out_what_they_hold() {
     let user = Puller::new();
     user.is_refused("docker:kv", "cannot reach Docker");
@@ -148,7 +145,7 @@ fn engines_hand_out_what_they_hold() {
     assert_eq!(user.count("images"), 1);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_run_gets_what_was_built_last_also_without_the_engine() {
     // The library finds engines by the environment, so the test runs in a process of its own.
     let Some(socket) = std::env::var_os("TEST_ENGINE") else {
@@ -180,7 +177,7 @@ fn a_run_gets_what_was_built_last_also_without_the_engine() {
     assert_eq!(registry.asked("").len(), asked);
 }
 
-#[test]
+#[apply(fast!)]
 fn an_ordinary_user_unpacks_and_removes_closed_directories() {
     const NOBODY: u32 = 65_534;
     let user = Puller::new();
@@ -208,22 +205,20 @@ fn an_ordinary_user_unpacks_and_removes_closed_directories() {
     assert_eq!(user.count("images"), 0);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_full_disk_leaves_the_cache_sound() {
+    require(&[Need::Namespaces]);
     let user = Puller::new();
     version("1").save(&user.at("small.tar"));
     version(&"x".repeat(2 << 20)).save(&user.at("large.tar"));
-    let script = "mkdir cache; mount -t tmpfs -o size=1m none cache || exit 99
-        set -e
+    let script = "set -e
+        mkdir cache; mount -t tmpfs -o size=1m none cache
         paxosctl image pull small.tar
         paxosctl image pull large.tar || echo ended with $?
         echo left: $(ls cache/work) $(cat cache/images/*/root/version).
         cat /dev/zero > cache/filler || paxosctl image remove small.tar";
     let mut shell = user.own(user.place.shell("unshare -Urm sh -c \"$SCRIPT\""));
     let output = finish(shell.env("SCRIPT", script).spawn().unwrap());
-    if output.code() == 99 || output.stderr.contains("unshare: ") {
-        return eprintln!("skipped: no small disk can be made here");
-    }
     output.expect_code(0);
     assert!(output.stderr.contains("cache is full"), "{output:?}");
     let told = "ended with 3\nleft: 1.\nremoved";

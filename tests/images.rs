@@ -1,20 +1,16 @@
 //! Servers that are run from container images, by descriptions and by Compose files.
 
-mod support;
-
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
 use serde_json::json;
-use support::hosts::{Lan, is_installed};
-use support::images::{Layer, Packing, TestImage};
-use support::registry::Registry;
-use support::{Output, Place, finish, wait_until};
 
-/// The user that owns nothing.
-const NOBODY: u32 = 65_534;
+use crate::harness::{Need, require};
+use crate::support::hosts::{NOBODY, require_nobody_can_open};
+use crate::support::images::{Layer, Packing, TestImage};
+use crate::support::registry::Registry;
+use crate::support::{Output, Place, finish, wait_until};
 
 /// A directory with a cache of its own. Whatever is up there is ended with it.
 struct Site {
@@ -24,25 +20,25 @@ struct Site {
 }
 
 impl Site {
-    /// None where hosts cannot be made or images not be built.
-    fn new() -> Option<Site> {
-        let is_possible = is_installed("busybox") && is_installed("redis-server");
-        let place = Lan::of(1).filter(|_| is_possible).map(|_| Place::new())?;
-        Some(Site { place, user: None })
+    fn new() -> Site {
+        require(&[Need::Hosts]);
+        Site {
+            place: Place::new(),
+            user: None,
+        }
     }
 
-    /// The same for an ordinary user.
-    fn of_nobody() -> Option<Site> {
-        let mut site = Site::new()?;
-        let is_open =
-            |device| fs::metadata(device).is_ok_and(|it| it.permissions().mode() & 0o006 == 0o006);
-        if nix::unistd::geteuid().is_root() && is_open("/dev/net/tun") {
+    /// A site whose commands run as an ordinary user: as `nobody` if the tests run as root.
+    fn of_nobody() -> Site {
+        let mut site = Site::new();
+        if nix::unistd::geteuid().is_root() {
+            require_nobody_can_open(&["/dev/net/tun"]);
             let path = site.place.path();
-            support::copy_program(env!("CARGO_BIN_EXE_paxosctl"), &path.join("paxosctl"));
+            crate::support::copy_program(env!("CARGO_BIN_EXE_paxosctl"), &path.join("paxosctl"));
             std::os::unix::fs::chown(path, Some(NOBODY), Some(NOBODY)).expect("given away");
             site.user = Some(NOBODY);
         }
-        Some(site)
+        site
     }
 
     fn image(&self, name: &str, image: &TestImage) {
@@ -138,11 +134,9 @@ fn teller() -> TestImage {
         )
 }
 
-#[test]
+#[apply(slow!)]
 fn what_an_image_says_fills_what_a_description_leaves_out_for_an_ordinary_user() {
-    let Some(site) = Site::of_nobody() else {
-        return;
-    };
+    let site = Site::of_nobody();
     site.image("kv.tar", &teller());
     site.place.file("kv.conf", "mine\n");
     site.describe(
@@ -188,9 +182,9 @@ fn what_an_image_says_fills_what_a_description_leaves_out_for_an_ordinary_user()
     assert_eq!(site.at("s1", "cat /etc/kv.conf; ls /data/"), "mine\nfirst");
 }
 
-#[test]
+#[apply(slow!)]
 fn faults_of_machines_meet_an_image_and_its_volumes() {
-    let Some(site) = Site::new() else { return };
+    let site = Site::new();
     site.image("kv.tar", &teller());
     site.place.file("conf/a", "mine\n");
     site.describe("{image: ./kv.tar, mounts: {/data/.conf: ./conf, /data/.b: ./conf/a}}");
@@ -222,9 +216,9 @@ fn faults_of_machines_meet_an_image_and_its_volumes() {
     assert!((36_000..39_000).contains(&(now() - before)));
 }
 
-#[test]
+#[apply(slow!)]
 fn a_run_finds_what_a_power_cut_takes_and_names_the_digest() {
-    let Some(site) = Site::new() else { return };
+    let site = Site::new();
     let redis = TestImage::redis();
     site.image("redis.tar", &redis);
     let plan = "version: 1\nsystem: kv.yaml\ncluster: {servers: 1}\n\
@@ -255,34 +249,43 @@ fn a_run_finds_what_a_power_cut_takes_and_names_the_digest() {
     );
 }
 
-#[test]
-fn an_image_that_changes_users_is_told_what_helps_and_runs_with_many_ids() {
-    let Some(site) = Site::new() else { return };
+/// A site with an image that writes files as two different users.
+fn site_with_two_users() -> Site {
+    let site = Site::new();
     let both = "su kv -c 'touch /data/kv' && su log -c 'touch /var/log/kv/log; ! touch /data/log' && \
                 touch /healthy && sleep 1000";
     site.image(
         "kv.tar",
         &teller().with("Entrypoint", json!(["sh", "-c", both])),
     );
+    site
+}
+
+#[apply(slow!)]
+fn an_image_that_changes_users_is_refused_with_a_hint() {
+    let site = site_with_two_users();
     site.describe("{image: ./kv.tar, user: root}");
     let told = site.refuses("up kv.yaml -d --servers 1", 3);
     assert!(told.contains("`ids: many` lets it have several"), "{told}");
+}
+
+#[apply(slow!)]
+fn an_image_that_changes_users_runs_with_many_ids() {
+    require(&[Need::Root]);
+    let site = site_with_two_users();
     site.describe("{image: ./kv.tar, ids: many}");
-    if nix::unistd::geteuid().is_root() {
-        site.does("up kv.yaml -d --servers 1");
-        assert_eq!(
-            site.at("s1", "id -u; stat -c %U /data/kv /var/log/kv/log"),
-            "0\nkv\nlog"
-        );
-    }
-    if let Some(site) = Site::of_nobody().filter(|site| site.user.is_some()) {
-        site.image("kv.tar", &teller());
-        site.describe("{image: ./kv.tar, ids: many}");
-        assert!(
-            site.refuses("up kv.yaml -d", 3)
-                .contains("sudo usermod --add-subuids")
-        );
-    }
+    site.does("up kv.yaml -d --servers 1");
+    assert_eq!(
+        site.at("s1", "id -u; stat -c %U /data/kv /var/log/kv/log"),
+        "0\nkv\nlog"
+    );
+    let site = Site::of_nobody();
+    site.image("kv.tar", &teller());
+    site.describe("{image: ./kv.tar, ids: many}");
+    assert!(
+        site.refuses("up kv.yaml -d", 3)
+            .contains("sudo usermod --add-subuids")
+    );
 }
 
 const COMPOSE: &str = r#"
@@ -318,11 +321,9 @@ services:
     restart: always
 "#;
 
-#[test]
+#[apply(slow!)]
 fn a_compose_file_is_started_broken_by_hand_and_described() {
-    let Some(site) = Site::of_nobody() else {
-        return;
-    };
+    let site = Site::of_nobody();
     site.image("redis.tar", &TestImage::redis());
     site.place.file(
         "redis.conf",
@@ -389,9 +390,9 @@ fn a_compose_file_is_started_broken_by_hand_and_described() {
     );
 }
 
-#[test]
+#[apply(slow!)]
 fn an_image_is_pulled_once_and_a_service_that_keeps_failing_ends_the_start() {
-    let Some(site) = Site::new() else { return };
+    let site = Site::new();
     let registry = Registry::start();
     let image = registry.push("kv:1", &teller(), Packing::Zstd);
     let init = "entrypoint: '', start: \"sh -c 'echo no luck; exit 5'\", runs: once";

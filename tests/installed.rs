@@ -1,8 +1,6 @@
 //! What somebody has who installed the program and nothing else: the plans that come with it, by their
 //! names, in an empty directory; completions and manual pages.
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,13 +9,14 @@ use std::process::Command;
 use clap::CommandFactory;
 use paxosctl::cli::Cli;
 use paxosctl::plans::BUILT_IN;
-use support::{Place, nothing_is_left};
+
+use crate::support::{Place, nothing_is_left};
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-#[test]
+#[apply(fast!)]
 fn a_built_in_plan_runs_in_an_empty_directory_and_is_named_in_what_repeats_it() {
     let place = Place::new();
     let run = place.run(&["run", "--sim", "split-brain", "--seed", "5"]);
@@ -35,7 +34,7 @@ fn a_built_in_plan_runs_in_an_empty_directory_and_is_named_in_what_repeats_it() 
     );
 }
 
-#[test]
+#[apply(fast!)]
 fn a_cluster_of_a_built_in_plan_names_it() {
     let place = Place::new();
     place.run(&["up", "quickstart", "-d"]).expect_code(0);
@@ -48,7 +47,7 @@ fn a_cluster_of_a_built_in_plan_names_it() {
     assert!(!text.contains(&format!("{here}/quickstart")), "{text}");
 }
 
-#[test]
+#[apply(fast!)]
 fn a_file_of_the_name_is_taken_and_named() {
     let place = Place::new();
     let shown = place.run(&["plan", "show", "random"]);
@@ -71,7 +70,7 @@ fn a_file_of_the_name_is_taken_and_named() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn built_in_plans_are_listed_in_80_columns_and_shown_as_they_stand() {
     let place = Place::new();
     let list = place.run(&["plan", "list"]);
@@ -121,7 +120,7 @@ fn packaged() -> Vec<(PathBuf, PathBuf)> {
     files
 }
 
-#[test]
+#[apply(fast!)]
 fn the_package_has_every_plan_with_what_it_names() {
     let place = Place::new();
     let examples = Path::new("usr/share/doc/paxosctl/examples");
@@ -160,7 +159,7 @@ fn completed(script: &Path, words: &str) -> Vec<String> {
     text.split_whitespace().map(str::to_owned).collect()
 }
 
-#[test]
+#[apply(fast!)]
 fn shells_offer_the_built_in_plans_and_files() {
     let place = Place::new();
     let script = |shell| place.run(&["completions", shell]).stdout;
@@ -205,7 +204,7 @@ fn pages(dir: &Path) -> BTreeMap<PathBuf, String> {
     paths.map(page).collect()
 }
 
-#[test]
+#[apply(fast!)]
 fn the_manual_pages_are_those_of_the_command_line() {
     let dir = root().join("docs/man");
     let derived = manual();
@@ -223,7 +222,7 @@ fn the_manual_pages_are_those_of_the_command_line() {
     let differing: Vec<&PathBuf> = names.into_iter().filter(differs).collect();
     assert!(
         differing.is_empty(),
-        "{differing:?}: REWRITE=1 cargo test --test installed manual writes them anew"
+        "{differing:?}: REWRITE=1 cargo test --test e2e the_manual_pages writes them anew"
     );
 }
 
@@ -242,7 +241,7 @@ fn files(dir: &Path, ending: &str) -> Vec<PathBuf> {
 }
 
 /// `cargo package` packs each crate alone, so what its code includes must be in its own folder.
-#[test]
+#[apply(fast!)]
 fn a_crate_includes_only_files_of_its_own() {
     let root = fs::canonicalize(root()).expect("the repository");
     // Those that lie in the folder of another one come before it.

@@ -1,14 +1,14 @@
 //! The chat with each node in a host of its own: the same verdicts over real packets, and nothing that
 //! stays.
 
-mod support;
-
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
 use serde_json::Value;
-use support::{Output, Place, finish, wait_until};
+
+use crate::harness::{Need, require};
+use crate::support::{Place, finish, wait_until};
 
 /// Three servers, a client and three faults: one of packets in one direction, one of messages that only
 /// nodes can tell apart, and the end of a process.
@@ -27,19 +27,9 @@ settle: 5s
 expect: {acked: 100%}
 "#;
 
-/// Whether this machine cannot have hosts, which [`support`] tells where it matters.
-fn is_refused(output: &Output) -> bool {
-    let refused = output.code() == 3 && output.stderr.contains("lets no isolated hosts be made");
-    if refused {
-        let required = std::env::var("PAXOSCTL_REQUIRE_SYSTEMS");
-        assert!(required.as_deref() != Ok("1"), "{}", output.stderr);
-        eprintln!("skipped: {}", output.stderr);
-    }
-    refused
-}
-
-#[test]
+#[apply(slow!)]
 fn isolated_clusters_run_at_the_same_time_and_are_judged_by_the_packets() {
+    require(&[Need::Hosts]);
     let place = Place::new();
     place.file("plan.yaml", PLAN);
     // Both have the ports that the plan names, each for itself.
@@ -56,9 +46,6 @@ fn isolated_clusters_run_at_the_same_time_and_are_judged_by_the_packets() {
         "--report",
         "json=result.json",
     ]);
-    if is_refused(&output) {
-        return;
-    }
     output.expect_code(0);
     let text = fs::read_to_string(place.path().join("result.json")).expect("a report");
     let results: Value = serde_json::from_str(&text).expect("JSON");
@@ -84,7 +71,7 @@ fn isolated_clusters_run_at_the_same_time_and_are_judged_by_the_packets() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_cluster_that_ends_with_its_command_cannot_be_kept() {
     let place = Place::new();
     place.file("plan.yaml", PLAN);
@@ -109,8 +96,9 @@ fn inhabitants(networks: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
         .collect()
 }
 
-#[test]
+#[apply(fast!)]
 fn a_killed_run_leaves_nothing() {
+    require(&[Need::Hosts]);
     let place = Place::new();
     place.file("plan.yaml", PLAN);
     let mounts = || fs::read_to_string("/proc/self/mountinfo").expect("/proc");
@@ -131,9 +119,7 @@ fn a_killed_run_leaves_nothing() {
             (networks.len() >= nodes).then_some(Some(networks))
         });
         let Some(networks) = networks else {
-            let output = finish(run);
-            assert!(is_refused(&output), "it ended early: {}", output.stderr);
-            return;
+            panic!("it ended early: {}", finish(run).stderr);
         };
         run.kill().expect("it runs");
         run.wait().expect("a child");

@@ -1,8 +1,6 @@
 //! Hosts of their own: what programs find in them, what the links between them do, and that nothing is
 //! left of them.
 
-mod support;
-
 use std::collections::BTreeSet;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream, ToSocketAddrs, UdpSocket};
@@ -20,18 +18,21 @@ use nix::unistd::Pid;
 use paxosctl::runtime::ProcStat;
 use paxosctl_hosts::{Refused, What};
 use paxosctl_node::link::Table;
-use support::hosts::{Lan, address, all_by_nobody, at, end, outside, play, program, shell, told};
-use support::{Place, finish, wait_until};
+
+use crate::harness::{Need, require};
+use crate::support::hosts::{
+    Lan, address, all_by_nobody, at, end, outside, play, program, shell, told,
+};
+use crate::support::{Place, finish, wait_until};
 
 /// To whom all listen.
 const GROUP: Ipv4Addr = Ipv4Addr::new(239, 1, 2, 3);
 const ALL_PORT: u16 = 5555;
 
 /// Pings the hosts that it is told once each, and exits with the number of those that are silent.
-#[test]
-#[ignore = "a role in the other tests"]
+#[apply(role!)]
 fn ping_role() {
-    let Some(told) = told() else { return };
+    let told = told();
     let mut silent = 0;
     for name in told.split(' ') {
         let to = (name, 0).to_socket_addrs().expect("a known name").next();
@@ -55,10 +56,9 @@ fn ping_role() {
 }
 
 /// Listens at a port that elsewhere only root has, and says everything back.
-#[test]
-#[ignore = "a role in the other tests"]
+#[apply(role!)]
 fn echo_role() {
-    let Some(told) = told() else { return };
+    let told = told();
     let listener = TcpListener::bind(told).expect("bound");
     for mut stream in listener.incoming().flatten() {
         std::thread::spawn(move || {
@@ -69,10 +69,9 @@ fn echo_role() {
 
 /// Asks over one connection again and again, and makes another one each time. Says when one of the two begins to go
 /// otherwise.
-#[test]
-#[ignore = "a role in the other tests"]
+#[apply(role!)]
 fn caller_role() {
-    let Some(told) = told() else { return };
+    let told = told();
     let answered = |stream: &mut TcpStream| {
         let asked = stream.write_all(b"x");
         asked.and_then(|()| stream.read_exact(&mut [0]))
@@ -100,10 +99,9 @@ fn caller_role() {
 }
 
 /// Says what it hears that is meant for all, until it has heard as many as it is told.
-#[test]
-#[ignore = "a role in the other tests"]
+#[apply(role!)]
 fn hear_role() {
-    let Some(told) = told() else { return };
+    let told = told();
     let socket = UdpSocket::bind(("0.0.0.0", ALL_PORT)).expect("bound");
     let any = Ipv4Addr::UNSPECIFIED;
     socket.join_multicast_v4(&GROUP, &any).expect("joined");
@@ -117,10 +115,8 @@ fn hear_role() {
 }
 
 /// Finds out its own address, as programs do that are not told it, and tells it to all in every way.
-#[test]
-#[ignore = "a role in the other tests"]
+#[apply(role!)]
 fn tell_role() {
-    let Some(_) = told() else { return };
     let socket = UdpSocket::bind("0.0.0.0:0").expect("bound");
     // This sends nothing: it only chooses a way.
     socket.connect("10.255.255.255:9").expect("a way");
@@ -136,11 +132,10 @@ fn tell_role() {
 }
 
 /// Starts two hosts with programs that went to the background, says so, and lives until it is killed.
-#[test]
-#[ignore = "a role in the other tests"]
+#[apply(role!)]
 fn owner_role() {
-    let Some(told) = told() else { return };
-    let lan = Lan::of(2).expect("the machine lets hosts be made");
+    let told = told();
+    let lan = Lan::of(2);
     let mut hosts = [1, 2].map(|number| (lan.spec(number).dir, lan.start(number)));
     for (dir, host) in &mut hosts {
         let pid = shell(host, dir, "setsid nohup sleep 1000 & kill -STOP $$");
@@ -155,11 +150,9 @@ fn owner_role() {
 }
 
 /// Starts and kills fifty hosts, and compares what this process has before and after.
-#[test]
-#[ignore = "a role in the other tests"]
+#[apply(role!)]
 fn fifty_role() {
-    let Some(_) = told() else { return };
-    let lan = Lan::of(1).expect("the machine lets hosts be made");
+    let lan = Lan::of(1);
     let count = |path: &str| std::fs::read_dir(path).expect("/proc").count();
     let children = || std::fs::read_to_string("/proc/thread-self/children").unwrap_or_default();
     let mounts = || std::fs::read_to_string("/proc/self/mountinfo").expect("/proc");
@@ -181,11 +174,12 @@ fn fifty_role() {
     let files = std::fs::read_dir(lan.spec(1).dir).expect("a directory");
     let files: Vec<_> = files.flatten().map(|file| file.file_name()).collect();
     assert_eq!(files, ["out"]);
+    println!("nothing is left");
 }
 
-#[test]
+#[apply(fast!)]
 fn a_program_finds_a_machine_of_its_own() {
-    let Some(lan) = Lan::of(2) else { return };
+    let lan = Lan::of(2);
     let spec = lan.spec(1);
     let mut host = lan.start(1);
     // Whoever may write a file is asked for, so that a mistake changes nothing of this machine.
@@ -217,9 +211,9 @@ fn a_program_finds_a_machine_of_its_own() {
     assert_eq!(how, "exit 0");
 }
 
-#[test]
+#[apply(fast!)]
 fn ends_are_told_as_they_were_and_missing_programs_by_name() {
-    let Some(lan) = Lan::of(1) else { return };
+    let lan = Lan::of(1);
     let dir = lan.spec(1).dir;
     let mut host = lan.start(1);
     for (line, expected) in [("exit 3", "exit 3"), ("kill -9 $$", "signal 9")] {
@@ -239,9 +233,9 @@ fn ends_are_told_as_they_were_and_missing_programs_by_name() {
     );
 }
 
-#[test]
+#[apply(fast!)]
 fn ten_hosts_reach_each_other_by_name() {
-    let Some(lan) = Lan::of(10) else { return };
+    let lan = Lan::of(10);
     let mut hosts: Vec<_> = (1..=10).map(|i| (lan.spec(i).dir, lan.start(i))).collect();
     let all: Vec<String> = (1..=10).map(|i| format!("s{i}")).collect();
     let pids: Vec<_> = hosts
@@ -261,9 +255,9 @@ fn ten_hosts_reach_each_other_by_name() {
     );
 }
 
-#[test]
+#[apply(fast!)]
 fn a_cut_is_a_black_hole_in_the_direction_that_it_names() {
-    let Some(lan) = Lan::of(3) else { return };
+    let lan = Lan::of(3);
     let (dir, mut first) = (lan.spec(1).dir, lan.start(1));
     let _others = [lan.start(2), lan.start(3)];
     let mut silent = |to: &str| {
@@ -291,9 +285,9 @@ fn a_cut_is_a_black_hole_in_the_direction_that_it_names() {
     assert_eq!(silent("s2 s3"), "exit 0");
 }
 
-#[test]
+#[apply(fast!)]
 fn connections_are_refused_or_break_off_by_rules() {
-    let Some(lan) = Lan::of(2) else { return };
+    let lan = Lan::of(2);
     let (mut listener, mut caller) = (lan.start(1), lan.start(2));
     let address = at(1, 80).to_string();
     play(&mut listener, &lan.spec(1).dir, "echo_role", &address);
@@ -322,9 +316,9 @@ fn connections_are_refused_or_break_off_by_rules() {
     said("Made Answered");
 }
 
-#[test]
+#[apply(fast!)]
 fn a_connection_is_made_within_the_host() {
-    let Some(lan) = Lan::of(2) else { return };
+    let lan = Lan::of(2);
     let (dir, mut server, mut other) = (lan.spec(1).dir, lan.start(1), lan.start(2));
     play(&mut server, &dir, "echo_role", "0.0.0.0:80");
     let within = Duration::from_secs(10);
@@ -346,9 +340,9 @@ fn a_connection_is_made_within_the_host() {
     );
 }
 
-#[test]
+#[apply(fast!)]
 fn a_pause_stops_whatever_processes_start() {
-    let Some(lan) = Lan::of(1) else { return };
+    let lan = Lan::of(1);
     let (dir, mut host) = (lan.spec(1).dir, lan.start(1));
     shell(
         &mut host,
@@ -377,9 +371,9 @@ fn a_pause_stops_whatever_processes_start() {
     wait_until("all are dead", || host.alive().is_empty().then_some(()));
 }
 
-#[test]
+#[apply(fast!)]
 fn a_program_that_starts_in_a_paused_host_waits_and_signals_reach_one_process() {
-    let Some(lan) = Lan::of(1) else { return };
+    let lan = Lan::of(1);
     let (dir, mut host) = (lan.spec(1).dir, lan.start(1));
     host.pause();
     let pid = shell(&mut host, &dir, "sleep 1000 & wait");
@@ -409,9 +403,9 @@ fn processes_beside(inits: &[std::path::PathBuf]) -> Vec<String> {
         .collect()
 }
 
-#[test]
+#[apply(fast!)]
 fn a_killed_paxosctl_leaves_nothing() {
-    let Some(lan) = Lan::of(1) else { return };
+    let lan = Lan::of(1);
     let said = lan.place.path().join("said");
     let mut owner = outside(&lan.place, "owner_role", &said.display().to_string());
     let inits = wait_until("the hosts run", || {
@@ -430,17 +424,17 @@ fn a_killed_paxosctl_leaves_nothing() {
     });
 }
 
-#[test]
+#[apply(fast!)]
 fn fifty_hosts_leave_nothing() {
-    let Some(lan) = Lan::of(1) else { return };
+    let lan = Lan::of(1);
     let output = finish(outside(&lan.place, "fifty_role", "go"));
     output.expect_code(0);
-    assert!(output.stdout.contains("1 passed"), "{}", output.stdout);
+    assert_eq!(output.stdout, "nothing is left\n");
 }
 
-#[test]
+#[apply(fast!)]
 fn a_command_enters_a_running_host() {
-    let Some(lan) = Lan::of(1) else { return };
+    let lan = Lan::of(1);
     let (dir, mut host) = (lan.spec(1).dir, lan.start(1));
     let run = |command: &[&str]| {
         let init = host.init_pid().to_string();
@@ -464,9 +458,9 @@ fn a_command_enters_a_running_host() {
     assert_eq!(host.alive(), []);
 }
 
-#[test]
+#[apply(fast!)]
 fn programs_find_their_address_and_each_other() {
-    let Some(lan) = Lan::of(3) else { return };
+    let lan = Lan::of(3);
     let mut hosts = [1, 2, 3].map(|i| (lan.spec(i).dir, lan.start(i)));
     let [(dir, speaker), listeners @ ..] = &mut hosts;
     let pids = listeners.each_mut().map(|(dir, host)| {
@@ -489,11 +483,11 @@ fn programs_find_their_address_and_each_other() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn networks_never_meet() {
-    let (Some(one), Some(other)) = (Lan::of(2), Lan::of(3)) else {
-        return;
-    };
+    let (one, other) = (Lan::of(2), Lan::of(3));
+    // Both networks have known a host s1.
+    drop(other.start(1));
     let (dir, mut alone, _stranger) = (one.spec(1).dir, one.start(1), other.start(2));
     let pid = play(&mut alone, &dir, "ping_role", "s1 s2");
     assert_eq!(end(&mut alone, &dir, pid).0, "exit 1");
@@ -506,11 +500,9 @@ fn networks_never_meet() {
 }
 
 /// Settings that are against hosts hold in a namespace of users that the test makes for itself.
-#[test]
+#[apply(fast!)]
 fn a_machine_that_refuses_says_what_to_change() {
-    if Lan::of(1).is_none() {
-        return;
-    }
+    require(&[Need::Hosts]);
     let place = Place::new();
     for (setting, expected) in [
         (
@@ -538,15 +530,16 @@ fn a_machine_that_refuses_says_what_to_change() {
     assert!(!place.path().join(".paxosctl").exists());
 }
 
-#[test]
+#[apply(slow!)]
 fn an_ordinary_user_has_hosts_too() {
-    all_by_nobody();
+    require(&[Need::Hosts]);
+    all_by_nobody("isolation::", &["/dev/net/tun"]);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_host_keeps_its_boot_id_and_the_next_one_has_another() {
     const FILE: &str = "/proc/sys/kernel/random/boot_id";
-    let Some(lan) = Lan::of(1) else { return };
+    let lan = Lan::of(1);
     let dir = lan.spec(1).dir;
     let read = |host: &mut paxosctl_hosts::Host| {
         let pid = shell(host, &dir, &format!("cat {FILE}"));

@@ -2,8 +2,6 @@
 //!
 //! The servers are this test itself in another role, so that a machine needs nothing for it.
 
-mod support;
-
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -17,14 +15,15 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
-use support::hosts::{Lan, ROLE, is_installed, told};
-use support::{Output, Place, finish, start_until, wait_until};
+
+use crate::harness::{Need, ROLE_FLAG, require};
+use crate::support::hosts::{ROLE, told};
+use crate::support::{Output, Place, finish, start_until, wait_until};
 
 /// Counts its lives in a file, tells that and its name, and keeps values by their paths while it lives.
-#[test]
-#[ignore = "a role in the other tests"]
+#[apply(role!)]
 fn server_role() {
-    let Some(told) = told() else { return };
+    let told = told();
     let mut lives = fs::read_to_string("lives").unwrap_or_default();
     lives.push('|');
     fs::write("lives", &lives).expect("its own directory");
@@ -75,10 +74,9 @@ fn serve(mut stream: &TcpStream, values: &Mutex<BTreeMap<String, String>>) -> io
 }
 
 /// Prints what a server says, and exits with 9 if none answers.
-#[test]
-#[ignore = "a role in the other tests"]
+#[apply(role!)]
 fn ask_role() {
-    let Some(told) = told() else { return };
+    let told = told();
     let address = told.to_socket_addrs().expect("a known name").next();
     let address = address.expect("it has an address");
     let patience = Duration::from_millis(700);
@@ -95,16 +93,16 @@ fn ask_role() {
     std::process::exit(if answer.is_ok() { 0 } else { 9 });
 }
 
-/// A place with `counter.yaml`, unless the machine lets no hosts be made.
-fn place() -> Option<Place> {
-    Lan::of(1)?;
+/// A place with `counter.yaml`.
+fn place() -> Place {
+    require(&[Need::Hosts]);
     let place = Place::new();
     let own = own_program();
     let text = format!(
         "version: 1\n\
          name: counter\n\
          servers:\n  \
-           start: \"{own} --ignored --exact server_role --nocapture\"\n  \
+           start: \"{own} {ROLE_FLAG} server_role\"\n  \
            env: {{{ROLE}: \"{{ip}}:7000\"}}\n  \
            ready: {{tcp: 7000}}\n\
          leader: {{run: \"cat {{here}}/leader\"}}\n\
@@ -114,7 +112,7 @@ fn place() -> Option<Place> {
     );
     place.file("counter.yaml", &text);
     place.file("leader", "s2\n");
-    Some(place)
+    place
 }
 
 fn own_program() -> String {
@@ -143,7 +141,7 @@ fn up(place: &Place, more: &[&str]) -> Output {
 fn asked(place: &Place, from: &str, to: &str) -> Output {
     let to = format!("{ROLE}={to}:7000");
     let own = own_program();
-    let role = ["--ignored", "--exact", "ask_role", "--nocapture"];
+    let role = [ROLE_FLAG, "ask_role"];
     place.run(&[&["exec", from, "--", "env", &to, &own], &role[..]].concat())
 }
 
@@ -192,9 +190,9 @@ fn row(place: &Place, node: &str) -> Vec<String> {
     line.split_whitespace().map(str::to_owned).collect()
 }
 
-#[test]
+#[apply(fast!)]
 fn a_system_stays_until_it_is_taken_down_and_comes_back_over_its_disks() {
-    let Some(place) = place() else { return };
+    let place = place();
     let started = up(&place, &[]);
     started.expect_code(0);
     assert!(started.stderr.contains("(s2 leads)"), "{}", started.stderr);
@@ -252,9 +250,9 @@ fn a_system_stays_until_it_is_taken_down_and_comes_back_over_its_disks() {
     is_left_as(&place, &before);
 }
 
-#[test]
+#[apply(fast!)]
 fn nothing_is_left_of_a_system_whose_keeper_is_killed() {
-    let Some(place) = place() else { return };
+    let place = place();
     up(&place, &[]).expect_code(0);
     let before = processes(&place);
     kill(Pid::from_raw(before[0] as i32), Signal::SIGKILL).expect("it runs");
@@ -295,9 +293,9 @@ fn nothing_is_left_of_a_system_whose_keeper_is_killed() {
     is_left_as(&place, &second);
 }
 
-#[test]
+#[apply(fast!)]
 fn in_the_foreground_it_ends_with_ctrl_c() {
-    let Some(place) = place() else { return };
+    let place = place();
     let file = place.path().join("counter.yaml");
     let arguments = ["up", file.to_str().expect("a path")];
     let (child, errors) = start_until(&place, &arguments, "Ctrl-C stops it", 1);
@@ -311,9 +309,9 @@ fn in_the_foreground_it_ends_with_ctrl_c() {
     is_left_as(&place, &before);
 }
 
-#[test]
+#[apply(fast!)]
 fn it_is_broken_and_healed_by_hand_as_the_chat_is() {
-    let Some(place) = place() else { return };
+    let place = place();
     up(&place, &[]).expect_code(0);
     let before = processes(&place);
     let run = |arguments: &[&str], code: i32| {
@@ -393,9 +391,9 @@ fn it_is_broken_and_healed_by_hand_as_the_chat_is() {
     is_left_as(&place, &before);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_server_is_upgraded_and_steps_are_taken_by_hand() {
-    let Some(place) = place() else { return };
+    let place = place();
     up(&place, &[]).expect_code(0);
     let _down = Down(&place);
     let run = |arguments: &[&str], code: i32| {
@@ -440,7 +438,7 @@ fn a_server_is_upgraded_and_steps_are_taken_by_hand() {
     run(&["validate", "again.yaml"], 0);
 }
 
-#[test]
+#[apply(fast!)]
 fn the_chat_has_neither_steps_nor_versions() {
     let place = Place::new();
     place.run(&["up", "quickstart", "-d"]).expect_code(0);
@@ -458,9 +456,9 @@ fn the_chat_has_neither_steps_nor_versions() {
     }
 }
 
-#[test]
+#[apply(slow!)]
 fn the_cluster_of_a_run_can_be_kept() {
-    let Some(place) = place() else { return };
+    let place = place();
     let traffic = "traffic: [{at: 0s, for: 1s, load: {clients: 4, rate: 200/s}}]\n";
     let plan = format!("version: 1\nsystem: counter.yaml\ncluster: {{servers: 1}}\n{traffic}");
     let plan = place.file("counter-run.yaml", &plan);
@@ -491,7 +489,7 @@ fn the_cluster_of_a_run_can_be_kept() {
     assert_eq!(place.processes(), Vec::<u32>::new());
 }
 
-#[test]
+#[apply(fast!)]
 fn a_program_that_is_missing_is_named_with_what_installs_it() {
     let place = Place::new();
     let traffic = "traffic: [{at: 0s, for: 1s, load: {clients: 4, rate: 200/s}}]";
@@ -514,11 +512,9 @@ fn a_program_that_is_missing_is_named_with_what_installs_it() {
     }
 }
 
-#[test]
+#[apply(slow!)]
 fn etcd_stays_and_is_asked_with_its_own_tool() {
-    if Lan::of(1).is_none() || !is_installed("etcd") || !is_installed("etcdctl") {
-        return;
-    }
+    require(&[Need::Hosts, Need::Program("etcd"), Need::Program("etcdctl")]);
     let place = Place::new();
     let _down = Down(&place);
     place.run(&["up", "etcd", "-d"]).expect_code(0);

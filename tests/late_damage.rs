@@ -1,8 +1,6 @@
 //! Damage in a part of a log that a checkpoint saves reading at the start: a server meets it when it
 //! runs already, and starts over.
 
-mod support;
-
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpListener};
 use std::process::Child;
@@ -17,7 +15,8 @@ use paxosctl_node::ids::{Ballot, ServerId, Slot};
 use paxosctl_node::log::{Identity, Log, LogLimits, Record};
 use paxosctl_node::value::Value;
 use paxosctl_node::wire::ClusterKey;
-use support::{Place, change_a_byte, finish, wait_until};
+
+use crate::support::{Place, change_a_byte, finish, wait_until};
 
 const CLUSTER: u64 = 0xab;
 
@@ -104,7 +103,7 @@ fn until_it_ends(mut observer: Observer) {
     assert!(is_end, "{end}");
 }
 
-#[test]
+#[apply(slow!)]
 fn a_server_that_meets_damage_while_it_runs_starts_over_without_its_vote() {
     let place = Place::new();
     leave_damaged_log(&place);
@@ -124,7 +123,7 @@ fn a_server_that_meets_damage_while_it_runs_starts_over_without_its_vote() {
     assert_eq!(events(&place), lives.concat());
 }
 
-#[test]
+#[apply(slow!)]
 fn a_server_that_must_stop_over_damage_does_so_while_it_runs_too() {
     let place = Place::new();
     leave_damaged_log(&place);

@@ -1,13 +1,12 @@
 //! Disks that fail and clocks that are wrong, under real servers: what they say, what they leave on
 //! disk, and that a run with them is judged as it should be.
 
-mod support;
-
 use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
-use support::Place;
+
+use crate::support::Place;
 
 const PLAN: &str = "\
 version: 1
@@ -31,7 +30,7 @@ fn words(run: &Path, node: &str) -> String {
     fs::read_to_string(run.join("nodes").join(node).join("stderr.log")).expect("its words")
 }
 
-#[test]
+#[apply(slow!)]
 fn servers_say_what_their_disks_did_and_come_back() {
     let place = Place::new();
     place.file("machines.yaml", PLAN);
@@ -109,7 +108,7 @@ fn damaged_server(place: &Place) -> Vec<String> {
     arguments
 }
 
-#[test]
+#[apply(fast!)]
 fn a_server_can_be_told_to_stop_over_a_damaged_log() {
     let place = Place::new();
     let arguments = damaged_server(&place);
@@ -145,7 +144,7 @@ fn a_server_can_be_told_to_stop_over_a_damaged_log() {
     assert!(place.path().join("s1/log/00000001.log").exists());
 }
 
-#[test]
+#[apply(fast!)]
 fn a_machine_table_that_means_nothing_is_refused_and_the_server_goes_on() {
     let place = Place::new();
     place.file(

@@ -2,17 +2,17 @@
 //!
 //! `support/maelstrom/node.py` is a right and a wrong node for each workload. Faults happen meanwhile.
 
-mod support;
-
 use std::path::Path;
-use std::thread;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use support::{Output, Place, nothing_is_left, start_until, wait_until};
+
+use crate::harness::{Kind, Need, Test, Tests, require};
+use crate::support::{Output, Place, nothing_is_left, start_until, wait_until};
 
 /// With a second argument it is wrong.
 fn node() -> String {
+    require(&[Need::Python]);
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let node = root.join("tests/support/maelstrom/node.py");
     node.display().to_string()
@@ -28,38 +28,43 @@ fn test(place: &Place, workload: &str, more: &[&str], node_arguments: &[&str]) -
     place.run(&arguments)
 }
 
-#[test]
-fn of_each_workload_a_right_node_passes_and_a_wrong_one_is_caught() {
-    let caught = [
-        ("echo", "echoed"),
-        ("unique-ids", "unique"),
-        ("broadcast", "agreement"),
-        ("g-set", "agreement"),
-        ("g-counter", "agreement"),
-        ("pn-counter", "agreement"),
-        ("lin-kv", "linearizable"),
-        ("txn-list-append", "isolation"),
-        ("txn-rw-register", "isolation"),
-        ("kafka", "offsets"),
-    ];
-    thread::scope(|scope| {
-        for (workload, property) in caught {
-            scope.spawn(move || {
-                let place = Place::new();
-                test(&place, workload, &["--latency", "3"], &[]).expect_code(0);
-                let wrong = test(&place, workload, &[], &["lonely"]);
-                wrong.expect_code(1);
-                let told = format!("\n  {property}: ");
-                assert!(wrong.stdout.contains(&told), "{workload}: {}", wrong.stdout);
-                // The messages that led to it are shown, too.
-                let marked = wrong.stdout.contains("  !!! ");
-                assert!(marked, "{workload}: {}", wrong.stdout);
-            });
-        }
+/// Each workload, and the property that its wrong node violates.
+const WORKLOADS: [(&str, &str); 10] = [
+    ("echo", "echoed"),
+    ("unique-ids", "unique"),
+    ("broadcast", "agreement"),
+    ("g-set", "agreement"),
+    ("g-counter", "agreement"),
+    ("pn-counter", "agreement"),
+    ("lin-kv", "linearizable"),
+    ("txn-list-append", "isolation"),
+    ("txn-rw-register", "isolation"),
+    ("kafka", "offsets"),
+];
+
+inventory::submit!(Tests(|| {
+    let tests = WORKLOADS.map(|(workload, property)| {
+        let name = format!("a_right_{workload}_node_passes_and_a_wrong_one_is_caught");
+        Test::new(module_path!(), &name, Kind::Paced, move || {
+            tells_right_from_wrong(workload, property)
+        })
     });
+    tests.into()
+}));
+
+fn tells_right_from_wrong(workload: &str, property: &str) {
+    let place = Place::new();
+    test(&place, workload, &["--latency", "3"], &[]).expect_code(0);
+    let wrong = test(&place, workload, &[], &["lonely"]);
+    wrong.expect_code(1);
+    let told = format!("\n  {property}: ");
+    assert!(wrong.stdout.contains(&told), "{workload}: {}", wrong.stdout);
+    // The messages that led to it are shown, too.
+    let marked = wrong.stdout.contains("  !!! ");
+    assert!(marked, "{workload}: {}", wrong.stdout);
 }
 
-#[test]
+#[apply(slow!)]
 fn a_message_that_nobody_is_ever_shown_is_lost() {
     let place = Place::new();
     let output = test(&place, "kafka", &["--key-count", "2"], &["silent"]);
@@ -68,7 +73,7 @@ fn a_message_that_nobody_is_ever_shown_is_lost() {
     assert!(told, "{}", output.stdout);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_node_may_pass_a_request_on_to_another_which_answers() {
     let place = Place::new();
     let output = test(&place, "lin-kv", &["--concurrency", "2n"], &["led"]);
@@ -79,18 +84,18 @@ fn a_node_may_pass_a_request_on_to_another_which_answers() {
     assert!(!between, "{}", output.stdout);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_node_hears_of_others_once_it_knows_who_it_is() {
     let place = Place::new();
     test(&place, "g-set", &[], &["slow"]).expect_code(0);
 }
 
-#[test]
+#[apply(fast!)]
 fn an_element_that_stands_there_twice_is_there() {
     test(&Place::new(), "broadcast", &["--fast"], &["twice"]).expect_code(0);
 }
 
-#[test]
+#[apply(slow!)]
 fn nodes_that_send_each_other_nothing_pass_with_partitions() {
     let place = Place::new();
     let faults = ["--nemesis", "partition", "--nemesis-interval", "1"];
@@ -103,7 +108,7 @@ fn nodes_that_send_each_other_nothing_pass_with_partitions() {
     test(&place, "lin-kv", &faults[..4], &[]).expect_code(0);
 }
 
-#[test]
+#[apply(slow!)]
 fn time_flies_while_all_nodes_wait() {
     let place = Place::new();
     let begun = std::time::Instant::now();
@@ -123,7 +128,7 @@ fn time_flies_while_all_nodes_wait() {
     assert!(begun.elapsed().as_secs() < 150, "{:?}", begun.elapsed());
 }
 
-#[test]
+#[apply(slow!)]
 fn what_an_exercise_asks_for_is_judged() {
     let place = Place::new();
     let wanted = |most: &str| {
@@ -142,7 +147,7 @@ fn what_an_exercise_asks_for_is_judged() {
     assert!(output.stdout.contains(told), "{}", output.stdout);
 }
 
-#[test]
+#[apply(fast!)]
 fn nodes_have_the_names_and_words_that_are_asked_for() {
     let place = Place::new();
     let node = node();
@@ -171,7 +176,7 @@ fn nodes_have_the_names_and_words_that_are_asked_for() {
     assert!(!steps.any(is_written), "{transactions:?}");
 }
 
-#[test]
+#[apply(fast!)]
 fn nodes_can_be_named_and_left_alone() {
     let place = Place::new();
     let node = node();
@@ -216,8 +221,9 @@ fn nodes_can_be_named_and_left_alone() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_program_that_is_no_node_is_told_why() {
+    require(&[Need::Python]);
     let place = Place::new();
     place.file("plain.txt", "no program");
     place.script("ends.sh", "#!/bin/sh\necho 'no config' >&2\nexit 3\n");
@@ -262,8 +268,9 @@ fn a_program_that_is_no_node_is_told_why() {
     nothing_is_left(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn an_answer_of_another_form_is_quoted_at_the_end() {
+    require(&[Need::Python]);
     let place = Place::new();
     // It sends the request itself back.
     let node = "#!/usr/bin/env python3\n\
@@ -295,8 +302,9 @@ fn an_answer_of_another_form_is_quoted_at_the_end() {
     assert_eq!(ending.matches(told).count(), 1, "{ending}");
 }
 
-#[test]
+#[apply(slow!)]
 fn why_nothing_is_acknowledged_is_told_at_the_end() {
+    require(&[Need::Python]);
     let place = Place::new();
     let wrongs = [
         (
@@ -350,7 +358,7 @@ fn why_nothing_is_acknowledged_is_told_at_the_end() {
     }
 }
 
-#[test]
+#[apply(slow!)]
 fn faults_hit_what_they_name() {
     let place = Place::new();
     let plan = format!(
@@ -385,7 +393,7 @@ fn faults_hit_what_they_name() {
     nothing_is_left(&place);
 }
 
-#[test]
+#[apply(slow!)]
 fn clients_go_on_when_their_node_is_there_again() {
     let place = Place::new();
     // The load may write all of its own keys again before it reads one, and then nothing would show a loss.
@@ -415,7 +423,7 @@ fn clients_go_on_when_their_node_is_there_again() {
     nothing_is_left(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn no_node_outlives_a_killed_run() {
     let place = Place::new();
     let text = format!(

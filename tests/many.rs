@@ -1,7 +1,5 @@
 //! Many runs by one command: side by side, until one fails, and keeping what failed.
 
-mod support;
-
 use std::fs;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, Stdio};
@@ -9,7 +7,8 @@ use std::process::{Command, Stdio};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use serde_json::Value;
-use support::{Place, finish, nothing_is_left, second, start_until, wait_until};
+
+use crate::support::{Place, finish, nothing_is_left, second, start_until, wait_until};
 
 fn place() -> Place {
     let place = Place::new();
@@ -37,7 +36,7 @@ fn line<'a>(stdout: &'a str, plan: &str, seed: &str) -> &'a str {
     found.unwrap_or_else(|| panic!("no line for {plan} {seed}:\n{stdout}"))
 }
 
-#[test]
+#[apply(fast!)]
 fn two_plans_run_side_by_side_and_are_reported_one_after_the_other() {
     let place = place();
     let arguments = ["run", "one.yaml", "two.yaml", "--jobs", "2", "--out", "all"];
@@ -74,7 +73,7 @@ fn two_plans_run_side_by_side_and_are_reported_one_after_the_other() {
     nothing_is_left(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_violated_run_outweighs_the_others_and_its_rate_is_told() {
     let place = place();
     let output = place.run(&["run", "bad.yaml", "one.yaml", "--runs", "2", "-j", "4"]);
@@ -90,7 +89,7 @@ fn a_violated_run_outweighs_the_others_and_its_rate_is_told() {
     nothing_is_left(&place);
 }
 
-#[test]
+#[apply(slow!)]
 fn fail_fast_starts_nothing_after_a_failure() {
     let place = place();
     let arguments = ["run", "one.yaml", "bad.yaml", "two.yaml", "--fail-fast"];
@@ -104,7 +103,7 @@ fn fail_fast_starts_nothing_after_a_failure() {
     );
 }
 
-#[test]
+#[apply(fast!)]
 fn an_interrupt_ends_all_runs() {
     let place = place();
     let arguments = [
@@ -131,7 +130,7 @@ fn an_interrupt_ends_all_runs() {
 
 /// A terminal sends Ctrl-C to the shell and to the command. The shell waits for the command, and ends
 /// its loop only if the command died of the signal.
-#[test]
+#[apply(fast!)]
 fn ctrl_c_ends_the_shell_loop_around_a_run() {
     let place = place();
     let errors = place.path().join("stderr.txt");
@@ -160,7 +159,7 @@ fn ctrl_c_ends_the_shell_loop_around_a_run() {
     nothing_is_left(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn runs_that_name_the_same_ports_are_not_made_at_the_same_time() {
     let place = place();
     let ports = "clients: [ann], ports: {balancer: 18000, servers: 18001}";
@@ -171,7 +170,7 @@ fn runs_that_name_the_same_ports_are_not_made_at_the_same_time() {
     assert!(output.stderr.contains("port 18000"), "{}", output.stderr);
 }
 
-#[test]
+#[apply(slow!)]
 fn the_cluster_of_the_first_failing_run_is_kept() {
     let place = place();
     let arguments = [
@@ -205,7 +204,7 @@ fn the_cluster_of_the_first_failing_run_is_kept() {
     nothing_is_left(&place);
 }
 
-#[test]
+#[apply(slow!)]
 fn a_kept_cluster_may_have_lost_a_server() {
     let place = place();
     let plan = second::good("lost").replace("at: 900ms", "at: 3s");
@@ -213,7 +212,7 @@ fn a_kept_cluster_may_have_lost_a_server() {
     let arguments = ["run", "lost.yaml", "--out", "run", "--keep-on-fail"];
     let (run, errors) = start_until(&place, &arguments, "s3 (resumed)", 1);
     let dir = place.path().join("run/nodes/s2").display().to_string();
-    let pids = support::processes_naming(&dir);
+    let pids = crate::support::processes_naming(&dir);
     kill(Pid::from_raw(pids[0] as i32), Signal::SIGKILL).expect("killed");
     finish(run).expect_code(1);
     let errors = fs::read_to_string(errors).expect("a file");
@@ -226,7 +225,7 @@ fn a_kept_cluster_may_have_lost_a_server() {
     nothing_is_left(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn parts_of_a_series_have_one_verdict() {
     let place = place();
     let merge = |dirs: &[&str], code| {
@@ -274,7 +273,7 @@ fn parts_of_a_series_have_one_verdict() {
     );
 }
 
-#[test]
+#[apply(fast!)]
 fn the_job_of_each_engine_makes_its_own_part() {
     let docs = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/series");
     for (file, variables, part) in [
@@ -307,7 +306,7 @@ fn the_job_of_each_engine_makes_its_own_part() {
             let job = place
                 .shell(&format!("env -i PATH=\"$PATH\" {variables} {line}"))
                 .spawn();
-            support::finish(job.expect("it starts")).expect_code(code);
+            crate::support::finish(job.expect("it starts")).expect_code(code);
         }
         assert!(
             place
@@ -324,7 +323,7 @@ fn the_job_of_each_engine_makes_its_own_part() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_search_ends_with_its_time_or_at_the_first_violation() {
     let place = place();
     let sound = place.run(&["run", "--sim", "one.yaml", "two.yaml", "--for", "300ms"]);

@@ -2,8 +2,6 @@
 //!
 //! It happens under load, and with kills in between.
 
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,8 +11,9 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use paxosctl::runtime::Identity;
 use serde_json::Value;
-use support::live::{Live, count, events, say};
-use support::{Place, change_a_byte, finish, nothing_is_left, wait_until};
+
+use crate::support::live::{Live, count, events, say};
+use crate::support::{Place, change_a_byte, finish, nothing_is_left, wait_until};
 
 const PLAN: &str = "\
 version: 1
@@ -98,7 +97,7 @@ fn applied(live: &mut Live, server: &str) -> Vec<(u64, u64)> {
     applied
 }
 
-#[test]
+#[apply(slow!)]
 fn a_chat_grows_and_shrinks_under_load_and_loses_and_doubles_nothing() {
     let place = place();
     let mut live = Live::up(&place, "chat.yaml");
@@ -194,7 +193,7 @@ fn applied_by(place: &Place) -> Vec<(u64, u64)> {
     applied(&mut Live::of(place), "s3")
 }
 
-#[test]
+#[apply(slow!)]
 fn servers_that_lose_their_disks_one_after_the_other_vote_again() {
     let place = place();
     let mut live = Live::up(&place, "chat.yaml");
@@ -251,7 +250,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 /// The command is killed when a file is there that it makes, or at once; then a server is, too.
-#[test]
+#[apply(slow!)]
 fn a_change_that_was_killed_is_completed_by_the_same_command() {
     let place = place();
     let mut live = Live::up(&place, "chat.yaml");
@@ -305,7 +304,7 @@ fn a_change_that_was_killed_is_completed_by_the_same_command() {
     nothing_is_left(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_change_goes_on_when_its_server_was_killed_and_started_again() {
     let place = place();
     Live::up(&place, "chat.yaml");
@@ -324,7 +323,7 @@ fn a_change_goes_on_when_its_server_was_killed_and_started_again() {
     place.run(&["down"]).expect_code(0);
 }
 
-#[test]
+#[apply(slow!)]
 fn what_makes_no_sense_is_refused_with_what_to_do() {
     let place = place();
     place.file("alone.yaml", "version: 1\ncluster: {servers: 1}\n");
@@ -371,7 +370,7 @@ fn what_makes_no_sense_is_refused_with_what_to_do() {
 }
 
 /// With a majority asleep the members cannot agree.
-#[test]
+#[apply(slow!)]
 fn other_faults_come_at_their_times_while_a_change_waits() {
     let place = Place::new();
     let plan = "\

@@ -1,16 +1,18 @@
 //! What goes wrong with processes by itself is told, with the node's last words.
 
-mod support;
-
 use std::fs;
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use paxosctl_chaos::under_test::{Change, LogSource, Observation, Op, Target};
-use support::fake::{Observed, kill, names, nothing, pid_of, spec, start, start_again, start_with};
-use support::{Place, finish};
 
-#[test]
+use crate::harness::{Need, require};
+use crate::support::fake::{
+    Observed, kill, names, nothing, pid_of, spec, start, start_again, start_with,
+};
+use crate::support::{Place, finish};
+
+#[apply(fast!)]
 fn a_node_that_will_not_stop_is_killed() {
     let place = Place::new();
     place.file("nodes/deaf-s3", "");
@@ -19,7 +21,7 @@ fn a_node_that_will_not_stop_is_killed() {
     assert_eq!(place.processes(), Vec::<u32>::new());
 }
 
-#[test]
+#[apply(fast!)]
 fn an_unasked_end_is_told_with_the_last_words() {
     let place = Place::new();
     let mut target = start(&place);
@@ -47,7 +49,7 @@ fn an_unasked_end_is_told_with_the_last_words() {
     assert_eq!(died, expected);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_node_that_fails_at_the_start_is_named_with_its_words() {
     let place = Place::new();
     place.file("nodes/fail-s2", "");
@@ -60,7 +62,7 @@ fn a_node_that_fails_at_the_start_is_named_with_its_words() {
     assert_eq!(place.processes(), Vec::<u32>::new());
 }
 
-#[test]
+#[apply(fast!)]
 fn a_server_that_says_twice_that_it_does_not_vote_is_one() {
     let place = Place::new();
     place.file("nodes/over-s3", "");
@@ -68,7 +70,7 @@ fn a_server_that_says_twice_that_it_does_not_vote_is_one() {
     assert!(target.is_ok(), "{:?}", target.err());
 }
 
-#[test]
+#[apply(fast!)]
 fn a_restart_that_fails_changes_nothing_and_is_told() {
     let place = Place::new();
     let mut target = start(&place);
@@ -83,7 +85,7 @@ fn a_restart_that_fails_changes_nothing_and_is_told() {
     );
 }
 
-#[test]
+#[apply(fast!)]
 fn logs_that_cannot_be_read_are_told_for_every_server() {
     let place = Place::new();
     let mut target = start(&place);
@@ -107,7 +109,7 @@ fn logs_that_cannot_be_read_are_told_for_every_server() {
     assert_eq!(servers, [1, 2, 3]);
 }
 
-#[test]
+#[apply(fast!)]
 fn half_a_line_of_a_killed_node_spoils_nothing() {
     let place = Place::new();
     let mut target = start(&place);
@@ -122,7 +124,7 @@ fn half_a_line_of_a_killed_node_spoils_nothing() {
 }
 
 /// What `up` says where a shell made the machine less before. None where it is not allowed to.
-fn up_after(shell: &str, preparation: &str) -> Option<String> {
+fn up_after(shell: &str, preparation: &str) -> String {
     let place = Place::new();
     place.file(
         "chat.yaml",
@@ -131,20 +133,23 @@ fn up_after(shell: &str, preparation: &str) -> Option<String> {
     let up = format!("{preparation} || exit 99; exec paxosctl up chat.yaml -d");
     let line = format!("{shell} sh -c '{up}'");
     let output = finish(place.shell(&line).spawn().expect("a shell"));
-    if output.code() == 99 || output.stderr.contains("unshare: ") {
-        eprintln!("skipped, not allowed here: {shell} {preparation}");
-        return None;
-    }
     output.expect_code(3);
     assert_eq!(place.processes(), Vec::<u32>::new());
-    Some(output.stderr)
+    output.stderr
 }
 
-#[test]
+#[apply(fast!)]
+fn a_low_limit_of_open_files_is_named_at_once() {
+    let said = up_after("env", "ulimit -n 24");
+    assert!(said.contains("may open 24 files here"), "{said}");
+    assert!(!said.contains("after 30 s"), "{said}");
+}
+
+#[apply(fast!)]
 fn what_the_machine_lacks_is_named_at_once() {
+    require(&[Need::Namespaces]);
     const LIMITS: &str = "/proc/sys/user/max_inotify";
     for (shell, preparation, words) in [
-        ("env", "ulimit -n 24", "may open 24 files here"),
         ("unshare -Urn", "true", "is the loopback interface up?"),
         (
             "unshare -Ur",
@@ -157,16 +162,16 @@ fn what_the_machine_lacks_is_named_at_once() {
             "fs.inotify.max_user_watches",
         ),
     ] {
-        if let Some(said) = up_after(shell, preparation) {
-            assert!(said.contains(words), "{said}");
-            assert!(!said.contains("after 30 s"), "{said}");
-        }
+        let said = up_after(shell, preparation);
+        assert!(said.contains(words), "{said}");
+        assert!(!said.contains("after 30 s"), "{said}");
     }
 }
 
 /// The servers end, because they write to the same disk, and nobody accuses them of it.
-#[test]
+#[apply(fast!)]
 fn a_run_whose_disk_fills_up_ends_and_is_judged_by_what_was_recorded() {
+    require(&[Need::Namespaces]);
     let place = Place::new();
     let plan = "\
 version: 1
@@ -179,9 +184,6 @@ traffic: [{at: 0s, for: 30s, load: {clients: 8, rate: 4000/s, bytes: 1024}}]
     let run = "paxosctl run much.yaml --out small/run --progress none";
     let line = format!("unshare -Urm sh -c '{small}; {run}; code=$?; ls small/run; exit $code'");
     let output = finish(place.shell(&line).spawn().expect("a shell"));
-    if output.code() == 99 || output.stderr.contains("unshare: ") {
-        return eprintln!("skipped: nothing can be mounted here");
-    }
     // A node may have found room for half an event, and later for more. Then evidence is lost, and nothing is judged.
     let is_torn = output.stdout.contains("a node's event cannot be read");
     output.expect_code(if is_torn { 3 } else { 4 });

@@ -1,12 +1,10 @@
 //! People by the names that they have: in the chat, in faults by hand, and in the plan made of both.
 
-mod support;
-
 use std::fs;
 use std::io::Write;
 use std::process::{Child, Stdio};
 
-use support::{Place, finish, wait_until};
+use crate::support::{Place, finish, wait_until};
 
 /// A chat of this person, with its input open.
 fn chat(place: &Place, name: &str) -> Child {
@@ -15,7 +13,7 @@ fn chat(place: &Place, name: &str) -> Child {
     child.expect("paxosctl starts")
 }
 
-#[test]
+#[apply(slow!)]
 fn people_chat_are_broken_by_name_and_are_in_the_exported_plan() {
     let place = Place::new();
     place.file(

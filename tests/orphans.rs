@@ -3,8 +3,6 @@
 //! Three generations of this test program play it: the test starts a parent, the parent starts a
 //! node, and the test kills the parent.
 
-mod support;
-
 use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -15,7 +13,9 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use paxosctl::runtime::{Identity, RELEASED_FILE, die_with_parent};
-use support::{Place, wait_until};
+
+use crate::harness::ROLE_FLAG;
+use crate::support::{Place, wait_until};
 
 const ROLE_DIR: &str = "PAXOSCTL_TEST_ROLE_DIR";
 const PARENT: &str = "PAXOSCTL_TEST_PARENT";
@@ -24,7 +24,7 @@ const PARENT: &str = "PAXOSCTL_TEST_PARENT";
 fn role(name: &str, dir: &Path) -> Command {
     let mut command = Command::new(std::env::current_exe().expect("this program"));
     command
-        .args(["--ignored", "--exact", name, "--nocapture"])
+        .args([ROLE_FLAG, name])
         .env(ROLE_DIR, dir)
         .process_group(0)
         .stdin(Stdio::null())
@@ -33,8 +33,8 @@ fn role(name: &str, dir: &Path) -> Command {
     command
 }
 
-fn role_dir() -> Option<PathBuf> {
-    std::env::var_os(ROLE_DIR).map(PathBuf::from)
+fn role_dir() -> PathBuf {
+    std::env::var_os(ROLE_DIR).expect("a directory").into()
 }
 
 fn say(dir: &Path, file: &str, text: &str) {
@@ -48,10 +48,9 @@ fn hear(dir: &Path, file: &str) -> String {
     wait_until(file, || fs::read_to_string(dir.join(file)).ok())
 }
 
-#[test]
-#[ignore = "a role in the other tests"]
+#[apply(role!)]
 fn parent_role() {
-    let Some(dir) = role_dir() else { return };
+    let dir = role_dir();
     let own = std::process::id().to_string();
     let mut node: Child = role("node_role", &dir)
         .env(PARENT, std::env::var(PARENT).unwrap_or(own))
@@ -61,10 +60,9 @@ fn parent_role() {
     say(&dir, "ended", &status.to_string());
 }
 
-#[test]
-#[ignore = "a role in the other tests"]
+#[apply(role!)]
 fn node_role() {
-    let Some(dir) = role_dir() else { return };
+    let dir = role_dir();
     let parent = std::env::var(PARENT).expect("told").parse().expect("a pid");
     match die_with_parent(parent, &dir) {
         Ok(()) => say(&dir, "node", &std::process::id().to_string()),
@@ -111,7 +109,7 @@ impl Drop for Family {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_node_dies_with_its_killed_parent() {
     let place = Place::new();
     let mut family = Family::start(&place);
@@ -120,7 +118,7 @@ fn a_node_dies_with_its_killed_parent() {
     wait_until("the node dies", || (!family.node.is_alive()).then_some(()));
 }
 
-#[test]
+#[apply(fast!)]
 fn a_paused_node_dies_too() {
     let place = Place::new();
     let mut family = Family::start(&place);
@@ -130,7 +128,7 @@ fn a_paused_node_dies_too() {
     wait_until("the node dies", || (!family.node.is_alive()).then_some(()));
 }
 
-#[test]
+#[apply(fast!)]
 fn a_released_node_lives_on() {
     let place = Place::new();
     let mut family = Family::start(&place);
@@ -147,7 +145,7 @@ fn a_released_node_lives_on() {
     assert!(family.node.is_alive());
 }
 
-#[test]
+#[apply(fast!)]
 fn a_node_whose_parent_is_gone_does_not_start() {
     let place = Place::new();
     let mut parent = role("parent_role", place.path())

@@ -3,8 +3,6 @@
 //!
 //! Others are played by a second user, and by containers with clusters of their own.
 
-mod support;
-
 use std::fs::{self, Permissions};
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
@@ -12,10 +10,11 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use nix::unistd::Uid;
 use serde_json::Value;
-use support::live::Live;
-use support::{Output, Place, finish, wait_until};
+
+use crate::harness::{Need, require};
+use crate::support::live::Live;
+use crate::support::{Output, Place, finish, wait_until};
 
 const PLAN: &str = "\
 version: 1
@@ -47,7 +46,7 @@ fn open_to_others(dir: &Path) -> Vec<String> {
     open
 }
 
-#[test]
+#[apply(fast!)]
 fn what_clusters_and_runs_leave_is_for_their_owner() {
     let place = place();
     let live = Live::up(&place, "plan.yaml");
@@ -77,17 +76,14 @@ fn what_clusters_and_runs_leave_is_for_their_owner() {
     assert_eq!(mode("reports/run.json"), mode("reports/new"));
 }
 
-#[test]
+#[apply(slow!)]
 fn another_user_can_neither_read_nor_join_nor_stop_a_cluster() {
-    if !Uid::effective().is_root() {
-        eprintln!("skipped: only root can be another user");
-        return;
-    }
+    require(&[Need::Root]);
     let place = place();
     let mut live = Live::up(&place, "plan.yaml");
     // The other user may be here, and has the program.
     let program = place.path().join("program");
-    support::copy_program(env!("CARGO_BIN_EXE_paxosctl"), &program);
+    crate::support::copy_program(env!("CARGO_BIN_EXE_paxosctl"), &program);
     fs::set_permissions(place.path(), Permissions::from_mode(0o755)).expect("opened");
     let as_nobody = |arguments: &[&str]| {
         let mut command = Command::new(&program);
@@ -153,7 +149,7 @@ fn change_state(place: &Place, changes: &[(&str, &str)]) {
     fs::write(&path, state.to_string()).expect("written");
 }
 
-#[test]
+#[apply(fast!)]
 fn a_cluster_out_of_sight_is_left_alone() {
     let place = place();
     let mut live = Live::up(&place, "plan.yaml");
@@ -204,7 +200,7 @@ fn a_cluster_out_of_sight_is_left_alone() {
     assert!(!path.exists());
 }
 
-#[test]
+#[apply(fast!)]
 fn a_cluster_of_an_earlier_version_has_no_secret_and_is_reached() {
     let place = place();
     let live = Live::up(&place, "plan.yaml");

@@ -1,72 +1,70 @@
-//! Every plan of the project on real processes: each must end with exit code 0.
-
-mod support;
+//! Every plan for the chat on real processes: each must end with exit code 0.
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
-use std::thread;
 
 use paxosctl_chaos::plan;
-use support::Place;
-use support::machine::Machine;
 
-/// Plans spend most of their time waiting, so several share the machine well.
-const AT_ONCE: usize = 7;
+use crate::harness::{Kind, Need, Test, Tests, require};
+use crate::support::Place;
 
-fn plans() -> Vec<PathBuf> {
-    let plans = Path::new(env!("CARGO_MANIFEST_DIR")).join("plans");
-    let mut found: Vec<PathBuf> = [plans.clone(), plans.join("seed")]
-        .iter()
-        .flat_map(|dir| fs::read_dir(dir).expect("the plans"))
-        .map(|entry| entry.expect("a directory entry").path())
-        .filter(|path| {
-            path.extension()
-                .is_some_and(|extension| extension == "yaml")
-        })
-        .collect();
-    found.sort();
-    found
+/// The plan that also runs in the fast tier.
+const SAMPLE: &str = "quickstart";
+
+/// The plans in a directory below `plans/`, each with its name as `paxosctl run` takes it.
+pub fn plans_in(dir: &str) -> Vec<(String, PathBuf)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("plans");
+    let entries = fs::read_dir(root.join(dir)).expect("the plans");
+    let paths = entries.map(|entry| entry.expect("a directory entry").path());
+    let named = paths.filter_map(|path| {
+        let name = path.strip_prefix(&root).ok()?.to_str()?;
+        Some((name.strip_suffix(".yaml")?.to_owned(), path))
+    });
+    let plans: Vec<_> = named.collect();
+    assert!(!plans.is_empty(), "no plans in {dir}");
+    plans
 }
 
-#[test]
-fn every_plan_holds() {
-    let mut plans = plans();
+inventory::submit!(Tests(|| {
+    let plans = [plans_in(""), plans_in("seed")].concat();
     assert!(plans.len() >= 12, "only {} plans", plans.len());
-    let place = Place::new();
-    // What `plan example` prints runs as it is.
-    plans.push(place.file("example.yaml", plan::EXAMPLE));
-    if Machine::new().is_none() {
-        plans.retain(|plan| !plan::load(plan).expect("a plan").needs_disks());
-    }
-    let waiting = Mutex::new(plans);
-    let failures = Mutex::new(Vec::new());
-    thread::scope(|scope| {
-        for _ in 0..AT_ONCE {
-            scope.spawn(|| {
-                loop {
-                    let Some(plan) = waiting.lock().expect("no panic").pop() else {
-                        return;
-                    };
-                    let plan = plan.display().to_string();
-                    // The original's tests wait for half a minute.
-                    let slow = plan.contains("/seed/test");
-                    let scale = if slow { "0.1" } else { "1" };
-                    let output =
-                        place.run(&["run", &plan, "--progress", "none", "--time-scale", scale]);
-                    if output.code() != 0 {
-                        failures.lock().expect("no panic").push(format!(
-                            "{plan} ended with {}:\n{}\n{}",
-                            output.code(),
-                            output.stderr,
-                            output.stdout
-                        ));
-                    }
-                }
-            });
-        }
+    let tests = plans.into_iter().map(|(name, path)| {
+        let kind = match name.as_str() {
+            SAMPLE => Kind::Fast,
+            _ => Kind::Paced,
+        };
+        // The original system's tests wait for half a minute.
+        let scale = if name.starts_with("seed/test") {
+            "0.1"
+        } else {
+            "1"
+        };
+        Test::new(module_path!(), &name, kind, move || {
+            passes(&Place::new(), &path, scale);
+        })
     });
-    let failures = failures.into_inner().expect("no panic");
-    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+    tests.collect()
+}));
+
+#[apply(slow!)]
+fn the_output_of_plan_example_runs_unchanged() {
+    let place = Place::new();
+    passes(&place, &place.file("example.yaml", plan::EXAMPLE), "1");
+}
+
+fn passes(place: &Place, path: &Path, time_scale: &str) {
+    if plan::load(path).expect("a plan").needs_disks() {
+        require(&[Need::Disks]);
+    }
+    let path = path.to_str().expect("a UTF-8 path");
+    let output = place.run(&[
+        "run",
+        path,
+        "--progress",
+        "none",
+        "--time-scale",
+        time_scale,
+    ]);
+    output.expect_code(0);
     assert_eq!(place.processes(), Vec::<u32>::new());
 }

@@ -1,8 +1,6 @@
 //! Every check of operations notices the fault that it is for, in a real server behind a real network: a
 //! small store that this file plays itself, reached over HTTP, and wrong on purpose in one way.
 
-mod support;
-
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -11,8 +9,8 @@ use std::thread;
 
 use serde_json::Value as Json;
 
-use support::Place;
-use support::hosts::Lan;
+use crate::harness::{Need, ROLE_FLAG, require};
+use crate::support::Place;
 
 /// What is wrong with a store, by the environment of its process.
 const FLAW: &str = "STORE_FLAW";
@@ -69,12 +67,9 @@ impl Store {
 }
 
 /// The store's process: not a test of its own.
-#[test]
-#[ignore = "a part that the other tests start"]
+#[apply(role!)]
 fn store() {
-    let Ok(flaw) = std::env::var(FLAW) else {
-        return;
-    };
+    let flaw = std::env::var(FLAW).expect("a flaw");
     let store = Arc::new(Mutex::new(Store::default()));
     let listener = TcpListener::bind("0.0.0.0:7000").expect("a port of its own");
     for stream in listener.incoming() {
@@ -128,9 +123,8 @@ traffic: [{at: 0s, for: 1s, load: {clients: 4, rate: 200/s}}]
 
 /// What a run of stores with this flaw finds: the outcome of each check, and the exit code. `rest` is the
 /// rest of the plan, behind the description of the system.
-fn outcomes(workload: &str, flaw: &str, rest: &str) -> Option<(BTreeMap<String, String>, i32)> {
-    // Says why it is skipped where the machine lets no hosts be made.
-    Lan::of(1)?;
+fn outcomes(workload: &str, flaw: &str, rest: &str) -> (BTreeMap<String, String>, i32) {
+    require(&[Need::Hosts]);
     let place = Place::new();
     let own = std::env::current_exe().expect("this program");
     let plan = format!(
@@ -139,7 +133,7 @@ workload: {workload}
 system:
   name: store
   servers:
-    start: \"'{}' --ignored --exact store --nocapture\"
+    start: \"'{}' {ROLE_FLAG} store\"
     env: {{{FLAW}: \"{flaw}\"}}
     ready: {{tcp: 7000}}
   clients: {{speaks: http, port: 7000, read: \"GET /{{key}}\", write: \"PUT /{{key}} {{value}}\",
@@ -159,65 +153,60 @@ system:
     let text = |value: &Json| value.as_str().expect("a text").to_owned();
     let checks = result["checks"].as_array().expect("checks").iter();
     let outcomes = checks.map(|check| (text(&check["property"]), text(&check["outcome"])));
-    Some((outcomes.collect(), out.code()))
+    (outcomes.collect(), out.code())
 }
 
 /// The checks that a run of a second finds violated, and the exit code.
-fn violated(workload: &str, flaw: &str) -> Option<(Vec<String>, i32)> {
-    let (outcomes, code) = outcomes(workload, flaw, LOAD)?;
+fn violated(workload: &str, flaw: &str) -> (Vec<String>, i32) {
+    let (outcomes, code) = outcomes(workload, flaw, LOAD);
     let violated = outcomes
         .into_iter()
         .filter(|(_, found)| found == "violated");
-    Some((violated.map(|(name, _)| name).collect(), code))
+    (violated.map(|(name, _)| name).collect(), code)
 }
 
-#[test]
+#[apply(fast!)]
 fn a_sound_store_passes() {
     for workload in ["log", "register", "queue"] {
-        if let Some(found) = violated(workload, "") {
-            assert_eq!(found, (Vec::new(), 0), "{workload}");
-        }
+        let found = violated(workload, "");
+        assert_eq!(found, (Vec::new(), 0), "{workload}");
     }
 }
 
-#[test]
+#[apply(slow!)]
 fn what_is_wrong_with_a_log_is_found_by_the_check_for_it() {
     for flaw in ["lost", "doubled", "reordered", "invented"] {
-        let Some((names, code)) = violated("log", flaw) else {
-            return;
-        };
+        let (names, code) = violated("log", flaw);
         assert!(names.iter().any(|name| name == flaw), "{flaw}: {names:?}");
         assert_eq!(code, 1);
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn stale_reads_are_found() {
-    if let Some((names, code)) = violated("register", "stale") {
-        assert!(names.contains(&"linearizable".to_owned()), "{names:?}");
-        assert_eq!(code, 1);
-    }
+    let (names, code) = violated("register", "stale");
+    assert!(names.contains(&"linearizable".to_owned()), "{names:?}");
+    assert_eq!(code, 1);
 }
 
 /// It keeps everything in memory. Later writes to the same keys do not hide that.
-#[test]
+#[apply(fast!)]
 fn what_a_store_forgets_when_it_is_killed_is_lost() {
     let rest = "claims: durable
 cluster: {servers: 1}
 traffic: [{at: 0s, for: 1500ms, load: {clients: 4, rate: 200/s, keys: 2, mix: {read: 1, write: 1}}}]
 faults: [{at: 700ms, kill: s1, restart_after: 50ms}]
 ";
-    if let Some((outcomes, code)) = outcomes("register", "", rest) {
-        assert_eq!(
-            (outcomes["lost"].as_str(), code),
-            ("violated", 1),
-            "{outcomes:?}"
-        );
-    }
+    let (outcomes, code) = outcomes("register", "", rest);
+    assert_eq!(
+        (outcomes["lost"].as_str(), code),
+        ("violated", 1),
+        "{outcomes:?}"
+    );
 }
 
 /// s1 cannot be started again, s2 takes connections and answers nothing.
-#[test]
+#[apply(slow!)]
 fn what_is_left_is_read_though_other_servers_do_not_answer() {
     let rest = "  only:
     s1: {restart: \"sh -c 'exit 1'\"}
@@ -228,7 +217,6 @@ traffic: [{at: 0s, as: ann, append: 7}, {at: 500ms, as: ann, append: 8}]
 faults: [{at: 200ms, kill: s1}]
 settle: 1s
 ";
-    if let Some((outcomes, _)) = outcomes("log", "", rest) {
-        assert_eq!(outcomes["lost"], "holds", "{outcomes:?}");
-    }
+    let (outcomes, _) = outcomes("log", "", rest);
+    assert_eq!(outcomes["lost"], "holds", "{outcomes:?}");
 }

@@ -1,8 +1,6 @@
 //! Real processes under the target that the run loop drives: every action with its observed effect,
 //! and nothing left behind. The nodes are a script, so only the handling of processes is tested.
 
-mod support;
-
 use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,10 +9,13 @@ use paxosctl_chaos::plan::{Arrivals, Load, Mix};
 use paxosctl_chaos::under_test::{Action, Change, Observation, Op, Target};
 use paxosctl_node::event::Event;
 use paxosctl_node::link::{Rule, Side, What};
-use support::fake::{Observed, apply, kill, names, nothing, pause, pid_of, start, start_again};
-use support::{Place, wait_until};
 
-#[test]
+use crate::support::fake::{
+    Observed, apply, kill, names, nothing, pause, pid_of, start, start_again,
+};
+use crate::support::{Place, wait_until};
+
+#[apply(fast!)]
 fn a_cluster_starts_and_goes_without_a_trace() {
     let place = Place::new();
     let mut target = start(&place);
@@ -35,7 +36,7 @@ fn a_cluster_starts_and_goes_without_a_trace() {
     assert_eq!(place.processes(), Vec::<u32>::new());
 }
 
-#[test]
+#[apply(fast!)]
 fn kill_and_start_are_observed() {
     let place = Place::new();
     let mut target = start(&place);
@@ -72,7 +73,7 @@ fn kill_and_start_are_observed() {
     assert!(!died, "{observed:?}");
 }
 
-#[test]
+#[apply(fast!)]
 fn stop_is_an_orderly_end() {
     let place = Place::new();
     let mut target = start(&place);
@@ -94,7 +95,7 @@ fn stop_is_an_orderly_end() {
     );
 }
 
-#[test]
+#[apply(fast!)]
 fn pause_and_resume_are_observed() {
     let place = Place::new();
     let mut target = start(&place);
@@ -121,7 +122,7 @@ fn pause_and_resume_are_observed() {
     assert!(matches!(&killed[0], Change::Exited { status, .. } if status == "signal 9"));
 }
 
-#[test]
+#[apply(fast!)]
 fn link_tables_reach_everybody_now_or_later() {
     let place = Place::new();
     let mut target = start(&place);
@@ -187,7 +188,7 @@ fn link_tables_reach_everybody_now_or_later() {
     );
 }
 
-#[test]
+#[apply(fast!)]
 fn clients_are_told_what_to_do_and_leave_in_order() {
     let place = Place::new();
     let mut target = start(&place);

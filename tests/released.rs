@@ -1,14 +1,15 @@
 //! What users stored with an earlier release opens, whole: `tests/released/README.md` says what is there.
 
-mod support;
-
 use std::fs;
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
-use support::{Place, finish, nothing_is_left};
+
+use crate::harness::{Need, require};
+use crate::support::puller::Puller;
+use crate::support::{Output, Place, finish, nothing_is_left};
 
 /// A place with what a user of that commit had in it.
 fn place_of(commit: &str) -> Place {
@@ -100,7 +101,7 @@ fn chat_goes_on(commit: &str, servers: &[&str], in_the_log: &[&str]) {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_cluster_goes_on_with_its_chat() {
     chat_goes_on(
         "bc66f90",
@@ -109,13 +110,81 @@ fn a_cluster_goes_on_with_its_chat() {
     );
 }
 
-#[test]
+#[apply(fast!)]
 fn a_cluster_whose_members_changed_goes_on_with_its_chat() {
     chat_goes_on("8537ffb", &["s2", "s3", "s4"], &["first words", "bob30"]);
 }
 
-#[test]
+#[apply(fast!)]
+fn a_cluster_of_the_third_release_goes_on_with_its_chat() {
+    chat_goes_on("aa5e9132", &["s1", "s2", "s3"], &["first words"]);
+}
+
+/// The directory in which the files of aa5e9132 were made. Some of them store absolute paths.
+const MADE_IN: &str = "/tmp/aa5e9132";
+
+const RECORDING: &str = ".paxosctl/crashes/latest";
+
+/// Fails unless the JSON report names the write that the recorded store did not sync.
+fn assert_names_the_unsynced_write(output: &Output) {
+    let result: Value = serde_json::from_str(&output.stdout).expect(&output.stderr);
+    let mut checks = result["checks"].as_array().expect("checks").iter();
+    let cuts = checks.find(|check| check["property"] == "power-cuts");
+    let message = cuts.expect("a check")["violations"][0]["message"].as_str();
+    let message = message.expect("a violation");
+    assert!(message.starts_with("lost: "), "{message}");
+    assert!(message.contains("write log.0 0+4096"), "{message}");
+}
+
+#[apply(fast!)]
+fn a_crash_search_is_reported_as_before() {
+    let reported = place_of("aa5e9132").run(&["report", RECORDING, "--report", "json"]);
+    assert_names_the_unsynced_write(&reported);
+}
+
+#[apply(slow!)]
+fn a_crash_recording_is_searched_again() {
+    require(&[Need::Disks, Need::Python]);
+    let place = place_of("aa5e9132");
+    let plan = place.path().join(RECORDING).join("plan.json");
+    let text = fs::read_to_string(&plan).expect("a plan");
+    let here = place.path().to_str().expect("a UTF-8 path");
+    fs::write(plan, text.replace(MADE_IN, here)).expect("written");
+    let searched = place.run(&["crash", RECORDING, "--seed", "1", "--report", "json"]);
+    assert_names_the_unsynced_write(searched.expect_code(1));
+}
+
+#[apply(fast!)]
+fn cached_images_are_listed_and_opened_without_their_source() {
+    let user = Puller {
+        place: place_of("aa5e9132"),
+    };
+    let listed = user.run(&["list"]);
+    let listed = &listed.expect_code(0).stdout;
+    for (digest, version) in [
+        (
+            "8515455d77527930e1a93ac291af85474c38c3fc9f42694be5a105e17aca5a15",
+            "1",
+        ),
+        (
+            "8eb566188c8bc2eb3e71263f2f12212c0eea195e31c5d595388d690fb4dd2951",
+            "2",
+        ),
+    ] {
+        assert!(listed.contains(&digest[..12]), "{listed}");
+        let image = user.get(&format!("{MADE_IN}/kv.tar@sha256:{digest}"));
+        let image = image.expect("a cached image");
+        let through_link = fs::read_to_string(image.root.join("current"));
+        assert_eq!(through_link.expect("a file"), version);
+        assert_eq!(image.config.tcp_ports, [7000]);
+        let owners: Vec<_> = image.owners.iter().map(|it| (&it.path, it.uid)).collect();
+        assert_eq!(owners, [(&"/data".into(), 999)]);
+    }
+}
+
+#[apply(fast!)]
 fn a_described_system_has_what_it_stored() {
+    require(&[Need::Hosts, Need::Python]);
     let place = place_of("8537ffb");
     place.run(&["up", "kv.yaml", "-d"]).expect_code(0);
     let ask =
@@ -126,7 +195,7 @@ fn a_described_system_has_what_it_stored() {
     place.run(&["down"]).expect_code(0);
 }
 
-#[test]
+#[apply(fast!)]
 fn saved_runs_are_judged_and_reported_as_before() {
     judged_as_before("bc66f90", &[("small", 0), ("split-brain", 1)]);
     // `cut-off` expects its violation.
@@ -137,6 +206,7 @@ fn saved_runs_are_judged_and_reported_as_before() {
         ("lists", 0),
     ];
     judged_as_before("8537ffb", &runs);
+    judged_as_before("aa5e9132", &runs[..3]);
 }
 
 /// Reports and judges the saved run of each plan, which ends with this exit code.
@@ -169,9 +239,9 @@ fn plans_in(dir: &Path) -> Vec<String> {
     plans
 }
 
-#[test]
+#[apply(slow!)]
 fn plans_mean_what_they_meant() {
-    for (commit, count) in [("bc66f90", 20), ("8537ffb", 23)] {
+    for (commit, count) in [("bc66f90", 20), ("8537ffb", 23), ("aa5e9132", 23)] {
         let place = place_of(commit);
         let mut plans = plans_in(&place.path().join("plans"));
         assert_eq!(plans.len(), count);
@@ -189,16 +259,21 @@ fn plans_mean_what_they_meant() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn plans_for_other_systems_are_taken_as_before() {
-    let place = place_of("8537ffb");
+    for commit in ["8537ffb", "aa5e9132"] {
+        validate_plans_for_other_systems(&place_of(commit));
+    }
+}
+
+fn validate_plans_for_other_systems(place: &Place) {
     let folders = fs::read_dir(place.path().join("plans")).expect("plans");
     let folders = folders.map(|entry| entry.expect("an entry").path());
     let plans: Vec<String> = folders
         .filter(|path| path.is_dir())
         .flat_map(|folder| plans_in(&folder))
-        // That one is a description.
-        .filter(|path| !path.ends_with("/kv.yaml"))
+        // These are system descriptions.
+        .filter(|path| !path.ends_with("/kv.yaml") && !path.ends_with("/store.yaml"))
         .collect();
     assert!(plans.len() > 30, "{plans:?}");
     let mut arguments = vec!["validate"];
@@ -206,14 +281,14 @@ fn plans_for_other_systems_are_taken_as_before() {
     place.run(&arguments).expect_code(0);
 }
 
-#[test]
+#[apply(fast!)]
 fn parts_of_a_series_are_merged_as_before() {
     let merged = place_of("8537ffb").run(&["report", "merge", "parts"]);
     merged.expect_code(0);
     assert!(merged.stdout.contains("4 of 4 passed"), "{}", merged.stdout);
 }
 
-#[test]
+#[apply(fast!)]
 fn the_words_for_a_lost_power_are_called_as_before() {
     let told = paxosctl_chaos::under_test::unsynced(120, &["log".to_owned()], 20);
     assert_eq!(

@@ -1,23 +1,20 @@
 //! The page of a report in a real browser: Debian's `chromium`, another in the path, or `$CHROMIUM`.
-//! Where there is none, these tests say so and pass, unless `PAXOSCTL_REQUIRE_CHROMIUM=1`.
 //!
 //! The picture in the README is made anew from any saved run by
 //!
 //! ```text
 //! cargo run --release -- run plans/five.yaml
 //! SCREENSHOT=docs/report.png RUN_DIR=.paxosctl/runs/five/latest \
-//!     cargo test --test report_html -- --ignored
+//!     cargo test --test e2e manual_screenshot -- --ignored
 //! ```
-
-mod support;
 
 use std::env;
 use std::fs;
 use std::path::PathBuf;
 
-use support::Place;
-use support::browser::{chromium, dom, open};
-use support::saved::{HOSTILE, expected, saved_run};
+use crate::support::Place;
+use crate::support::browser::{chromium, dom, open};
+use crate::support::saved::{HOSTILE, expected, saved_run};
 
 /// The number in a data attribute of the element of this id.
 #[track_caller]
@@ -83,9 +80,9 @@ fn assert_all_is_drawn(dom: &str, operations: u64, result: &serde_json::Value) {
     assert_eq!(dom.matches("class=\"violation\"").count(), all);
 }
 
-#[test]
+#[apply(slow!)]
 fn a_small_run_is_drawn_whole_and_its_texts_stay_texts() {
-    let Some(chromium) = chromium() else { return };
+    let chromium = chromium();
     let place = Place::new();
     let (page, result) = reported(&place, 1_000);
     let dom = dom(&chromium, &place, &page);
@@ -111,9 +108,9 @@ fn a_small_run_is_drawn_whole_and_its_texts_stay_texts() {
     }
 }
 
-#[test]
+#[apply(slow!)]
 fn two_hundred_thousand_operations_are_drawn() {
-    let Some(chromium) = chromium() else { return };
+    let chromium = chromium();
     let place = Place::new();
     let (page, result) = reported(&place, 200_000);
     let size = fs::metadata(&page).expect("the page").len();
@@ -159,9 +156,9 @@ seen.failedPixelsAgain = pixels("--failed");
 document.body.id = "seen";
 "#;
 
-#[test]
+#[apply(slow!)]
 fn the_page_can_be_zoomed_and_turned_dark() {
-    let Some(chromium) = chromium() else { return };
+    let chromium = chromium();
     let place = Place::new();
     let (page, _) = reported(&place, 1_000);
     let source = fs::read_to_string(&page).expect("the page");
@@ -188,10 +185,9 @@ fn the_page_can_be_zoomed_and_turned_dark() {
     assert!(seen("failed-pixels-again") > 50);
 }
 
-#[test]
-#[ignore = "makes the picture of the README, see above"]
-fn screenshot() {
-    let chromium = chromium().expect("a chromium");
+#[apply(slow!)]
+fn manual_screenshot() {
+    let chromium = chromium();
     let (picture, run_dir) = (env::var("SCREENSHOT"), env::var("RUN_DIR"));
     let picture = std::path::absolute(picture.expect("$SCREENSHOT")).expect("a path");
     let run_dir = fs::canonicalize(run_dir.expect("$RUN_DIR")).expect("a saved run");

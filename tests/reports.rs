@@ -1,12 +1,11 @@
 //! Reports from the command line: of one run and of several, of a saved run, and to GitHub Actions.
 
-mod support;
-
 use std::fs;
 
 use serde_json::Value;
-use support::Place;
-use support::saved::saved_run;
+
+use crate::support::Place;
+use crate::support::saved::saved_run;
 
 /// A second of chat.
 const PLAN: &str = "\
@@ -27,7 +26,7 @@ fn json(text: &str) -> Value {
     serde_json::from_str(text).expect("JSON")
 }
 
-#[test]
+#[apply(fast!)]
 fn several_runs_share_one_report_of_each_kind() {
     let place = Place::new();
     place.file("short.yaml", PLAN);
@@ -43,7 +42,7 @@ fn several_runs_share_one_report_of_each_kind() {
     }
     let mut command = place.command(&arguments);
     command.env("GITHUB_STEP_SUMMARY", "summary.md");
-    let output = support::finish(command.spawn().expect("paxosctl starts"));
+    let output = crate::support::finish(command.spawn().expect("paxosctl starts"));
     output.expect_code(0);
 
     // Standard output is the document and nothing else.
@@ -75,7 +74,7 @@ fn several_runs_share_one_report_of_each_kind() {
     assert!(!output.stderr.contains("::error"), "{}", output.stderr);
 }
 
-#[test]
+#[apply(fast!)]
 fn several_pages_need_a_name() {
     let place = Place::new();
     place.file("short.yaml", PLAN);
@@ -88,7 +87,7 @@ fn several_pages_need_a_name() {
     );
 }
 
-#[test]
+#[apply(fast!)]
 fn a_violated_run_marks_the_plan_and_fills_the_summary() {
     let place = Place::new();
     saved_run(&place, "run", 200);
@@ -97,7 +96,7 @@ fn a_violated_run_marks_the_plan_and_fills_the_summary() {
         .env("GITHUB_ACTIONS", "true")
         .env("GITHUB_WORKSPACE", place.path())
         .env("GITHUB_STEP_SUMMARY", place.path().join("summary.md"));
-    let output = support::finish(command.spawn().expect("paxosctl starts"));
+    let output = crate::support::finish(command.spawn().expect("paxosctl starts"));
     output.expect_code(1);
     let result = json(&output.stdout);
     let marks: Vec<&str> = output
@@ -124,7 +123,7 @@ fn a_violated_run_marks_the_plan_and_fills_the_summary() {
 }
 
 /// GitHub drops what a step wrote as a whole if it is longer than 1 MiB.
-#[test]
+#[apply(fast!)]
 fn a_summary_fits_behind_what_the_step_wrote_before() {
     let place = Place::new();
     saved_run(&place, "run", 200);
@@ -135,7 +134,7 @@ fn a_summary_fits_behind_what_the_step_wrote_before() {
         place.file("summary.md", &"x".repeat(before));
         let mut command = place.command(&["check", "run"]);
         command.env("GITHUB_STEP_SUMMARY", place.path().join("summary.md"));
-        let output = support::finish(command.spawn().expect("paxosctl starts"));
+        let output = crate::support::finish(command.spawn().expect("paxosctl starts"));
         output.expect_code(1);
         let summary = read(&place, "summary.md");
         assert!(summary.len() < 1_040_000, "{} bytes", summary.len());
@@ -144,7 +143,7 @@ fn a_summary_fits_behind_what_the_step_wrote_before() {
 }
 
 /// GitHub obeys every line of the log that begins with `::`, wherever it is from.
-#[test]
+#[apply(fast!)]
 fn no_text_of_a_plan_becomes_a_command_to_github() {
     let place = Place::new();
     let name = "name: \"short\\n::error::no\"";
@@ -161,7 +160,7 @@ fn no_text_of_a_plan_becomes_a_command_to_github() {
     ] {
         let mut command = place.command(arguments);
         command.env("GITHUB_ACTIONS", "true").env("COLUMNS", "40");
-        let output = support::finish(command.spawn().expect("paxosctl starts"));
+        let output = crate::support::finish(command.spawn().expect("paxosctl starts"));
         output.expect_code(code);
         let lines = output.stdout.lines().chain(output.stderr.lines());
         let commands: Vec<&str> = lines
@@ -177,7 +176,7 @@ fn no_text_of_a_plan_becomes_a_command_to_github() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_saved_run_is_shown_as_it_was_judged() {
     let place = Place::new();
     let dir = saved_run(&place, "run", 200);
@@ -220,7 +219,7 @@ fn a_saved_run_is_shown_as_it_was_judged() {
     assert!(read(&place, "bare.html").contains("\"timeline\":null"));
 }
 
-#[test]
+#[apply(fast!)]
 fn the_schema_is_printed() {
     let output = Place::new().run(&["schema"]);
     output.expect_code(0);

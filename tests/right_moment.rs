@@ -1,10 +1,9 @@
 //! When faults and operations come, and what a plan may expect of a server that is gone.
 
-mod support;
-
 use serde_json::Value as Json;
-use support::hosts::Lan;
-use support::{Place, finish};
+
+use crate::harness::{Need, require};
+use crate::support::{Place, finish};
 
 /// Each server says what it does before it serves, and takes half a second longer for it when it comes back.
 const PLAN: &str = r#"
@@ -24,20 +23,20 @@ faults:
   - {when: {prints: {s1: "installing snapshot"}, and: 100ms}, for: 100ms, pause: s1}
 "#;
 
-/// The result of the plan, when `before` stands before the command. None where there are no hosts.
-fn run(before: &str, plan: &str) -> Option<Json> {
-    Lan::of(1)?;
+/// The result of the plan, when `before` stands before the command.
+fn run(before: &str, plan: &str) -> Json {
+    require(&[Need::Hosts, Need::Python]);
     let place = Place::new();
     place.file("plan.yaml", plan);
     place.file("set.py", include_str!("support/set.py"));
     let command = format!("{before} paxosctl run plan.yaml --report json");
     let done = finish(place.shell(&command).spawn().expect("it starts"));
-    Some(serde_json::from_str(&done.stdout).expect(&done.stderr))
+    serde_json::from_str(&done.stdout).expect(&done.stderr)
 }
 
-#[test]
+#[apply(slow!)]
 fn a_fault_fires_when_a_server_says_something_again() {
-    let Some(result) = run("", PLAN) else { return };
+    let result = run("", PLAN);
     let fault = &result["faults"][1];
     let fired_us = fault["fired_at_us"].as_u64().expect("it fired");
     // It was killed after a second, and says it half a second after its new start.
@@ -65,7 +64,7 @@ cluster: {{servers: 1}}
     )
 }
 
-#[test]
+#[apply(slow!)]
 fn operations_go_on_while_a_step_runs_but_overtake_no_fault() {
     // The step ends when two elements came, and says how many are there a little later.
     let step = "until test $(wc -l <added) -ge 2; do sleep 0.02; done; sleep 0.5; wc -l <added";
@@ -78,15 +77,13 @@ faults:
   - {at: 100ms, do: {step: s1}}
   - {at: 300ms, for: 2s, pause: s1}
 ";
-    let Some(result) = run("", &plan("true", step, rest)) else {
-        return;
-    };
+    let result = run("", &plan("true", step, rest));
     let effect = result["faults"][0]["effect"].as_str().expect("an effect");
     assert!(effect.ends_with(": 2"), "{result}");
     assert_eq!(result["traffic"]["acked"], 3, "{result}");
 }
 
-#[test]
+#[apply(slow!)]
 fn a_plan_can_expect_a_server_that_never_comes_back() {
     let rest = "\
 traffic: [{at: 0s, for: 1500ms, load: {clients: 1, rate: 20/s, mix: {add: 1}}}]
@@ -95,27 +92,23 @@ settle: 500ms
 expect: {violated: [nodes-alive, settled]}
 ";
     let first = "test -e lived && exit 3; touch lived";
-    let Some(result) = run("", &plan(first, "true", rest)) else {
-        return;
-    };
+    let result = run("", &plan(first, "true", rest));
     assert_eq!(result["expected"], true, "{result}");
     assert_eq!(result["exit_code"], 0);
     // Nobody read before the end.
     assert_eq!(result["traffic"]["stable"], Json::Null);
     // A loss that is expected, too, must be seen.
     let rest = rest.replace("[nodes-alive", "[lost, nodes-alive");
-    let result = run("", &plan(first, "true", &rest)).expect("hosts, as before");
+    let result = run("", &plan(first, "true", &rest));
     assert_eq!(result["verdict"], "inconclusive", "{result}");
 }
 
-#[test]
+#[apply(fast!)]
 fn programs_are_as_nice_as_the_run() {
     let rest = "traffic: [{at: 0s, as: ann, add: 1}]\nfaults: [{at: 0s, do: {step: s1}}]";
     // Its niceness, and its session: 0 is one that was begun outside the host.
     let plan = plan("true", "cut -d \" \" -f 6,19 /proc/self/stat", rest);
-    let Some(result) = run("nice -n 40", &plan) else {
-        return;
-    };
+    let result = run("nice -n 40", &plan);
     let effect = result["faults"][0]["effect"].as_str().expect("an effect");
     assert!(effect.ends_with(": 0 19"), "{result}");
 }

@@ -1,8 +1,6 @@
 //! Real servers that are given older copies of their own logs: one does not vote, and nothing is lost;
 //! copies of all servers are made level first.
 
-mod support;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ChildStdin;
@@ -12,8 +10,9 @@ use paxosctl_node::drive::RealDisk;
 use paxosctl_node::ids::ServerId;
 use paxosctl_node::log::{Log, RecoveredLog};
 use paxosctl_node::value::Value;
-use support::live::{Live, count, say};
-use support::{Place, finish, wait_until};
+
+use crate::support::live::{Live, count, say};
+use crate::support::{Place, finish, wait_until};
 
 const PLAN: &str = "\
 version: 1
@@ -71,7 +70,7 @@ fn texts(log: &[Value]) -> Vec<String> {
     commands.map(|command| command.text).collect()
 }
 
-#[test]
+#[apply(fast!)]
 fn a_server_with_an_older_copy_of_its_log_does_not_vote_and_nothing_is_lost() {
     let place = place();
     let mut live = Live::up(&place, "plan.yaml");
@@ -117,7 +116,7 @@ fn a_server_with_an_older_copy_of_its_log_does_not_vote_and_nothing_is_lost() {
     live.down();
 }
 
-#[test]
+#[apply(fast!)]
 fn copies_of_different_moments_go_on_from_what_they_hold_together() {
     let place = place();
     let mut live = Live::up(&place, "plan.yaml");

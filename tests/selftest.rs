@@ -1,8 +1,6 @@
 //! Bugs that are planted are noticed, in simulation and on real processes, and the unbroken cluster is
 //! accused of nothing. Only a debug build can have bugs in its nodes; see `planted`.
 
-#![cfg(debug_assertions)]
-
 use std::process::Command;
 
 use serde_json::Value;
@@ -37,12 +35,12 @@ fn assert_all_caught(selftest: &(Value, Option<i32>), least: usize) {
     assert_eq!(*code, Some(0));
 }
 
-#[test]
+#[apply(slow!)]
 fn every_planted_bug_is_noticed_in_simulation() {
     assert_all_caught(&selftest(&["--hunts", "1"]), 24);
 }
 
-#[test]
+#[apply(slow!)]
 fn planted_bugs_are_noticed_on_real_processes() {
     let mut arguments = vec!["--processes", "--jobs", "8"];
     arguments.extend([

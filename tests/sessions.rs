@@ -1,10 +1,9 @@
 //! Claims about sessions, with real processes: each session keeps its connection, and ends with it.
 
-mod support;
-
 use serde_json::Value as Json;
-use support::Place;
-use support::hosts::Lan;
+
+use crate::harness::{Need, require};
+use crate::support::Place;
 
 /// Each server has a set of its own in memory, which it forgets when it is killed.
 const PLAN: &str = r#"
@@ -20,11 +19,9 @@ traffic: [{at: 0s, for: 6s, load: {clients: 4, rate: 60/s, mix: {add: 1, read: 1
 faults: [{when: {acked: 40}, kill: s1, restart_after: 100ms}]
 "#;
 
-#[test]
+#[apply(slow!)]
 fn what_a_server_forgets_is_missed_only_by_sessions_that_go_on() {
-    if Lan::of(1).is_none() {
-        return;
-    }
+    require(&[Need::Hosts, Need::Python]);
     let place = Place::new();
     place.file("set.py", include_str!("support/set.py"));
     for (lasts, outcome) in [("connection", "holds"), ("client", "violated")] {
@@ -37,7 +34,7 @@ fn what_a_server_forgets_is_missed_only_by_sessions_that_go_on() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_history_from_elsewhere_is_judged_by_what_is_claimed() {
     let place = Place::new();
     for (reader, claim, code) in [

@@ -1,15 +1,14 @@
 //! Runs in simulation on the command line: what they print, save and exit with, and that a seed says
 //! everything.
 
-mod support;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
-use support::{Place, change_a_byte, finish, nothing_is_left, second, wait_until};
+
+use crate::support::{Place, change_a_byte, finish, nothing_is_left, second, wait_until};
 
 /// It is down already.
 const TWICE: &str = "faults:\n  - {at: 150ms, kill: s3, restart_after: 500ms}\n  \
@@ -65,7 +64,7 @@ fn decided(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     found
 }
 
-#[test]
+#[apply(fast!)]
 fn a_run_ends_like_a_real_one() {
     let place = place();
     let output = place.run(&["run", "--sim", "good.yaml", "--out", "run"]);
@@ -108,7 +107,7 @@ fn a_run_ends_like_a_real_one() {
     nothing_is_left(&place);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_saved_run_is_a_saved_run() {
     let place = place();
     place
@@ -146,7 +145,7 @@ fn a_saved_run_is_a_saved_run() {
     );
 }
 
-#[test]
+#[apply(slow!)]
 fn two_processes_make_the_same_runs_of_every_plan() {
     let place = Place::new();
     let plans = plans();
@@ -170,7 +169,7 @@ fn two_processes_make_the_same_runs_of_every_plan() {
     assert_eq!(one.len(), two.len());
 }
 
-#[test]
+#[apply(fast!)]
 fn a_series_leaves_only_what_is_no_pass() {
     let place = place();
     let output = place.run(&["run", "--sim", "good.yaml", "--runs", "60"]);
@@ -218,7 +217,7 @@ fn a_series_leaves_only_what_is_no_pass() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn reports_of_a_series_hold_every_run() {
     let place = place();
     let arguments = [
@@ -244,7 +243,7 @@ fn reports_of_a_series_hold_every_run() {
     assert!(read("all-good-s8.html").contains("\"timeline\":{"));
 }
 
-#[test]
+#[apply(fast!)]
 fn both_worlds_stand_side_by_side() {
     let place = place();
     let arguments = [
@@ -283,7 +282,7 @@ fn both_worlds_stand_side_by_side() {
 }
 
 /// A leader that counts acceptances that nobody made, and a partition.
-#[test]
+#[apply(fast!)]
 fn a_violated_run_is_traced_and_cut_down() {
     let place = place();
     let plan = concat!(env!("CARGO_MANIFEST_DIR"), "/plans/split-brain.yaml");
@@ -341,7 +340,7 @@ fn a_violated_run_is_traced_and_cut_down() {
     assert!(sound.stdout.contains("not cut down"), "{}", sound.stdout);
 }
 
-#[test]
+#[apply(fast!)]
 fn an_interrupt_ends_a_series() {
     let place = place();
     let arguments = [
@@ -371,7 +370,7 @@ fn an_interrupt_ends_a_series() {
     );
 }
 
-#[test]
+#[apply(fast!)]
 fn only_the_chat_can_be_simulated() {
     let place = Place::new();
     for (option, expected) in [("--sim", "leave out --sim"), ("--both", "leave out --both")] {

@@ -1,11 +1,7 @@
 //! The clients that come with the program, against real systems and against servers that misbehave.
 
-#[path = "speakers/client.rs"]
 mod client;
-#[path = "speakers/http.rs"]
 mod http;
-mod support;
-#[path = "speakers/systems.rs"]
 mod systems;
 
 use std::collections::BTreeMap;
@@ -18,7 +14,8 @@ use std::time::{Duration, Instant};
 use client::Speaker;
 use paxosctl::speakers::lines::Outcome;
 use serde_json::{Value, json};
-use support::{Place, wait_until};
+
+use crate::support::{Place, wait_until};
 use systems::{Server, await_ready};
 
 const NULL: &Value = &Value::Null;
@@ -209,20 +206,18 @@ macro_rules! systems {
         mod $system {
             use super::*;
 
-            #[test]
+            #[apply(slow!)]
             fn does_every_operation() {
                 let place = Place::new();
-                if let Some(server) = systems::$system(&place) {
+                let server = systems::$system(&place);
                     does_everything(&place, stringify!($system), &server);
-                }
             }
 
-            #[test]
+            #[apply(slow!)]
             fn says_what_happened_when_the_server_is_killed() {
                 let place = Place::new();
-                if let Some(mut server) = systems::$system(&place) {
+                let mut server = systems::$system(&place);
                     says_what_happened(&place, stringify!($system), &mut server);
-                }
             }
         }
     )*};
@@ -230,12 +225,10 @@ macro_rules! systems {
 
 systems!(etcd redis nats postgres);
 
-#[test]
+#[apply(slow!)]
 fn transactions_are_done_whole_or_not_at_all() {
     let place = Place::new();
-    let Some(server) = systems::postgres(&place) else {
-        return;
-    };
+    let server = systems::postgres(&place);
     let about = ["postgres", server.address.as_str()];
     await_ready(&place, &about);
     let with = |model| {
@@ -301,7 +294,7 @@ fn goes_with_the_leader(place: &Place, arguments: &[&str], servers: &mut [Server
     };
     assert_ne!(second, first);
     assert!(servers.iter().any(|server| server.address == second));
-    let moved = support::wait_until("the client finds the new leader", || {
+    let moved = crate::support::wait_until("the client finds the new leader", || {
         let answer = client.ask("write", &json!("x"), &json!(2));
         (answer.outcome == Outcome::Ok { value: None }).then_some(answer.server)
     });
@@ -310,45 +303,43 @@ fn goes_with_the_leader(place: &Place, arguments: &[&str], servers: &mut [Server
     let _ = following.wait();
 }
 
-#[test]
+#[apply(slow!)]
 fn etcds_leader_is_followed() {
     let place = Place::new();
-    if let Some(mut servers) = systems::etcd_cluster::<3>(&place) {
-        let addresses = servers.each_ref().map(|server| server.address.clone());
-        let addresses = addresses.join(",");
-        goes_with_the_leader(&place, &["etcd", &addresses], &mut servers);
-    }
+    let mut servers = systems::etcd_cluster::<3>(&place);
+    let addresses = servers.each_ref().map(|server| server.address.clone());
+    let addresses = addresses.join(",");
+    goes_with_the_leader(&place, &["etcd", &addresses], &mut servers);
 }
 
-#[test]
+#[apply(slow!)]
 fn sentinels_say_who_leads_redis() {
     let place = Place::new();
-    if let Some((mut servers, sentinel)) = systems::redis_with_sentinel(&place) {
-        let addresses = servers.each_ref().map(|server| server.address.clone());
-        let arguments = [
-            "redis",
-            &addresses.join(","),
-            "--sentinels",
-            &sentinel.address,
-        ];
-        await_ready(&place, &arguments);
-        let waits = ["redis", "--timeout=1s", "--wait=1"];
-        let mut waiting = speaker(&place, &[&waits[..], &[&addresses[0]]].concat());
-        wait_until("the replica keeps up", || {
-            let written = waiting.ask("write", &json!("x"), &json!(0)).outcome;
-            matches!(written, Outcome::Ok { .. }).then_some(())
-        });
-        goes_with_the_leader(&place, &arguments, &mut servers);
-        assert!(position(&place, &["redis", &servers[1].address]) > 0);
-        // Nobody is left who could have it, too.
-        let mut waiting = speaker(&place, &[&waits[..], &[&addresses[1]]].concat());
-        let error = "0 of 1 replicas have it".into();
-        let alone = waiting.ask("write", &json!("x"), &json!(3)).outcome;
-        assert_eq!(alone, Outcome::Info { error });
-    }
+    let (mut servers, sentinel) = systems::redis_with_sentinel(&place);
+    let addresses = servers.each_ref().map(|server| server.address.clone());
+    let arguments = [
+        "redis",
+        &addresses.join(","),
+        "--sentinels",
+        &sentinel.address,
+    ];
+    await_ready(&place, &arguments);
+    let waits = ["redis", "--timeout=1s", "--wait=1"];
+    let mut waiting = speaker(&place, &[&waits[..], &[&addresses[0]]].concat());
+    wait_until("the replica keeps up", || {
+        let written = waiting.ask("write", &json!("x"), &json!(0)).outcome;
+        matches!(written, Outcome::Ok { .. }).then_some(())
+    });
+    goes_with_the_leader(&place, &arguments, &mut servers);
+    assert!(position(&place, &["redis", &servers[1].address]) > 0);
+    // Nobody is left who could have it, too.
+    let mut waiting = speaker(&place, &[&waits[..], &[&addresses[1]]].concat());
+    let error = "0 of 1 replicas have it".into();
+    let alone = waiting.ask("write", &json!("x"), &json!(3)).outcome;
+    assert_eq!(alone, Outcome::Info { error });
 }
 
-#[test]
+#[apply(fast!)]
 fn an_api_is_described_by_its_requests() {
     let place = Place::new();
     let api = [
@@ -380,7 +371,7 @@ fn an_api_is_described_by_its_requests() {
     assert!(set.fails("add", NULL, &json!(1)).contains("--add"));
 }
 
-#[test]
+#[apply(fast!)]
 fn a_redirection_is_where_the_next_operation_goes() {
     let place = Place::new();
     let (here, there) = (http::start(), http::start());
@@ -399,13 +390,13 @@ fn a_redirection_is_where_the_next_operation_goes() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn everything_with_an_id_is_answered_before_the_end() {
     let place = Place::new();
     let lines = r#"{"id":1,"f":"read"}\n{"id":2,"f":7}\nhello\n\n{"id":3,"f":"read"}"#;
     let server = http::start();
     let line = format!("printf '{lines}' | paxosctl speak http {server} --read 'GET /{{key}}'");
-    let output = support::finish(place.shell(&line).spawn().expect("a shell"));
+    let output = crate::support::finish(place.shell(&line).spawn().expect("a shell"));
     let mut answers: Vec<&str> = output.expect_code(0).stdout.lines().skip(1).collect();
     answers.sort_unstable();
     let [first, second, third] = answers[..] else {
@@ -441,7 +432,7 @@ fn misbehaving(script: &'static [(&str, bool)]) -> String {
     address
 }
 
-#[test]
+#[apply(fast!)]
 fn what_may_have_happened_is_unknown_and_nothing_else() {
     let place = Place::new();
     let address = misbehaving(&[
@@ -472,7 +463,7 @@ fn what_may_have_happened_is_unknown_and_nothing_else() {
     assert_eq!(write(), Outcome::Ok { value: None });
 }
 
-#[test]
+#[apply(fast!)]
 fn a_refused_connection_is_a_failure_that_does_not_come_too_fast() {
     let place = Place::new();
     let [port] = systems::ports();
@@ -488,7 +479,7 @@ fn a_refused_connection_is_a_failure_that_does_not_come_too_fast() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn questions_without_an_answer_end_with_1_and_a_reason() {
     let place = Place::new();
     let [port] = systems::ports();

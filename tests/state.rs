@@ -1,8 +1,6 @@
 //! Clusters that are up as far as files tell: `up`, `down` and `ps` over processes that live, are
 //! paused, were killed, or are somebody else's by now.
 
-mod support;
-
 use std::fs;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
@@ -11,7 +9,8 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use paxosctl::runtime::Identity;
 use paxosctl::state::{Clusters, RunningCluster, RunningNode};
-use support::{Place, wait_until};
+
+use crate::support::{Place, wait_until};
 
 const PLAN: &str = "\
 version: 1
@@ -95,7 +94,7 @@ fn is_up(place: &Place, name: &str) -> bool {
         .exists()
 }
 
-#[test]
+#[apply(fast!)]
 fn down_ends_running_paused_and_stubborn_processes() {
     let place = Place::new();
     let (running, paused, stubborn) = (
@@ -126,7 +125,7 @@ fn down_ends_running_paused_and_stubborn_processes() {
     assert_eq!(again.stderr, "nothing is running\n");
 }
 
-#[test]
+#[apply(fast!)]
 fn down_after_everything_was_killed_clears_the_state() {
     let place = Place::new();
     let killed = Stranger::start(false);
@@ -143,7 +142,7 @@ fn down_after_everything_was_killed_clears_the_state() {
     assert!(!is_up(&place, "chat"));
 }
 
-#[test]
+#[apply(fast!)]
 fn a_process_under_a_reused_pid_is_left_alone() {
     let place = Place::new();
     let innocent = Stranger::start(false);
@@ -157,7 +156,7 @@ fn a_process_under_a_reused_pid_is_left_alone() {
     assert!(!is_up(&place, "chat"));
 }
 
-#[test]
+#[apply(fast!)]
 fn ps_tells_up_paused_and_down_apart() {
     let place = Place::new();
     let (running, paused) = (Stranger::start(false), Stranger::start(false));
@@ -182,7 +181,7 @@ fn ps_tells_up_paused_and_down_apart() {
     assert!(ps.stderr.contains("s1 does not answer"), "{}", ps.stderr);
 }
 
-#[test]
+#[apply(fast!)]
 fn several_clusters_have_to_be_named() {
     let place = Place::new();
     let (one, two) = (Stranger::start(false), Stranger::start(false));
@@ -209,7 +208,7 @@ fn several_clusters_have_to_be_named() {
     assert!(!one.identity.is_alive() && !three.identity.is_alive());
 }
 
-#[test]
+#[apply(fast!)]
 fn up_over_a_running_cluster_says_how_to_reach_it() {
     let place = Place::new();
     let running = Stranger::start(false);
@@ -227,7 +226,7 @@ fn up_over_a_running_cluster_says_how_to_reach_it() {
     assert!(is_up(&place, "chat"));
 }
 
-#[test]
+#[apply(slow!)]
 fn one_command_at_a_time_starts_or_stops_a_cluster() {
     let place = Place::new();
     let running = Stranger::start(false);
@@ -237,7 +236,7 @@ fn one_command_at_a_time_starts_or_stops_a_cluster() {
     // Both wait long for the lock.
     let commands = ["paxosctl up chat.yaml -d", "paxosctl down chat"];
     for command in commands.map(|command| place.shell(command).spawn().expect("a shell")) {
-        let output = support::finish(command);
+        let output = crate::support::finish(command);
         output.expect_code(3);
         assert!(
             output.stderr.contains("another paxosctl"),

@@ -1,14 +1,13 @@
 //! `system`: descriptions of systems are listed, copied, checked and tried.
 
-mod support;
-
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 
-use support::{Place, nothing_is_left};
+use crate::harness::{Need, require};
+use crate::support::{Place, nothing_is_left};
 
-#[test]
+#[apply(fast!)]
 fn a_built_in_description_is_listed_and_its_copy_is_sound() {
     let place = Place::new();
     let list = place.run(&["system", "list"]);
@@ -25,7 +24,7 @@ fn a_built_in_description_is_listed_and_its_copy_is_sound() {
     place.run(&["system", "show", "ectd"]).expect_code(2);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_server_that_is_told_of_one_server_only_is_warned_of() {
     let place = Place::new();
     let new = place.run(&["system", "new", "store"]);
@@ -41,7 +40,7 @@ fn a_server_that_is_told_of_one_server_only_is_warned_of() {
     assert!(check.stderr.contains(told), "{}", check.stderr);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_wrong_description_is_answered_with_place_and_help() {
     let place = Place::new();
     let text =
@@ -54,7 +53,7 @@ fn a_wrong_description_is_answered_with_place_and_help() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_new_description_is_sound_and_replaces_nothing() {
     let place = Place::new();
     let new = place.run(&["system", "new", "store"]);
@@ -101,14 +100,14 @@ workloads: [register]
 "#;
 
 /// What `check --try` says of this description beside this client.
-fn tried(place: &Place, description: &str, client: &str) -> support::Output {
+fn tried(place: &Place, description: &str, client: &str) -> crate::support::Output {
     place.file("client.sh", client);
     place.file("kv.yaml", description);
     let temporary = place.path().join("tmp");
     fs::create_dir_all(&temporary).expect("a directory");
     let mut command = place.command(&["system", "check", "--try", "kv.yaml"]);
     command.env("TMPDIR", &temporary);
-    support::finish(command.spawn().expect("paxosctl starts"))
+    crate::support::finish(command.spawn().expect("paxosctl starts"))
 }
 
 /// What attempts left behind, as paths.
@@ -119,26 +118,18 @@ fn left(place: &Place) -> Vec<PathBuf> {
         .collect()
 }
 
-/// Whether systems can be run here. Where they cannot, the test says so and is to pass, unless
-/// `PAXOSCTL_REQUIRE_SYSTEMS=1`.
-fn can_run(place: &Place) -> bool {
-    let sound = tried(place, DESCRIPTION, CLIENT);
-    if !sound.stderr.contains("lets no isolated hosts be made") {
-        sound.expect_code(0);
-        return true;
-    }
-    let required = std::env::var("PAXOSCTL_REQUIRE_SYSTEMS");
-    assert!(required.as_deref() != Ok("1"), "{}", sound.stderr);
-    eprintln!("skipped: {}", sound.stderr);
-    false
+#[apply(fast!)]
+fn a_sound_description_works_and_leaves_no_files() {
+    require(&[Need::Hosts]);
+    let place = Place::new();
+    tried(&place, DESCRIPTION, CLIENT).expect_code(0);
+    assert!(left(&place).is_empty(), "after a success");
 }
 
-#[test]
+#[apply(slow!)]
 fn what_does_not_work_is_named_with_what_helps() {
     let place = Place::new();
-    if !can_run(&place) {
-        return;
-    }
+    require(&[Need::Hosts]);
     let server = "echo up; exec sleep 1000";
     for (from, to, told) in [
         (r#":$value}"#, r#":\"$value\"}"#, "compared as JSON"),
@@ -176,12 +167,10 @@ fn what_does_not_work_is_named_with_what_helps() {
 }
 
 /// Each of these places may lie below `/tmp`, of which every node has its own.
-#[test]
+#[apply(fast!)]
 fn programs_and_files_are_found_wherever_they_lie() {
     let [described, programs, links, work] = [(); 4].map(|()| Place::new());
-    if !can_run(&work) {
-        return;
-    }
+    require(&[Need::Hosts]);
     let server = programs.script("kv-1.2", "#!/bin/sh\necho up\nexec sleep 1000\n");
     symlink(&server, links.path().join("kv-server")).expect("a link");
     described.file("client.sh", CLIENT);
@@ -194,7 +183,7 @@ fn programs_and_files_are_found_wherever_they_lie() {
     let path = std::env::var("PATH").expect("it is set");
     let mut command = work.command(&["system", "check", "--try", description]);
     command.env("PATH", format!("{}:{path}", links.path().display()));
-    let output = support::finish(command.spawn().expect("paxosctl starts"));
+    let output = crate::support::finish(command.spawn().expect("paxosctl starts"));
     output.expect_code(0);
 }
 
@@ -214,23 +203,19 @@ while read -r line; do
 done
 "#;
 
-#[test]
+#[apply(fast!)]
 fn a_client_of_a_queue_may_notice_a_broken_connection_by_an_operation() {
     let place = Place::new();
-    if !can_run(&place) {
-        return;
-    }
+    require(&[Need::Hosts]);
     let description = DESCRIPTION.replace("[register]", "[queue]");
     let output = tried(&place, &description, QUEUE);
     output.expect_code(0);
 }
 
-#[test]
+#[apply(fast!)]
 fn the_leader_is_asked_of_every_server() {
     let place = Place::new();
-    if !can_run(&place) {
-        return;
-    }
+    require(&[Need::Hosts]);
     // Only one of them knows, as after the death of others.
     let leader = r#"leader: {run: "sh -c 'test {ip} = 10.77.0.2 && echo {name}'"}"#;
     let output = tried(&place, &format!("{DESCRIPTION}{leader}"), CLIENT);
@@ -245,12 +230,10 @@ fn s1_ends(description: &str, last: &str) -> String {
     description.replace("prints: up", "prints: never")
 }
 
-#[test]
+#[apply(slow!)]
 fn a_server_that_ends_after_it_was_ready_does_not_work() {
+    require(&[Need::Hosts, Need::Python]);
     let place = Place::new();
-    if !can_run(&place) {
-        return;
-    }
     // It is ended by the question who leads, which is answered when it is gone.
     place.file(
         "leader.sh",
@@ -269,13 +252,10 @@ fn a_server_that_ends_after_it_was_ready_does_not_work() {
     assert!(told.contains("exit 7"), "{told}");
 }
 
-#[test]
+#[apply(fast!)]
 fn what_was_printed_is_left_where_something_does_not_work() {
     let place = Place::new();
-    if !can_run(&place) {
-        return;
-    }
-    assert!(left(&place).is_empty(), "after a success");
+    require(&[Need::Hosts]);
     let silent = DESCRIPTION.replace("echo up; exec sleep 1000", "exit 1");
     let output = tried(&place, &silent, CLIENT);
     assert!(!output.stderr.contains("printed"), "{}", output.stderr);
@@ -293,12 +273,10 @@ fn what_was_printed_is_left_where_something_does_not_work() {
     assert!(!dir.join("s1/data").exists());
 }
 
-#[test]
+#[apply(slow!)]
 fn whatever_servers_and_clients_print_disturbs_nothing() {
     let place = Place::new();
-    if !can_run(&place) {
-        return;
-    }
+    require(&[Need::Hosts]);
     // Without a line's end, in no encoding, with what would clear a terminal.
     place.file(
         "noise.sh",
@@ -325,16 +303,10 @@ fn whatever_servers_and_clients_print_disturbs_nothing() {
     nothing_is_left(&place);
 }
 
-#[test]
+#[apply(slow!)]
 fn the_worked_example_loses_writes_until_it_is_mended() {
     let place = Place::new();
-    let python = place.shell("command -v python3").status();
-    if !python.is_ok_and(|status| status.success()) || !can_run(&place) {
-        let required = std::env::var("PAXOSCTL_REQUIRE_SYSTEMS");
-        assert!(required.as_deref() != Ok("1"), "there is no python3");
-        return;
-    }
-    std::fs::remove_file(place.path().join("kv.yaml")).expect("removed");
+    require(&[Need::Hosts, Need::Python]);
     place.run(&["system", "new", "--example"]).expect_code(0);
     place
         .run(&["system", "check", "--try", "kv.yaml"])

@@ -1,13 +1,13 @@
 //! A real run's history, changed as it would be if a server forgot: the logs still agree, and
 //! `paxosctl check` names exactly what was forgotten.
 
-mod support;
-
 use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use support::{Output, Place};
+
+use crate::harness::{Need, require};
+use crate::support::{Output, Place};
 
 /// The leader is killed under load, and a follower later.
 const PLAN: &str = "\
@@ -73,7 +73,7 @@ fn violated(output: &Output) -> Vec<String> {
         .collect()
 }
 
-#[test]
+#[apply(slow!)]
 fn what_a_server_forgot_is_noticed_though_all_logs_agree() {
     let place = Place::new();
     place.file("plan.yaml", PLAN);
@@ -171,8 +171,9 @@ fn what_a_server_forgot_is_noticed_though_all_logs_agree() {
 }
 
 /// The same of a system that is not the chat: a read that was answered otherwise, and one that is gone.
-#[test]
+#[apply(fast!)]
 fn a_changed_history_of_another_system_is_noticed() {
+    require(&[Need::Python]);
     let place = Place::new();
     let node = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/support/maelstrom/node.py");
     let node = node.to_str().expect("a path");

@@ -3,6 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -73,7 +76,7 @@ fn all_sources() -> Vec<(String, String)> {
     dirs.flat_map(|dir| sources(&dir)).collect()
 }
 
-#[test]
+#[apply(fast!)]
 fn dependencies_point_one_way() {
     for (krate, may_use) in CRATES {
         // The manifest of the program lies at the top.
@@ -103,7 +106,7 @@ fn dependencies_point_one_way() {
 }
 
 /// Everything in node and in the tables below it is a state machine, but node's shell.
-#[test]
+#[apply(fast!)]
 fn state_machines_touch_no_world() {
     let files: Vec<_> = ["node/src", "node/tables/src"]
         .into_iter()
@@ -138,7 +141,7 @@ fn state_machines_touch_no_world() {
 }
 
 /// The YAML crate is archived, so it must be easy to replace.
-#[test]
+#[apply(fast!)]
 fn the_yaml_crate_is_named_in_one_file() {
     let mut naming: Vec<String> = all_sources()
         .into_iter()
@@ -150,7 +153,7 @@ fn the_yaml_crate_is_named_in_one_file() {
 }
 
 /// A file does one thing; past this length it does two.
-#[test]
+#[apply(fast!)]
 fn files_are_short() {
     let long: Vec<String> = all_sources()
         .into_iter()
@@ -162,7 +165,7 @@ fn files_are_short() {
 }
 
 /// Nothing is left for later in the code.
-#[test]
+#[apply(fast!)]
 fn nothing_is_left_for_later() {
     let files = all_sources();
     assert_none(
@@ -172,9 +175,47 @@ fn nothing_is_left_for_later() {
 }
 
 /// Bugs can be planted where there are debug assertions: a release has none.
-#[test]
+#[apply(fast!)]
 fn a_release_has_no_planted_bugs() {
     assert!(!manifest(".").contains("debug-assertions"));
+}
+
+/// `cargo install --git URL` needs a package name as soon as a second package has a binary.
+#[apply(fast!)]
+fn only_one_package_has_a_binary() {
+    let metadata = Command::new(env!("CARGO"))
+        .args(["metadata", "--no-deps", "--offline", "--format-version=1"])
+        .current_dir(root())
+        .output()
+        .expect("cargo runs");
+    let metadata: Value = serde_json::from_slice(&metadata.stdout).expect("JSON");
+    let has_binary = |package: &&Value| {
+        let mut targets = package["targets"].as_array().expect("targets").iter();
+        targets.any(|target| target["kind"][0] == "bin")
+    };
+    let packages = metadata["packages"].as_array().expect("packages").iter();
+    let names: Vec<&Value> = packages.filter(has_binary).map(|it| &it["name"]).collect();
+    assert_eq!(names, ["paxosctl"]);
+}
+
+/// Without the standard harness, the compiler silently drops a function that has the standard test attribute. It also
+/// never sees a file that is not declared as a module.
+#[apply(fast!)]
+fn every_end_to_end_test_is_registered() {
+    let files = sources("tests");
+    assert_none(
+        &offences(&files, &[concat!("#[", "test]")]),
+        "end-to-end tests are marked `#[apply(fast!)]` or `#[apply(slow!)]`",
+    );
+    let main = fs::read_to_string(root().join("tests/main.rs")).expect("a source file");
+    let undeclared: Vec<String> = files
+        .iter()
+        .filter_map(|(name, _)| name.strip_prefix("tests/")?.strip_suffix(".rs"))
+        .filter(|module| *module != "main" && !module.contains('/'))
+        .filter(|module| !main.contains(&format!("mod {module};")))
+        .map(str::to_owned)
+        .collect();
+    assert_none(&undeclared, "modules that tests/main.rs does not declare");
 }
 
 /// The modules of `chaos`: each uses only those before it.
@@ -218,7 +259,7 @@ fn without_tests(dir: &str) -> Vec<(String, String)> {
     files
 }
 
-#[test]
+#[apply(fast!)]
 fn modules_do_not_use_each_other_in_circles() {
     let mut backwards = Vec::new();
     for (path, text) in without_tests("chaos/src") {
@@ -272,7 +313,7 @@ fn uses(krate: &str) -> BTreeMap<String, BTreeSet<String>> {
     all
 }
 
-#[test]
+#[apply(fast!)]
 fn no_crate_has_a_circle_of_modules() {
     for (krate, _) in CRATES {
         // What uses none of the others, or is used by none, is in no circle.
@@ -289,7 +330,7 @@ fn no_crate_has_a_circle_of_modules() {
 }
 
 /// The general part of `chaos` knows the chat only as one of the systems.
-#[test]
+#[apply(fast!)]
 fn the_chat_is_known_in_one_place() {
     let mut general = without_tests("chaos/src");
     general.retain(|(path, _)| {

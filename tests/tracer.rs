@@ -1,8 +1,6 @@
 //! What a host's tracer answers: programs live by the host's clock, whatever way they have to ask for the time, and its
 //! disk knows that everything was written out.
 
-mod support;
-
 use std::fs::{self, File};
 use std::mem::zeroed;
 use std::path::PathBuf;
@@ -13,8 +11,10 @@ use nix::libc::{self, clockid_t, timespec};
 use nix::unistd::Pid;
 use paxosctl_chaos::verb::Keep;
 use paxosctl_hosts::{ClockSetting, Host, HostSpec};
-use support::hosts::{Lan, all_by_nobody, allowed, end, play, shell, told};
-use support::machine::Machine;
+
+use crate::harness::{Need, require};
+use crate::support::hosts::{Lan, all_by_nobody, end, play, shell};
+use crate::support::machine::Machine;
 
 const HOUR_US: i64 = 3_600_000_000;
 
@@ -27,18 +27,17 @@ struct Clocked {
 }
 
 impl Clocked {
-    /// None if the machine lets no hosts be made.
-    fn new() -> Option<Clocked> {
-        let lan = Lan::of(1)?;
+    fn new() -> Clocked {
+        let lan = Lan::of(1);
         let spec = HostSpec {
             has_clock: true,
             ..lan.spec(1)
         };
-        Some(Clocked {
-            host: allowed(Host::start(&lan.network, &spec))?,
+        Clocked {
+            host: Host::start(&lan.network, &spec).expect("a host"),
             dir: spec.dir,
             _lan: lan,
-        })
+        }
     }
 
     fn set(&mut self, ahead_us: i64, rate_permille: u32) -> i64 {
@@ -57,7 +56,7 @@ impl Clocked {
         said
     }
 
-    /// What a test of this file says that is marked as a role.
+    /// Runs a role and returns its output.
     #[track_caller]
     fn play(&mut self, role: &str) -> String {
         let program = play(&mut self.host, &self.dir, role, "");
@@ -70,11 +69,9 @@ fn truth() -> i64 {
     now.expect("a time after 1970").as_secs() as i64
 }
 
-#[test]
+#[apply(fast!)]
 fn programs_see_another_time_and_then_the_right_one_again() {
-    let Some(mut clocked) = Clocked::new() else {
-        return;
-    };
+    let mut clocked = Clocked::new();
     let ahead = |clocked: &mut Clocked| {
         let program = shell(&mut clocked.host, &clocked.dir, "date +%s");
         let said = clocked.said(program);
@@ -91,11 +88,9 @@ fn programs_see_another_time_and_then_the_right_one_again() {
     assert!((-1..=1).contains(&ahead(&mut clocked)));
 }
 
-#[test]
+#[apply(fast!)]
 fn every_way_to_ask_for_the_time_gives_the_host_s() {
-    let Some(mut clocked) = Clocked::new() else {
-        return;
-    };
+    let mut clocked = Clocked::new();
     clocked.set(HOUR_US, 1000);
     let said = clocked.play("asks_in_every_way");
     let aheads = said.lines().filter_map(|line| line.strip_prefix("ahead "));
@@ -111,12 +106,8 @@ fn every_way_to_ask_for_the_time_gives_the_host_s() {
 }
 
 /// The difference between each clock and the truth, which the monotonic clock tells: the vDSO leaves that as it is.
-#[test]
-#[ignore = "a part that another test starts"]
+#[apply(role!)]
 fn asks_in_every_way() {
-    if told().is_none() {
-        return;
-    }
     // The files of this machine have the true time.
     let path = std::env::current_dir().expect("a directory").join("now");
     File::create(&path).expect("a file");
@@ -157,11 +148,9 @@ fn now(clock: clockid_t) -> Duration {
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }
 
-#[test]
+#[apply(fast!)]
 fn waits_until_a_time_end_when_the_host_s_clock_shows_it() {
-    let Some(mut clocked) = Clocked::new() else {
-        return;
-    };
+    let mut clocked = Clocked::new();
     clocked.set(-HOUR_US, 2000);
     let said = clocked.play("waits_in_every_way");
     let waits = said.lines().filter_map(|line| line.strip_prefix("waited "));
@@ -175,12 +164,8 @@ fn waits_until_a_time_end_when_the_host_s_clock_shows_it() {
     }
 }
 
-#[test]
-#[ignore = "a part that another test starts"]
+#[apply(role!)]
 fn waits_in_every_way() {
-    if told().is_none() {
-        return;
-    }
     let until = || {
         let at = now(libc::CLOCK_REALTIME) + Duration::from_millis(300);
         timespec {
@@ -244,11 +229,9 @@ fn waits_in_every_way() {
 }
 
 /// Programs that others start in every usual way, many at a time, and while signals arrive.
-#[test]
+#[apply(slow!)]
 fn whoever_starts_a_program_it_has_the_clock() {
-    let Some(mut clocked) = Clocked::new() else {
-        return;
-    };
+    let mut clocked = Clocked::new();
     clocked.set(HOUR_US, 1000);
     let said = clocked.play("starts_programs");
     let times = said.lines().filter_map(|line| line.strip_prefix("time "));
@@ -259,12 +242,8 @@ fn whoever_starts_a_program_it_has_the_clock() {
     assert_eq!(wrong.count(), 0, "{said}");
 }
 
-#[test]
-#[ignore = "a part that another test starts"]
+#[apply(role!)]
 fn starts_programs() {
-    if told().is_none() {
-        return;
-    }
     let begin = |number: usize| {
         let date = "echo time $(date +%s)";
         let line = match number % 3 {
@@ -297,11 +276,9 @@ fn starts_programs() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_command_from_outside_has_the_clock() {
-    let Some(mut clocked) = Clocked::new() else {
-        return;
-    };
+    let mut clocked = Clocked::new();
     clocked.set(HOUR_US, 1000);
     let path = clocked.dir.join("said");
     let words = ["sh", "-c", "date +%s > said"].map(Into::into);
@@ -314,11 +291,9 @@ fn a_command_from_outside_has_the_clock() {
     assert!(time > truth() + 3500, "{said}");
 }
 
-#[test]
+#[apply(fast!)]
 fn what_was_written_before_everything_was_synced_is_there() {
-    let Some(mut machine) = Machine::new() else {
-        return;
-    };
+    let mut machine = Machine::new();
     let mut left_by = |script: &str| {
         machine.says("printf old > x; sync x");
         machine.says(script);
@@ -333,7 +308,8 @@ fn what_was_written_before_everything_was_synced_is_there() {
     assert_eq!(left_by(of_another), "old");
 }
 
-#[test]
+#[apply(slow!)]
 fn an_ordinary_user_has_clocks_too() {
-    all_by_nobody();
+    require(&[Need::Disks]);
+    all_by_nobody("tracer::", &["/dev/net/tun", "/dev/fuse"]);
 }

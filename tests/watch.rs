@@ -1,11 +1,6 @@
 //! The page of `watch`: who gets in, and in a real browser that what is clicked happens.
 //!
-//! Without `chromium` and `chromedriver` the tests that need them say so and pass, unless
-//! `PAXOSCTL_REQUIRE_CHROMIUM=1`. With `SCREENSHOTS=DIR` they save what they see.
-
-#[path = "support/driver.rs"]
-mod driver;
-mod support;
+//! With `SCREENSHOTS=DIR` the browser tests save what they see.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -14,13 +9,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Child;
 
-use driver::{Answer, Browser, DOWN, ENTER, LEFT, RIGHT, TAB, request};
+use crate::harness::{Need, require};
+use crate::support::driver::{Answer, Browser, DOWN, ENTER, LEFT, RIGHT, TAB, request};
+use crate::support::saved::saved_run;
+use crate::support::{Place, finish, nothing_is_left, wait_until};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::json;
-use support::hosts::{Lan, is_installed};
-use support::saved::saved_run;
-use support::{Place, finish, nothing_is_left, wait_until};
 
 const MARKUP: &str = "<img src=x onerror=alert(1)><b>bold</b>";
 const PHONE: (u32, u32) = (360, 740);
@@ -177,7 +172,7 @@ fn looks_well(browser: &Browser, name: &str) {
     browser.screen((1280, 800), "light");
 }
 
-#[test]
+#[apply(fast!)]
 fn only_the_owner_gets_in_and_no_page_holds_up_another() {
     let place = Place::new();
     place.run(&["watch"]).expect_code(3);
@@ -282,12 +277,10 @@ fn only_the_owner_gets_in_and_no_page_holds_up_another() {
     assert!(!file.exists());
 }
 
-#[test]
+#[apply(slow!)]
 fn what_is_clicked_happens_to_the_chat() {
     let place = Place::new();
-    let Some(browser) = Browser::start(&place) else {
-        return;
-    };
+    let browser = Browser::start(&place);
     let mut watch = Watch::start(&place, &["up", "quickstart", "--watch"], Some("true"));
     browser.open(&format!(
         "file://{}",
@@ -376,12 +369,10 @@ const BUSY: &str = "(() => {
   list.remove = () => { if (answers++ === 0) for (const end = performance.now() + 2100; performance.now() < end;); };
 })()";
 
-#[test]
+#[apply(slow!)]
 fn a_saved_run_is_stepped_through_and_leads_to_its_violation() {
     let place = Place::new();
-    let Some(browser) = Browser::start(&place) else {
-        return;
-    };
+    let browser = Browser::start(&place);
     place.file("short.yaml", SHORT_RUN);
     let mut watch = Watch::start(
         &place,
@@ -459,15 +450,11 @@ fn a_saved_run_is_stepped_through_and_leads_to_its_violation() {
     browser.expect_no_errors();
 }
 
-#[test]
+#[apply(slow!)]
 fn a_run_of_another_system_is_shown_and_then_broken() {
     let place = Place::new();
-    if Lan::of(1).is_none() || !is_installed("python3") {
-        return;
-    }
-    let Some(browser) = Browser::start(&place) else {
-        return;
-    };
+    require(&[Need::Hosts, Need::Python]);
+    let browser = Browser::start(&place);
     let system = concat!(env!("CARGO_MANIFEST_DIR"), "/plans/own/kv.yaml");
     let load = "{at: 0s, for: 2s, load: {clients: 1, rate: 20/s, mix: {write: 1}}}";
     let plan = format!(

@@ -1,5 +1,4 @@
-//! Real systems on loopback ports, one server or a few. Each is skipped where it is not installed,
-//! unless `PAXOSCTL_REQUIRE_SYSTEMS=1` says that it must be there.
+//! Real systems on loopback ports, one server or a few.
 
 use std::fs;
 use std::net::TcpListener;
@@ -12,29 +11,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::{Pid, Uid};
 
+use crate::harness::{find_program, unavailable};
 use crate::support::{Place, wait_until};
 
-/// Where Debian has PostgreSQL's programs.
-const POSTGRES: &str = "/usr/lib/postgresql";
 /// `nobody`: some programs refuse to run as root.
 const ORDINARY: u32 = 65534;
 
-/// A program that is installed, or none, which the test's output says.
-pub fn program(name: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut places: Vec<PathBuf> = std::env::split_paths(&path).collect();
-    for version in fs::read_dir(POSTGRES).into_iter().flatten().flatten() {
-        places.push(version.path().join("bin"));
-    }
-    places.push("/usr/sbin".into());
-    let found = places.iter().map(|place| place.join(name));
-    let found = found.into_iter().find(|file| file.is_file());
-    if found.is_none() {
-        let required = std::env::var("PAXOSCTL_REQUIRE_SYSTEMS").is_ok_and(|value| value == "1");
-        assert!(!required, "`{name}` is not installed");
-        println!("skipped: `{name}` is not installed");
-    }
-    found
+/// The path of a program that the test requires.
+fn program(name: &str) -> PathBuf {
+    find_program(name).unwrap_or_else(|| unavailable(name))
 }
 
 /// Free ports below those that the kernel gives to connections, each once in this process.
@@ -119,12 +104,13 @@ fn command(program: &Path, line: &str) -> Command {
     command
 }
 
-pub fn etcd(place: &Place) -> Option<Server> {
-    etcd_cluster::<1>(place).map(|[server]| server)
+pub fn etcd(place: &Place) -> Server {
+    let [server] = etcd_cluster(place);
+    server
 }
 
-pub fn etcd_cluster<const COUNT: usize>(place: &Place) -> Option<[Server; COUNT]> {
-    let program = program("etcd")?;
+pub fn etcd_cluster<const COUNT: usize>(place: &Place) -> [Server; COUNT] {
+    let program = program("etcd");
     // All at once, so that they differ.
     let ports: [u16; 20] = ports();
     let (clients, peers) = (std::array::from_fn(|i| ports[i]), &ports[10..]);
@@ -132,7 +118,7 @@ pub fn etcd_cluster<const COUNT: usize>(place: &Place) -> Option<[Server; COUNT]
     let members = members.map(|(i, port)| format!("s{i}=http://127.0.0.1:{port}"));
     let members = members.collect::<Vec<_>>().join(",");
     let mut number = 0;
-    Some(clients.map(|port: u16| {
+    clients.map(|port: u16| {
         let dir = place.path().join(format!("etcd-{number}"));
         let (dir, client) = (dir.display(), format!("http://127.0.0.1:{port}"));
         let peer = format!("http://127.0.0.1:{}", peers[number]);
@@ -147,25 +133,25 @@ pub fn etcd_cluster<const COUNT: usize>(place: &Place) -> Option<[Server; COUNT]
             &place.path().join("etcd.log"),
             port,
         )
-    }))
+    })
 }
 
-pub fn redis(place: &Place) -> Option<Server> {
-    let program = program("redis-server")?;
+pub fn redis(place: &Place) -> Server {
+    let program = program("redis-server");
     let [port] = ports();
     let dir = place.path().display();
     let line =
         format!("--port {port} --bind 127.0.0.1 --dir {dir} --appendonly yes --appendfsync always");
-    Some(Server::start(
+    Server::start(
         command(&program, &line),
         &place.path().join("redis.log"),
         port,
-    ))
+    )
 }
 
 /// A master, a replica, and a sentinel whose word is enough.
-pub fn redis_with_sentinel(place: &Place) -> Option<([Server; 2], Server)> {
-    let program = program("redis-server")?;
+pub fn redis_with_sentinel(place: &Place) -> ([Server; 2], Server) {
+    let program = program("redis-server");
     let [master, replica, sentinel] = ports();
     let start = |port: u16, more: &str| {
         let dir = place.path().join(format!("redis-{port}"));
@@ -189,26 +175,26 @@ pub fn redis_with_sentinel(place: &Place) -> Option<([Server; 2], Server)> {
     );
     let line = format!("{} --sentinel", file.display());
     let log = place.path().join("sentinel.log");
-    Some((
+    (
         servers,
         Server::start(command(&program, &line), &log, sentinel),
-    ))
+    )
 }
 
-pub fn nats(place: &Place) -> Option<Server> {
-    let program = program("nats-server")?;
+pub fn nats(place: &Place) -> Server {
+    let program = program("nats-server");
     let [port] = ports();
     let dir = place.path().display();
     let line = format!("--addr 127.0.0.1 --port {port} --jetstream --store_dir {dir}");
-    Some(Server::start(
+    Server::start(
         command(&program, &line),
         &place.path().join("nats.log"),
         port,
-    ))
+    )
 }
 
-pub fn postgres(place: &Place) -> Option<Server> {
-    let (initdb, program) = (program("initdb")?, program("postgres")?);
+pub fn postgres(place: &Place) -> Server {
+    let (initdb, program) = (program("initdb"), program("postgres"));
     let [port] = ports();
     let dir = place.path().join("postgres");
     fs::create_dir(&dir).expect("a directory");
@@ -230,9 +216,5 @@ pub fn postgres(place: &Place) -> Option<Server> {
         serve.uid(ORDINARY).gid(ORDINARY).current_dir(&dir);
     }
     assert!(init.status().expect("initdb runs").success());
-    Some(Server::start(
-        serve,
-        &place.path().join("postgres.log"),
-        port,
-    ))
+    Server::start(serve, &place.path().join("postgres.log"), port)
 }

@@ -5,26 +5,15 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use super::{Output, Place, finish};
+use crate::harness::{find_program, unavailable};
 
-/// Debian's `chromium`, another in the path, or `$CHROMIUM`. Where there is none, the test says so and
-/// is to pass, unless `PAXOSCTL_REQUIRE_CHROMIUM=1`.
-pub fn chromium() -> Option<PathBuf> {
-    let named = env::var_os("CHROMIUM").map(PathBuf::from);
-    let path = env::var_os("PATH").unwrap_or_default();
-    let found = named.or_else(|| {
-        ["chromium", "chromium-browser", "google-chrome"]
-            .iter()
-            .flat_map(|name| env::split_paths(&path).map(move |dir| dir.join(name)))
-            .find(|candidate| candidate.is_file())
-    });
-    let required = env::var("PAXOSCTL_REQUIRE_CHROMIUM").is_ok_and(|text| text == "1");
-    assert!(found.is_some() || !required, "there is no chromium");
-    if found.is_none() {
-        eprintln!(
-            "skipped: no chromium, chromium-browser or google-chrome in the path, and no $CHROMIUM"
-        );
-    }
-    found
+/// `$CHROMIUM`, or Chromium or Chrome in `PATH`. The test requires one of them.
+pub fn chromium() -> PathBuf {
+    let names = ["chromium", "chromium-browser", "google-chrome"];
+    env::var_os("CHROMIUM")
+        .map(PathBuf::from)
+        .or_else(|| names.into_iter().find_map(find_program))
+        .unwrap_or_else(|| unavailable("chromium, google-chrome or $CHROMIUM"))
 }
 
 /// Opens the page, and returns the document as it is then, without its data, and what the browser

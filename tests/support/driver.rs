@@ -10,6 +10,7 @@ use std::time::Instant;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
+use crate::harness::{Need, require};
 use crate::support::browser::chromium;
 use crate::support::{DEADLINE, Place, wait_until};
 
@@ -71,23 +72,18 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// It saves downloads in the place. None, and the test is to pass, where a program is missing, unless
-    /// `PAXOSCTL_REQUIRE_CHROMIUM=1`.
-    pub fn start(place: &Place) -> Option<Browser> {
-        let chromium = chromium()?;
+    /// It saves downloads in the place. Requires Chromium and chromedriver.
+    pub fn start(place: &Place) -> Browser {
+        let chromium = chromium();
+        require(&[Need::Program("chromedriver")]);
         let said = place.path().join("driver.txt");
         // It names the place, and so does not outlive it.
         let driver = Command::new("chromedriver")
             .args(["--port=0", &format!("--log-path={}.log", said.display())])
             .env("TMPDIR", place.path())
             .stdout(File::create(&said).expect("a file"))
-            .spawn();
-        let Ok(driver) = driver else {
-            let is_required = env::var("PAXOSCTL_REQUIRE_CHROMIUM").is_ok_and(|text| text == "1");
-            assert!(!is_required, "there is no chromedriver");
-            eprintln!("skipped: no chromedriver in the path");
-            return None;
-        };
+            .spawn()
+            .expect("chromedriver starts");
         let port = wait_until("chromedriver listens", || {
             let text = fs::read_to_string(&said).ok()?;
             let (port, _) = text
@@ -114,7 +110,7 @@ impl Browser {
             json!({"goog:chromeOptions": options, "goog:loggingPrefs": {"browser": "SEVERE"}});
         let session = browser.post("", json!({"capabilities": {"alwaysMatch": wanted}}));
         browser.session = format!("/{}", session["sessionId"].as_str().expect("a session"));
-        Some(browser)
+        browser
     }
 
     fn ask(&self, method: &str, path: &str, body: &str) -> Answer {

@@ -13,6 +13,7 @@ use nix::unistd::Pid;
 use paxosctl_hosts::{Host, HostSpec, Network, Program, Refused, Rule, Table, What};
 
 use super::{Place, finish, wait_until};
+use crate::harness::{Need, ROLE_FLAG, require, unavailable};
 
 /// A network, and a place for its hosts' directories.
 pub struct Lan {
@@ -21,31 +22,15 @@ pub struct Lan {
     names: Vec<(String, Ipv4Addr)>,
 }
 
-/// What was made; none if the machine does not let it be made, as [`Lan::of`] says.
-pub fn allowed(made: Result<Host, Refused>) -> Option<Host> {
-    match made {
-        Ok(host) => Some(host),
-        Err(refused @ Refused::Machine { .. }) => {
-            let required = std::env::var("PAXOSCTL_REQUIRE_SYSTEMS");
-            assert!(required.as_deref() != Ok("1"), "{refused}");
-            eprintln!("skipped: {refused}");
-            None
-        }
-        Err(refused) => panic!("{refused}"),
-    }
-}
-
 impl Lan {
-    /// A network for hosts `s1` to `sN`. Where the machine lets none be made, the test says so and is to
-    /// pass, unless `PAXOSCTL_REQUIRE_SYSTEMS=1`.
-    pub fn of(hosts: u8) -> Option<Lan> {
-        let network = Network::start(7);
-        let lan = Lan {
+    /// A network for hosts `s1` to `sN`. Requires [`Need::Hosts`].
+    pub fn of(hosts: u8) -> Lan {
+        require(&[Need::Hosts]);
+        Lan {
             place: Place::new(),
-            network: network.expect("a thread"),
+            network: Network::start(7).expect("a thread"),
             names: (1..=hosts).map(|i| (format!("s{i}"), address(i))).collect(),
-        };
-        allowed(lan.try_start(1)).map(|_| lan)
+        }
     }
 
     pub fn spec(&self, number: u8) -> HostSpec {
@@ -117,12 +102,12 @@ pub fn shell(host: &mut Host, dir: &Path, line: &str) -> Pid {
         .unwrap_or_else(|refused| panic!("{refused}"))
 }
 
-/// Starts a test of the calling file that is marked as a role, in a host, with what it is told.
+/// Starts a role in a host. The role reads its argument with [`told`].
 #[track_caller]
 pub fn play(host: &mut Host, dir: &Path, role: &str, told: &str) -> Pid {
     let own = std::env::current_exe().expect("this program");
     let own = own.to_str().expect("a path of the build");
-    let argv = [own, "--ignored", "--exact", role, "--nocapture"];
+    let argv = [own, ROLE_FLAG, role];
     let program = program(dir, &argv, &[(ROLE, told)]);
     host.run(program)
         .unwrap_or_else(|refused| panic!("{refused}"))
@@ -131,7 +116,7 @@ pub fn play(host: &mut Host, dir: &Path, role: &str, told: &str) -> Pid {
 /// Plays a role in a process of this machine. What it makes and leaves lies in `place`.
 pub fn outside(place: &Place, role: &str, told: &str) -> Child {
     Command::new(std::env::current_exe().expect("this program"))
-        .args(["--ignored", "--exact", role, "--nocapture"])
+        .args([ROLE_FLAG, role])
         .env(ROLE, told)
         .env("TMPDIR", place.path())
         .stdin(Stdio::null())
@@ -143,9 +128,9 @@ pub fn outside(place: &Place, role: &str, told: &str) -> Child {
 
 pub const ROLE: &str = "PAXOSCTL_TEST_ROLE";
 
-/// What this process was told, if it plays a role.
-pub fn told() -> Option<String> {
-    std::env::var(ROLE).ok()
+/// The argument of the role that this process runs.
+pub fn told() -> String {
+    std::env::var(ROLE).expect("the argument of the role")
 }
 
 /// Waits for the end of a program, and says how it ended and what it wrote.
@@ -159,29 +144,23 @@ pub fn end(host: &mut Host, dir: &Path, pid: Pid) -> (String, String) {
     (how.1, String::from_utf8_lossy(&out).into_owned())
 }
 
-/// Where a program is missing, the test says so and is to pass, unless `PAXOSCTL_REQUIRE_SYSTEMS=1`.
-pub fn is_installed(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path).any(|dir| dir.join(program).exists());
-    let required = std::env::var("PAXOSCTL_REQUIRE_SYSTEMS");
-    assert!(
-        found || required.as_deref() != Ok("1"),
-        "{program} is missing"
-    );
-    if !found {
-        eprintln!("skipped: {program} is not installed");
+/// The user ID of `nobody`.
+pub const NOBODY: u32 = 65_534;
+
+/// Skips the test unless this process can switch to `nobody`, and that user may open the devices.
+pub fn require_nobody_can_open(devices: &[&str]) {
+    require(&[Need::Root]);
+    for device in devices {
+        let mode = fs::metadata(device).map_or(0, |about| about.permissions().mode());
+        if mode & 0o006 != 0o006 {
+            unavailable(&format!("{device} with mode 666"));
+        }
     }
-    found
 }
 
-/// The user that owns nothing.
-const NOBODY: u32 = 65_534;
-
-/// Runs all tests of the calling file again, by a user who may do nothing special.
-pub fn all_by_nobody() {
-    if !nix::unistd::geteuid().is_root() || told().is_some() {
-        return;
-    }
+/// Runs the other tests of a module again as `nobody`, where they must neither fail nor be skipped.
+pub fn all_by_nobody(module: &str, devices: &[&str]) {
+    require_nobody_can_open(devices);
     let place = Place::new();
     let own = std::env::current_exe().expect("this program");
     let tests = place.path().join("tests");
@@ -189,19 +168,15 @@ pub fn all_by_nobody() {
     fs::set_permissions(place.path(), PermissionsExt::from_mode(0o755)).expect("opened");
     let mut command = Command::new(tests);
     command
-        .args(["--test-threads=4", "--nocapture"])
+        .args([module, "--include-ignored"])
+        .args(["--skip", "manual_", "--skip", "an_ordinary_user"])
         .current_dir("/")
         .uid(NOBODY)
         .gid(NOBODY)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
     let output = finish(command.spawn().expect("it may be run"));
-    output.expect_code(0);
-    // Where only root may use the device, the user is told what to do.
-    let closed = output.stderr.contains("sudo chmod 666 /dev/net/tun");
-    assert!(
-        closed || !output.stderr.contains("skipped"),
-        "{}",
-        output.stderr
-    );
+    let report = &output.expect_code(0).stdout;
+    assert!(report.contains(" 0 ignored;"), "{report}");
+    assert!(!report.contains(" 0 passed;"), "{report}");
 }

@@ -10,6 +10,8 @@ use std::thread;
 use paxosctl_hosts::image::digest_of;
 use serde_json::{Value, json};
 
+use crate::harness::{Need, require};
+
 pub const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 pub const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 
@@ -177,6 +179,7 @@ impl TestImage {
 
     /// A shell and its tools in `/bin`, on an empty base.
     pub fn busybox() -> TestImage {
+        require(&[Need::Program(BUSYBOX)]);
         let tools = Command::new(BUSYBOX).arg("--list").output();
         let tools = tools.expect("busybox-static is installed").stdout;
         let base = Layer::new().dir("tmp", 0o1777);
@@ -194,10 +197,12 @@ impl TestImage {
     /// This machine's Redis on busybox, laid out like the official image: the volume `/data` belongs
     /// to the user `redis`, 999. It needs `--protected-mode no` to serve other hosts.
     pub fn redis() -> TestImage {
+        let [server, cli] = ["/usr/bin/redis-server", "/usr/bin/redis-cli"];
+        require(&[Need::Program(server), Need::Program(cli)]);
         let users = "root:x:0:0::/root:/bin/sh\nredis:x:999:999::/data:/bin/sh\n";
         let layer = Layer::new()
-            .installed("usr/local/bin/redis-server", "/usr/bin/redis-server")
-            .installed("usr/local/bin/redis-cli", "/usr/bin/redis-cli")
+            .installed("usr/local/bin/redis-server", server)
+            .installed("usr/local/bin/redis-cli", cli)
             .file("etc/passwd", users)
             .file("etc/group", "root:x:0:\nredis:x:999:\n")
             .owned_by(999, 999)
@@ -255,11 +260,6 @@ impl TestImage {
     /// Writes it as `docker save` does.
     pub fn save(&self, path: &Path) {
         fs::write(path, saved(&[("test:latest", self)])).expect("a file");
-    }
-
-    /// Writes it as an OCI layout.
-    pub fn layout(&self, dir: &Path) {
-        layout(dir, &[("latest", self)], Packing::Plain);
     }
 }
 

@@ -1,11 +1,12 @@
 //! A host with a disk that can lose its power.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use paxosctl_chaos::verb::Keep;
 use paxosctl_hosts::{Disk, Host, HostSpec, Lost, Refused};
 
-use super::hosts::{Lan, allowed, end, shell};
+use super::hosts::{Lan, end, shell};
+use crate::harness::{Need, require};
 
 pub struct Machine {
     pub lan: Lan,
@@ -16,13 +17,10 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// None where no host, or no disk, can be made.
-    pub fn new() -> Option<Machine> {
-        if !Path::new("/dev/fuse").exists() {
-            eprintln!("skipped: this kernel has no /dev/fuse");
-            return None;
-        }
-        let lan = Lan::of(1)?;
+    /// Requires [`Need::Disks`].
+    pub fn new() -> Machine {
+        require(&[Need::Disks]);
+        let lan = Lan::of(1);
         let dir = lan.spec(1).dir;
         let disk = Disk::new(&dir, &lan.place.path().join("beside")).expect("a disk");
         let mut machine = Machine {
@@ -31,8 +29,8 @@ impl Machine {
             host: None,
             dir,
         };
-        machine.host = Some(allowed(machine.start())?);
-        Some(machine)
+        machine.boot();
+        machine
     }
 
     fn start(&self) -> Result<Host, Refused> {

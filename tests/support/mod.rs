@@ -1,9 +1,8 @@
 //! What the end-to-end tests share: the built program, a directory of its own for each test, and a
 //! promise that nothing is left running.
 
-#![allow(dead_code, reason = "each test file uses a part of it")]
-
 pub mod browser;
+pub mod driver;
 pub mod fake;
 pub mod hosts;
 pub mod images;
@@ -14,19 +13,47 @@ pub mod registry;
 pub mod saved;
 pub mod second;
 
+use std::ffi::OsString;
 use std::fs;
 use std::io::Read;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::LazyLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use crate::harness::find_program;
+
 /// How long any one command of a test may take.
 pub const DEADLINE: Duration = Duration::from_secs(120);
+
+/// `PATH` for commands. If `python3` is a shim of a version manager such as pyenv, the directory of the real interpreter
+/// comes first: a shim costs ten times the interpreter's start-up, and some tests start hundreds of Python servers.
+static SEARCH_PATH: LazyLock<OsString> = LazyLock::new(|| {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let interpreter_dir = || {
+        let shim =
+            find_program("python3").filter(|found| found.iter().any(|part| part == "shims"))?;
+        let query = [
+            "-c",
+            "import os, sys; print(os.path.dirname(sys.executable))",
+        ];
+        let output = Command::new(shim).args(query).output().ok()?;
+        let dir = String::from_utf8(output.stdout).ok()?;
+        output
+            .status
+            .success()
+            .then(|| PathBuf::from(dir.trim_end()))
+    };
+    let dirs = interpreter_dir()
+        .into_iter()
+        .chain(std::env::split_paths(&path));
+    std::env::join_paths(dirs).expect("directories without a colon")
+});
 
 /// A directory in which paxosctl is run. When it is dropped, every process that names it on its
 /// command line is killed.
@@ -111,10 +138,8 @@ impl Place {
             .expect("a directory")
             .as_os_str()
             .to_owned();
-        if let Some(others) = std::env::var_os("PATH") {
-            path.push(":");
-            path.push(others);
-        }
+        path.push(":");
+        path.push(&*SEARCH_PATH);
         let mut command = self.plain("sh");
         command.args(["-c", line]).env("PATH", path);
         command
@@ -132,6 +157,7 @@ impl Place {
             .env_remove("CLICOLOR_FORCE")
             .env_remove("PAXOSCTL_PLANTED_BUG")
             .env("USER", "tester")
+            .env("PATH", &*SEARCH_PATH)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());

@@ -674,8 +674,8 @@ fn the_budget_ends_in_unknown() {
 
 /// `cargo test --release -p paxosctl-judge --test linear -- --ignored --nocapture`
 #[test]
-#[ignore = "prints figures"]
-fn figures() {
+#[ignore = "manual: prints figures"]
+fn manual_figures() {
     let mut figures = String::new();
     let mut row = |name: &str, text: &str, model| {
         let begun = Instant::now();

@@ -145,8 +145,8 @@ mod tests {
 
     /// `cargo test --workspace --lib figures::linear -- --ignored --nocapture`
     #[test]
-    #[ignore = "prints figures"]
-    fn figures() {
+    #[ignore = "manual: prints figures"]
+    fn manual_figures() {
         for (operations, clients) in SET {
             eprint!("{}", linear(operations, clients));
         }

@@ -162,8 +162,8 @@ mod tests {
 
     /// `cargo test --workspace --lib figures::transactions -- --ignored --nocapture`
     #[test]
-    #[ignore = "prints figures"]
-    fn figures() {
+    #[ignore = "manual: prints figures"]
+    fn manual_figures() {
         let dir = tempfile::tempdir().expect("a directory");
         for model in [Model::ListAppend, Model::RwRegister] {
             for count in [20_000, 200_000] {

@@ -335,12 +335,12 @@ mod tests {
     use std::fs::{self, File};
 
     use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-    use paxosctl_hosts::{Disk, Host, HostSpec, Network, Program, Refused};
+    use paxosctl_hosts::{Disk, Host, HostSpec, Network, Program};
 
     use super::*;
 
-    /// What a line for a shell does to a disk; none where the machine lets no hosts be made.
-    fn recording(line: &str) -> Option<Recording> {
+    /// Records what a shell command does to a disk.
+    fn recording(line: &str) -> Recording {
         let place = tempfile::tempdir().expect("a directory");
         let dir = place.path().join("disk");
         fs::create_dir(&dir).expect("a directory");
@@ -349,10 +349,8 @@ mod tests {
             disk: Some(disk.clone()),
             ..HostSpec::new("s1", [10, 0, 0, 1].into(), &dir)
         };
-        let mut host = match Host::start(&Network::start(1).expect("a network"), &spec) {
-            Err(Refused::Machine { .. }) => return None,
-            started => started.expect("a host"),
-        };
+        let network = Network::start(1).expect("a network");
+        let mut host = Host::start(&network, &spec).expect("a host");
         disk.record().expect("it is recorded");
         let argv = ["sh", "-ec", line].map(Into::into).to_vec();
         let words = File::create(place.path().join("words")).expect("a file");
@@ -364,15 +362,15 @@ mod tests {
                 PollTimeout::NONE,
             );
         }
-        Some(disk.recorded().expect("a recording"))
+        disk.recorded().expect("a recording")
     }
 
     #[test]
+    #[ignore = "full tier: needs user namespaces, /dev/net/tun and /dev/fuse"]
     fn moments_are_left_out_where_there_is_no_time_to_work_out_their_disks() {
-        let Some(recording) = recording("for n in 1 2 3; do echo $n >> log; sync log; done") else {
-            return;
-        };
-        let recordings = [recording];
+        let recordings = [recording(
+            "for n in 1 2 3; do echo $n >> log; sync log; done",
+        )];
         let [hasty, whole] =
             [0, 3600].map(|within_s| cuts(&recordings, &[], 1, Duration::from_secs(within_s)));
         assert_eq!((hasty.is_part, whole.is_part), (true, false));

@@ -227,8 +227,8 @@ fn planted_bugs_of_changes_are_found() {
 }
 
 #[test]
-#[ignore = "minutes"]
-fn larger_scopes() {
+#[ignore = "manual: minutes"]
+fn manual_larger_scopes() {
     use scope::{AGAIN, ELECTIONS, HOLES, JOINING, LEARNING, LEAVING, OWN_VOTES, SLOW_DISKS};
 
     let scopes = [

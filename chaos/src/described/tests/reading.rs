@@ -177,8 +177,8 @@ fn what_is_read_does_not_depend_on_the_threads() {
 
 /// Prints how long writing, reading and judging take: `-- --ignored --nocapture many_operations`.
 #[test]
-#[ignore = "measures"]
-fn many_operations() {
+#[ignore = "manual: measures"]
+fn manual_many_operations() {
     for (operations, keys) in [(300_000, 3_000), (3_000_000, 30_000)] {
         let mut lines = Vec::new();
         many(operations, keys, &mut |line| lines.push(line.clone()));

@@ -131,8 +131,8 @@ fn every_outcome() -> RunResult {
 }
 
 #[test]
-#[ignore = "prints, to be looked at"]
-fn look() {
+#[ignore = "manual: prints, to be looked at"]
+fn manual_look() {
     for story in [sound(), unsound()] {
         for width in [80, 120, 40] {
             let look = Look {

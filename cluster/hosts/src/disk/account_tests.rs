@@ -81,8 +81,8 @@ fn every_short_history_keeps_what_the_rules_say() {
 }
 
 #[test]
-#[ignore = "takes a minute"]
-fn every_longer_history_does_the_same() {
+#[ignore = "manual: takes a minute"]
+fn manual_every_longer_history_does_the_same() {
     assert!(search_all(5) > 100_000);
 }
 

@@ -1,4 +1,4 @@
-//! The tests of `image_cache.rs` that pull from a registry on loopback.
+//! Pulling container images from a registry on loopback.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -12,6 +12,7 @@ use nix::unistd::Pid;
 use paxosctl_hosts::image::digest_of;
 use serde_json::json;
 
+use crate::harness::{Need, require};
 use crate::support::images::{Layer, Packing, TestImage};
 use crate::support::puller::{Puller, version};
 use crate::support::registry::{Registry, Reply};
@@ -99,7 +100,7 @@ impl Scene {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn the_image_for_this_machine_is_pulled_with_its_layers_side_by_side() {
     let lower = Layer::new().file("old", "").file("version", "1");
     let upper = Layer::new().file(".wh.old", "").hard_link("v", "version");
@@ -129,7 +130,7 @@ fn the_image_for_this_machine_is_pulled_with_its_layers_side_by_side() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_name_stays_until_it_is_pulled_and_a_digest_for_ever() {
     let Scene {
         user,
@@ -153,7 +154,7 @@ fn a_name_stays_until_it_is_pulled_and_a_digest_for_ever() {
     assert_eq!(other.version(&name), "2");
 }
 
-#[test]
+#[apply(fast!)]
 fn refusals_say_what_helps() {
     let scene = Scene::new();
     let unknown = format!("{}x", scene.name);
@@ -172,7 +173,7 @@ fn refusals_say_what_helps() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn what_does_not_have_its_digest_is_refused() {
     let scene = Scene::new();
     let manifest = scene.registry.digest("team/kv:1");
@@ -188,7 +189,7 @@ fn what_does_not_have_its_digest_is_refused() {
     assert_eq!(scene.user.count("images"), 0);
 }
 
-#[test]
+#[apply(fast!)]
 fn public_images_need_no_login_and_tokens_are_renewed() {
     let scene = Scene::new();
     scene.demand_tokens(|given, _| given.is_empty());
@@ -200,7 +201,7 @@ fn public_images_need_no_login_and_tokens_are_renewed() {
     assert_eq!(asked[0].path, query);
 }
 
-#[test]
+#[apply(fast!)]
 fn logins_come_from_dockers_file_and_its_helpers() {
     let scene = Scene::new();
     let (user, name, host) = (&scene.user, &scene.name, &scene.registry.host);
@@ -222,7 +223,7 @@ fn logins_come_from_dockers_file_and_its_helpers() {
     finish(pull.env("PATH", user.place.path()).spawn().unwrap()).expect_code(0);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_login_does_not_follow_a_redirect() {
     let (scene, storage) = (Scene::new(), Scene::new());
     let elsewhere = format!("http://{}", storage.registry.host);
@@ -248,7 +249,7 @@ fn a_login_does_not_follow_a_redirect() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_layer_that_breaks_off_is_resumed() {
     let scene = Scene::new();
     scene.change_layer(|reply| reply.breaks_after(800));
@@ -256,7 +257,7 @@ fn a_layer_that_breaks_off_is_resumed() {
     assert_eq!(scene.ranges(), ["", "bytes=800-", "bytes=1600-"]);
 }
 
-#[test]
+#[apply(fast!)]
 fn a_pull_that_failed_is_resumed_also_where_ranges_are_ignored() {
     let scene = Scene::new();
     scene.change_layer(|reply| match reply.status {
@@ -271,7 +272,7 @@ fn a_pull_that_failed_is_resumed_also_where_ranges_are_ignored() {
     assert_eq!(scene.user.version(&scene.name), "1");
 }
 
-#[test]
+#[apply(fast!)]
 fn a_killed_pull_is_resumed_and_leaves_nothing() {
     for signal in [Signal::SIGKILL, Signal::SIGINT] {
         let scene = Scene::new();
@@ -285,7 +286,7 @@ fn a_killed_pull_is_resumed_and_leaves_nothing() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn what_a_killed_pull_left_goes_with_the_next_and_its_downloads_after_a_day() {
     let scene = Scene::new();
     let mut pull = scene.stalled_pull();
@@ -309,7 +310,7 @@ fn what_a_killed_pull_left_goes_with_the_next_and_its_downloads_after_a_day() {
     );
 }
 
-#[test]
+#[apply(fast!)]
 fn a_second_pull_waits_and_takes_over() {
     let scene = Scene::new();
     let mut first = scene.stalled_pull();
@@ -329,8 +330,9 @@ fn a_second_pull_waits_and_takes_over() {
     assert_eq!(scene.user.version(&scene.name), "1");
 }
 
-#[test]
+#[apply(fast!)]
 fn https_needs_a_trusted_certificate_and_goes_through_the_proxy() {
+    require(&[Need::Python, Need::Program("openssl")]);
     let scene = Scene::new();
     let user = &scene.user;
     let make = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 \
@@ -338,7 +340,7 @@ fn https_needs_a_trusted_certificate_and_goes_through_the_proxy() {
         -addext subjectAltName=IP:127.0.0.1,DNS:registry.test";
     finish(user.place.shell(make).spawn().unwrap()).expect_code(0);
     let mut front = Command::new("python3");
-    front.args(["-c", include_str!("tls_front.py")]);
+    front.args(["-c", include_str!("support/tls_front.py")]);
     front.arg(scene.registry.host.rsplit(':').next().unwrap());
     // It names the place, and so ends with it.
     front.args([user.at("trusted.pem"), user.at("key.pem")]);

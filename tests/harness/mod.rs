@@ -1,0 +1,156 @@
+//! Test harness of the end-to-end tests: registration, tiers, and skipping at run time.
+//!
+//! The standard harness cannot skip a test once it has started, so a test whose prerequisite is missing would be reported
+//! as passed. Here [`require`] unwinds out of the test, which is then reported as ignored, with the reason.
+//!
+//! | attribute | runs |
+//! |---|---|
+//! | `#[apply(fast!)]` | in both tiers |
+//! | `#[apply(slow!)]` | in the full tier: with `--include-ignored` or `--ignored` |
+//! | `#[apply(role!)]` | never as a test; `PROGRAM --role NAME` calls it in a child process |
+
+mod prerequisites;
+mod slots;
+
+use std::panic::resume_unwind;
+use std::process::ExitCode;
+use std::sync::{Arc, OnceLock};
+use std::thread;
+use std::time::Instant;
+
+use libtest_mimic::{Arguments, Completion, Trial};
+pub use prerequisites::{Need, find_program, require, skip, unavailable};
+use slots::Slots;
+
+/// First argument of a child process that runs a role.
+pub const ROLE_FLAG: &str = "--role";
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// A slow test that runs a plan in real time and leaves the CPU mostly idle.
+    Paced,
+    Slow,
+    Fast,
+}
+
+pub struct Test {
+    name: String,
+    kind: Kind,
+    body: Box<dyn FnOnce() + Send>,
+}
+
+impl Test {
+    /// `module` is the caller's `module_path!()`.
+    pub fn new(module: &str, name: &str, kind: Kind, body: impl FnOnce() + Send + 'static) -> Test {
+        let (_crate, module) = module.split_once("::").expect("tests live in modules");
+        Test {
+            name: format!("{module}::{name}"),
+            kind,
+            body: Box::new(body),
+        }
+    }
+}
+
+/// A source of tests. Submit one with `inventory::submit!` to generate tests from a table or a directory.
+pub struct Tests(pub fn() -> Vec<Test>);
+inventory::collect!(Tests);
+
+pub struct Role(pub &'static str, pub fn());
+inventory::collect!(Role);
+
+macro_rules! register {
+    ($kind:ident $(#[$meta:meta])* fn $name:ident() $body:block) => {
+        $(#[$meta])*
+        fn $name() $body
+
+        inventory::submit!($crate::harness::Tests(|| {
+            let kind = $crate::harness::Kind::$kind;
+            vec![$crate::harness::Test::new(module_path!(), stringify!($name), kind, $name)]
+        }));
+    };
+}
+
+macro_rules! fast {
+    ($($function:tt)*) => { register!(Fast $($function)*); };
+}
+
+macro_rules! slow {
+    ($($function:tt)*) => { register!(Slow $($function)*); };
+}
+
+macro_rules! role {
+    ($(#[$meta:meta])* fn $name:ident() $body:block) => {
+        $(#[$meta])*
+        fn $name() $body
+
+        inventory::submit!($crate::harness::Role(stringify!($name), $name));
+    };
+}
+
+/// Unwind payload of a skipped test.
+struct Skipped(String);
+
+static FULL_TIER: OnceLock<bool> = OnceLock::new();
+
+pub fn is_full_tier() -> bool {
+    FULL_TIER.get().copied().unwrap_or_default()
+}
+
+pub fn main() -> ExitCode {
+    let mut words = std::env::args().skip(1);
+    if words.next().as_deref() == Some(ROLE_FLAG) {
+        run_role(&words.next().expect("the name of a role"));
+        return ExitCode::SUCCESS;
+    }
+    let mut arguments = Arguments::from_args();
+    FULL_TIER.get_or_init(|| arguments.ignored || arguments.include_ignored);
+
+    let sources = inventory::iter::<Tests>.into_iter();
+    let mut tests: Vec<Test> = sources.flat_map(|source| source.0()).collect();
+    // Long tests start first, so that no core idles at the end.
+    tests.sort_by(|a, b| (a.kind, &a.name).cmp(&(b.kind, &b.name)));
+
+    // Unless the user sets a limit, the slots bound concurrency and the thread pool does not.
+    arguments.test_threads.get_or_insert(tests.len());
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let (general, paced) = (Slots::new(cores), Slots::new(cores));
+    let trials = tests.into_iter().map(|test| {
+        let slots = match test.kind {
+            Kind::Paced => &paced,
+            Kind::Slow | Kind::Fast => &general,
+        };
+        trial(test, Arc::clone(slots))
+    });
+    libtest_mimic::run(&arguments, trials.collect()).exit_code()
+}
+
+fn run_role(name: &str) {
+    let roles = inventory::iter::<Role>.into_iter();
+    let matching: Vec<&Role> = roles.filter(|role| role.0 == name).collect();
+    assert_eq!(matching.len(), 1, "roles named {name}");
+    matching[0].1();
+}
+
+fn trial(test: Test, slots: Arc<Slots>) -> Trial {
+    let Test { name, kind, body } = test;
+    if kind != Kind::Fast && !is_full_tier() {
+        // The ignored flag would print no reason.
+        return Trial::ignorable_test(name, || Ok(Completion::ignored_with("full tier")));
+    }
+    let trial = Trial::ignorable_test(name.clone(), move || {
+        let _slot = slots.acquire();
+        let started = Instant::now();
+        // A thread of its own gives panic messages the name of the test.
+        let runner = thread::Builder::new().name(name.clone());
+        let result = runner.spawn(body).expect("a thread").join();
+        if std::env::var_os("TEST_TIMES").is_some() {
+            eprintln!("{:6.1} s  {name}", started.elapsed().as_secs_f64());
+        }
+        match result.map_err(|payload| payload.downcast::<Skipped>()) {
+            Ok(()) => Ok(Completion::Completed),
+            Err(Ok(skipped)) => Ok(Completion::ignored_with(skipped.0)),
+            Err(Err(panic)) => resume_unwind(panic),
+        }
+    });
+    trial.with_ignored_flag(kind != Kind::Fast)
+}
