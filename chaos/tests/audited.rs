@@ -173,6 +173,7 @@ fn assert_more(runs: &[Audited], count: fn(&Audited) -> usize, than: usize, what
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn everything_said_is_stored_once_and_heard_by_all_whatever_happened() {
     let runs = all(160, |seed| {
         // As many disks are wiped or damaged as the cluster can lose.
@@ -199,6 +200,7 @@ fn everything_said_is_stored_once_and_heard_by_all_whatever_happened() {
 
 /// The cluster may lose its majority by that; it must not lose agreement.
 #[test]
+#[ignore = "slow: full tier"]
 fn a_disk_that_was_exchanged_never_votes_however_many_are() {
     let runs = all(80, |seed| {
         let servers = [3, 5][seed as usize % 2];
@@ -209,6 +211,7 @@ fn a_disk_that_was_exchanged_never_votes_however_many_are() {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn a_log_that_was_damaged_never_votes_again_even_if_all_are() {
     let runs = all(80, |seed| {
         let servers = [3, 5][seed as usize % 2];
@@ -220,6 +223,7 @@ fn a_log_that_was_damaged_never_votes_again_even_if_all_are() {
 
 /// Disks that join vote, and those that they replace do not.
 #[test]
+#[ignore = "slow: full tier"]
 fn members_come_and_go_whatever_happens() {
     let runs = all(120, |seed| {
         let comings = "  - {at: 100ms, for: 3500ms, name: comings, random: {pick: [add, remove, replace], \
@@ -256,6 +260,7 @@ faults:
 /// No clock is believed: neither agreement nor progress suffers when clocks jump, run fast or slow, and
 /// are set right.
 #[test]
+#[ignore = "slow: full tier"]
 fn clocks_that_jump_and_run_wrong_harm_nobody() {
     let runs = all(120, |seed| {
         let clocks = "
@@ -441,6 +446,7 @@ expect: {acked: 100%}
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn a_server_whose_log_is_set_back_loses_nothing_for_it_does_not_vote() {
     for seed in 0..20 {
         let (run, has_led) = with_an_older_copy(seed, None);
@@ -452,6 +458,7 @@ fn a_server_whose_log_is_set_back_loses_nothing_for_it_does_not_vote() {
 
 #[cfg(debug_assertions)]
 #[test]
+#[ignore = "slow: full tier"]
 fn an_older_copy_that_votes_is_noticed() {
     let plant = Plant::Inside(paxosctl_node::planted::Bug::OlderCopyVotes);
     for seed in 0..10 {

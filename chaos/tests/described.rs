@@ -644,6 +644,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
+    #[ignore = "slow: full tier"]
     fn plans_at_random_are_written_as_they_were(plan in plans(), seed in 0u64..1000) {
         let text = plan::written::yaml(&plan);
         prop_assert_eq!(difference(&read(&text), &plan), None, "{}", text);

@@ -168,6 +168,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(600))]
 
     #[test]
+    #[ignore = "slow: full tier"]
     fn edited_plans_never_panic(
         which in any::<prop::sample::Index>(),
         edits in prop::collection::vec(edit(), 1..6),
@@ -190,6 +191,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow: full tier"]
     fn random_text_in_each_place_never_panics(text in "[ -~é|>,()\\-]{0,20}") {
         let quoted = format!("{:?}", text);
         for line in [

@@ -142,6 +142,7 @@ fn the_same_is_tried_again_in_the_same_order() {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn it_stops_when_it_is_to_and_what_it_has_still_fails() {
     let plan = read(STORM);
     for runs in [1, 2, 10, 30] {
@@ -460,6 +461,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(30))]
 
     #[test]
+    #[ignore = "slow: full tier"]
     fn nothing_more_can_be_removed(plan in plans(), which in any::<u64>()) {
         let mut is_first = true;
         let mut oracle = |plan: &Plan, _: u64| std::mem::take(&mut is_first) || reason(which, plan);

@@ -37,6 +37,7 @@ fn violates(plan: &Plan, seed: u64, tamper: Tamper, property: &str) -> bool {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn a_bug_is_told_by_very_few_faults() {
     let plan = read(PLAN);
     for (tamper, property) in [

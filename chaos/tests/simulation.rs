@@ -57,6 +57,7 @@ fn assert_passes(result: &RunResult) {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn every_plan_passes_and_the_same_seed_makes_the_same_history() {
     for plan in plans() {
         for seed in [1, 2] {
@@ -76,6 +77,7 @@ fn other_seeds_make_other_histories() {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn whatever_is_drawn_nothing_is_violated() {
     for plan in plans() {
         if plan.random.is_empty() {
@@ -97,6 +99,7 @@ fn parsed(text: &str) -> Plan {
 
 /// Its silence alone would tell after 300 ms at the earliest.
 #[test]
+#[ignore = "slow: full tier"]
 fn a_killed_leader_is_replaced_before_its_silence_would_tell() {
     let plan = parsed(
         "
@@ -118,6 +121,7 @@ expect: {acked: 100%, unavailable: {max: 250ms}}
 
 /// While the disks are slow, clients say half as much again as the servers have room for.
 #[test]
+#[ignore = "slow: full tier"]
 fn what_servers_have_no_room_for_is_stored_when_they_have() {
     let plan = parsed(
         "
@@ -138,6 +142,7 @@ expect: {acked: 100%}
 /// s2 dials s1, is paused, and finds an accepted connection when it goes on, of a process that is
 /// gone. It must dial again: what it sends there is lost, and where s1 leads it learns nothing more.
 #[test]
+#[ignore = "slow: full tier"]
 fn a_connection_to_a_process_that_was_killed_meanwhile_is_made_anew() {
     let text = "
 version: 1

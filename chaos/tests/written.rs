@@ -99,6 +99,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
+    #[ignore = "slow: full tier"]
     fn plans_at_random_are_read_again_as_they_were(plan in plans(), seed in 0u64..1000) {
         let text = yaml(&plan);
         let again = read(&text);

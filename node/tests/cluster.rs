@@ -359,16 +359,19 @@ fn run(servers: u16, seeds: std::ops::Range<u64>, prepare: fn(&mut Schedule)) {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn three_servers_agree_whatever_happens() {
     run_seeds(3, 0..150);
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn five_servers_agree_whatever_happens() {
     run_seeds(5, 1_000..1_100);
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn clusters_of_other_sizes_agree_whatever_happens() {
     run_seeds(1, 2_000..2_010);
     run_seeds(2, 3_000..3_025);
@@ -377,6 +380,7 @@ fn clusters_of_other_sizes_agree_whatever_happens() {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn servers_come_and_go_whatever_happens() {
     for (servers, first_seed) in [(3, 10_000), (1, 11_000), (5, 12_000)] {
         run(servers, first_seed..first_seed + 60, |schedule| {

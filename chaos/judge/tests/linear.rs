@@ -1,7 +1,7 @@
 //! The linearizability checker on whole files: public ones with their publisher's verdicts,
 //! hand-made ones, and large ones.
 //!
-//! `-- --ignored --nocapture` prints how long large ones take.
+//! `manual_ -- --ignored --nocapture` prints how long large ones take.
 
 use std::cell::Cell;
 use std::fmt::Write;
@@ -620,6 +620,7 @@ fn hard(operations: u32) -> String {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn the_budget_ends_in_unknown() {
     let text = hard(30);
     let history = import(text.as_bytes(), ModelKind::CasRegister, MEMORY).expect("a history");
@@ -672,7 +673,7 @@ fn the_budget_ends_in_unknown() {
     assert_eq!(judgement.undecided_keys, 1);
 }
 
-/// `cargo test --release -p paxosctl-judge --test linear -- --ignored --nocapture`
+/// `cargo test --release -p paxosctl-judge --test linear manual_ -- --ignored --nocapture`
 #[test]
 #[ignore = "manual: prints figures"]
 fn manual_figures() {

@@ -3,8 +3,8 @@
 //! rules of [`judge::Broken`] must hold.
 //!
 //! ```text
-//! cargo test -p paxosctl-node --test exhaustive -- --nocapture             # about half a minute
-//! cargo test -p paxosctl-node --test exhaustive -- --nocapture --ignored   # about a quarter of an hour
+//! cargo test -p paxosctl-node --profile full --test exhaustive -- --nocapture --include-ignored --skip manual_   # a minute
+//! cargo test -p paxosctl-node --profile full --test exhaustive -- --nocapture --ignored manual_   # a quarter of an hour
 //! ```
 //!
 //! Each search has a [`Scope`]: how many ballots, messages of clients, crashes and slow writes.
@@ -100,6 +100,7 @@ fn summary(scope: &str, checker: &impl Checker<Cluster>, begun: Instant) -> Stri
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn two_candidates_and_a_crash() {
     search(
         scope::ELECTIONS,
@@ -113,26 +114,31 @@ fn two_candidates_and_a_crash() {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn a_leader_finds_holes() {
     search(scope::HOLES, &[Sight::NoopChosen, Sight::SecondLeader]);
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn a_candidate_stands_again() {
     search(scope::AGAIN, &[Sight::ProposedAgain, Sight::TwoLeaders]);
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn disks_are_slow() {
     search(scope::SLOW_DISKS, &[Sight::CrashBeforeAnswer]);
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn servers_learn_and_one_crashes() {
     search(scope::LEARNING, &[Sight::Learned, Sight::CrashBeforeAnswer]);
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn a_server_that_was_not_asked_is_told() {
     search(
         scope::NOT_ASKED,
@@ -141,6 +147,7 @@ fn a_server_that_was_not_asked_is_told() {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn followers_complete_majorities() {
     search(
         scope::OWN_VOTES,
@@ -165,6 +172,7 @@ fn a_server_joins() {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn a_server_leaves() {
     search(
         scope::LEAVING,
@@ -176,6 +184,7 @@ fn a_server_leaves() {
 /// [`Bug::DuplicatePromiseCounted`] is out of reach: among three servers the candidate itself and any
 /// other one are a majority.
 #[test]
+#[ignore = "slow: full tier"]
 fn planted_bugs_are_found() {
     let one_leader = Scope {
         stands: [2, 0, 0],

@@ -82,6 +82,7 @@ fn judged_again(made: &Made, format: Format) -> Vec<(String, report::Outcome)> {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn an_exported_run_gets_the_verdict_of_the_run() {
     let flaws = [
         Flaw::None,
@@ -145,6 +146,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
+    #[ignore = "slow: full tier"]
     fn others_judge_registers_the_same(seed: u64, operations in 1..60_u64, is_stale: bool) {
         let flaw = if is_stale { Flaw::Stale } else { Flaw::None };
         let made = run(Model::Register, Claim::Linearizable, seed, operations, flaw);

@@ -297,6 +297,7 @@ fn found(model: Model, claim: Claim, flaw: Flaw, wanted: &str) -> usize {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn each_flaw_is_found_by_the_check_of_its_name_alone() {
     use Claim::{Durable, Linearizable};
     use Flaw::{Doubles, Invents, Loses, Reorders, Stale};

@@ -201,6 +201,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow: full tier"]
     fn a_log_is_linearizable_if_the_search_says_so(drawn in drawn(8), unique: bool) {
         let made = story(Model::Log, &drawn, unique);
         let result = made.judge();

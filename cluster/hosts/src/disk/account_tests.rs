@@ -76,6 +76,7 @@ fn search_all(steps: usize) -> u64 {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn every_short_history_keeps_what_the_rules_say() {
     assert!(search_all(4) > 1000);
 }

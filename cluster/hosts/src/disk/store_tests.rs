@@ -267,6 +267,7 @@ proptest! {
 
     /// Whatever is lost of the disk is lost of its recording, too.
     #[test]
+    #[ignore = "slow: full tier"]
     fn a_recording_loses_what_the_disk_loses(
         before in prop::collection::vec(any_step(), 0..10),
         steps in prop::collection::vec(any_step(), 0..40),

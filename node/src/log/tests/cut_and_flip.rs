@@ -130,6 +130,7 @@ fn every_flipped_bit_of_a_synced_log_is_refused() {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn every_changed_byte_of_a_synced_log_is_refused() {
     let disk = written(&life());
     for name in segments(&disk) {
@@ -162,6 +163,7 @@ fn a_changed_byte_in_blank_space_loses_nothing() {
 /// Whatever lies alone in a sector: the first byte of the last group, its last one, or one among
 /// zeros. Each may be the only trace of a sector that was written.
 #[test]
+#[ignore = "slow: full tier"]
 fn every_changed_byte_of_the_last_group_is_refused_wherever_it_begins_and_ends() {
     let limits = LogLimits {
         segment_bytes: 3 << 10,

@@ -49,6 +49,7 @@ fn short_commits() -> Vec<Vec<Record>> {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn every_combination_of_written_sectors() {
     every_combination(Space::Blank);
     every_combination(Space::None);
@@ -107,6 +108,7 @@ fn every_combination(space: Space) {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn every_number_of_written_bytes() {
     every_number(Space::Blank);
     every_number(Space::None);
@@ -140,6 +142,7 @@ fn written_length(disk: &MemoryDisk, bytes: usize) -> usize {
 
 /// The blank sectors of the last group are part of it: its changed bits are damage, not a tear.
 #[test]
+#[ignore = "slow: full tier"]
 fn zeros_in_a_message_do_not_excuse_a_flipped_bit() {
     let mut commits = short_commits();
     let before = content(&written(&commits), "00000001.log").len();

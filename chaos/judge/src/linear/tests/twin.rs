@@ -415,6 +415,7 @@ proptest! {
     ))]
 
     #[test]
+    #[ignore = "slow: full tier"]
     fn what_happened_in_some_order_is_linearizable(
         meaning in meaning(),
         draws in prop::collection::vec(any::<Draw>(), 1..9),
@@ -427,6 +428,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow: full tier"]
     fn the_checker_agrees_with_the_twin_on_anything(
         meaning in meaning(),
         draws in prop::collection::vec(any::<Draw>(), 1..10),
@@ -437,6 +439,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow: full tier"]
     fn the_checker_agrees_with_the_twin(
         meaning in meaning(),
         draws in prop::collection::vec(any::<Draw>(), 1..9),

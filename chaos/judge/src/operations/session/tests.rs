@@ -238,6 +238,7 @@ fn lagging(
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn small_histories_are_judged_as_by_trying_every_order() {
     let mut verdicts = [0, 0];
     for seed in 0..6000 {
@@ -299,6 +300,7 @@ fn is_causal(ops: &[Op]) -> bool {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn all_guarantees_of_registers_are_judged_as_by_their_definition() {
     let mut verdicts = [0, 0];
     for seed in 0..3000 {
@@ -319,6 +321,7 @@ fn all_guarantees_of_registers_are_judged_as_by_their_definition() {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn long_histories_are_decided_and_their_violations_are_small() {
     for (model, count) in [(Model::Register, 30_000), (Model::Log, 2000)] {
         for order in [SessionOrder::Session, SessionOrder::Sequential] {

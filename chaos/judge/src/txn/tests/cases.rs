@@ -87,6 +87,7 @@ fn the_smallest_cycle_is_shown() {
 /// One read skew in a long ring, in which nearly all transactions are also part of short cycles of another
 /// kind.
 #[test]
+#[ignore = "slow: full tier"]
 fn a_long_cycle_among_many_short_ones_of_another_kind_is_found() {
     let count = 1000;
     let mut all = Vec::new();

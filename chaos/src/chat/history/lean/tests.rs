@@ -266,6 +266,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow: full tier"]
     fn a_piece_is_its_lines(lines in prop::collection::vec(line(), 0..8), blank in any::<bool>()) {
         let mut bytes = Vec::new();
         for line in &lines {
