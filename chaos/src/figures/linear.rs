@@ -143,7 +143,7 @@ mod tests {
         }
     }
 
-    /// `cargo test --workspace --profile full --lib figures::linear -- --ignored --nocapture`
+    /// `cargo test --workspace --config tests/full.toml --lib figures::linear -- --ignored --nocapture`
     #[test]
     #[ignore = "manual: prints figures"]
     fn manual_figures() {

@@ -160,7 +160,7 @@ mod tests {
         }
     }
 
-    /// `cargo test --workspace --profile full --lib figures::transactions -- --ignored --nocapture`
+    /// `cargo test --workspace --config tests/full.toml --lib figures::transactions -- --ignored --nocapture`
     #[test]
     #[ignore = "manual: prints figures"]
     fn manual_figures() {

@@ -3,8 +3,8 @@
 //! rules of [`judge::Broken`] must hold.
 //!
 //! ```text
-//! cargo test -p paxosctl-node --profile full --test exhaustive -- --nocapture --include-ignored --skip manual_   # a minute
-//! cargo test -p paxosctl-node --profile full --test exhaustive -- --nocapture --ignored manual_   # a quarter of an hour
+//! cargo test -p paxosctl-node --config tests/full.toml --test exhaustive -- --nocapture --include-ignored --skip manual_   # a minute
+//! cargo test -p paxosctl-node --config tests/full.toml --test exhaustive -- --nocapture --ignored manual_   # a quarter of an hour
 //! ```
 //!
 //! Each search has a [`Scope`]: how many ballots, messages of clients, crashes and slow writes.

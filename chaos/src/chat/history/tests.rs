@@ -53,6 +53,7 @@ fn a_history_is_read_back_whole() {
 }
 
 #[test]
+#[ignore = "slow: full tier"]
 fn every_cut_of_the_file_is_read_as_far_as_it_goes() {
     let bytes = chat().bytes();
     let header = bytes.iter().position(|&byte| byte == b'\n').expect("lines");
