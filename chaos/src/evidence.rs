@@ -10,7 +10,7 @@ use crate::described;
 use crate::history::export::Format;
 use crate::history::{Course, HistoryError};
 use crate::plan::Plan;
-use crate::report::{CheckResult, RunResult, Timeline};
+use crate::report::{CheckResult, CountedCheck, CountedResult, RunResult, Timeline};
 use crate::run::Watch;
 use crate::system::System;
 
@@ -31,7 +31,12 @@ pub trait Evidence: Deref<Target = Course> + Send {
     fn export(&self, format: Format, out: &mut dyn Write) -> io::Result<()>;
 
     /// Whether the servers' logs on disk are what the history says. `None` where nobody can read them.
-    fn disks(&self, _logs: &dyn Fn() -> Vec<(ServerId, DiskLog)>) -> Option<CheckResult> {
+    fn disks(&self, logs: &dyn Fn() -> Vec<(ServerId, DiskLog)>) -> Option<CheckResult> {
+        self.counted_disks(logs).map(CountedCheck::into_check)
+    }
+
+    /// As [`Evidence::disks`], with the number of comparisons.
+    fn counted_disks(&self, _logs: &dyn Fn() -> Vec<(ServerId, DiskLog)>) -> Option<CountedCheck> {
         None
     }
 }
@@ -40,6 +45,11 @@ pub trait Evidence: Deref<Target = Course> + Send {
 pub trait Context {
     /// Runs all checks, and fills the rows of the report.
     fn judge(&self) -> RunResult;
+
+    /// As [`Context::judge`], with the number of comparisons of each check.
+    fn judge_counted(&self) -> CountedResult {
+        self.judge().into()
+    }
 
     /// Everything of the run that has a time. `result` is what it was judged to be.
     fn timeline(&self, result: &RunResult) -> Timeline;
@@ -67,14 +77,18 @@ impl Evidence for chat::history::Evidence {
         chat::history::export::write(self, format, &mut out)
     }
 
-    fn disks(&self, logs: &dyn Fn() -> Vec<(ServerId, DiskLog)>) -> Option<CheckResult> {
-        Some(chat::check::disks(self, &logs()))
+    fn counted_disks(&self, logs: &dyn Fn() -> Vec<(ServerId, DiskLog)>) -> Option<CountedCheck> {
+        Some(chat::check::counted_disks(self, &logs()))
     }
 }
 
 impl Context for chat::check::Context<'_> {
     fn judge(&self) -> RunResult {
         chat::check::judge_observed(self, &mut |_, _| {})
+    }
+
+    fn judge_counted(&self) -> CountedResult {
+        chat::check::judge_counted(self, &mut |_, _| {})
     }
 
     fn timeline(&self, result: &RunResult) -> Timeline {
@@ -95,6 +109,10 @@ impl Evidence for described::Evidence {
 impl Context for described::check::Context<'_> {
     fn judge(&self) -> RunResult {
         described::check::judge_context(self)
+    }
+
+    fn judge_counted(&self) -> CountedResult {
+        described::check::judge_counted(self)
     }
 
     fn timeline(&self, result: &RunResult) -> Timeline {

@@ -3,7 +3,7 @@
 use super::{Findings, Ground};
 use crate::history::micros;
 use crate::plan::AckLatency;
-use crate::report::{CheckResult, Latency, time};
+use crate::report::{CountedCheck, Latency, time};
 
 /// The check of each limit, p50, p95, p99 and max.
 const PROPERTIES: [&str; 4] = [
@@ -14,7 +14,7 @@ const PROPERTIES: [&str; 4] = [
 ];
 
 /// `sorted`: all times from saying to acknowledgement, ascending.
-pub(crate) fn check(ground: &Ground, sorted: &[u64]) -> Vec<CheckResult> {
+pub(crate) fn check(ground: &Ground, sorted: &[u64]) -> Vec<CountedCheck> {
     let wanted = ground.plan.expect.ack_latency;
     limits(ground, PROPERTIES, wanted, || latency(sorted))
 }
@@ -25,7 +25,7 @@ pub(crate) fn limits(
     properties: [&'static str; 4],
     wanted: AckLatency,
     measure: impl FnOnce() -> Option<Latency>,
-) -> Vec<CheckResult> {
+) -> Vec<CountedCheck> {
     if wanted == AckLatency::default() {
         return Vec::new();
     }
@@ -39,7 +39,7 @@ pub(crate) fn limits(
         let mut findings = Findings::new(ground, property);
         let Some(measured_us) = measured.map(|measured| measured[place]) else {
             findings.undecided("nothing was acknowledged".to_string());
-            results.push(findings.finish(String::new()));
+            results.push(findings.finish(0, String::new()));
             continue;
         };
         if measured_us > limit_us {
@@ -47,12 +47,9 @@ pub(crate) fn limits(
                 format!("{}; the limit is {}", time(measured_us), time(limit_us))
             });
         }
-        results.push(findings.finish(format!("{} ≤ {}", time(measured_us), time(limit_us))));
-    }
-    for result in &mut results {
-        if !result.violations.is_empty() {
-            result.evidence = result.evidence.replace('≤', ">");
-        }
+        let sign = if measured_us > limit_us { ">" } else { "≤" };
+        let evidence = format!("{} {sign} {}", time(measured_us), time(limit_us));
+        results.push(findings.finish(1, evidence));
     }
     results
 }

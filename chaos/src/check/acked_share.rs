@@ -1,14 +1,14 @@
 //! At least the plan's share of all that was asked was acknowledged by the end (`expect: acked`).
 
 use super::{Findings, Ground};
-use crate::report::{CheckResult, share};
+use crate::report::{CountedCheck, share};
 
 /// `first_open` names the first that was not acknowledged.
 pub(crate) fn check(
     ground: &Ground,
     (acked, sent): (u64, u64),
     first_open: impl FnOnce() -> Option<String>,
-) -> Option<CheckResult> {
+) -> Option<CountedCheck> {
     let wanted = ground.plan.expect.acked?;
     let mut findings = Findings::new(ground, "acked");
     if sent == 0 {
@@ -26,5 +26,9 @@ pub(crate) fn check(
             )
         });
     }
-    Some(findings.finish(format!("{acked} of {sent} ({})", share(acked, sent))))
+    let comparisons = u64::from(sent > 0 && wanted > 0.0);
+    Some(findings.finish(
+        comparisons,
+        format!("{acked} of {sent} ({})", share(acked, sent)),
+    ))
 }

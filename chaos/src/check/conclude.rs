@@ -3,7 +3,9 @@
 use super::Ground;
 use crate::history::{Course, Ending, Phase};
 use crate::plan::Plan;
-use crate::report::{CheckResult, Outcome, RunResult, Verdict, count, time};
+use crate::report::{
+    CheckResult, CountedCheck, CountedResult, Outcome, RunResult, Verdict, count, time,
+};
 
 /// A result without any checks and rows. What speaks against the run is for [`conclude`].
 pub(crate) fn blank(ground: &Ground) -> RunResult {
@@ -27,6 +29,26 @@ pub fn add(result: &mut RunResult, check: CheckResult, course: &Course, plan: &P
 
 /// Adds, before all others, that the history is not the one that the run saved.
 pub fn add_changed(result: &mut RunResult, course: &Course, plan: &Plan) {
+    result.checks.insert(0, changed_history().into_check());
+    conclude(result, course, plan);
+}
+
+impl CountedResult {
+    /// As [`add`], and keeps the count of the check.
+    pub fn add(&mut self, check: CountedCheck, course: &Course, plan: &Plan) {
+        self.extend([check]);
+        conclude(self, course, plan);
+    }
+
+    /// As [`add_changed`].
+    pub fn add_changed(&mut self, course: &Course, plan: &Plan) {
+        self.insert(0, changed_history());
+        conclude(self, course, plan);
+    }
+}
+
+/// The failed comparison of the history's checksum with the saved one.
+fn changed_history() -> CountedCheck {
     let check = CheckResult {
         property: "history".to_string(),
         outcome: Outcome::Inconclusive,
@@ -37,8 +59,7 @@ pub fn add_changed(result: &mut RunResult, course: &Course, plan: &Plan) {
         violations: Vec::new(),
         more_violations: 0,
     };
-    result.checks.insert(0, check);
-    conclude(result, course, plan);
+    CountedCheck::new(check, 1)
 }
 
 /// A violation outweighs all else that the history can say, except that a run which was stopped

@@ -2,7 +2,7 @@
 
 use super::{Findings, Ground};
 use crate::history::Firing;
-use crate::report::{CheckResult, Violation, count};
+use crate::report::{CountedCheck, Violation, count};
 
 /// Asks `happened` of everything that was asked while one of the `wanted` faults surely held, and
 /// whether it did before the healing began; what was under way when the fault took hold is not asked
@@ -17,7 +17,7 @@ pub(crate) fn check<T>(
     asked_us: &[u64],
     happened: impl Fn(usize, u64) -> Option<T>,
     describe: impl Fn(usize, T, &Firing) -> Violation,
-) -> Option<CheckResult> {
+) -> Option<CountedCheck> {
     if wanted.is_empty() {
         return None;
     }
@@ -43,10 +43,13 @@ pub(crate) fn check<T>(
         }
         tried += tried_here;
     }
-    Some(findings.finish(format!(
-        "{} {} during {}",
-        count(tried, ground.thing),
-        ground.said,
-        wanted.join(", ")
-    )))
+    Some(findings.finish(
+        tried,
+        format!(
+            "{} {} during {}",
+            count(tried, ground.thing),
+            ground.said,
+            wanted.join(", ")
+        ),
+    ))
 }

@@ -10,12 +10,12 @@ use std::collections::BTreeMap;
 use super::met::{ended_starting, met_silence, problem};
 use super::{Findings, Ground, Met};
 use crate::history::Firing;
-use crate::report::{CheckResult, count};
+use crate::report::{CountedCheck, count};
 
 /// So many faults of links are expected to meet a message, wherever they were drawn.
 const MANY: u64 = 4;
 
-pub(crate) fn check(ground: &Ground, met: &dyn Met) -> CheckResult {
+pub(crate) fn check(ground: &Ground, met: &dyn Met) -> CountedCheck {
     let mut findings = Findings::new(ground, "faults-bit");
     let (mut planned, mut moot) = (0, 0);
     // Of each `random`: how much was drawn, how much of it in vain, and why the first of that.
@@ -110,5 +110,5 @@ pub(crate) fn check(ground: &Ground, met: &dyn Met) -> CheckResult {
             ", {moot} drawn for links on which nothing was sent"
         ));
     }
-    findings.finish(text)
+    findings.finish(planned - moot, text)
 }

@@ -5,7 +5,7 @@ use std::ops::{Deref, DerefMut};
 use paxosctl_judge::operations::{self, Verdict};
 
 use super::Ground;
-use crate::report::{CheckResult, Outcome, Violation};
+use crate::report::{CheckResult, CountedCheck, Outcome, Violation};
 
 /// The findings of one check while it runs.
 pub(crate) struct Findings<'c> {
@@ -57,14 +57,15 @@ impl<'c> Findings<'c> {
         });
     }
 
-    /// The result; `evidence` says what was looked at.
-    pub fn finish(self, evidence: String) -> CheckResult {
-        result(self.found.finish(evidence))
+    /// The result. `comparisons` is how many comparisons could have failed: with none, the check is skipped rather
+    /// than passed. `evidence` says what was looked at.
+    pub fn finish(self, comparisons: u64, evidence: String) -> CountedCheck {
+        CountedCheck::new(result(self.found.finish(evidence)), comparisons)
     }
 
     /// The result when there was nothing to judge.
-    pub fn not_judged(self, why: &str) -> CheckResult {
-        result(self.found.not_judged(why))
+    pub fn not_judged(self, why: &str) -> CountedCheck {
+        CountedCheck::new(result(self.found.not_judged(why)), 0)
     }
 }
 

@@ -2,13 +2,13 @@
 
 use super::{Findings, Ground};
 use crate::history::printed::begins_trace;
-use crate::report::{CheckResult, Violation, count, plain};
+use crate::report::{CountedCheck, Violation, count, plain};
 
 /// Lines of a dead process's output that are repeated in the finding.
 const LINES: usize = 5;
 
 /// `processes`: how many there were.
-pub(crate) fn check(ground: &Ground, processes: usize) -> CheckResult {
+pub(crate) fn check(ground: &Ground, processes: usize) -> CountedCheck {
     let mut findings = Findings::new(ground, "nodes-alive");
     for death in &ground.course.deaths {
         findings.violate(|| {
@@ -28,5 +28,6 @@ pub(crate) fn check(ground: &Ground, processes: usize) -> CheckResult {
             }
         });
     }
-    findings.finish(count(processes as u64, "process").replace("processs", "processes"))
+    let evidence = count(processes as u64, "process").replace("processs", "processes");
+    findings.finish(processes as u64, evidence)
 }

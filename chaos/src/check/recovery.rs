@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::{Findings, Ground};
 use crate::history::{Firing, micros};
 use crate::name::server_of;
-use crate::report::{CheckResult, time};
+use crate::report::{CountedCheck, time};
 use crate::under_test::Change;
 
 /// How acknowledgements came again after a healing.
@@ -72,11 +72,11 @@ impl Ground<'_> {
     }
 }
 
-pub(crate) fn check(ground: &Ground) -> Option<CheckResult> {
+pub(crate) fn check(ground: &Ground) -> Option<CountedCheck> {
     let limit_us = micros(ground.plan.expect.recovered_within?);
     let mut findings = Findings::new(ground, "recovered");
-    let mut slowest_us = 0;
-    for firing in &ground.firings {
+    let (mut slowest_us, mut comparisons) = (0, 0);
+    for firing in ground.firings.iter().filter(|firing| firing.was_fired()) {
         let Some(back) = ground.back_in(firing) else {
             findings.undecided(format!("{} was never healed", firing.describe()));
             continue;
@@ -92,6 +92,7 @@ pub(crate) fn check(ground: &Ground) -> Option<CheckResult> {
             }
             continue;
         };
+        comparisons += 1;
         match back.took_us {
             Some(took_us) if took_us <= limit_us => slowest_us = slowest_us.max(took_us),
             Some(took_us) => findings.say(Some(owed_from_us), || {
@@ -110,8 +111,12 @@ pub(crate) fn check(ground: &Ground) -> Option<CheckResult> {
             }),
         }
     }
-    if ground.firings.is_empty() {
+    if !ground.firings.iter().any(Firing::was_fired) {
         return Some(findings.not_judged("no faults fired"));
     }
-    Some(findings.finish(format!("slowest {} ≤ {}", time(slowest_us), time(limit_us))))
+    if comparisons == 0 && findings.is_silent() {
+        return Some(findings.not_judged("no acknowledgement was owed after any healing"));
+    }
+    let evidence = format!("slowest {} ≤ {}", time(slowest_us), time(limit_us));
+    Some(findings.finish(comparisons, evidence))
 }

@@ -13,7 +13,7 @@
 
 use super::{Asked, Findings, Ground};
 use crate::history::Firing;
-use crate::report::{CheckResult, count};
+use crate::report::{CountedCheck, count};
 
 /// A fault that fires earlier is there from the start.
 const FROM_THE_START_US: u64 = 1_000_000;
@@ -26,7 +26,7 @@ pub(crate) fn check(
     asked: impl Iterator<Item = Asked>,
     why: &str,
     in_vain: impl Iterator<Item = String>,
-) -> CheckResult {
+) -> CountedCheck {
     let mut findings = Findings::new(ground, "traffic");
     let acks = &ground.gaps.acks;
     if acks.is_empty() {
@@ -43,6 +43,8 @@ pub(crate) fn check(
     for times in [&mut begun_us, &mut over_us, &mut acked_us] {
         times.sort_unstable();
     }
+    // The first comparison is whether anything was acknowledged.
+    let mut comparisons = 1;
     let wanted = ground.plan.expect.traffic;
     let never_again_us = never_again_us(ground);
     for firing in &ground.firings {
@@ -72,6 +74,7 @@ pub(crate) fn check(
             (during, wanted.during.unwrap_or(1), &open),
             (after, least_after, "acknowledged after"),
         ] {
+            comparisons += u64::from(least > 0);
             if number < least && !(acks.is_empty() && least == 1) {
                 findings.undecided(lacking(ground, firing, number, least, what));
             }
@@ -82,7 +85,7 @@ pub(crate) fn check(
         let firings = count(ground.firings.len() as u64, "firing");
         text.push_str(&format!("; traffic around each of {firings}"));
     }
-    findings.finish(text)
+    findings.finish(comparisons, text)
 }
 
 /// From when on no majority was possible until the end; never, if it was.

@@ -3,14 +3,14 @@
 
 use super::{Findings, Ground};
 use crate::history::micros;
-use crate::report::{CheckResult, moment, time};
+use crate::report::{CountedCheck, moment, time};
 
-pub(crate) fn check(ground: &Ground) -> Option<CheckResult> {
+pub(crate) fn check(ground: &Ground) -> Option<CountedCheck> {
     let limit_us = micros(ground.plan.expect.unavailable_max?);
     let mut findings = Findings::new(ground, "unavailable");
     let Some(gap) = ground.gaps.longest else {
         findings.undecided(format!("no {} was ever open", ground.thing));
-        return Some(findings.finish(String::new()));
+        return Some(findings.finish(0, String::new()));
     };
     let measured = format!(
         "longest gap while an ack was due: {} at {}",
@@ -28,5 +28,5 @@ pub(crate) fn check(ground: &Ground) -> Option<CheckResult> {
             )
         });
     }
-    Some(findings.finish(measured))
+    Some(findings.finish(1, measured))
 }

@@ -44,7 +44,8 @@ fn row(ground: &Ground, gap: Gap, owed: bool) -> WindowRow {
             .firings
             .iter()
             .filter(|firing| {
-                firing.begun_us() <= gap.to_us
+                firing.was_fired()
+                    && firing.begun_us() <= gap.to_us
                     && firing
                         .healed_us()
                         .is_none_or(|healed| healed >= gap.from_us)

@@ -61,9 +61,18 @@ impl Firing<'_> {
         self.only_starts() || self.heals.iter().any(|line| line.fault != HEAL)
     }
 
+    /// Whether anything was attempted. A firing whose target could not be resolved, or whose event never came, is
+    /// recorded with an error and without nodes.
+    pub(crate) fn was_fired(&self) -> bool {
+        let is_attempt = |line: &&ActionLine| line.error.is_none() || !line.resolved.is_empty();
+        self.breaks.iter().any(is_attempt)
+    }
+
     /// Whether it may have had an effect at this time.
     pub fn active_at(&self, at_us: u64) -> bool {
-        self.begun_us() <= at_us && self.healed_us().is_none_or(|healed| at_us <= healed)
+        self.was_fired()
+            && self.begun_us() <= at_us
+            && self.healed_us().is_none_or(|healed| at_us <= healed)
     }
 
     /// Whether the links were disturbed, and not processes.

@@ -5,6 +5,7 @@
 mod alike;
 mod annotations;
 mod concerned;
+mod counted;
 mod ending;
 mod history;
 mod html;
@@ -24,6 +25,7 @@ mod worlds;
 
 pub use alike::{Alike, seeds_named, the_same};
 pub use annotations::{Annotation, annotations, workflow_commands};
+pub use counted::{CountedCheck, CountedResult};
 pub use ending::{ending, verdict_line};
 pub use history::transactions::TransactionsReport;
 pub(crate) use history::transactions::sentences;

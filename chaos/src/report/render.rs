@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::counted::CountedResult;
 use super::ending::ending;
 use super::lines::{Look, Out};
 use super::model::{CheckResult, Outcome, RunResult, RunResults, SCHEMA_VERSION, Violation};
@@ -28,9 +29,45 @@ pub fn json_of_all(results: &[RunResult]) -> String {
     })
 }
 
+/// The renderings that show the number of comparisons of each check.
+impl CountedResult {
+    /// As [`json`].
+    pub fn json(&self) -> String {
+        indented(self)
+    }
+
+    /// As [`json_of_all`].
+    pub fn json_of_all<'a>(results: impl IntoIterator<Item = &'a CountedResult>) -> String {
+        #[derive(Serialize)]
+        struct Document<'a> {
+            schema_version: u32,
+            runs: Vec<&'a CountedResult>,
+        }
+        indented(&Document {
+            schema_version: SCHEMA_VERSION,
+            runs: results.into_iter().collect(),
+        })
+    }
+
+    /// As [`tables`].
+    pub fn tables(&self, look: Look) -> String {
+        with_ending(self.details(true, look), self, look)
+    }
+
+    /// As [`details`]. The counts are shown with `every_check`.
+    pub fn details(&self, every_check: bool, look: Look) -> String {
+        let checks = every_check.then(|| sheet::counted_checks(self));
+        details_with(self, checks, look)
+    }
+}
+
 /// The whole result for a person: [`details`] with every check, and [`ending`].
 pub fn tables(result: &RunResult, look: Look) -> String {
-    let (details, ending) = (details(result, true, look), ending(result, None, look));
+    with_ending(details(result, true, look), result, look)
+}
+
+fn with_ending(details: String, result: &RunResult, look: Look) -> String {
+    let ending = ending(result, None, look);
     match details.is_empty() {
         true => ending,
         false => format!("{details}\n{ending}"),
@@ -41,9 +78,15 @@ pub fn tables(result: &RunResult, look: Look) -> String {
 /// unless `every_check` asks for their evidence and for all violations. Nothing for a run that never
 /// began.
 pub fn details(result: &RunResult, every_check: bool, look: Look) -> String {
+    let checks = every_check.then(|| sheet::checks(&result.checks));
+    details_with(result, checks, look)
+}
+
+/// `every_check` is the table of all checks, if it is to be shown.
+fn details_with(result: &RunResult, every_check: Option<sheet::Sheet>, look: Look) -> String {
     let mut out = Out::new(look);
-    if every_check {
-        out.sheet(&sheet::checks(&result.checks));
+    if let Some(checks) = &every_check {
+        out.sheet(checks);
         violations(&mut out, result);
     } else {
         let notable = result.checks.iter().filter(|check| is_notable(check));
@@ -52,7 +95,7 @@ pub fn details(result: &RunResult, every_check: bool, look: Look) -> String {
     }
     out.sheet(&sheet::replicas(result));
     out.sheet(&sheet::faults(&result.faults));
-    if every_check {
+    if every_check.is_some() {
         out.sheet(&sheet::links(&result.faults));
     }
     if !result.clients.is_empty() {

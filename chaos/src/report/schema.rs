@@ -37,6 +37,13 @@ mod tests {
         });
         schema["anyOf"] = either["anyOf"].clone();
         schema["$defs"] = Value::Object(generator.take_definitions(true));
+        // `CountedResult` adds this field to each check.
+        schema["$defs"]["CheckResult"]["properties"]["comparisons"] = json!({
+            "description": "How many comparisons the check made that could have failed. A check that holds made at least one. Absent in results of releases that did not count.",
+            "type": "integer",
+            "format": "uint64",
+            "minimum": 0,
+        });
         let mut text = serde_json::to_string_pretty(&schema).expect("plain JSON");
         text.push('\n');
         text

@@ -3,6 +3,7 @@
 
 use serde::Serialize;
 
+use super::counted::CountedResult;
 use super::model::{
     CheckResult, ClientRow, ErrorRow, FaultRow, MemberRow, Outcome, ReplicaRow, RunResult,
 };
@@ -74,6 +75,22 @@ pub(crate) fn checks<'a>(checks: impl IntoIterator<Item = &'a CheckResult>) -> S
         wraps: vec![2],
         rows: rows.collect(),
     }
+}
+
+/// All checks with their numbers of comparisons. A result of a release that did not count has no such column.
+pub(crate) fn counted_checks(result: &CountedResult) -> Sheet {
+    let mut sheet = checks(&result.checks);
+    let counts = result.checks.iter();
+    let counts = counts.map(|check| result.comparisons(&check.property));
+    if counts.clone().any(|comparisons| comparisons.is_some()) {
+        sheet.right.push(sheet.header.len());
+        sheet.header.push("comparisons");
+        for (row, comparisons) in sheet.rows.iter_mut().zip(counts) {
+            let text = comparisons.map_or_else(String::new, |number| number.to_string());
+            row.push(entry(&text));
+        }
+    }
+    sheet
 }
 
 /// The servers at the end of the run.

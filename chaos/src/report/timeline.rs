@@ -290,7 +290,11 @@ pub(crate) fn bands(result: &RunResult) -> Vec<Band> {
         effect: plain(&row.effect),
         problem: row.problem.as_deref().map(plain),
         from_us: row.fired_at_us,
-        to_us: row.healed_at_us,
+        // A fault that was never fired met no node, and has no duration.
+        to_us: match row.resolved.is_empty() && !row.bit {
+            true => Some(row.fired_at_us),
+            false => row.healed_at_us,
+        },
         links: (row.links.iter())
             .map(|link| plain(&format!("{} {}", link.link, link.packets)))
             .collect(),

@@ -8,11 +8,10 @@ use std::thread;
 
 use paxosctl_chaos::chat::check::DiskLog;
 use paxosctl_chaos::chat::trace::{Sequence, TraceStep, TraceWhat, sequence_of_messages};
-use paxosctl_chaos::check::{add, add_changed};
 use paxosctl_chaos::evidence::{Context, Evidence};
 use paxosctl_chaos::history::Step;
 use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::{CheckResult, RunResult, Timeline, Verdict};
+use paxosctl_chaos::report::{CountedCheck, CountedResult, RunResult, Timeline, Verdict};
 use paxosctl_chaos::run::quoted;
 use paxosctl_judge::OrderBy;
 use paxosctl_node::ids::ServerId;
@@ -25,7 +24,7 @@ use crate::state::{RunDir, Summed};
 /// A judgement, and what a report can show beside it.
 #[derive(Debug)]
 pub struct Judged {
-    pub result: RunResult,
+    pub result: CountedResult,
     /// None for a run that never began.
     pub timeline: Option<Timeline>,
     /// What led to the first violation, in a simulated run that was traced, or one whose messages were noted.
@@ -33,8 +32,15 @@ pub struct Judged {
 }
 
 impl From<RunResult> for Judged {
-    /// With nothing beside the result.
+    /// Of a run that has no checks.
     fn from(result: RunResult) -> Judged {
+        CountedResult::from(result).into()
+    }
+}
+
+impl From<CountedResult> for Judged {
+    /// With nothing beside the result.
+    fn from(result: CountedResult) -> Judged {
         Judged {
             result,
             timeline: None,
@@ -72,24 +78,24 @@ impl<'a> Saved<'a> {
 
     /// Says so if the history was changed since the run saved it. A run that was killed did not get so
     /// far.
-    fn judge_file(&self, result: &mut RunResult) {
+    fn judge_file(&self, result: &mut CountedResult) {
         let saved = fs::read_to_string(self.dir.history_sum());
         if saved.is_ok_and(|saved| saved != self.sum) {
-            add_changed(result, &self.evidence, self.plan);
+            result.add_changed(&self.evidence, self.plan);
         }
     }
 
     /// Adds what came of power cuts, where the disks of the run were recorded and tried.
-    fn judge_cuts(&self, result: &mut RunResult) -> Result<(), Failure> {
+    fn judge_cuts(&self, result: &mut CountedResult) -> Result<(), Failure> {
         let path = self.dir.cuts();
         let text = match fs::read_to_string(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             read => read.map_err(|error| Failure::file("read", &path, error))?,
         };
-        let check: CheckResult = serde_json::from_slice(text.as_bytes()).map_err(|error| {
+        let check: CountedCheck = serde_json::from_slice(text.as_bytes()).map_err(|error| {
             Failure::Usage(format!("{} is not what was saved: {error}", path.display()))
         })?;
-        add(result, check, &self.evidence, self.plan);
+        result.add(check, &self.evidence, self.plan);
         // The same recording shows more than another run would.
         let dir = self.dir.path().display().to_string();
         result.command = format!("paxosctl crash {}", quoted(&dir));
@@ -98,7 +104,7 @@ impl<'a> Saved<'a> {
 
     /// Adds whether the servers' logs on disk are what the history says, where they can be read. No server may be
     /// running.
-    fn judge_disks(&self, result: &mut RunResult) {
+    fn judge_disks(&self, result: &mut CountedResult) {
         // Without any node's directory only the history was kept; with some, all must be there.
         let nodes = self.dir.nodes();
         let logs = || match nodes.is_dir() {
@@ -111,8 +117,8 @@ impl<'a> Saved<'a> {
                 Vec::new()
             }
         };
-        if let Some(disks) = self.evidence.disks(&logs) {
-            add(result, disks, &self.evidence, self.plan);
+        if let Some(disks) = self.evidence.counted_disks(&logs) {
+            result.add(disks, &self.evidence, self.plan);
         }
     }
 
@@ -130,7 +136,7 @@ impl<'a> Saved<'a> {
     }
 
     /// Puts what a report can show beside what the run was judged to be.
-    fn shown(&self, context: &dyn Context, result: RunResult) -> Judged {
+    fn shown(&self, context: &dyn Context, result: CountedResult) -> Judged {
         Judged {
             timeline: Some(context.timeline(&result)),
             sequence: self.messages(&result),
@@ -165,7 +171,7 @@ impl<'a> Saved<'a> {
 ///
 /// # Errors
 /// The history cannot be read.
-pub fn with_history(dir: &RunDir, result: RunResult) -> Result<Judged, Failure> {
+pub fn with_history(dir: &RunDir, result: CountedResult) -> Result<Judged, Failure> {
     let plan = saved_plan(dir)?;
     let saved = Saved::read(dir, &plan)?;
     Ok(saved.shown(&*saved.evidence.context(&plan), result))
@@ -191,7 +197,7 @@ pub fn running(
 ) -> Result<Judged, Failure> {
     let saved = Saved::read(dir, plan)?;
     let context = saved.evidence.context(plan);
-    let mut result = context.judge();
+    let mut result = context.judge_counted();
     saved.judge_file(&mut result);
     saved.judge_cuts(&mut result)?;
     if ends(&result) {

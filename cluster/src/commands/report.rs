@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use paxosctl_chaos::report::{RunResult, SCHEMA_VERSION};
+use paxosctl_chaos::report::{CountedResult, SCHEMA_VERSION};
 
 use super::judge;
 use super::reporting::Reports;
@@ -38,10 +38,10 @@ pub fn report(typed: ReportArgs) -> Result<Exit, Failure> {
     Ok(Exit::Success)
 }
 
-fn saved_result(dir: &RunDir) -> Result<RunResult, Failure> {
+fn saved_result(dir: &RunDir) -> Result<CountedResult, Failure> {
     let path = dir.result();
     let text = fs::read_to_string(&path).map_err(|error| Failure::file("read", &path, error))?;
-    let result: RunResult = serde_json::from_slice(text.as_bytes()).map_err(|error| {
+    let result = CountedResult::from_json(&text).map_err(|error| {
         Failure::Usage(format!(
             "{} is not a result that a run saved: {error}",
             path.display()

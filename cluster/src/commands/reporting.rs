@@ -8,8 +8,8 @@ use std::sync::Mutex;
 use paxosctl_chaos::chat::trace::section;
 use paxosctl_chaos::plan::Plan;
 use paxosctl_chaos::report::{
-    Look, RunResult, details, ending, html, html_index, json, json_of_all, junit_of, markdown,
-    markdown_of_all, no_command, tables, verdict_line,
+    CountedResult, Look, RunResult, details, ending, html, html_index, junit_of, markdown,
+    markdown_of_all, no_command, verdict_line,
 };
 
 use super::github::GitHub;
@@ -36,7 +36,7 @@ pub struct Reports {
 /// A result that was shown.
 #[derive(Debug)]
 struct Shown {
-    result: RunResult,
+    result: CountedResult,
     /// What it is called in the names of files.
     name: String,
     /// What it is called where reports of several days are compared.
@@ -134,7 +134,7 @@ impl Reports {
     /// As [`Reports::show`].
     pub fn show_details(&self, judged: &Judged) -> Result<(), Failure> {
         match self.has_tables() {
-            true => show(&details(&judged.result, self.every_check, screen())),
+            true => show(&judged.result.details(self.every_check, screen())),
             false => self.print_document(judged),
         }
     }
@@ -181,7 +181,7 @@ impl Reports {
             match report.kind {
                 ReportKind::Markdown => show(&markdown(&judged.result))?,
                 ReportKind::Html => show(&page(judged))?,
-                ReportKind::Table => show(&tables(&judged.result, screen()))?,
+                ReportKind::Table => show(&judged.result.tables(screen()))?,
                 ReportKind::Json | ReportKind::Junit => {}
             }
         }
@@ -194,23 +194,27 @@ impl Reports {
     /// As [`Reports::show`].
     pub fn finish(&self) -> Result<(), Failure> {
         let shown = self.shown.lock().expect("nobody panics");
-        let results: Vec<RunResult> = shown.iter().map(|shown| shown.result.clone()).collect();
+        let results = || shown.iter().map(|shown| &shown.result);
         for report in &self.asked {
             let text = match (report.kind, &report.path) {
-                (ReportKind::Json, _) if self.several_runs => json_of_all(&results),
-                (ReportKind::Json, _) => results.iter().map(json).collect(),
+                (ReportKind::Json, _) if self.several_runs => CountedResult::json_of_all(results()),
+                (ReportKind::Json, _) => results().map(CountedResult::json).collect(),
                 (ReportKind::Junit, _) => {
-                    junit_of(shown.iter().map(|shown| (&*shown.title, &shown.result)))
+                    junit_of(shown.iter().map(|shown| (&*shown.title, &*shown.result)))
                 }
-                (ReportKind::Markdown, Some(_)) => markdown_of_all(&results, usize::MAX),
+                (ReportKind::Markdown, Some(_)) => {
+                    let results: Vec<RunResult> =
+                        results().map(|result| RunResult::clone(result)).collect();
+                    markdown_of_all(&results, usize::MAX)
+                }
                 (ReportKind::Table, Some(_)) => {
-                    let all = results.iter().map(|result| tables(result, FILE));
+                    let all = results().map(|result| result.tables(FILE));
                     all.collect::<Vec<String>>().join("\n")
                 }
                 (ReportKind::Html, Some(path)) if self.several_runs => {
                     let pages: Vec<(&RunResult, String)> = shown
                         .iter()
-                        .map(|shown| (&shown.result, file_name(&beside(path, &shown.name))))
+                        .map(|shown| (&*shown.result, file_name(&beside(path, &shown.name))))
                         .collect();
                     html_index(pages.iter().map(|(result, name)| (*result, name.as_str())))
                 }

@@ -11,13 +11,15 @@ use super::context::Context;
 use super::findings::Findings;
 use super::held::Held;
 use crate::chat::history::{Accepted, Recovery, What};
-use crate::report::{CheckResult, Violation, count};
+use crate::report::{CountedCheck, Violation, count};
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "acceptances-kept");
     let evidence = context.evidence;
     let mut restarts = 0;
     let mut kept = 0;
+    // Open acceptances that were looked for in a log that a fault had set back.
+    let mut set_back = 0;
     for (place, server) in evidence.servers.iter().enumerate() {
         let name = &evidence.header.servers[place];
         let mut disks: BTreeMap<u64, Held> = BTreeMap::new();
@@ -53,6 +55,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
                     };
                     if let Some(before) = before {
                         restarts += 1;
+                        set_back += before.above(recovery.chosen).count() as u64;
                         let mut open = before.above(recovery.chosen);
                         let lost = open.find(|&of| problem(context, recovery, of).is_some());
                         lost.map(|lost| taken.entry(disk).or_insert(lost));
@@ -89,11 +92,14 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     if restarts == 0 {
         return findings.not_judged("no restarts");
     }
-    findings.finish(format!(
-        "{} over {}",
-        count(kept, "open acceptance"),
-        count(restarts, "restart")
-    ))
+    findings.finish(
+        kept + set_back,
+        format!(
+            "{} over {}",
+            count(kept, "open acceptance"),
+            count(restarts, "restart")
+        ),
+    )
 }
 
 /// What is wrong with a recovery in the slot of an earlier acceptance.

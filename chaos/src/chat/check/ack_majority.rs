@@ -14,9 +14,9 @@
 use super::context::Context;
 use super::findings::Findings;
 use crate::chat::history::{Ack, Message};
-use crate::report::{CheckResult, Violation, count, moment};
+use crate::report::{CountedCheck, Violation, count, moment};
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "ack-majority");
     let evidence = context.evidence;
     let acked: Vec<(&Message, Ack)> = evidence
@@ -29,9 +29,11 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     if acked.is_empty() {
         return findings.not_judged("nothing was acknowledged");
     }
+    let mut comparisons = 0;
     if !context.acceptances.any() {
         findings.undecided("no server recorded any acceptance".to_string());
     } else if !context.is_cut_short() {
+        comparisons = acked.len() as u64;
         for (message, ack) in &acked {
             let majority = context
                 .acceptances
@@ -81,7 +83,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     if tried > 0 {
         text.push_str(&format!("; {tried} said without a majority"));
     }
-    findings.finish(text)
+    findings.finish(comparisons + tried, text)
 }
 
 fn lacking(context: &Context, message: &Message, ack: &Ack) -> Violation {

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use super::context::Context;
 use super::findings::Findings;
 use crate::chat::history::{Ack, Message, Replica};
-use crate::report::{CheckResult, Violation, count};
+use crate::report::{CountedCheck, Violation, count};
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "acked-present");
     let evidence = context.evidence;
     let acked = evidence
@@ -55,6 +55,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     chats.sort_unstable();
     chats.dedup();
     let mut beyond = BTreeSet::new();
+    let mut comparisons = 0;
     for chat in chats {
         let holders: Vec<&str> = level
             .iter()
@@ -83,12 +84,14 @@ pub(crate) fn check(context: &Context) -> CheckResult {
                 }
                 findings.violate(|| missing(context, message, ack, found, &holders));
             }
+            comparisons += 1;
         }
     }
     let all = count(acked, "acknowledged message");
     findings.beyond(context, beyond.len() as u64, &all);
     findings.finish_by_logs(
         context,
+        comparisons,
         format!("{all} × {}", count(level.len() as u64, "replica")),
     )
 }

@@ -5,10 +5,10 @@ use super::context::{Context, value_text};
 use super::findings::Findings;
 use crate::chat::history::{HOLE, Replica};
 use crate::history::State;
-use crate::report::{CheckResult, HeldValue, Violation, count};
+use crate::report::{CountedCheck, HeldValue, Violation, count};
 use crate::under_test::LogSource;
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "agreement");
     let evidence = context.evidence;
     let mut readable = Vec::new();
@@ -35,10 +35,12 @@ pub(crate) fn check(context: &Context) -> CheckResult {
         .max()
         .unwrap_or(0);
     let mut first_divergence = None;
+    let mut comparisons = 0;
     for place in 0..slots {
         let held = |replica: &&Replica| replica.values.get(place).copied();
         let mut present = readable.iter().filter_map(held).filter(|&id| id != HOLE);
         let first = present.next();
+        comparisons += present.clone().count() as u64;
         let differ = first.is_some_and(|first| present.any(|id| id != first));
         let hole = readable.iter().any(|replica| held(replica) == Some(HOLE));
         if differ || hole {
@@ -52,7 +54,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
         count(slots as u64, "slot"),
         count(readable.len() as u64, "replica")
     );
-    findings.finish_by_logs(context, read)
+    findings.finish_by_logs(context, comparisons, read)
 }
 
 /// A log that cannot be read proves nothing. If its server is down, its disk is damaged, and no

@@ -10,13 +10,13 @@ use std::collections::BTreeMap;
 use super::context::Context;
 use super::findings::Findings;
 use crate::chat::history::What;
-use crate::report::{CheckResult, count};
+use crate::report::{CountedCheck, count};
 use paxosctl_node::ids::Ballot;
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "ballots");
     let evidence = context.evidence;
-    let mut events = 0;
+    let (mut events, mut comparisons) = (0, 0);
     // Which server led a ballot first.
     let mut leaders: BTreeMap<Ballot, usize> = BTreeMap::new();
     for (place, server) in evidence.servers.iter().enumerate() {
@@ -93,17 +93,21 @@ pub(crate) fn check(context: &Context) -> CheckResult {
                 | What::Chosen(_)
                 | What::ChosenOnDisk(_)
                 | What::Members(_)
-                | What::SteppedDown(_) => {}
+                | What::SteppedDown(_) => continue,
             }
+            comparisons += 1;
         }
     }
     if events == 0 {
         return findings.not_judged("no protocol records");
     }
-    findings.finish(format!(
-        "{} of {}, {} led",
-        count(events, "record"),
-        count(evidence.servers.len() as u64, "server"),
-        count(leaders.len() as u64, "ballot")
-    ))
+    findings.finish(
+        comparisons,
+        format!(
+            "{} of {}, {} led",
+            count(events, "record"),
+            count(evidence.servers.len() as u64, "server"),
+            count(leaders.len() as u64, "ballot")
+        ),
+    )
 }

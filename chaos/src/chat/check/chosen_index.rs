@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use super::context::Context;
 use super::findings::Findings;
 use crate::chat::history::What;
-use crate::report::{CheckResult, count};
+use crate::report::{CountedCheck, count};
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "chosen-index");
     let evidence = context.evidence;
     let mut records = 0;
-    let mut restarts = 0;
+    let (mut restarts, mut comparisons) = (0, 0);
     for (place, server) in evidence.servers.iter().enumerate() {
         let name = &evidence.header.servers[place];
         // By disk, because another disk knows nothing of it.
@@ -32,6 +32,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
                     }
                     if let Some(&written) = on_disk.get(&disk) {
                         restarts += 1;
+                        comparisons += u64::from(written > 0);
                         if chosen < written {
                             violate(format!(
                                 "{name} had written {} down as chosen, and came back knowing {chosen}: it forgot",
@@ -42,6 +43,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
                 }
                 What::Chosen(upto) => {
                     records += 1;
+                    comparisons += u64::from(chosen > 0);
                     if upto < chosen {
                         violate(format!(
                             "{name} knew {} as chosen, and then only {upto}",
@@ -61,9 +63,12 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     if records == 0 {
         return findings.not_judged("no server said that anything is chosen");
     }
-    findings.finish(format!(
-        "{} over {}",
-        count(records, "record"),
-        count(restarts, "restart")
-    ))
+    findings.finish(
+        comparisons,
+        format!(
+            "{} over {}",
+            count(records, "record"),
+            count(restarts, "restart")
+        ),
+    )
 }

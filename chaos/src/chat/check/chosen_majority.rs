@@ -4,9 +4,9 @@
 
 use super::context::Context;
 use super::findings::Findings;
-use crate::report::{CheckResult, Violation, count, moment};
+use crate::report::{CountedCheck, Violation, count, moment};
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "chosen-majority");
     let evidence = context.evidence;
     if context.is_cut_short() {
@@ -20,7 +20,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     }
     if !context.acceptances.any() {
         findings.undecided("no server recorded any acceptance".to_string());
-        return findings.finish(String::new());
+        return findings.finish(0, String::new());
     }
     let mut front = context.chosen_front.iter().peekable();
     for slot in 1..=last {
@@ -65,5 +65,5 @@ pub(crate) fn check(context: &Context) -> CheckResult {
             }
         });
     }
-    findings.finish(count(last, "slot"))
+    findings.finish(last, count(last, "slot"))
 }

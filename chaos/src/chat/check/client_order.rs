@@ -4,9 +4,9 @@
 
 use super::context::Context;
 use super::findings::Findings;
-use crate::report::{CheckResult, Violation, count};
+use crate::report::{CountedCheck, Violation, count};
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "client-order");
     let evidence = context.evidence;
     for &message in &evidence.repeated_says {
@@ -18,9 +18,10 @@ pub(crate) fn check(context: &Context) -> CheckResult {
             )
         });
     }
-    let mut sessions = 0;
+    let (mut sessions, mut comparisons) = (0, 0);
     for session in evidence.sessions.iter().filter(|s| !s.messages.is_empty()) {
         sessions += 1;
+        comparisons += session.messages.len() as u64;
         let last_acked = session
             .messages
             .iter()
@@ -89,5 +90,5 @@ pub(crate) fn check(context: &Context) -> CheckResult {
             }
         }
     }
-    findings.finish(count(sessions, "session"))
+    findings.finish(comparisons, count(sessions, "session"))
 }

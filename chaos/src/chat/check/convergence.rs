@@ -7,10 +7,10 @@ use super::context::Context;
 use super::findings::Findings;
 use crate::chat::history::Replica;
 use crate::history::{Phase, State, micros};
-use crate::report::{CheckResult, Violation, count, time};
+use crate::report::{CountedCheck, Violation, count, time};
 use crate::run::QUIET;
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "convergence");
     let evidence = context.evidence;
     let limit = context
@@ -20,7 +20,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
         .unwrap_or(context.plan.settle);
     let Some(calm_us) = context.calm_us() else {
         findings.undecided("the run never came to healing".to_string());
-        return findings.finish(String::new());
+        return findings.finish(0, String::new());
     };
     // What the others hold they can learn from a leader only.
     let voters = context.reach.voters_left();
@@ -83,7 +83,9 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     let after = converged_us.map_or_else(String::new, |took_us| {
         format!(" level {} after healing", time(took_us))
     });
-    findings.finish(format!("{}{after}", count(live, "replica")))
+    // Each replica must run again, and have the longest log in time.
+    let comparisons = evidence.replicas.len() as u64;
+    findings.finish(comparisons, format!("{}{after}", count(live, "replica")))
 }
 
 /// Whether replicas could not come to rest, because there was no rest.

@@ -4,7 +4,7 @@
 use paxosctl_node::ids::{Ballot, ServerId, Slot};
 
 use crate::chat::history::{Evidence, HOLE, What};
-use crate::report::{CheckResult, HeldValue, Outcome, Violation, count, plain};
+use crate::report::{CheckResult, CountedCheck, HeldValue, Outcome, Violation, count, plain};
 use crate::under_test::{LogSource, ReplicaLog};
 
 /// A server's log as it lies on its disk.
@@ -24,6 +24,11 @@ pub struct DiskLog {
 /// chosen it must hold the same value; and a log that cannot be read is a violation. No logs at all
 /// mean that only the history was kept, and nothing is judged.
 pub fn disks(evidence: &Evidence, logs: &[(ServerId, DiskLog)]) -> CheckResult {
+    counted_disks(evidence, logs).into_check()
+}
+
+/// As [`disks`], with the number of comparisons.
+pub(crate) fn counted_disks(evidence: &Evidence, logs: &[(ServerId, DiskLog)]) -> CountedCheck {
     let mut result = CheckResult {
         property: "disks".to_string(),
         outcome: Outcome::Holds,
@@ -34,9 +39,9 @@ pub fn disks(evidence: &Evidence, logs: &[(ServerId, DiskLog)]) -> CheckResult {
     if logs.is_empty() {
         result.outcome = Outcome::NotJudged;
         result.evidence = "nodes/ is missing".to_string();
-        return result;
+        return CountedCheck::new(result, 0);
     }
-    let mut slots = 0;
+    let (mut slots, mut comparisons) = (0, 0);
     for (server, log) in logs {
         if let Some(violation) = compare(evidence, *server, log) {
             result.outcome = Outcome::Violated;
@@ -46,6 +51,10 @@ pub fn disks(evidence: &Evidence, logs: &[(ServerId, DiskLog)]) -> CheckResult {
                 ..violation
             });
         }
+        // One comparison of what the server reported as durable, and one of each slot that both logs have.
+        let replica = evidence.replicas.iter().find(|r| r.server == *server);
+        let shared = replica.map(|replica| replica.values.len().min(log.log.values.len()));
+        comparisons += shared.map_or(0, |shared| 1 + shared as u64);
         slots += log.log.values.len() as u64;
     }
     result.evidence = format!(
@@ -53,7 +62,7 @@ pub fn disks(evidence: &Evidence, logs: &[(ServerId, DiskLog)]) -> CheckResult {
         count(slots, "slot"),
         count(logs.len() as u64, "disk")
     );
-    result
+    CountedCheck::new(result, comparisons)
 }
 
 fn compare(evidence: &Evidence, server: ServerId, disk: &DiskLog) -> Option<Violation> {

@@ -6,14 +6,14 @@ use std::collections::BTreeSet;
 use super::context::Context;
 use super::findings::Findings;
 use crate::chat::history::What;
-use crate::report::{CheckResult, Violation, count, plain};
+use crate::report::{CountedCheck, Violation, count, plain};
 use crate::under_test::Action;
 
 /// Writes that were done before may still be reported, in one or two moments.
 const LAST_MOMENTS: usize = 2;
 
 /// None where no disk was to fail.
-pub(crate) fn check(context: &Context) -> Option<CheckResult> {
+pub(crate) fn check(context: &Context) -> Option<CountedCheck> {
     let mut findings = Findings::new(context, "failed-disk");
     let evidence = context.evidence;
     let rules = evidence
@@ -71,5 +71,5 @@ pub(crate) fn check(context: &Context) -> Option<CheckResult> {
             }
         }
     }
-    Some(findings.finish(count(failures, "failed disk")))
+    Some(findings.finish(failures, count(failures, "failed disk")))
 }

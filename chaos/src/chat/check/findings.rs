@@ -2,7 +2,7 @@
 
 use super::context::Context;
 pub(crate) use crate::check::Findings;
-use crate::report::CheckResult;
+use crate::report::CountedCheck;
 
 impl Findings<'_> {
     /// Notes that so many of all these lie beyond the end of the logs. Where a fault may have taken
@@ -16,10 +16,15 @@ impl Findings<'_> {
     }
 
     /// The result of a check that judges by the servers' logs: without any there was nothing to judge.
-    pub fn finish_by_logs(self, context: &Context, evidence: String) -> CheckResult {
+    pub fn finish_by_logs(
+        self,
+        context: &Context,
+        comparisons: u64,
+        evidence: String,
+    ) -> CountedCheck {
         if self.is_silent() && !context.has_logs() {
             return self.not_judged("no log was read");
         }
-        self.finish(evidence)
+        self.finish(comparisons, evidence)
     }
 }

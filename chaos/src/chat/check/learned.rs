@@ -10,9 +10,9 @@ use super::said::said_lines;
 use crate::chat::history::Server;
 use crate::history::micros;
 use crate::plan::{Learned, Say};
-use crate::report::{CheckResult, Violation, count, time};
+use crate::report::{CountedCheck, Violation, count, time};
 
-pub(crate) fn check(context: &Context) -> Option<CheckResult> {
+pub(crate) fn check(context: &Context) -> Option<CountedCheck> {
     let mut findings = Findings::new(context, "learned");
     let demanded = |what: &Say| matches!(what, Say::Say { learned, .. } if !learned.is_empty());
     if !context.plan.traffic.iter().any(|t| demanded(&t.what)) {
@@ -82,11 +82,10 @@ pub(crate) fn check(context: &Context) -> Option<CheckResult> {
             }
         }
     }
-    Some(findings.finish(format!(
-        "{}, slowest {}",
-        count(judged, "demand"),
-        time(slowest_us)
-    )))
+    Some(findings.finish(
+        judged,
+        format!("{}, slowest {}", count(judged, "demand"), time(slowest_us)),
+    ))
 }
 
 enum Judgement {

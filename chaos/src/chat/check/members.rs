@@ -12,13 +12,13 @@ use paxosctl_node::value::Value;
 use super::context::Context;
 use super::findings::Findings;
 use crate::chat::history::{Change, What};
-use crate::report::{CheckResult, count};
+use crate::report::{CountedCheck, count};
 
 /// What was chosen so long before a server became a member it must know by then. It is asked twice in a
 /// fifth of this; clocks may be slow, and messages late.
 const MOMENT_US: u64 = 2_000_000;
 
-pub(crate) fn check(context: &Context) -> Option<CheckResult> {
+pub(crate) fn check(context: &Context) -> Option<CountedCheck> {
     let mut findings = Findings::new(context, "members");
     let evidence = context.evidence;
     // What was told first of each version.
@@ -70,11 +70,14 @@ pub(crate) fn check(context: &Context) -> Option<CheckResult> {
         }
         before = Some(&told.members);
     }
-    Some(findings.finish(format!(
-        "{}: {} in the end",
-        count(changes as u64, "change"),
-        count(context.eras.last().seats.len() as u64, "member")
-    )))
+    Some(findings.finish(
+        known.len() as u64,
+        format!(
+            "{}: {} in the end",
+            count(changes as u64, "change"),
+            count(context.eras.last().seats.len() as u64, "member")
+        ),
+    ))
 }
 
 /// `s1, s2, s4 from slot 93 on`

@@ -51,6 +51,7 @@ mod told_no_majority;
 mod voters;
 
 pub use context::Context;
+pub(crate) use disks::counted_disks;
 pub use disks::{DiskLog, disks};
 
 use std::time::{Duration, Instant};
@@ -63,11 +64,11 @@ use crate::check::{
 };
 use crate::history::Ending;
 use crate::plan::Plan;
-use crate::report::{CheckResult, RunResult};
+use crate::report::{CountedCheck, CountedResult, RunResult};
 use paxosctl_judge::parallel::{available_threads, in_order};
 
 /// A check, which may have nothing to say, or judge several things.
-type Check = fn(&Context) -> Vec<CheckResult>;
+type Check = fn(&Context) -> Vec<CountedCheck>;
 
 /// Safety is always judged.
 const SAFETY: [Check; 22] = [
@@ -122,6 +123,14 @@ pub fn judge(evidence: &Evidence, plan: &Plan) -> RunResult {
 /// The same, and calls `took` with the name of each part of the work and how long it took. Parts of
 /// the judging of a long run are done at the same time.
 pub fn judge_observed(context: &Context, took: &mut dyn FnMut(&str, Duration)) -> RunResult {
+    judge_counted(context, took).into_result()
+}
+
+/// As [`judge_observed`], with the number of comparisons of each check.
+pub(crate) fn judge_counted(
+    context: &Context,
+    took: &mut dyn FnMut(&str, Duration),
+) -> CountedResult {
     let evidence = context.evidence;
     let mut work = SAFETY.to_vec();
     if evidence.ending == Ending::Complete {
@@ -137,9 +146,10 @@ pub fn judge_observed(context: &Context, took: &mut dyn FnMut(&str, Duration)) -
         (done, begun.elapsed())
     })
     .into_iter();
-    let Some((Done::Rows(mut result), rows_took)) = parts.next() else {
+    let Some((Done::Rows(rows), rows_took)) = parts.next() else {
         unreachable!("the rows are the first part");
     };
+    let mut result = CountedResult::from(*rows);
     for (done, check_took) in parts {
         let Done::Checks(results) = done else {
             unreachable!("only the first part makes rows");
@@ -147,16 +157,16 @@ pub fn judge_observed(context: &Context, took: &mut dyn FnMut(&str, Duration)) -
         if let Some(first) = results.first() {
             took(&first.property, check_took);
         }
-        result.checks.extend(results);
+        result.extend(results);
     }
     took("the report's rows", rows_took);
     conclude(&mut result, &evidence.course, context.plan);
-    *result
+    result
 }
 
 /// What a part of the judging comes to.
 enum Done {
-    Checks(Vec<CheckResult>),
+    Checks(Vec<CountedCheck>),
     Rows(Box<RunResult>),
 }
 
@@ -179,7 +189,7 @@ fn without_checks(context: &Context) -> RunResult {
     }
 }
 
-fn acked(context: &Context) -> Option<CheckResult> {
+fn acked(context: &Context) -> Option<CountedCheck> {
     let messages = &context.evidence.messages;
     let acked = messages.iter().filter(|m| m.ack.is_some()).count() as u64;
     acked_share::check(context, (acked, messages.len() as u64), || {

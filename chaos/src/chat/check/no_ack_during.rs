@@ -3,9 +3,9 @@
 
 use super::context::Context;
 use crate::check::during;
-use crate::report::{CheckResult, Violation, moment};
+use crate::report::{CountedCheck, Violation, moment};
 
-pub(crate) fn check(context: &Context) -> Option<CheckResult> {
+pub(crate) fn check(context: &Context) -> Option<CountedCheck> {
     let ack_before = |place: usize, to_us| {
         let ack = context.evidence.messages[place].ack;
         ack.filter(|ack| ack.at_us < to_us)

@@ -11,12 +11,12 @@ use super::findings::Findings;
 use super::said::speakers;
 use crate::chat::history::{ByClient, NO_MESSAGE};
 use crate::plan::Say;
-use crate::report::{CheckResult, clip, count};
+use crate::report::{CountedCheck, clip, count};
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "no-duplicates");
     let evidence = context.evidence;
-    seen_twice(context, &mut findings);
+    let mut comparisons = seen_twice(context, &mut findings);
 
     let mut planned: HashMap<(&str, &str), u64> = HashMap::new();
     for traffic in &context.plan.traffic {
@@ -39,6 +39,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
         let key = (evidence.nodes[node].name.as_str(), message.text());
         let times = stored.entry(key).or_insert(0);
         *times += 1;
+        comparisons += 1;
         let times = *times;
         let wanted = planned.get(&key).copied().unwrap_or(0);
         if times > wanted {
@@ -70,6 +71,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     });
     findings.finish_by_logs(
         context,
+        comparisons,
         format!(
             "{}, {} ignored",
             count(evidence.chat().len() as u64, "message"),
@@ -78,8 +80,9 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     )
 }
 
-/// A client that is shown one message at two indexes saw it take effect twice.
-fn seen_twice(context: &Context, findings: &mut Findings) {
+/// A client that is shown one message at two indexes saw it take effect twice. Returns the number of comparisons.
+fn seen_twice(context: &Context, findings: &mut Findings) -> u64 {
+    let mut comparisons = 0;
     let evidence = context.evidence;
     for session in &evidence.sessions {
         let mut last: ByClient<(u64, u64)> = ByClient::default();
@@ -87,6 +90,7 @@ fn seen_twice(context: &Context, findings: &mut Findings) {
             // In a gapless prefix each sender's numbers ascend by one, so remembering the last is
             // enough to see a number come back.
             let (seq, index) = last.entry(delivery.from).or_insert((0, 0));
+            comparisons += u64::from(*seq > 0);
             if delivery.seq <= *seq && delivery.index > *index {
                 findings.say(Some(delivery.at_us), || {
                     format!(
@@ -104,4 +108,5 @@ fn seen_twice(context: &Context, findings: &mut Findings) {
             *index = (*index).max(delivery.index);
         }
     }
+    comparisons
 }

@@ -3,9 +3,9 @@
 
 use super::context::Context;
 use crate::check::during;
-use crate::report::{CheckResult, Violation, moment};
+use crate::report::{CountedCheck, Violation, moment};
 
-pub(crate) fn check(context: &Context) -> Option<CheckResult> {
+pub(crate) fn check(context: &Context) -> Option<CountedCheck> {
     // Slot and time of the choice of a message that is in the log.
     let chosen_before = |place: usize, to_us| {
         let index = context.index_of[place] as usize;

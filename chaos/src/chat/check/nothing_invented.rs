@@ -4,10 +4,10 @@
 use super::context::Context;
 use super::findings::Findings;
 use crate::chat::history::{HOLE, Message, What};
-use crate::report::{CheckResult, Violation, clip, count};
+use crate::report::{CountedCheck, Violation, clip, count};
 use paxosctl_node::value::Command;
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "nothing-invented");
     let evidence = context.evidence;
     let known_by = first_known(context);
@@ -50,6 +50,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     }
     findings.finish_by_logs(
         context,
+        commands_seen,
         format!("{} in the log", count(commands_seen, "message")),
     )
 }

@@ -3,9 +3,9 @@
 
 use super::context::Context;
 use super::findings::Findings;
-use crate::report::{CheckResult, Violation, count};
+use crate::report::{CountedCheck, Violation, count};
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "one-value");
     let evidence = context.evidence;
     let acceptances = &context.acceptances;
@@ -14,7 +14,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     }
     // Ballot, value and server of what was seen in the slot so far.
     let mut seen: Vec<(u32, u32, usize)> = Vec::new();
-    let mut number = 0;
+    let (mut number, mut comparisons) = (0, 0);
     for slot in 0..acceptances.slots as u64 {
         seen.clear();
         for (server, of) in acceptances.in_slot(slot) {
@@ -24,6 +24,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
                 seen.push((of.ballot, of.digest, server));
                 continue;
             };
+            comparisons += 1;
             if digest == of.digest {
                 continue;
             }
@@ -40,5 +41,5 @@ pub(crate) fn check(context: &Context) -> CheckResult {
             });
         }
     }
-    findings.finish(count(number, "acceptance"))
+    findings.finish(comparisons, count(number, "acceptance"))
 }

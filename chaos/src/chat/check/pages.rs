@@ -4,10 +4,10 @@
 use super::context::Context;
 use super::findings::Findings;
 use crate::chat::history::{Page, Session};
-use crate::report::{CheckResult, Violation, clip, count};
+use crate::report::{CountedCheck, Violation, clip, count};
 use paxosctl_node::event::page_digest;
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "pages");
     let evidence = context.evidence;
     let pages: u64 = evidence.sessions.iter().map(|s| s.pages.len() as u64).sum();
@@ -18,7 +18,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
         if context.owes_logs() {
             findings.undecided("no replica's log could be read".to_string());
         }
-        return findings.finish_by_logs(context, String::new());
+        return findings.finish_by_logs(context, 0, String::new());
     }
     let (mut messages, mut beyond) = (0, 0);
     for session in &evidence.sessions {
@@ -44,9 +44,13 @@ pub(crate) fn check(context: &Context) -> CheckResult {
             });
         }
     }
+    let comparisons = pages - beyond;
     let pages = count(pages, "page");
     findings.beyond(context, beyond, &pages);
-    findings.finish(format!("{pages} of {}", count(messages, "message")))
+    findings.finish(
+        comparisons,
+        format!("{pages} of {}", count(messages, "message")),
+    )
 }
 
 /// The index of the last message of a page that has any.

@@ -6,9 +6,9 @@ use super::findings::Findings;
 use crate::chat::history::{Applied, Delivery, Session};
 use crate::history::Ending;
 use crate::plan::Say;
-use crate::report::{CheckResult, Violation, clip, count, time};
+use crate::report::{CountedCheck, Violation, clip, count, time};
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "prefix");
     let evidence = context.evidence;
     let chat = evidence.chat();
@@ -51,11 +51,13 @@ pub(crate) fn check(context: &Context) -> CheckResult {
             expected += 1;
         }
     }
+    let mut comparisons = deliveries - beyond;
     // A server that lacks something, and its clients with it, learns that from a leader only.
     let can_learn = context.reach.voters_left() > context.reach.members_left() / 2;
     if evidence.ending == Ending::Complete && can_learn {
         for client in &evidence.header.clients {
             if !context.is_load(client) && joined(context, client) && context.lives_to_end(client) {
+                comparisons += u64::from(!chat.is_empty());
                 complete(context, &mut findings, client);
             }
         }
@@ -67,6 +69,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     findings.beyond(context, beyond, &shown);
     findings.finish_by_logs(
         context,
+        comparisons,
         format!("{shown} to {}", count(listeners, "client")),
     )
 }

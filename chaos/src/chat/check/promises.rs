@@ -6,9 +6,9 @@ use std::collections::HashMap;
 use super::context::Context;
 use super::findings::Findings;
 use crate::chat::history::{Evidence, What};
-use crate::report::{CheckResult, count};
+use crate::report::{CountedCheck, count};
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "promises");
     let evidence = context.evidence;
     if context.is_cut_short() {
@@ -68,11 +68,14 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     if led == 0 {
         return findings.not_judged("no server led");
     }
-    findings.finish(format!(
-        "{} for {}",
-        count(promises, "promise"),
-        count(led, "leadership")
-    ))
+    findings.finish(
+        promises,
+        format!(
+            "{} for {}",
+            count(promises, "promise"),
+            count(led, "leadership")
+        ),
+    )
 }
 
 /// When each server first had its promise of a ballot on record, and on which disk. A server that died between the

@@ -11,7 +11,7 @@ use super::context::Context;
 use super::findings::Findings;
 use super::held::Held;
 use crate::chat::history::{Accepted, What};
-use crate::report::{CheckResult, Violation, count, moment};
+use crate::report::{CountedCheck, Violation, count, moment};
 
 /// What a ballot may propose.
 struct Rule {
@@ -23,7 +23,7 @@ struct Rule {
     bound: BTreeMap<u32, (Accepted, usize)>,
 }
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "proposals");
     let evidence = context.evidence;
     if context.is_cut_short() {
@@ -57,11 +57,14 @@ pub(crate) fn check(context: &Context) -> CheckResult {
         }
     }
     let bound: usize = rules.iter().flatten().map(|rule| rule.bound.len()).sum();
-    findings.finish(format!(
-        "{} in {}, {bound} bound by promises",
-        count(accepted_in_all, "acceptance"),
-        count(rules.iter().flatten().count() as u64, "ballot")
-    ))
+    findings.finish(
+        accepted_in_all,
+        format!(
+            "{} in {}, {bound} bound by promises",
+            count(accepted_in_all, "acceptance"),
+            count(rules.iter().flatten().count() as u64, "ballot")
+        ),
+    )
 }
 
 fn problem(

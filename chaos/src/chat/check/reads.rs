@@ -3,7 +3,7 @@
 
 use super::context::Context;
 use super::findings::Findings;
-use crate::report::{CheckResult, Violation, clip, count, moment};
+use crate::report::{CountedCheck, Violation, clip, count, moment};
 
 /// Something by which one knew that the chat is so long.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,7 +20,7 @@ enum How {
     Shown,
 }
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "reads");
     let evidence = context.evidence;
     let reads: u64 = evidence.sessions.iter().map(|s| s.reads.len() as u64).sum();
@@ -72,9 +72,10 @@ pub(crate) fn check(context: &Context) -> CheckResult {
         let why = format!("{} asked, none answered", count(reads, "read"));
         return findings.not_judged(&why);
     }
+    let comparisons = done;
     let done = count(done, "read");
     findings.beyond(context, beyond, &done);
-    findings.finish(format!("{done} answered of {reads}"))
+    findings.finish(comparisons, format!("{done} answered of {reads}"))
 }
 
 /// Lengths that were known, by time, each higher than those before it.

@@ -5,9 +5,9 @@ use paxosctl_judge::OrderBy;
 
 use super::context::Context;
 use super::findings::Findings;
-use crate::report::{CheckResult, Violation, count};
+use crate::report::{CountedCheck, Violation, count};
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "real-time-order");
     let evidence = context.evidence;
     // What stands in the log, by when it was said; and of these the acknowledged, by when.
@@ -23,7 +23,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
         })
         .collect();
     acked.sort_unstable();
-    let mut next = 0;
+    let (mut next, mut comparisons) = (0, 0);
     // The message with the highest index among those acknowledged so far.
     let mut highest: Option<u32> = None;
     for &message in &said {
@@ -38,6 +38,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
             next += 1;
         }
         let Some(earlier) = highest else { continue };
+        comparisons += 1;
         let index = context.index_of[message as usize];
         if context.index_of[earlier as usize] > index {
             findings.violate(|| {
@@ -59,6 +60,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     }
     findings.finish_by_logs(
         context,
+        comparisons,
         format!(
             "{}, {} acknowledged",
             count(said.len() as u64, "message"),

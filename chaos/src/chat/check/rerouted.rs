@@ -3,9 +3,9 @@
 
 use super::context::Context;
 use super::findings::Findings;
-use crate::report::{CheckResult, clip};
+use crate::report::{CountedCheck, clip};
 
-pub(crate) fn check(context: &Context) -> Option<CheckResult> {
+pub(crate) fn check(context: &Context) -> Option<CountedCheck> {
     let wanted = &context.plan.expect.rerouted;
     if wanted.is_empty() {
         return None;
@@ -29,5 +29,5 @@ pub(crate) fn check(context: &Context) -> Option<CheckResult> {
             findings.say(None, || format!("{} {what}", clip(client, 40)));
         }
     }
-    Some(findings.finish(clip(&wanted.join(", "), 60)))
+    Some(findings.finish(wanted.len() as u64, clip(&wanted.join(", "), 60)))
 }

@@ -6,9 +6,9 @@ use super::findings::Findings;
 use super::said::said_lines;
 use crate::history::micros;
 use crate::plan::Say;
-use crate::report::{CheckResult, Violation, clip, count, time};
+use crate::report::{CountedCheck, Violation, clip, count, time};
 
-pub(crate) fn check(context: &Context) -> Option<CheckResult> {
+pub(crate) fn check(context: &Context) -> Option<CountedCheck> {
     let mut findings = Findings::new(context, "seen-by");
     let evidence = context.evidence;
     let demanded = |what: &Say| matches!(what, Say::Say { seen_by, .. } if !seen_by.is_empty());
@@ -58,9 +58,8 @@ pub(crate) fn check(context: &Context) -> Option<CheckResult> {
             });
         }
     }
-    Some(findings.finish(format!(
-        "{}, slowest {}",
-        count(demands, "demand"),
-        time(slowest_us)
-    )))
+    Some(findings.finish(
+        demands,
+        format!("{}, slowest {}", count(demands, "demand"), time(slowest_us)),
+    ))
 }

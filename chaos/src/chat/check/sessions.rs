@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use super::context::Context;
 use super::findings::Findings;
 use crate::chat::history::Session;
-use crate::report::{CheckResult, Violation, clip, count};
+use crate::report::{CountedCheck, Violation, clip, count};
 
 /// What a client did or learned, in the order of one moment: what it learned counts first only for
 /// what comes later.
@@ -26,7 +26,7 @@ enum Step {
     Wrote(u64),
 }
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "sessions");
     let evidence = context.evidence;
     let mut clients: BTreeMap<(u32, u32), Vec<&Session>> = BTreeMap::new();
@@ -43,7 +43,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
             .push(session);
     }
     let mut steps = Vec::new();
-    let mut judged = 0;
+    let (mut judged, mut comparisons) = (0, 0);
     for sessions in clients.values() {
         steps.clear();
         for session in sessions {
@@ -59,6 +59,9 @@ pub(crate) fn check(context: &Context) -> CheckResult {
                 judged += 1;
                 knows = knows.max(context.index_of_message(delivery.from, delivery.seq));
             }
+            // A step can contradict only what the client had seen or written before.
+            let is_bound = matches!(step, Step::Read(_) | Step::Said(_)) && knows.max(wrote) > 0;
+            comparisons += u64::from(is_bound);
             let (index, problem) = match step {
                 Step::Knows(length) => {
                     knows = knows.max(length);
@@ -109,6 +112,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     }
     findings.finish_by_logs(
         context,
+        comparisons,
         format!(
             "{} of {}",
             count(judged, "step"),

@@ -5,7 +5,7 @@
 use super::context::Context;
 use super::findings::Findings;
 use crate::chat::history::What;
-use crate::report::{CheckResult, Violation, count};
+use crate::report::{CountedCheck, Violation, count};
 
 /// What a server knows of the disk that it runs on.
 #[derive(Clone, Copy)]
@@ -15,10 +15,10 @@ struct Disk {
     barred: bool,
 }
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "voters");
     let evidence = context.evidence;
-    let mut lives = 0;
+    let (mut lives, mut comparisons) = (0, 0);
     let mut forgotten = false;
     for (place, server) in evidence.servers.iter().enumerate() {
         let name = &evidence.header.servers[place];
@@ -31,6 +31,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
                 What::Recovered(place) => {
                     let recovery = &server.recoveries[place as usize];
                     lives += 1;
+                    comparisons += u64::from(disk.is_some() && event.at_us < damaged_us);
                     if disk.is_some_and(|disk| disk.incarnation != recovery.incarnation)
                         && event.at_us < damaged_us
                     {
@@ -87,6 +88,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
                 forgotten = true;
                 continue;
             }
+            comparisons += 1;
             let problem = if is_another {
                 "with another disk than it had voted with: what it promised before is lost"
             } else if disk.barred {
@@ -135,7 +137,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
         0 => {}
         silent => text.push_str(&format!(", {silent} not voting")),
     }
-    findings.finish(text)
+    findings.finish(comparisons, text)
 }
 
 enum Vote {

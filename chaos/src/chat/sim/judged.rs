@@ -5,10 +5,9 @@ use paxosctl_node::planted;
 use super::{Plant, Setting, SimTarget};
 use crate::chat::history::{Builder, Evidence};
 use crate::chat::{Known, check};
-use crate::check::add;
 use crate::history::Line;
 use crate::plan::Plan;
-use crate::report::RunResult;
+use crate::report::{CountedResult, RunResult};
 use crate::run::{self, Progress, RunOutcome};
 use crate::under_test::{TargetError, World};
 
@@ -64,9 +63,15 @@ pub fn run(
 impl Simulated {
     /// Judges the run, the servers' disks included.
     pub fn judge(&self, plan: &Plan) -> RunResult {
-        let mut result = check::judge(&self.evidence, plan);
-        let disks = check::disks(&self.evidence, &self.target.disks());
-        add(&mut result, disks, &self.evidence.course, plan);
+        self.judge_counted(plan).into_result()
+    }
+
+    /// As [`Simulated::judge`], with the number of comparisons of each check.
+    pub fn judge_counted(&self, plan: &Plan) -> CountedResult {
+        let context = check::Context::new(&self.evidence, plan);
+        let mut result = check::judge_counted(&context, &mut |_, _| {});
+        let disks = check::counted_disks(&self.evidence, &self.target.disks());
+        result.add(disks, &self.evidence.course, plan);
         result
     }
 }

@@ -3,13 +3,13 @@
 use std::ops::Deref;
 
 use paxosctl_judge::OrderBy;
-use paxosctl_judge::operations::{self, End, Findings, History, NEVER, Operation};
+use paxosctl_judge::operations::{self, Checked, End, History, NEVER, Operation};
 
 use crate::check::{self, Asked, Gaps, Ground};
 use crate::described::evidence::Evidence;
 use crate::history::{Ending, Phase, Reach, State};
 use crate::plan::Plan;
-use crate::report::{CheckResult, OperationRow, Violation, plain};
+use crate::report::{CountedCheck, OperationRow, Violation, plain};
 use crate::system::Claim;
 use crate::workload::{Function, Outcome};
 
@@ -64,7 +64,9 @@ impl<'a> Context<'a> {
     }
 
     /// What a check of the operations found, with what the run and its plan add to that.
-    pub(super) fn result(&self, found: Findings) -> CheckResult {
+    pub(super) fn result(&self, checked: Checked) -> CountedCheck {
+        let comparisons = checked.comparisons();
+        let found = checked.into_findings();
         let mut findings = check::Findings::new(self, found.property);
         for violation in found.violations {
             findings.violate(|| self.shown(violation));
@@ -72,7 +74,7 @@ impl<'a> Context<'a> {
         findings.more = found.more;
         findings.undecided = found.undecided;
         match found.is_judged {
-            true => findings.finish(found.evidence),
+            true => findings.finish(comparisons, found.evidence),
             false => findings.not_judged(&found.evidence),
         }
     }

@@ -10,12 +10,12 @@ use paxosctl_judge::operations::Unchanged;
 use super::context::Context;
 use crate::check::Findings;
 use crate::history::Firing;
-use crate::report::{CheckResult, Outcome};
+use crate::report::{CountedCheck, Outcome};
 use crate::under_test::Change;
 use crate::workload::Model;
 
 /// What `found` says, unless it holds although nothing crossed a fault.
-pub(super) fn demand(context: &Context, found: CheckResult) -> CheckResult {
+pub(super) fn demand(context: &Context, mut found: CountedCheck) -> CountedCheck {
     if found.outcome != Outcome::Holds {
         return found;
     }
@@ -37,13 +37,11 @@ pub(super) fn demand(context: &Context, found: CheckResult) -> CheckResult {
             });
         }
     }
-    match findings.is_silent() {
-        true => found,
-        false => CheckResult {
-            property: found.property,
-            ..findings.finish(String::new())
-        },
+    if !findings.is_silent() {
+        let reasons = findings.finish(0, String::new()).into_check().evidence;
+        found.downgrade(Outcome::Inconclusive, reasons);
     }
+    found
 }
 
 /// Whether every fault must be crossed, and not only those that take something from most servers.

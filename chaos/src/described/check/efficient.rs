@@ -6,7 +6,7 @@ use paxosctl_judge::operations;
 use super::context::Context;
 use crate::check::Findings;
 use crate::check::ack_latency::{latency, limits};
-use crate::report::{CheckResult, Stable};
+use crate::report::{CountedCheck, Stable};
 
 const PROPERTIES: [&str; 4] = [
     "stable-latency-p50",
@@ -15,7 +15,7 @@ const PROPERTIES: [&str; 4] = [
     "stable-latency-max",
 ];
 
-pub(super) fn check(context: &Context) -> Vec<CheckResult> {
+pub(super) fn check(context: &Context) -> Vec<CountedCheck> {
     let wanted = context.plan.expect.stable_latency;
     let measure = || stable(context).map(|stable| stable.latency);
     let mut checks = limits(context, PROPERTIES, wanted, measure);
@@ -35,7 +35,7 @@ pub(super) fn stable(context: &Context) -> Option<Stable> {
     })
 }
 
-fn messages(context: &Context) -> Option<CheckResult> {
+fn messages(context: &Context) -> Option<CountedCheck> {
     let most = context.plan.expect.messages_per_op?;
     let mut findings = Findings::new(context, "messages-per-op");
     let operations = context.evidence.asked.operations.iter();
@@ -46,7 +46,7 @@ fn messages(context: &Context) -> Option<CheckResult> {
             0 => "nothing was asked".to_owned(),
             _ => "the run ended before messages were counted".to_owned(),
         });
-        return Some(findings.finish(String::new()));
+        return Some(findings.finish(0, String::new()));
     };
     let each = messages.between_servers as f64 / operations as f64;
     let sign = if each > most { ">" } else { "≤" };
@@ -57,5 +57,5 @@ fn messages(context: &Context) -> Option<CheckResult> {
             )
         });
     }
-    Some(findings.finish(format!("{each:.2} {sign} {most}")))
+    Some(findings.finish(1, format!("{each:.2} {sign} {most}")))
 }

@@ -1,8 +1,11 @@
 //! Judges the run of a system that is not the chat, from its history alone: one property a file.
 
+mod agreement;
+pub(crate) mod claimed;
 mod context;
 mod crossed;
 mod efficient;
+mod error_rate;
 mod met;
 mod rows;
 mod sees;
@@ -21,7 +24,7 @@ use crate::check::{
 };
 use crate::history::Ending;
 use crate::plan::{Plan, Say};
-use crate::report::{CheckResult, Outcome, RunResult, count, moment};
+use crate::report::{CountedCheck, CountedResult, Outcome, RunResult, count, moment};
 use crate::system::Claim;
 use crate::workload::{Model, Workload};
 
@@ -32,60 +35,104 @@ pub fn judge(evidence: &Evidence, plan: &Plan) -> RunResult {
 
 /// The same, where more is done with what was worked out.
 pub fn judge_context(context: &Context) -> RunResult {
+    judge_counted(context).into_result()
+}
+
+/// As [`judge_context`], with the number of comparisons of each check.
+pub(crate) fn judge_counted(context: &Context) -> CountedResult {
     let mut checks = workload(context);
     let processes = context.evidence.header.servers.len() + context.evidence.asked.clients.len();
     checks.push(nodes_alive::check(context, processes));
     // What demands progress is not judged in a run that somebody interrupted.
     if context.evidence.ending == Ending::Complete {
         checks.extend(progress(context));
+        withhold_empty_pass(context, &mut checks);
     }
-    let mut result = RunResult {
+    let mut result = CountedResult::from(RunResult {
         replicas: rows::servers(context),
         faults: check::fault_rows(context, context),
         traffic: rows::traffic(context),
         clients: rows::clients(context),
         errors: rows::errors(context),
-        checks,
         ..blank(context)
-    };
+    });
+    result.extend(checks);
     conclude(&mut result, &context.evidence.course, context.plan);
     result
 }
 
+/// Makes a run inconclusive that would pass although it tested next to nothing. Other runs are left alone: they have
+/// a better reason, and a plan that expects a violation must not lose its verdict.
+fn withhold_empty_pass(context: &Context, checks: &mut [CountedCheck]) {
+    if !would_pass(checks) {
+        return;
+    }
+    claimed::require(checks, context.seen.model, context.claim);
+    let traffic = checks.iter_mut().find(|check| check.property == "traffic");
+    if let Some((traffic, reason)) = traffic.zip(error_rate::excess(context)) {
+        traffic.downgrade(Outcome::Inconclusive, reason);
+    }
+}
+
+fn would_pass(checks: &[CountedCheck]) -> bool {
+    let mut outcomes = checks.iter().map(|check| check.outcome);
+    outcomes.all(|outcome| matches!(outcome, Outcome::Holds | Outcome::NotJudged))
+}
+
 /// Judges a history of which nothing is known but its operations, and what they mean.
 pub fn judge_operations(context: &Context, asked: &Workload) -> RunResult {
+    judge_operations_counted(context, asked).into_result()
+}
+
+/// As [`judge_operations`], with the number of comparisons of each check. A history in which no check made any is
+/// inconclusive.
+pub fn judge_operations_counted(context: &Context, asked: &Workload) -> CountedResult {
     let mut checks = match asked {
         Workload::Planned(_) => workload(context),
         Workload::Foreign(_) => operations(context, asked),
     };
     if context.seen.model == Model::Counter && context.seen.is_linearizable() {
         // Each read is judged by `stale`, so none need be the last (as in Jepsen's `counter` checker).
-        let open = |check: &&mut CheckResult| {
+        let open = |check: &&mut CountedCheck| {
             check.property == "lost" && check.outcome == Outcome::Inconclusive
         };
-        checks
-            .iter_mut()
-            .filter(open)
-            .for_each(|check| check.outcome = Outcome::NotJudged);
+        for check in checks.iter_mut().filter(open) {
+            check.downgrade(Outcome::NotJudged, check.evidence.clone());
+        }
     }
-    for violation in checks.iter_mut().flat_map(|check| &mut check.violations) {
-        // Which faults were active then, nobody knows.
-        violation.at_us = None;
+    if checks
+        .iter()
+        .all(|check| check.outcome == Outcome::NotJudged)
+    {
+        // The reason of the first check is as good as any other.
+        if let Some(first) = checks.first_mut() {
+            first.downgrade(Outcome::Inconclusive, first.evidence.clone());
+        }
+    } else if let (Workload::Planned(model), true) = (asked, would_pass(&checks)) {
+        claimed::require(&mut checks, *model, context.claim);
     }
-    let mut result = RunResult {
+    let mut result = CountedResult::from(RunResult {
         traffic: rows::traffic(context),
         clients: rows::clients(context),
         errors: rows::errors(context),
-        checks,
         windows: Vec::new(),
         ..blank(context)
-    };
+    });
+    result.extend(checks);
+    for violation in result
+        .checks
+        .iter_mut()
+        .flat_map(|check| &mut check.violations)
+    {
+        // Which faults were active then, nobody knows.
+        violation.at_us = None;
+    }
     conclude(&mut result, &context.evidence.course, context.plan);
     result
 }
 
 /// What the workload's model and the system's claim demand.
-fn workload(context: &Context) -> Vec<CheckResult> {
+fn workload(context: &Context) -> Vec<CountedCheck> {
     let model = context.seen.model;
     let mut checks = match model.has_transactions() {
         true => transactions::check(context),
@@ -105,21 +152,23 @@ fn workload(context: &Context) -> Vec<CheckResult> {
 }
 
 /// What the operations show by themselves.
-fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
-    let mut found = match context.claim {
-        Claim::Ordered(order) => operations::judge_sessions(&context.seen, order),
-        _ => operations::judge(&context.seen, workload),
+fn operations(context: &Context, workload: &Workload) -> Vec<CountedCheck> {
+    let found = match context.claim {
+        Claim::Ordered(order) => operations::check_sessions(&context.seen, order),
+        Claim::AtLeastOnce => operations::check_at_least_once(&context.seen, workload),
+        _ => operations::check(&context.seen, workload),
     };
-    if context.claim == Claim::AtLeastOnce {
-        found.retain(|found| found.property != "doubled");
-    }
-    found
-        .into_iter()
-        .map(|found| context.result(found))
-        .collect()
+    let checks = found.into_iter().map(|found| {
+        let mut check = context.result(found);
+        if check.property == "agreement" {
+            agreement::require_two_servers(context, &mut check);
+        }
+        check
+    });
+    checks.collect()
 }
 
-fn progress(context: &Context) -> Vec<CheckResult> {
+fn progress(context: &Context) -> Vec<CountedCheck> {
     let mut checks = vec![settled::check(context)];
     checks.extend(sees::check(context));
     checks.extend(acked(context));
@@ -137,7 +186,7 @@ fn progress(context: &Context) -> Vec<CheckResult> {
     checks
 }
 
-fn acked(context: &Context) -> Option<CheckResult> {
+fn acked(context: &Context) -> Option<CountedCheck> {
     let acked = context.asked().filter(|(_, asked)| asked.is_ok()).count();
     let share = (acked as u64, context.asked().count() as u64);
     acked_share::check(context, share, || {
@@ -148,7 +197,7 @@ fn acked(context: &Context) -> Option<CheckResult> {
 
 /// While a fault of the plan's choice lasts, nothing that is asked is acknowledged
 /// (`expect: no_ack_during`, P4).
-fn no_ack_during(context: &Context) -> Option<CheckResult> {
+fn no_ack_during(context: &Context) -> Option<CountedCheck> {
     let asked: Vec<u32> = context.asked().map(|(place, _)| place as u32).collect();
     let asked_us = asked
         .iter()

@@ -3,17 +3,17 @@
 use super::context::Context;
 use crate::check::Findings;
 use crate::plan::Say;
-use crate::report::{CheckResult, clip, count};
+use crate::report::{CountedCheck, clip, count};
 use crate::workload::Outcome;
 
-pub(crate) fn check(context: &Context) -> Option<CheckResult> {
+pub(crate) fn check(context: &Context) -> Option<CountedCheck> {
     let plan = context.plan;
     let demanded = |say: &Say| matches!(say, Say::Do { sees: Some(_), .. });
     if !plan.traffic.iter().any(|traffic| demanded(&traffic.what)) {
         return None;
     }
     let mut findings = Findings::new(context, "sees");
-    let mut demands = 0;
+    let (mut demands, mut comparisons) = (0, 0);
     for (number, traffic) in (0..).zip(&plan.traffic) {
         let Say::Do {
             client,
@@ -36,6 +36,7 @@ pub(crate) fn check(context: &Context) -> Option<CheckResult> {
             findings.undecided(format!("{} {line}", context.seen.told(read)));
             continue;
         }
+        comparisons += 1;
         if !context.evidence.asked.values.is(read.value, sees) {
             findings.violate(|| {
                 let wanted = clip(&sees.to_string(), 80);
@@ -47,5 +48,5 @@ pub(crate) fn check(context: &Context) -> Option<CheckResult> {
             });
         }
     }
-    Some(findings.finish(count(demands, "demand")))
+    Some(findings.finish(comparisons, count(demands, "demand")))
 }

@@ -4,16 +4,16 @@
 use super::context::Context;
 use crate::check::Findings;
 use crate::history::{Phase, State, micros};
-use crate::report::{CheckResult, Violation, count, time};
+use crate::report::{CountedCheck, Violation, count, time};
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(crate) fn check(context: &Context) -> CountedCheck {
     let mut findings = Findings::new(context, "settled");
     let evidence = context.evidence;
     let expect = &context.plan.expect;
     let limit_us = micros(expect.converged_within.unwrap_or(context.plan.settle));
     let Some(healed_us) = evidence.phase(Phase::Heal) else {
         findings.undecided("the run never came to healing".to_string());
-        return findings.finish(String::new());
+        return findings.finish(0, String::new());
     };
     let until_us = evidence.phase(Phase::Settle).unwrap_or(evidence.end_us);
     // A load that had to be stopped was served until then.
@@ -53,5 +53,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
         format!(" ready {} after healing", time(took_us))
     });
     let servers = count(evidence.header.servers.len() as u64, "server");
-    findings.finish(format!("{servers}{after}"))
+    // One comparison with the time limit, and one of each server's state.
+    let comparisons = 1 + evidence.header.servers.len() as u64;
+    findings.finish(comparisons, format!("{servers}{after}"))
 }

@@ -7,14 +7,14 @@ use serde_json::{Value as Json, json};
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::report::{CheckResult, Violation, count, moment, plain, sentences};
+use crate::report::{CountedCheck, Violation, count, moment, plain, sentences};
 use crate::system::Claim;
 use crate::workload::{Model, Outcome};
 
 /// What judging may take of the memory, in bytes.
 const MOST_BYTES: usize = 4 << 30;
 
-pub(crate) fn check(context: &Context) -> Vec<CheckResult> {
+pub(crate) fn check(context: &Context) -> Vec<CountedCheck> {
     let mut findings = Findings::new(context, "isolation");
     let model = match context.seen.model {
         Model::RwRegister => txn::Model::RwRegister,
@@ -30,7 +30,7 @@ pub(crate) fn check(context: &Context) -> Vec<CheckResult> {
         Err(error) => {
             // What a node made of a transaction is no transaction.
             findings.say(None, || format!("an answer is no transaction: {error}"));
-            return vec![findings.finish(String::new())];
+            return vec![findings.finish(0, String::new())];
         }
     };
     let expected = expected(context);
@@ -44,7 +44,10 @@ pub(crate) fn check(context: &Context) -> Vec<CheckResult> {
     }
     let transactions = count(judgement.transactions as u64, "transaction");
     let levels: Vec<&str> = expected.levels.iter().map(|level| level.name()).collect();
-    let isolation = findings.finish(format!("{transactions}, {}", levels.join(", ")));
+    let isolation = findings.finish(
+        history.comparisons(),
+        format!("{transactions}, {}", levels.join(", ")),
+    );
     [isolation]
         .into_iter()
         .chain(as_planned(context, &judgement))
@@ -79,7 +82,7 @@ fn unfit(context: &Context, findings: &mut Findings) {
 }
 
 /// Whether the anomalies are those that the plan is to show (`expect: anomalies`).
-fn as_planned(context: &Context, judgement: &Judgement) -> Option<CheckResult> {
+fn as_planned(context: &Context, judgement: &Judgement) -> Option<CountedCheck> {
     let wanted = &context.plan.expect.anomalies;
     if wanted.is_empty() {
         return None;
@@ -93,7 +96,7 @@ fn as_planned(context: &Context, judgement: &Judgement) -> Option<CheckResult> {
     for other in found.iter().filter(|name| !wanted.contains(name)) {
         findings.say(None, || format!("there is {other}, too"));
     }
-    Some(findings.finish(found.join(", ")))
+    Some(findings.finish((wanted.len() + found.len()) as u64, found.join(", ")))
 }
 
 fn expected(context: &Context) -> Expected {

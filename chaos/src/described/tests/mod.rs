@@ -1,6 +1,7 @@
 //! Made-up runs of systems that are not the chat, and what they are judged to be.
 
 mod checks;
+mod counts;
 mod crossed;
 mod export;
 mod faults;

@@ -3,9 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::check::add;
 use paxosctl_chaos::described::{self, check, import};
-use paxosctl_chaos::report::{self, CheckResult, Look, tables};
+use paxosctl_chaos::report::Look;
 use paxosctl_chaos::system::Claim;
 use paxosctl_chaos::workload::{Model, Workload};
 
@@ -85,16 +84,7 @@ pub fn check(request: &OperationsRequest, tells: Tells) -> Result<Exit, Failure>
     }
     let plan = import::plan(&request.file, &request.workload, request.claims);
     let context = check::Context::new(&evidence, &plan);
-    let mut result = check::judge_operations(&context, &request.workload);
-    let mut checks = result.checks.iter();
-    if checks.all(|check| check.outcome == report::Outcome::NotJudged) {
-        // Why there was nothing for the first is as good as any other reason.
-        let open = CheckResult {
-            outcome: report::Outcome::Inconclusive,
-            ..result.checks.remove(0)
-        };
-        add(&mut result, open, &evidence.course, &plan);
-    }
+    let result = check::judge_operations_counted(&context, &request.workload);
     let judged = Judged {
         timeline: Some(described::timeline(&context, &result)),
         result,
@@ -110,7 +100,7 @@ pub fn check(request: &OperationsRequest, tells: Tells) -> Result<Exit, Failure>
         request.reports.keep(&judged)?;
         reports::line(&request.file, outcome)?;
         if outcome != Exit::Success {
-            note(tables(&judged.result, SCREEN).trim());
+            note(judged.result.tables(SCREEN).trim());
         }
     }
     request.reports.finish()?;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use paxosctl_chaos::evidence;
 use paxosctl_chaos::history::Line;
 use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::{CheckResult, Verdict, plain};
+use paxosctl_chaos::report::{Verdict, plain};
 use paxosctl_chaos::run::{self as run_loop, RunOutcome, image_options, quoted};
 use paxosctl_chaos::system::Description;
 use paxosctl_chaos::workload::Model;
@@ -275,7 +275,7 @@ impl Crash<'_> {
             let words = [self.system, &disks].map(|path| quoted(&path.display().to_string()));
             format!("paxosctl up {} --on {}", words[0], words[1])
         };
-        let check: CheckResult = tried.check(again);
+        let check = tried.check(again);
         let text = serde_json::to_string_pretty(&check).expect("it is JSON");
         self.dir.save(&self.dir.cuts(), &text)
     }

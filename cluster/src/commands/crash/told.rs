@@ -1,6 +1,6 @@
 //! What came of power cuts, as a check of the run.
 
-use paxosctl_chaos::report::{CheckResult, Outcome, Violation, plain};
+use paxosctl_chaos::report::{CheckResult, CountedCheck, Outcome, Violation, plain};
 
 use super::super::words::count;
 use crate::crash::{Found, Tried};
@@ -15,7 +15,7 @@ const FEW: usize = 50;
 impl Tried {
     /// The check that the run gets: whether the system comes back from every disk. `again` is the command that starts
     /// it on the disk of this one of [`Tried::found`].
-    pub fn check(&self, again: impl Fn(usize) -> String) -> CheckResult {
+    pub fn check(&self, again: impl Fn(usize) -> String) -> CountedCheck {
         let found = self.found.iter().enumerate();
         let (whole, torn): (Vec<_>, Vec<_>) = found.partition(|(_, found)| !found.is_torn);
         let is_few = self.tried < FEW && (self.is_part || self.tried < self.disks);
@@ -37,7 +37,7 @@ impl Tried {
                 found.sentence()
             );
         }
-        CheckResult {
+        let check = CheckResult {
             property: POWER_CUTS.into(),
             outcome,
             evidence,
@@ -46,7 +46,9 @@ impl Tried {
                 .map(|(number, found)| found.violation(&again(number)))
                 .collect(),
             more_violations: 0,
-        }
+        };
+        // Each disk is compared once with what clients had been told.
+        CountedCheck::new(check, (self.tried + self.of_recoveries) as u64)
     }
 }
 

@@ -427,8 +427,8 @@ fn carry_out(request: &RunRequest, stay: Option<&Stay>) -> Result<Exit, Failure>
             };
             notes.push(about);
             results.push(match is_quiet || is_repeated {
-                true => judged.result.without_details(),
-                false => judged.result,
+                true => judged.result.into_result().without_details(),
+                false => judged.result.into_result(),
             });
             kept.and(reported)
         },

@@ -8,7 +8,7 @@ use std::path::Path;
 use nix::fcntl::posix_fallocate;
 use paxosctl_chaos::history::{Line, Writer};
 use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::{Verdict, json};
+use paxosctl_chaos::report::Verdict;
 
 use super::super::judge::Judged;
 use super::super::reporting::page;
@@ -162,7 +162,7 @@ pub(in crate::commands) fn finish(
     }
     judged.result.run_dir = Some(dir.path().display().to_string());
     for (path, text) in [
-        (dir.result(), json(&judged.result)),
+        (dir.result(), judged.result.json()),
         (dir.page(), page(&judged)),
     ] {
         let Err(error) = private::write(&path, text) else {

@@ -67,7 +67,7 @@ fn judged(plan: &Plan, seed: u64, saves: &Saves, interrupt: &Interrupt) -> Resul
         return saved(plan, seed, saves, interrupt);
     }
     let judged = match simulate(plan, seed, saves.setting(false), interrupt, &mut |_| {}) {
-        Ok(simulated) => simulated.judge(plan).into(),
+        Ok(simulated) => simulated.judge_counted(plan).into(),
         Err(error) => could_not_run(plan, seed, error),
     };
     let is_worth_it = judged.result.verdict != Verdict::Pass
