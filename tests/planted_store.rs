@@ -196,6 +196,7 @@ fn what_a_store_forgets_when_it_is_killed_is_lost() {
 cluster: {servers: 1}
 traffic: [{at: 0s, for: 1500ms, load: {clients: 4, rate: 200/s, keys: 2, mix: {read: 1, write: 1}}}]
 faults: [{at: 700ms, kill: s1, restart_after: 50ms}]
+settle: 2s
 ";
     let (outcomes, code) = outcomes("register", "", rest);
     assert_eq!(

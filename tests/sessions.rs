@@ -17,6 +17,7 @@ claims: read-your-writes
 cluster: {servers: 2}
 traffic: [{at: 0s, for: 6s, load: {clients: 4, rate: 60/s, mix: {add: 1, read: 1}}}]
 faults: [{when: {acked: 40}, kill: s1, restart_after: 100ms}]
+settle: 2s
 "#;
 
 #[apply(slow!)]

@@ -251,7 +251,7 @@ fn phase_words(phase: Phase) -> &'static str {
         Phase::Heal => "healing everything",
         Phase::Drain => "waiting for open messages",
         Phase::Settle => "waiting for the servers to come level",
-        Phase::Converged => "all servers are level",
+        Phase::Converged => "all servers are ready for the final reads",
         Phase::FinalReads => "reading everything once more",
     }
 }

@@ -81,6 +81,7 @@ impl Watch for Known {
             Op::Do { id, .. } => {
                 self.handed.insert(*id);
             }
+            Op::ReadLogs => self.read = false,
             _ => {}
         }
     }

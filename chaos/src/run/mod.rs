@@ -4,13 +4,15 @@
 //! and progress is *demanded*: open messages must be answered and the replicas must come level
 //! within the plan's `settle`. A load that still has more to say or to hear by then is stopped, and
 //! the replicas get that time anew, for none comes level while messages flow. Last, every replica's
-//! log is read. Nothing is judged here.
+//! log is read, repeatedly while replicas lag. No verdict is given here.
 //!
 //! The loop is the same for real processes and for the simulation, and takes its time from the
 //! target alone.
 
+mod convergence;
 mod events;
 mod faults;
+mod final_reads;
 mod observed;
 mod progress;
 mod traffic;
@@ -24,6 +26,7 @@ use crate::plan::Plan;
 use crate::report::RunResult;
 use crate::schedule;
 use crate::under_test::{Observation, Op, Target, TargetError, World};
+use convergence::Convergence;
 use events::Events;
 pub use faults::rules;
 use faults::{Faults, Firing};
@@ -48,9 +51,6 @@ pub const QUIET: Duration = Duration::from_millis(200);
 
 /// The longest time that loads may take to leave: they wait a while for what is open.
 const LEAVING: Duration = Duration::from_secs(10);
-
-/// The longest time that reading all logs may take.
-const FINAL_READS: Duration = Duration::from_secs(30);
 
 /// How a run ended. The history has been handed out in every case.
 #[derive(Debug, Clone)]
@@ -86,6 +86,8 @@ pub fn run(
         observed: Vec::new(),
         waiting: Vec::new(),
         faults: Faults::default(),
+        convergence: Convergence::of(plan),
+        round: Vec::new(),
         target,
         sink,
         progress,
@@ -158,6 +160,10 @@ struct Run<'a> {
     /// Faults that wait for an event, by their place in the plan.
     waiting: Vec<usize>,
     faults: Faults,
+    /// `None` if the final reads are never repeated.
+    convergence: Option<Convergence>,
+    /// Calls and answers of the current round of final reads, not yet in the history.
+    round: Vec<Line>,
     /// Without anything in it, and with room.
     observed: Vec<Observation>,
     target: &'a mut dyn Target,
@@ -223,7 +229,7 @@ impl Run<'_> {
         }
         self.settle(deadline)?;
         self.give_up_changes();
-        self.final_reads()
+        self.final_reads(deadline)
     }
 
     fn traffic_and_faults(&mut self) -> Result<(), Ended> {
@@ -371,16 +377,6 @@ impl Run<'_> {
                 .unwrap_or(deadline);
             self.wait(next.min(deadline))?;
         }
-    }
-
-    fn final_reads(&mut self) -> Result<(), Ended> {
-        let deadline = self.target.now() + FINAL_READS;
-        self.phase(Phase::FinalReads, deadline);
-        self.target.submit(Op::ReadLogs);
-        while !self.known.has_read_all() && self.target.now() < deadline {
-            self.wait(deadline)?;
-        }
-        Ok(())
     }
 
     /// Heals what can be healed and stops the loads, without asking whether to stop.

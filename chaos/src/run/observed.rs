@@ -43,8 +43,8 @@ impl Run<'_> {
                 self.members_changed(&server, changes);
             }
             Observation::Log { server, log } => self.known.log(server, log, self.sink),
-            Observation::Call(call) => (self.sink)(Line::Call(call)),
-            Observation::Return(answer) => (self.sink)(Line::Return(answer)),
+            Observation::Call(call) => self.write_operation(Line::Call(call)),
+            Observation::Return(answer) => self.write_operation(Line::Return(answer)),
             Observation::Leader { at_us, server } => (self.sink)(Line::Leader { at_us, server }),
             Observation::Readiness(readiness) => {
                 // That it was started, its fault's healing tells.

@@ -89,6 +89,11 @@ pub trait Target {
         false
     }
 
+    /// The longest time that a client's program has taken to become ready.
+    fn client_startup(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// What a change of the members that has begun waits for, if the target knows.
     fn awaits(&self) -> Option<String> {
         None

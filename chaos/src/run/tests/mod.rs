@@ -1,5 +1,6 @@
 mod events;
 mod faults;
+mod final_reads;
 mod members;
 mod words;
 

@@ -1,0 +1,204 @@
+//! Decides whether a round of final reads may only have come too early.
+//!
+//! A server that is ready may still lag. Unless the claim demands up-to-date reads, a round in which replicas differ or
+//! lack acknowledged writes proves nothing before `settle` is over. The round is examined by the checkers that judge
+//! the run, on a history of the writes and that round alone.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use paxosctl_judge::operations::{
+    self, Context, End, Findings, History, NEVER, NOBODY, Operation, Process, Verdict,
+};
+use paxosctl_judge::txn::Level;
+
+use crate::plan::Plan;
+use crate::schedule;
+use crate::system::Claim;
+use crate::workload::values::Datum;
+use crate::workload::{Call, Function, Model, Outcome, Return, Workload};
+
+/// Checks that a lagging replica can violate.
+const EXPLAINED_BY_LAG: [&str; 3] = ["lost", "agreement", "reordered"];
+/// Checks that no lag violates. A round that violates one is evidence, and is never discarded.
+const CONCLUSIVE: [&str; 4] = ["invented", "doubled", "total", "long-fork"];
+
+/// The writes of a run, and the current round of final reads.
+#[derive(Debug)]
+pub(super) struct Convergence {
+    model: Model,
+    claim: Claim,
+    /// The clients of the plan. Any other client does final reads.
+    clients: Vec<String>,
+    history: History,
+    /// Index in `history` of each unanswered operation, by id.
+    open: BTreeMap<u64, u32>,
+    /// Index in `history` of each process, by number.
+    processes: BTreeMap<u64, u32>,
+    /// When the current round began; [`NEVER`] before the first.
+    round_us: u64,
+    /// Index in `history` of each read of the current round.
+    round: Vec<u32>,
+}
+
+/// What a round shows that lag can explain.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Lag {
+    /// The violated checks.
+    pub checks: Vec<&'static str>,
+    /// Digest of the values read. It stays the same while no replica makes progress.
+    pub digest: u64,
+}
+
+impl Convergence {
+    /// `None` if the first round always counts: a stale read violates the claim, or the system has its own way to settle.
+    pub fn of(plan: &Plan) -> Option<Convergence> {
+        let claim = Claim::of(plan);
+        let is_real_time = match claim {
+            Claim::Linearizable => true,
+            Claim::Isolation(level) => {
+                Level::named("strong-read-uncommitted").is_some_and(|least| level.includes(least))
+            }
+            _ => false,
+        };
+        let is_described = plan.system.description().is_some() && plan.system.maelstrom().is_none();
+        let is_read = !matches!(plan.workload, Model::Mutex | Model::UniqueIds);
+        (is_described && is_read && !is_real_time).then(|| Convergence {
+            model: plan.workload,
+            claim,
+            clients: schedule::clients(plan),
+            history: History {
+                clients: vec![String::new()],
+                servers: plan.servers(),
+                ..History::default()
+            },
+            open: BTreeMap::new(),
+            processes: BTreeMap::new(),
+            round_us: NEVER,
+            round: Vec::new(),
+        })
+    }
+
+    /// Begins a round, and discards the reads of the previous round.
+    pub fn begin_round(&mut self, at_us: u64) {
+        self.round_us = at_us;
+        for index in self.round.drain(..) {
+            self.history.operations[index as usize].outcome = Outcome::Fail;
+        }
+    }
+
+    /// Records a call. Returns whether it is a read that a later round supersedes; a dequeue is not, as it changes the queue.
+    pub fn called(&mut self, call: &Call) -> bool {
+        let is_read = call.operation.only_reads();
+        if is_read && (self.round_us == NEVER || self.clients.contains(&call.client)) {
+            return false;
+        }
+        let history = &mut self.history;
+        let process = *self.processes.entry(call.process).or_insert_with(|| {
+            history.processes.push(Process {
+                client: 0,
+                number: call.process,
+            });
+            history.processes.len() as u32 - 1
+        });
+        let [key, value] = [&call.operation.key, &call.operation.value]
+            .map(|json| (json.as_ref()).map_or(Datum::NOTHING, |json| history.values.keep(json)));
+        let index = history.operations.len() as u32;
+        history.operations.push(Operation {
+            called_us: call.at_us,
+            returned_us: NEVER,
+            key,
+            value,
+            error: Datum::NOTHING,
+            process,
+            server: NOBODY,
+            function: call.operation.function,
+            outcome: Outcome::Unknown,
+        });
+        self.open.insert(call.id, index);
+        self.round.extend(is_read.then_some(index));
+        is_read
+    }
+
+    /// Records an answer. Returns whether it belongs to a read that a later round supersedes.
+    pub fn returned(&mut self, answer: &Return) -> bool {
+        let Some(index) = self.open.remove(&answer.id) else {
+            return false;
+        };
+        let is_of_round = self.round.binary_search(&index).is_ok();
+        let history = &mut self.history;
+        let mut servers = history.servers.iter();
+        let server = servers.position(|name| Some(name) == answer.server.as_ref());
+        let operation = &mut history.operations[index as usize];
+        operation.server = server.map_or(NOBODY, |server| server as u16);
+        let is_dequeue = operation.function == Function::Dequeue;
+        let outcome = match answer.outcome {
+            // The element must be delivered again, so it is waited for.
+            Outcome::Unknown if is_dequeue && self.claim == Claim::AtLeastOnce => Outcome::Fail,
+            outcome => outcome,
+        };
+        // What a writing transaction read does not matter here, and may be large.
+        let value = match &answer.value {
+            _ if !is_of_round && !is_dequeue => operation.value,
+            Some(value) => history.values.keep(value),
+            None => Datum::NOTHING,
+        };
+        history.answer(index, answer.at_us, outcome, value, Datum::NOTHING);
+        is_of_round
+    }
+
+    /// What the current round shows that a later round may not show any more.
+    pub fn lag(&self) -> Option<Lag> {
+        let servers = self.history.servers.len();
+        let end = End {
+            last_reads_us: self.round_us,
+            is_complete: true,
+            servers,
+            running: servers,
+        };
+        let context = Context::new(&self.history, self.model, false, end);
+        let mut checks = violated(operations::judge(&context, &Workload::Planned(self.model)));
+        // Session claims do not order writes by time. Their checkers cost more, so they come second.
+        if let Claim::Ordered(order) = self.claim
+            && !checks.is_empty()
+        {
+            checks = violated(operations::judge_sessions(&context, order));
+        }
+        // No round of a queue is discarded.
+        if self.model != Model::Queue && checks.iter().any(|check| CONCLUSIVE.contains(check)) {
+            return None;
+        }
+        checks.retain(|check| EXPLAINED_BY_LAG.contains(check));
+        (!checks.is_empty()).then(|| Lag {
+            checks,
+            digest: self.digest(),
+        })
+    }
+
+    /// Sums hashes, so that the order of answers and of a set's elements does not matter.
+    fn digest(&self) -> u64 {
+        let operations = &self.history.operations;
+        let reads = self.round.iter().map(|&index| &operations[index as usize]);
+        let dequeues = operations.iter();
+        let dequeues = dequeues.filter(|one| one.function == Function::Dequeue);
+        let mut digest = 0_u64;
+        for read in reads.chain(dequeues) {
+            if !read.is_ok() || read.value.is_nothing() {
+                continue;
+            }
+            let elements = self.history.values.list(read.value);
+            for element in elements.unwrap_or(std::slice::from_ref(&read.value)) {
+                let mut hasher = DefaultHasher::new();
+                (read.key, element).hash(&mut hasher);
+                digest = digest.wrapping_add(hasher.finish());
+            }
+        }
+        digest
+    }
+}
+
+fn violated(found: Vec<Findings>) -> Vec<&'static str> {
+    let found = found.into_iter();
+    let violated = found.filter(|found| found.verdict() == Verdict::Violated);
+    violated.map(|found| found.property).collect()
+}

@@ -1,0 +1,110 @@
+//! The final reads, repeated in rounds while replicas lag.
+//!
+//! Only the last round reaches the history: earlier rounds are readiness probes, not evidence.
+
+use std::time::Duration;
+
+use super::{Ended, Progress, Run};
+use crate::history::{Line, Phase, micros};
+use crate::under_test::Op;
+
+/// Time limit of one round, not counting the startup of clients.
+const ROUND_LIMIT: Duration = Duration::from_secs(30);
+
+/// Bounds of the pause between two rounds, which grows with the time already waited.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(100);
+const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+
+/// A violation that the plan expects is accepted once the reads have not changed for this long.
+const EXPECTED_STABLE_FOR: Duration = Duration::from_secs(2);
+
+impl Run<'_> {
+    /// Reads everything. `settled_by` is when the plan's `settle` is over.
+    pub(super) fn final_reads(&mut self, settled_by: Duration) -> Result<(), Ended> {
+        self.phase(Phase::FinalReads, self.target.now() + ROUND_LIMIT);
+        let settle = self.plan.settle;
+        let limit = self.plan.expect.converged_within.unwrap_or(settle);
+        let done = self.read_until_level(settled_by - settle.saturating_sub(limit));
+        self.convergence = None;
+        for line in std::mem::take(&mut self.round) {
+            (self.sink)(line);
+        }
+        done
+    }
+
+    /// The round that shows a lag is the last only if it began at the deadline or later.
+    fn read_until_level(&mut self, deadline: Duration) -> Result<(), Ended> {
+        let first = self.target.now();
+        // The digest of the last round, and when the first round with that digest began.
+        let mut stable: Option<(u64, Duration)> = None;
+        loop {
+            let begun = self.target.now();
+            if !self.read_round(begun)? || begun >= deadline {
+                return Ok(());
+            }
+            let Some(lag) = self.convergence.as_ref().and_then(|seen| seen.lag()) else {
+                return Ok(());
+            };
+            let now = self.target.now();
+            let since = match stable {
+                Some((digest, since)) if digest == lag.digest => since,
+                Some(_) => begun,
+                None => {
+                    let line = format!(
+                        "replicas differ or lack acknowledged writes: reading again, until {:.1}s at most",
+                        deadline.as_secs_f64()
+                    );
+                    (self.progress)(Progress::Logged {
+                        at: now,
+                        line: &line,
+                    });
+                    begun
+                }
+            };
+            stable = Some((lag.digest, since));
+            let expected = &self.plan.expect.violated;
+            let is_expected = |check: &&str| expected.iter().any(|name| name == check);
+            if lag.checks.iter().all(is_expected) && begun >= since + EXPECTED_STABLE_FOR {
+                return Ok(());
+            }
+            let pause = ((now - first) / 4).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+            let next = deadline.min(now + pause);
+            while self.target.now() < next {
+                self.wait(next)?;
+            }
+        }
+    }
+
+    /// Returns whether the round came to its end in time.
+    fn read_round(&mut self, begun: Duration) -> Result<bool, Ended> {
+        self.round.clear();
+        if let Some(convergence) = &mut self.convergence {
+            convergence.begin_round(micros(begun));
+        }
+        self.known.submitted(&Op::ReadLogs);
+        self.target.submit(Op::ReadLogs);
+        // A new client is started for each server, and again for a server that is silent.
+        let startups = 2 * u32::from(self.plan.cluster.servers);
+        while !self.known.has_read_all() {
+            let limit = begun + ROUND_LIMIT + self.target.client_startup() * startups;
+            if self.target.now() >= limit {
+                return Ok(false);
+            }
+            self.wait(limit)?;
+        }
+        Ok(true)
+    }
+
+    /// Writes a call or an answer to the history, or holds it back until its round is known to be the last.
+    pub(super) fn write_operation(&mut self, line: Line) {
+        let is_of_round = match (&mut self.convergence, &line) {
+            (Some(convergence), Line::Call(call)) => convergence.called(call),
+            (Some(convergence), Line::Return(answer)) => convergence.returned(answer),
+            _ => false,
+        };
+        match is_of_round {
+            true => self.round.push(line),
+            false => (self.sink)(line),
+        }
+    }
+}
