@@ -57,6 +57,9 @@ pub struct Client {
     is_parted: bool,
     silent_ends: u32,
     again_at: Duration,
+    /// When it was started, and when its first process was ready, on the monotonic clock.
+    pub started: Duration,
+    pub ready: Option<Duration>,
     /// What its processes write to their standard error.
     words: Arc<Words>,
 }
@@ -109,6 +112,8 @@ impl Client {
             is_parted: name != READER && map.parts_sessions(),
             silent_ends: 0,
             again_at: Duration::ZERO,
+            started: monotonic(),
+            ready: None,
             words,
         };
         client.speak(map)?;
@@ -291,6 +296,7 @@ impl Client {
             for said in said.drain(..) {
                 if let Said::Ready { .. } | Said::Answer(_) = said {
                     self.silent_ends = 0;
+                    self.ready.get_or_insert(now);
                 }
                 returned.extend(speaker.heard(said, map, &self.words));
             }

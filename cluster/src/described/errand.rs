@@ -120,6 +120,12 @@ impl Errand {
         text.lines().map(|line| message(line.trim())).collect()
     }
 
+    /// The end of what it has printed so far.
+    pub fn output(&self) -> Vec<String> {
+        let text = String::from_utf8_lossy(&self.printed);
+        text.lines().map(str::to_owned).collect()
+    }
+
     fn read(&mut self) {
         let mut chunk = [0; CHUNK_BYTES];
         let until = monotonic() + READ_FOR;

@@ -93,6 +93,8 @@ pub struct Described {
     told_leader: Option<String>,
     reads: Reads,
     reading: Reading,
+    /// The longest time that a client has taken to become ready.
+    client_startup: Duration,
     inbox: Vec<Observation>,
     /// When the run began, on the monotonic clock.
     ready: Option<Duration>,
@@ -174,6 +176,9 @@ impl Described {
         for worker in &mut self.clients {
             let before = self.inbox.len();
             worker.pump(since, &self.map, &mut self.numbers, &mut self.inbox);
+            if let Some(ready) = worker.client.ready {
+                self.client_startup = self.client_startup.max(ready - worker.client.started);
+            }
             for observation in &self.inbox[before..] {
                 if let Observation::Call(call) = observation {
                     self.reads.called(&call.operation);
@@ -355,6 +360,10 @@ impl Target for Described {
         let server = self.server(server);
         let printed = server.and_then(|server| server.printed(text));
         printed.is_some_and(|at| at > since)
+    }
+
+    fn client_startup(&self) -> Duration {
+        self.client_startup
     }
 
     fn ahead(&mut self) -> Option<String> {

@@ -15,6 +15,7 @@ use crate::clock::monotonic;
 /// Servers on their way up.
 #[derive(Debug)]
 pub struct Starting {
+    /// When `within` began to count. It starts anew while any node runs `prepare`: others may need that node to be ready.
     begun: Duration,
     /// Whether each of them serves, from when its programs were started.
     pub asking: Vec<Option<Asking>>,
@@ -31,21 +32,31 @@ impl Described {
     }
 
     pub(super) fn start_servers(&mut self, telling: &mut Telling) -> Result<(), StartError> {
+        let begun = monotonic();
         let mut starting = Starting {
-            begun: monotonic(),
+            begun,
             asking: self.servers.iter().map(|_| None).collect(),
             ready: vec![false; self.servers.len()],
         };
         loop {
             self.check_interrupt()?;
             self.check_alive()?;
+            if self.nodes().any(|node| node.preparing().is_some()) {
+                starting.begun = monotonic();
+            }
             self.start_more(&mut starting)?;
             if self.start_services(&starting)? && !starting.ready.contains(&false) {
                 return Ok(());
             }
             telling.look(|| self.late(&starting));
-            std::thread::sleep(pause(monotonic() - starting.begun));
+            std::thread::sleep(pause(monotonic() - begun));
         }
+    }
+
+    /// The servers and the services beside them.
+    pub(super) fn nodes(&self) -> impl Iterator<Item = &Server> {
+        let services = self.beside.iter().map(|service| &service.server);
+        self.servers.iter().chain(services)
     }
 
     /// Whether all that a node waits for are far enough. One that the plan does not have is not waited for.

@@ -12,6 +12,7 @@ use super::Described;
 use super::client::Returned;
 use super::load::Source;
 use super::places::READER;
+use super::start::CLIENTS_WITHIN;
 use super::worker::Worker;
 use crate::clock::monotonic;
 use crate::output::note;
@@ -97,7 +98,10 @@ impl Described {
             left: self.reads.all(),
             silences: 0,
         });
-        self.reading.next = turns.collect();
+        self.reading = Reading {
+            next: turns.collect(),
+            ..Reading::default()
+        };
         self.read_next();
     }
 
@@ -130,6 +134,11 @@ impl Described {
             return;
         };
         let patience = PATIENCE[turn.silences.min(PATIENCE.len() - 1)];
+        // A client may not be ready because its server hangs, so the other servers go before a long wait.
+        let startup = match turn.silences {
+            0 => patience + 2 * self.client_startup,
+            _ => CLIENTS_WITHIN,
+        };
         let is_reader = |worker: &Worker| matches!(worker.source, Source::Reading(_));
         let Some(place) = self.clients.iter().position(is_reader) else {
             return;
@@ -139,7 +148,11 @@ impl Described {
             return;
         };
         let is_whole = left.waiting.is_empty() && worker.client.is_idle();
-        let is_silent = monotonic() > left.heard + patience || worker.client.gave_up();
+        let deadline = match worker.client.ready {
+            Some(ready) => ready.max(left.heard) + patience,
+            None => worker.client.started + startup,
+        };
+        let is_silent = monotonic() > deadline || worker.client.gave_up();
         if !is_whole && !is_silent {
             return;
         }

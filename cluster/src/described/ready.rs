@@ -20,8 +20,10 @@ const ASKED_WITHIN: Duration = Duration::from_secs(10);
 const ANSWERED_WITHIN: Duration = Duration::from_millis(500);
 /// How long such a connection may take to be made: everything else waits for it.
 const CONNECTED_WITHIN: Duration = Duration::from_millis(50);
-/// What a server does while it is asked takes at most a fifth of the time.
+/// The pause after a failed probe is this multiple of the probe's duration, to limit the load on a starting server.
 const PAUSES: u32 = 4;
+/// Upper bound of that pause: a probe that hung for seconds must not delay the next probe for longer still.
+const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 /// A server that listens only at other ports than expected for so long was probably told to.
 const ELSEWHERE_FOR: Duration = Duration::from_secs(3);
 /// As much of an answer is looked at, in bytes.
@@ -101,8 +103,8 @@ impl Asking {
                 Err(why) => {
                     self.last = why;
                     let now = monotonic();
-                    let soon = pause(now - self.begun.unwrap_or(now));
-                    self.again_at = now + soon.max((now - self.asked) * PAUSES);
+                    let waited = now - self.begun.unwrap_or(now);
+                    self.again_at = now + retry_pause(waited, now - self.asked);
                     return false;
                 }
             }
@@ -209,6 +211,11 @@ impl Download {
     }
 }
 
+/// The pause after a failed probe that `took` this long, when the server has been probed for `waited`.
+fn retry_pause(waited: Duration, took: Duration) -> Duration {
+    pause(waited).max(took * PAUSES).min(LONGEST_PAUSE)
+}
+
 /// Begins a request.
 fn get(http: &Http, server: &mut Server, map: &Map) -> Result<io::Result<Download>, String> {
     let to = address(server, map, http.port)?;
@@ -255,6 +262,13 @@ fn ports(word: &str) -> Vec<u16> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_probe_that_hung_is_repeated_soon() {
+        let after = |ms| retry_pause(Duration::from_secs(9), Duration::from_millis(ms));
+        assert_eq!(after(50), Duration::from_millis(200));
+        assert_eq!(after(4000), Duration::from_millis(500));
+    }
 
     #[test]
     fn a_question_to_all_servers_tells_at_which_ports_one_serves() {

@@ -26,7 +26,7 @@ use super::status::ProcessStatus;
 use crate::clock::monotonic;
 use crate::private;
 
-/// How long what prepares a server may take.
+/// Time limit of each `prepare` command, unless `within` is longer.
 const PREPARED_WITHIN: Duration = Duration::from_secs(120);
 
 /// A server, up or not.
@@ -149,8 +149,14 @@ impl Server {
         let Some(command) = self.recipe.prepare.get(self.prepared).cloned() else {
             return Ok(true);
         };
-        self.preparing = Some(self.errand(&command, map, PREPARED_WITHIN)?);
+        let within = PREPARED_WITHIN.max(self.recipe.ready_within);
+        self.preparing = Some(self.errand(&command, map, within)?);
         Ok(false)
+    }
+
+    /// The `prepare` command that is running.
+    pub fn preparing(&self) -> Option<&Errand> {
+        self.preparing.as_ref()
     }
 
     /// Its directory was emptied: it is prepared again before it starts.

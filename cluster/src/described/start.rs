@@ -28,7 +28,7 @@ use crate::interrupt::Interrupt;
 use crate::processes::Processes;
 
 /// How long clients may take to be ready.
-const CLIENTS_WITHIN: Duration = Duration::from_secs(30);
+pub(super) const CLIENTS_WITHIN: Duration = Duration::from_secs(30);
 /// How long the first leader may take to be known once all servers are ready.
 const LEADER_WITHIN: Duration = Duration::from_secs(30);
 /// When people are first told what a start waits for.
@@ -221,6 +221,7 @@ impl Described {
             told_leader: None,
             reads: Reads::new(plan.workload),
             reading: Reading::default(),
+            client_startup: Duration::ZERO,
             inbox: Vec::new(),
             ready: None,
             generation: 0,

@@ -6,6 +6,7 @@ use paxosctl_node::text::message;
 
 use super::look::{self, Listens};
 use super::order::Starting;
+use super::start::LAST_LINES;
 use super::{Described, monotonic};
 
 /// Something that is not ready yet.
@@ -81,7 +82,14 @@ impl Described {
                 ..Late::new(&service.server.name, service.lacks()?)
             })
         });
-        servers.chain(services).collect()
+        let preparing = self.nodes().filter_map(|node| {
+            let output = node.preparing()?.output();
+            Some(Late {
+                last_lines: output[output.len().saturating_sub(LAST_LINES)..].to_vec(),
+                ..Late::new(&node.name, "`prepare` is running")
+            })
+        });
+        preparing.chain(servers).chain(services).collect()
     }
 
     fn late_server(&self, place: usize, why: &str) -> Late {
