@@ -12,5 +12,5 @@ for line in sys.stdin:
     if asked["f"] == "add":
         database.execute("insert into elements values (?)", [asked["value"]])
     else:
-        answer["value"] = [value for (value,) in database.execute("select value from elements")]
+        answer["value"] = [value for (value,) in database.execute("select distinct value from elements")]
     print(json.dumps(answer), flush=True)

@@ -1,7 +1,7 @@
 //! The languages of clients that paxosctl speaks itself, as `paxosctl speak NAME`.
 
 use super::Command;
-use crate::workload::Function;
+use crate::workload::{Function, Model};
 
 /// A language, and what a description can say of how it is spoken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,6 +95,25 @@ impl Speaker {
                 Speaker::find(name)
             }
             _ => None,
+        }
+    }
+
+    /// Whether this client implements the operations of a workload.
+    pub fn supports(&self, workload: Model) -> bool {
+        use Model::*;
+        match self.name {
+            "etcd" | "redis" => !matches!(workload, ListAppend | RwRegister),
+            "nats" => matches!(workload, Register | Set | Log | Queue | UniqueIds),
+            "mariadb" => matches!(
+                workload,
+                Register | RwRegister | ListAppend | Bank | LongFork
+            ),
+            "zookeeper" => !matches!(workload, ListAppend | RwRegister | Bank | LongFork),
+            "rabbitmq" => workload == Queue,
+            // A store behind `paxosctl serve` is not told which client asks, so a lock has no holder.
+            "lines" => workload != Mutex,
+            "http" => matches!(workload, Register | Set | Log | Queue | Counter),
+            _ => true,
         }
     }
 

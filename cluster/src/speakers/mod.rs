@@ -99,7 +99,10 @@ pub fn speak(typed: SpeakTyped) -> Result<Exit, Failure> {
         SpeakTyped::Zookeeper { speak, lock } => {
             with(zookeeper::ZooKeeper::new(speak.model, lock.ttl), speak)
         }
-        SpeakTyped::Rabbitmq(typed) => with(rabbitmq::RabbitMq, typed),
+        SpeakTyped::Rabbitmq(typed) => {
+            let servers = typed.addresses.len();
+            with(rabbitmq::RabbitMq { servers }, typed)
+        }
         SpeakTyped::Chat(typed) => with(chat::Chat, typed),
         SpeakTyped::Lines(typed) => {
             if typed.who_leads || typed.position {
@@ -172,4 +175,37 @@ fn found(addresses: &[String], port: u16) -> Result<Vec<Address>, Failure> {
     let addresses = addresses.iter();
     let found = addresses.map(|address| Address::find(address, port));
     found.collect::<Result<_, _>>().map_err(Failure::Usage)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::ValueEnum;
+    use paxosctl_chaos::system::SPEAKERS;
+    use paxosctl_chaos::workload;
+
+    use super::operation::Model;
+    use super::*;
+
+    #[test]
+    fn plans_are_validated_against_the_workloads_that_clients_implement() {
+        for speaker in SPEAKERS {
+            let has = match speaker.name {
+                "etcd" => etcd::Etcd::has,
+                "redis" => redis::Redis::has,
+                "nats" => nats::Nats::has,
+                "postgres" => postgres::Postgres::has,
+                "mariadb" => mariadb::MariaDb::has,
+                "zookeeper" => zookeeper::ZooKeeper::has,
+                "rabbitmq" => rabbitmq::RabbitMq::has,
+                "lines" => store::Store::has,
+                "http" => http::Api::has,
+                other => panic!("add {other} here"),
+            };
+            for workload in workload::Model::described() {
+                let (name, word) = (speaker.name, workload.word());
+                let model = Model::from_str(word, false).expect(word);
+                assert_eq!(speaker.supports(workload), has(model), "{name}: {word}");
+            }
+        }
+    }
 }

@@ -3,7 +3,8 @@
 //! | model | in JetStream |
 //! |---|---|
 //! | register | a key of the bucket `paxosctl`: `nats kv get paxosctl x` |
-//! | set, log | messages of one subject, all read back in their order |
+//! | log | messages of one subject, all read back in their order |
+//! | set | the same, each with a header that identifies its `add` |
 //! | queue | a stream that forgets what was acknowledged |
 //! | unique-ids | the number that a stream gives a message |
 
@@ -37,6 +38,8 @@ const FEW: u64 = 1000;
 const ANSWERED_WITHIN: Duration = Duration::from_secs(1);
 /// When a message that was taken but not acknowledged is given to somebody else, in nanoseconds.
 const GIVEN_BACK: u64 = 5_000_000_000;
+/// The header that tells two `add`s of one element from one `add` that the stream duplicated.
+const ADD_ID: &str = "Paxosctl-Add";
 const NO_LEADER: &str = "the stream has no leader";
 /// JetStream's own numbers of errors.
 const NO_MESSAGE: u64 = 10037;
@@ -50,6 +53,7 @@ pub struct Nats {
     /// Differs from every other speaker's.
     client: u64,
     connections: Cell<u64>,
+    adds: Cell<u64>,
     /// The stream is known to exist.
     made: Cell<bool>,
     /// Queues that can be taken from.
@@ -105,9 +109,12 @@ struct Stored {
     subject: String,
     seq: u64,
     data: String,
-    /// Only what removes a key has them.
+    /// Only the removal of a key and the element of a set have headers.
     hdrs: String,
 }
+
+/// The value and the headers of a message.
+type Entry = (Value, Bytes);
 
 impl Nats {
     /// `client` must differ from every other client's.
@@ -125,6 +132,7 @@ impl Nats {
             login: login(USER).map(|user| (user, login(PASSWORD).unwrap_or_default())),
             client,
             connections: Cell::new(0),
+            adds: Cell::new(0),
             made: Cell::new(false),
             consumers: RefCell::default(),
         }
@@ -197,7 +205,7 @@ impl Nats {
     }
 
     /// Everything that was published under a subject, in its order.
-    async fn entries(&self, client: &mut Client, subject: &str) -> Result<Vec<Value>, Trouble> {
+    async fn entries(&self, client: &mut Client, subject: &str) -> Result<Vec<Entry>, Trouble> {
         let state = self.info(client, subject).await?.state;
         match state.subjects.get(subject) {
             None => Ok(Vec::new()),
@@ -214,7 +222,7 @@ impl Nats {
         client: &mut Client,
         subject: &str,
         places: std::ops::RangeInclusive<u64>,
-    ) -> Result<Vec<Value>, Trouble> {
+    ) -> Result<Vec<Entry>, Trouble> {
         let get = format!("$JS.API.STREAM.MSG.GET.{}", self.stream());
         let mut out = Vec::new();
         let mut asked = BTreeMap::new();
@@ -238,7 +246,9 @@ impl Nats {
         }
         let entries = asked.into_values().flatten();
         let entries = entries.filter(|entry| entry.subject == subject);
-        entries.map(|entry| data(&entry)).collect()
+        entries
+            .map(|entry| Ok((data(&entry)?, entry.hdrs.into())))
+            .collect()
     }
 
     async fn many(
@@ -246,7 +256,7 @@ impl Nats {
         client: &mut Client,
         subject: &str,
         count: u64,
-    ) -> Result<Vec<Value>, Trouble> {
+    ) -> Result<Vec<Entry>, Trouble> {
         let stream = self.stream();
         let mut out = Vec::new();
         let consumer = json!({ "stream_name": stream, "config": {
@@ -262,7 +272,7 @@ impl Nats {
             let message = client.message().await?;
             match message.to {
                 Some(_) => drop(told(&message.payload)?),
-                None => entries.push(read_back(&message.payload)),
+                None => entries.push((read_back(&message.payload), message.headers)),
             }
         }
         client.end_deliveries().await?;
@@ -287,6 +297,7 @@ impl Nats {
         client.send(&out).await?;
         let message = client.message().await?;
         if message.status.is_none() {
+            client.is_fetching = false;
             client.ask(&message.reply, "", b"+ACK").await?;
             return Ok(Some(read_back(&message.payload)));
         }
@@ -342,6 +353,7 @@ impl Protocol for Nats {
     ) -> Result<Option<Value>, Trouble> {
         let key = token(&stored(&operation.key));
         let subject = self.subject(&key);
+        client.is_fetching = operation.action == Action::Dequeue;
         match &operation.action {
             Action::Read => match self.get(client, &subject).await? {
                 Some(found) => value(&found),
@@ -355,12 +367,23 @@ impl Protocol for Nats {
                     false => Err(Trouble::Unmet("the value is another one".into())),
                 }
             }
-            Action::Add(value) | Action::Append(value) | Action::Enqueue(value) => {
+            Action::Add(value) => {
+                let number = self.adds.replace(self.adds.get() + 1);
+                let header = format!("{ADD_ID}: {:x}.{number}\r\n", self.client);
+                told(
+                    &client
+                        .ask(&subject, &header, stored(value).as_bytes())
+                        .await?,
+                )
+                .map(|_| None)
+            }
+            Action::Append(value) | Action::Enqueue(value) => {
                 publish(client, &subject, None, Some(value)).await
             }
-            Action::Elements | Action::Entries => {
+            Action::Elements => Ok(Some(elements(self.entries(client, &subject).await?))),
+            Action::Entries => {
                 let entries = self.entries(client, &subject).await?;
-                Ok(Some(entries.into()))
+                Ok(Some(entries.into_iter().map(|(value, _)| value).collect()))
             }
             Action::Dequeue => self.take(client, &key).await,
             Action::Generate => Ok(Some(
@@ -368,6 +391,11 @@ impl Protocol for Nats {
             )),
             _ => Err(Trouble::not_offered()),
         }
+    }
+
+    /// A message that was fetched and not acknowledged is delivered again.
+    fn may_take_effect(&self, client: &Client) -> bool {
+        !client.is_fetching
     }
 
     async fn view(&self, client: &mut Client, _: &Address) -> Result<View, Trouble> {
@@ -465,6 +493,16 @@ async fn publish(
     }
     let value = value.map(stored).unwrap_or_default();
     told(&client.ask(subject, &headers, value.as_bytes()).await?).map(|_| None)
+}
+
+/// The elements of a set. Repeated `add`s of an element count once; a message that the stream duplicated is kept twice.
+fn elements(entries: Vec<Entry>) -> Value {
+    let (mut values, mut messages) = (BTreeSet::new(), BTreeSet::new());
+    let kept = entries.into_iter().filter(|(value, headers)| {
+        let is_duplicate = !messages.insert((stored(value), headers.clone()));
+        values.insert(stored(value)) || is_duplicate
+    });
+    kept.map(|(value, _)| value).collect()
 }
 
 /// What a key of a bucket holds.

@@ -20,6 +20,8 @@ pub struct Client {
     asked: u64,
     /// The subject that is listened to.
     listens: Option<String>,
+    /// Whether the current operation is a dequeue that has not sent its acknowledgement.
+    pub is_fetching: bool,
 }
 
 /// What a server says of itself.
@@ -40,6 +42,7 @@ pub struct Message {
     pub reply: String,
     /// Of an answer without content: 503 if nobody takes the request, 404 if there is nothing.
     pub status: Option<u16>,
+    pub headers: Bytes,
     pub payload: Bytes,
 }
 
@@ -59,6 +62,7 @@ impl Client {
             inbox: format!("_INBOX.{name}."),
             asked: 0,
             listens: None,
+            is_fetching: false,
         };
         let mut connect = json!({
             "verbose": false, "pedantic": false, "name": "paxosctl", "lang": "rust",
@@ -213,6 +217,7 @@ impl Client {
                 .and_then(|number| number.parse().ok()),
             reply: words.get(3).copied().unwrap_or_default().to_owned(),
             status: status.and_then(|status| status.parse().ok()),
+            headers,
             payload,
         })
     }

@@ -38,8 +38,15 @@ fn what_a_leader_could_not_store_others_may_have() {
     assert!(matches!(published(""), Err(Trouble::Unknown(_))));
 }
 
+#[test]
+fn a_set_shows_duplicated_messages_but_not_repeated_adds() {
+    let entries = [(1, "a"), (1, "b"), (2, "c"), (3, "d"), (2, "c")];
+    let entries = entries.map(|(value, add)| (value.into(), add.into()));
+    assert_eq!(elements(entries.into()), json!([1, 2, 3, 2]));
+}
+
 /// What a read of a log gives where a server says this of its cluster, and that the stream is empty.
-fn read_of(cluster: &str) -> Result<Vec<Value>, Trouble> {
+fn read_of(cluster: &str) -> Result<Vec<Entry>, Trouble> {
     let info = format!(r#"{{"state":{{"first_seq":0,"last_seq":0}},"cluster":{cluster}}}"#);
     let says = format!(
         "INFO {{\"server_name\":\"s1\",\"max_payload\":100}}\r\nPONG\r\nMSG _INBOX.me.1 1 {}\r\n{info}\r\n",

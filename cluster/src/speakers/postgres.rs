@@ -176,9 +176,13 @@ impl Protocol for Postgres {
 
     /// The tables exist, and all others stream from one primary.
     async fn ready(&self, servers: &[Address]) -> Result<(), String> {
+        // Connecting to the primary creates the tables, and any of the servers may be the primary.
+        let mut clients = Vec::new();
         for server in servers {
+            clients.push((server, self.connect(server).await?));
+        }
+        for (server, mut client) in clients {
             let named = |why: &dyn std::fmt::Display| format!("{}: {why}", server.text);
-            let mut client = self.connect(server).await?;
             let streaming = client
                 .query(
                     "select count(*) from paxosctl_register where false; \

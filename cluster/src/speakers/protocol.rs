@@ -43,6 +43,12 @@ pub trait Protocol: Sized + 'static {
         Err(Trouble::Unmet("it knows no transactions".into()))
     }
 
+    /// Whether the operation under way has got far enough to take effect. If not, a timeout or a lost connection is a
+    /// definite failure.
+    fn may_take_effect(&self, _connection: &Self::Connection) -> bool {
+        true
+    }
+
     /// The number of a connection's session, in a system whose sessions outlive connections.
     fn session(&self, _connection: &Self::Connection) -> Option<i64> {
         None

@@ -1,7 +1,8 @@
 //! RabbitMQ's quorum queues, by AMQP 0-9-1: <https://www.rabbitmq.com/amqp-0-9-1-reference>.
 //!
 //! An `enqueue` is done when the server confirms it. A `dequeue` fetches one message and acknowledges it by hand; nothing
-//! confirms that, so after a fault the message may come again.
+//! confirms that, so after a fault the message may come again. A message that was fetched and not acknowledged must come
+//! again, so a `dequeue` that ends before its acknowledgement has failed.
 
 use std::collections::BTreeSet;
 use std::env;
@@ -26,6 +27,7 @@ const OPEN: Method = (10, 40);
 const CLOSE: Method = (10, 50);
 const OPEN_CHANNEL: Method = (20, 10);
 const CLOSE_CHANNEL: Method = (20, 40);
+const CLOSE_CHANNEL_OK: Method = (20, 41);
 const DECLARE: Method = (50, 10);
 const PUBLISH: Method = (60, 40);
 const RETURN: Method = (60, 50);
@@ -48,13 +50,21 @@ const MANDATORY: u8 = 1;
 /// The properties of a message that is to be written to disks.
 const PERSISTENT: [u8; 3] = [0x10, 0, 2];
 
-pub struct RabbitMq;
+/// The queue argument that sets the number of replicas. The default is 3, whatever the size of the cluster.
+const GROUP_SIZE: &str = "x-quorum-initial-group-size";
+
+pub struct RabbitMq {
+    /// How many servers the client was given.
+    pub servers: usize,
+}
 
 /// A connection with one channel.
 pub struct Channel {
     wire: Wire,
     /// The queues that are known to exist.
     declared: BTreeSet<String>,
+    /// Whether the current operation has begun to send a message or an acknowledgement.
+    has_sent_change: bool,
 }
 
 fn short(text: &str) -> Vec<u8> {
@@ -63,6 +73,11 @@ fn short(text: &str) -> Vec<u8> {
 
 fn long(bytes: &[u8]) -> Vec<u8> {
     [&(bytes.len() as u32).to_be_bytes(), bytes].concat()
+}
+
+/// An entry of a field table; `kind` is the tag of the value's type.
+fn field(name: &str, kind: u8, value: &[u8]) -> Vec<u8> {
+    [&short(name)[..], &[kind], value].concat()
 }
 
 fn frame(kind: u8, channel: u8, payload: &[u8]) -> Vec<u8> {
@@ -80,6 +95,19 @@ fn method((class, method): Method, arguments: &[&[u8]]) -> Vec<u8> {
 }
 
 impl Channel {
+    fn new(wire: Wire) -> Channel {
+        Channel {
+            wire,
+            declared: BTreeSet::new(),
+            has_sent_change: false,
+        }
+    }
+
+    async fn open(&mut self) -> Result<(), Trouble> {
+        self.call(OPEN_CHANNEL, &[&[0]]).await?;
+        self.call(CONFIRM, &[&[0]]).await
+    }
+
     async fn frame(&mut self, kind: u8) -> Result<Bytes, Trouble> {
         let head = self.wire.exactly(7).await?;
         if head[0] != kind {
@@ -116,8 +144,8 @@ impl Channel {
         self.expect((asked.0, asked.1 + 1)).await.map(drop)
     }
 
-    /// The name of a key's queue as it is sent. The queue is made unless it is there.
-    async fn queue(&mut self, key: &str) -> Result<Vec<u8>, Trouble> {
+    /// The name of a key's queue as it is sent. The queue is made on so many `servers` unless it is there.
+    async fn queue(&mut self, key: &str, servers: usize) -> Result<Vec<u8>, Trouble> {
         let name = format!("paxosctl-{}", token(key));
         if name.len() > u8::MAX.into() {
             return Err(Trouble::Unmet(
@@ -126,14 +154,30 @@ impl Channel {
         }
         let sent = short(&name);
         if !self.declared.contains(&name) {
-            let quorum = long(&[&short("x-queue-type")[..], b"S", &long(b"quorum")].concat());
-            let declared = self
-                .call(DECLARE, &[&[0, 0], &sent, &[DURABLE], &quorum])
-                .await;
-            declared.map_err(Trouble::undone)?;
+            self.declare(&sent, servers).await?;
             self.declared.insert(name);
         }
         Ok(sent)
+    }
+
+    async fn declare(&mut self, queue: &[u8], servers: usize) -> Result<(), Trouble> {
+        let mut arguments = field("x-queue-type", b'S', &long(b"quorum"));
+        // A single address may lead to a cluster of any size.
+        if servers > 1 {
+            arguments.extend(field(GROUP_SIZE, b'I', &(servers as u32).to_be_bytes()));
+        }
+        let arguments = long(&arguments);
+        match self
+            .call(DECLARE, &[&[0, 0], queue, &[DURABLE], &arguments])
+            .await
+        {
+            // The queue exists: a client with other addresses declared it. The refusal closed the channel.
+            Err(Trouble::Unknown(why)) if why.starts_with("406") && why.contains(GROUP_SIZE) => {
+                self.wire.send(&method(CLOSE_CHANNEL_OK, &[])).await?;
+                self.open().await
+            }
+            declared => declared,
+        }
     }
 
     async fn publish(&mut self, queue: &[u8], body: &[u8]) -> Result<(), Trouble> {
@@ -145,6 +189,7 @@ impl Channel {
         header.put_slice(&PERSISTENT);
         out.extend(frame(HEADER, 1, &header));
         out.extend(body.chunks(PIECE).flat_map(|piece| frame(BODY, 1, piece)));
+        self.has_sent_change = true;
         self.wire.send(&out).await?;
         match self.next().await?.0 {
             ACK => Ok(()),
@@ -169,6 +214,7 @@ impl Channel {
         while body.len() < length {
             body.extend(self.frame(BODY).await?);
         }
+        self.has_sent_change = true;
         self.wire.send(&method(ACK, &[&tag, &[0]])).await?;
         Ok(Some(read_back(&body)))
     }
@@ -183,20 +229,20 @@ impl Protocol for RabbitMq {
     }
 
     async fn greet(&self, wire: Wire, _: &Address) -> Result<Channel, Trouble> {
-        let mut channel = Channel {
-            wire,
-            declared: BTreeSet::new(),
-        };
+        let mut channel = Channel::new(wire);
         channel.wire.send(b"AMQP\0\0\x09\x01").await?;
         channel.expect(START).await?;
         let [user, password] = ["RABBITMQ_USER", "RABBITMQ_PASSWORD"]
             .map(|name| env::var(name).unwrap_or("guest".into()));
         let login = long(format!("\0{user}\0{password}").as_bytes());
+        // Without this capability the server refuses a login by closing the connection, and gives no reason.
+        let capabilities = field("authentication_failure_close", b't', &[1]);
+        let properties = field("capabilities", b'F', &long(&capabilities));
         channel
             .wire
             .send(&method(
                 START_OK,
-                &[&long(&[]), &short("PLAIN"), &login, &short("en_US")],
+                &[&long(&properties), &short("PLAIN"), &login, &short("en_US")],
             ))
             .await?;
         // The server's own limits, and no heartbeats.
@@ -206,8 +252,7 @@ impl Protocol for RabbitMq {
             .send(&method(TUNE_OK, &[&limits, &[0, 0]]))
             .await?;
         channel.call(OPEN, &[&short("/"), &[0, 0]]).await?;
-        channel.call(OPEN_CHANNEL, &[&[0]]).await?;
-        channel.call(CONFIRM, &[&[0]]).await?;
+        channel.open().await?;
         Ok(channel)
     }
 
@@ -220,7 +265,8 @@ impl Protocol for RabbitMq {
         channel: &mut Channel,
         operation: &Operation,
     ) -> Result<Option<Value>, Trouble> {
-        let queue = channel.queue(&stored(&operation.key)).await?;
+        channel.has_sent_change = false;
+        let queue = channel.queue(&stored(&operation.key), self.servers).await?;
         match &operation.action {
             Action::Enqueue(value) => channel
                 .publish(&queue, stored(value).as_bytes())
@@ -231,6 +277,10 @@ impl Protocol for RabbitMq {
         }
     }
 
+    fn may_take_effect(&self, channel: &Channel) -> bool {
+        channel.has_sent_change
+    }
+
     /// All servers take connections, and know the queue. It is made only then, so that it lies on all of them.
     async fn ready(&self, servers: &[Address]) -> Result<(), String> {
         let mut channels = Vec::new();
@@ -238,7 +288,7 @@ impl Protocol for RabbitMq {
             channels.push((server, self.connect(server).await?));
         }
         for (server, mut channel) in channels {
-            let known = channel.queue(Model::Queue.name()).await;
+            let known = channel.queue(Model::Queue.name(), self.servers).await;
             known.map_err(|why| format!("{}: {why}", server.text))?;
         }
         Ok(())
@@ -247,13 +297,63 @@ impl Protocol for RabbitMq {
 
 #[cfg(test)]
 mod tests {
-    use super::super::wire::played::answered;
+    use super::super::wire::played::{answered, exchanged};
     use super::*;
 
     fn on(wire: Wire) -> Channel {
-        Channel {
-            wire,
-            declared: BTreeSet::new(),
+        Channel::new(wire)
+    }
+
+    fn contains(bytes: &[u8], part: &[u8]) -> bool {
+        bytes.windows(part.len()).any(|window| window == part)
+    }
+
+    #[test]
+    fn a_dequeue_takes_effect_only_with_its_acknowledgement() {
+        let header = frame(HEADER, 1, &[0, 60, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
+        let says = [method(GET_OK, &[&[0; 8]]), header, frame(BODY, 1, b"7")].concat();
+        for length in 0..=says.len() {
+            let outcome = answered(&says[..length], async |wire| {
+                let mut channel = on(wire);
+                let is_taken = channel.take(&short("q")).await.is_ok();
+                (is_taken, RabbitMq { servers: 1 }.may_take_effect(&channel))
+            });
+            let is_whole = length == says.len();
+            assert_eq!(outcome, (is_whole, is_whole), "{length} bytes");
+        }
+    }
+
+    #[test]
+    fn a_refused_login_is_reported_with_its_reason() {
+        let refusal = method(CLOSE, &[&[1, 147], &short("ACCESS_REFUSED")]);
+        let says = [method(START, &[]), refusal].concat();
+        let address = Address::find("127.0.0.1", 5672).expect("an address");
+        let (error, sent) = exchanged(&says, async |wire| {
+            RabbitMq { servers: 1 }.greet(wire, &address).await.err()
+        });
+        assert_eq!(error.expect("it fails").to_string(), "403 ACCESS_REFUSED");
+        assert!(contains(&sent, b"authentication_failure_closet\x01"));
+    }
+
+    #[test]
+    fn a_queue_is_declared_on_all_servers_or_used_as_it_is() {
+        let declared = |says: &[u8]| {
+            exchanged(says, async |wire| {
+                on(wire).declare(&short("q"), 5).await.is_ok()
+            })
+        };
+        let (is_ok, sent) = declared(&method((50, 11), &[]));
+        assert!(is_ok && contains(&sent, b"x-quorum-initial-group-sizeI\0\0\0\x05"));
+        for (argument, is_usable) in [(GROUP_SIZE, true), ("x-queue-type", false)] {
+            let why = short(&format!(
+                "PRECONDITION_FAILED - inequivalent arg '{argument}'"
+            ));
+            let says = [
+                method(CLOSE_CHANNEL, &[&[1, 150], &why]),
+                method((20, 11), &[]),
+                method((85, 11), &[]),
+            ];
+            assert_eq!(declared(&says.concat()).0, is_usable, "{argument}");
         }
     }
 

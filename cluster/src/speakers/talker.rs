@@ -132,7 +132,11 @@ impl<P: Protocol> Talker<P> {
             }
         };
         let done = timeout_at(deadline, done).await;
-        done.unwrap_or_else(|_| Err(Trouble::Unknown(format!("no answer within {timeout:?}"))))
+        let late = |_| Err(Trouble::Unknown(format!("no answer within {timeout:?}")));
+        match protocol.may_take_effect(connection) {
+            true => done.unwrap_or_else(late),
+            false => done.unwrap_or_else(late).map_err(Trouble::undone),
+        }
     }
 
     async fn connect(&self) -> Result<(usize, P::Connection), String> {

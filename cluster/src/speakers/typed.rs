@@ -148,7 +148,8 @@ pub struct EtcdArgs {
 
 #[derive(Debug, Args)]
 pub struct LockArgs {
-    /// How long a lock lasts that is not released; it is never renewed
+    /// How long a lock lasts that is not released. etcd and Redis never renew it; in ZooKeeper it is the session
+    /// timeout, which each request of the holder renews
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = read_duration)]
     pub ttl: Duration,
 }

@@ -218,6 +218,11 @@ pub mod played {
 
     /// What `ask` makes of a server that says this, whatever it is asked, and then ends the connection.
     pub fn answered<T>(says: &[u8], ask: impl AsyncFnOnce(Wire) -> T) -> T {
+        exchanged(says, ask).0
+    }
+
+    /// [`answered`], and the bytes that the server received. `ask` must drop the connection.
+    pub fn exchanged<T>(says: &[u8], ask: impl AsyncFnOnce(Wire) -> T) -> (T, Vec<u8>) {
         let runtime = Builder::new_current_thread().enable_all().build();
         runtime.expect("a runtime").block_on(async {
             let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
@@ -227,7 +232,11 @@ pub mod played {
             let (mut server, _) = listener.accept().await.expect("a connection");
             server.write_all(says).await.expect("it is open");
             server.shutdown().await.expect("it is open");
-            ask(wire).await
+            let result = ask(wire).await;
+            let mut received = Vec::new();
+            // A client that leaves an answer unread resets the connection.
+            let _ = server.read_to_end(&mut received).await;
+            (result, received)
         })
     }
 }

@@ -3,7 +3,8 @@
 //! | model | in ZooKeeper |
 //! |---|---|
 //! | register, counter | a node, `/register-x`; it is read, and changed if its version is the same still |
-//! | set, log, queue | a numbered child for each element, which stands in its name |
+//! | log, queue | a numbered child for each element, which stands in its name |
+//! | set | the same, but every child has the number 0, so that an element has one child only |
 //! | mutex | a node that ends with its session; the transaction that made it is the token |
 //! | unique-ids | the name of a numbered child |
 //!
@@ -56,16 +57,30 @@ impl Protocol for ZooKeeper {
         )
     }
 
-    async fn greet(&self, wire: Wire, _: &Address) -> Result<Client, Trouble> {
-        match self.model {
+    async fn greet(&self, mut wire: Wire, address: &Address) -> Result<Client, Trouble> {
+        let (idle, timeout) = match self.model {
             // A session that went on would keep for ever a lock of which its client does not know.
-            Model::Mutex => Client::greet(wire, Idle::default(), self.ttl).await,
-            _ => Client::greet(wire, self.idle.clone(), SESSION).await,
+            Model::Mutex => (Idle::default(), self.ttl),
+            _ => (self.idle.clone(), SESSION),
+        };
+        let client = loop {
+            match Client::greet(wire, idle.clone(), timeout).await? {
+                Some(client) => break client,
+                None => wire = Wire::connect(address).await?,
+            }
+        };
+        // The lock would expire while its holder relies on it.
+        if self.model == Model::Mutex && client.timeout.as_millis() < self.ttl.as_millis() {
+            return Err(Trouble::Failed(format!(
+                "a ttl of {:?} is refused: the server grants {:?} (maxSessionTimeout)",
+                self.ttl, client.timeout
+            )));
         }
+        Ok(client)
     }
 
     async fn is_open(&self, client: &mut Client) -> bool {
-        client.is_open()
+        client.is_open().await
     }
 
     fn session(&self, client: &Client) -> Option<i64> {
@@ -105,7 +120,8 @@ impl Protocol for ZooKeeper {
                     break;
                 }
             },
-            Action::Add(new) | Action::Append(new) | Action::Enqueue(new) => {
+            Action::Add(new) => add_element(client, path, &URL_SAFE.encode(stored(new))).await?,
+            Action::Append(new) | Action::Enqueue(new) => {
                 add_child(client, path, &URL_SAFE.encode(stored(new))).await?;
             }
             Action::Generate => return Ok(Some(read_back(&add_child(client, path, "").await?))),
@@ -210,6 +226,19 @@ async fn add_child(client: &mut Client, parent: &str, name: &str) -> Result<Byte
     }
 }
 
+/// Adds an element to a set, unless it is there.
+async fn add_element(client: &mut Client, set: &str, name: &str) -> Result<(), Trouble> {
+    let path = format!("{set}/{name}{:0DIGITS$}", 0);
+    if client.create(&path, "", Mode::Persistent).await?.is_none() {
+        // The child exists, or its parent does not. Once the parent exists, only the former is left.
+        replace(client, set, None, "")
+            .await
+            .map_err(Trouble::undone)?;
+        client.create(&path, "", Mode::Persistent).await?;
+    }
+    Ok(())
+}
+
 async fn in_order(client: &mut Client, parent: &str) -> Result<Vec<Bytes>, Trouble> {
     let mut names = client.children(parent).await.map_err(Trouble::undone)?;
     names.sort_unstable_by(|one, other| one.last_chunk::<DIGITS>().cmp(&other.last_chunk()));
@@ -235,5 +264,28 @@ async fn take(client: &mut Client, queue: &str) -> Result<Option<Value>, Trouble
         {
             return element(first).map(Some);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::wire::played::answered;
+    use super::*;
+
+    #[test]
+    fn a_lock_is_not_taken_in_a_session_shorter_than_its_ttl() {
+        let grants_40s = [20, 0, 40_000, 0, 77, 0].map(i32::to_be_bytes).concat();
+        let address = Address::find("127.0.0.1", 2181).expect("an address");
+        let refusal = |model, seconds| {
+            let zookeeper = ZooKeeper::new(model, Duration::from_secs(seconds));
+            let greet = async |wire| zookeeper.greet(wire, &address).await.err();
+            answered(&grants_40s, greet).map(|error| error.to_string())
+        };
+        assert_eq!(
+            refusal(Model::Mutex, 60).as_deref(),
+            Some("a ttl of 60s is refused: the server grants 40s (maxSessionTimeout)")
+        );
+        assert_eq!(refusal(Model::Mutex, 40), None);
+        assert_eq!(refusal(Model::Register, 60), None);
     }
 }

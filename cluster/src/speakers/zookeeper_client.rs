@@ -3,7 +3,7 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::{Buf, BufMut, Bytes};
 
@@ -15,6 +15,11 @@ const GET_DATA: i32 = 4;
 const SET_DATA: i32 = 5;
 const GET_CHILDREN: i32 = 8;
 const SYNC: i32 = 9;
+const PING: i32 = 11;
+/// The request number that is reserved for pings.
+const PING_XID: i32 = -2;
+/// The password of a new session. Some servers accept a handshake only with these 16 bytes.
+const NO_PASSWORD: [u8; 16] = [0; 16];
 /// The errors by which a request is refused because of what is stored: no such node, another version, and it exists.
 const UNMET: [i32; 3] = [-101, -103, -110];
 const ALL_PERMISSIONS: i32 = 31;
@@ -47,6 +52,9 @@ pub struct Client {
     pub session: Session,
     idle: Idle,
     requests: i32,
+    /// The session timeout that the server granted.
+    pub timeout: Duration,
+    last_request: Instant,
 }
 
 impl Drop for Client {
@@ -69,15 +77,23 @@ fn text(answer: &mut Bytes) -> Result<Bytes, Trouble> {
 }
 
 impl Client {
-    /// Goes on with an idle session, or makes one that ends when it is silent for `timeout`.
-    pub async fn greet(wire: Wire, idle: Idle, timeout: Duration) -> Result<Client, Trouble> {
+    /// Goes on with an idle session, or asks for one that ends when it is silent for `timeout`. Returns `None` if the idle
+    /// session has expired: the server closes the connection then, and the next connection gets a new session.
+    pub async fn greet(
+        wire: Wire,
+        idle: Idle,
+        timeout: Duration,
+    ) -> Result<Option<Client>, Trouble> {
         let session = idle.borrow_mut().pop().unwrap_or_default();
         let mut out = Vec::new();
         out.put_i32(0);
         out.put_i64(session.zxid);
         out.put_i32(timeout.as_millis().try_into().unwrap_or(i32::MAX));
         out.put_i64(session.id);
-        put_text(&mut out, &session.password);
+        match session.id {
+            0 => put_text(&mut out, &NO_PASSWORD),
+            _ => put_text(&mut out, &session.password),
+        }
         // Not only to read.
         out.put_u8(0);
         let mut client = Client {
@@ -85,25 +101,44 @@ impl Client {
             session,
             idle,
             requests: 0,
+            timeout,
+            last_request: Instant::now(),
         };
         let mut answer = client.exchange(&out).await?;
         let (_version, granted_ms) = (answer.try_get_i32()?, answer.try_get_i32()?);
         if granted_ms <= 0 {
-            client.session = Session::default();
-            return Err(Trouble::Failed("the session has expired".into()));
+            // The last transaction seen is kept, so that an idle client never reads older data than before.
+            return match std::mem::take(&mut client.session.id) {
+                0 => Err(Trouble::Failed("the server grants no session".into())),
+                _ => Ok(None),
+            };
         }
+        client.timeout = Duration::from_millis(granted_ms as u64);
         client.session.id = answer.try_get_i64()?;
         client.session.password = text(&mut answer)?;
-        Ok(client)
+        Ok(Some(client))
     }
 
-    pub fn is_open(&self) -> bool {
-        self.wire.is_quiet()
+    /// Whether a request can be sent. A session that may be about to expire is pinged first: the outcome of a request
+    /// that meets the expiry would be unknown.
+    pub async fn is_open(&mut self) -> bool {
+        let is_fresh = self.last_request.elapsed() < self.timeout / 2;
+        self.wire.is_quiet() && (is_fresh || self.ping().await.is_ok_and(|code| code == 0))
+    }
+
+    /// Returns the error code of the answer.
+    async fn ping(&mut self) -> Result<i32, Trouble> {
+        let request = [PING_XID, PING].map(i32::to_be_bytes).concat();
+        let mut answer = self.exchange(&request).await?;
+        // The request number and the last transaction.
+        part(&mut answer, 12)?;
+        Ok(answer.try_get_i32()?)
     }
 
     async fn exchange(&mut self, request: &[u8]) -> Result<Bytes, Trouble> {
         let mut out = Vec::new();
         put_text(&mut out, request);
+        self.last_request = Instant::now();
         self.wire.send(&out).await?;
         let length = self.wire.exactly(4).await?.get_u32();
         Ok(self.wire.exactly(length as usize).await?)
@@ -212,7 +247,7 @@ pub struct Node {
 
 #[cfg(test)]
 mod tests {
-    use super::super::wire::played::answered;
+    use super::super::wire::played::{answered, exchanged};
     use super::*;
 
     /// What becomes of a write that is answered with this error, and what is left of its session.
@@ -233,11 +268,51 @@ mod tests {
         }
         let idle = Idle::default();
         let done = answered(&says, async |wire| {
-            let mut client = Client::greet(wire, idle.clone(), Duration::ZERO).await?;
-            client.set("/x", "1", 3).await
+            let client = Client::greet(wire, idle.clone(), Duration::ZERO).await?;
+            client.expect("a new session").set("/x", "1", 3).await
         });
         let session = idle.take().remove(0);
         (done, (session.id, session.zxid))
+    }
+
+    /// One message of these numbers.
+    fn message(numbers: &[i32]) -> Vec<u8> {
+        let bytes: Vec<u8> = numbers.iter().flat_map(|n| n.to_be_bytes()).collect();
+        let mut message = Vec::new();
+        put_text(&mut message, &bytes);
+        message
+    }
+
+    #[test]
+    fn a_new_session_is_asked_for_with_a_password_of_16_zero_bytes() {
+        let (granted, sent) = exchanged(&message(&[0, 4000, 0, 77, 0]), async |wire| {
+            let client = Client::greet(wire, Idle::default(), Duration::from_secs(60)).await;
+            client.expect("it is granted").expect("it is new").timeout
+        });
+        assert_eq!(granted, Duration::from_secs(4));
+        assert_eq!(sent[..4], 45_i32.to_be_bytes());
+        assert_eq!(sent[28..], [&[0, 0, 0, 16][..], &[0; 17]].concat());
+    }
+
+    #[test]
+    fn an_expired_session_is_replaced_and_its_last_transaction_kept() {
+        let idle = Idle::new(RefCell::new(vec![Session {
+            id: 77,
+            zxid: 9,
+            ..Session::default()
+        }]));
+        let greeted = |says: &[i32]| {
+            answered(&message(says), async |wire| {
+                let client = Client::greet(wire, idle.clone(), Duration::ZERO)
+                    .await
+                    .ok()?;
+                Some(client.map(|client| (client.session.id, client.session.zxid)))
+            })
+        };
+        assert_eq!(greeted(&[0; 5]), Some(None));
+        // A server that refuses new sessions, too, is not asked for ever.
+        assert_eq!(greeted(&[0; 5]), None);
+        assert_eq!(greeted(&[0, 4000, 0, 78, 0]), Some(Some((78, 9))));
     }
 
     #[test]

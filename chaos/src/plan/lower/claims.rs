@@ -318,6 +318,31 @@ mod tests {
     }
 
     #[test]
+    fn a_workload_that_the_built_in_client_lacks_is_refused_at_its_line() {
+        let parsed = |speaker: &str, workloads: &str, more: &str| {
+            let text = format!(
+                "version: 1\ncluster: {{servers: 1}}\nsystem:\n  name: kv\n  servers: {{start: ./kv, ready: {{tcp: 7000}}}}\n  \
+                 clients: {{speaks: {speaker}}}\n  workloads: {workloads}\n{more}\n\
+                 traffic: [{{at: 0s, for: 1s, load: {{clients: 1}}}}]\n"
+            );
+            let errors = parse(Path::new("x.yaml"), &text).err().into_iter();
+            let errors = errors.flat_map(|errors| errors.errors);
+            errors
+                .map(|error| format!("{}: {}", error.line, error.message))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(
+            parsed("lines", "[mutex]", ""),
+            ["7: `speaks: lines` does not support the mutex workload"]
+        );
+        assert_eq!(
+            parsed("nats", "[set, counter]", "workload: counter"),
+            ["8: `speaks: nats` does not support the counter workload"]
+        );
+        assert_eq!(parsed("nats", "[set, counter]", ""), [""; 0]);
+    }
+
+    #[test]
     fn a_claim_that_is_missing_or_of_nothing_is_told() {
         let only = |lines, workload: &str| {
             let errors = described(lines, workload).expect_err(workload).errors;

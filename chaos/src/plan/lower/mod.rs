@@ -170,6 +170,7 @@ impl Lowering {
             false => self.cluster(raw.cluster, start),
         };
         self.subject(&raw, path);
+        self.check_client(&raw);
         self.check_count(&raw, cluster.as_ref());
         let claims = self.claims_of_plan(&raw);
         if let Some(system) = &self.system {

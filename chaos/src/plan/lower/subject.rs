@@ -60,6 +60,45 @@ impl Lowering {
         }
     }
 
+    /// Refuses a workload that the system's built-in client does not implement: every operation would fail.
+    pub(super) fn check_client(&mut self, raw: &RawPlan) {
+        let description = self.system.as_ref().and_then(System::description);
+        let Some(client) = description.map(|description| &description.client) else {
+            return;
+        };
+        // A command with a `--model` of its own does not follow the plan's workload.
+        let follows_plan = client.0.iter().any(|word| word.contains("{workload}"));
+        let (Some(speaker), Some(system)) = (Speaker::of(client), raw.system) else {
+            return;
+        };
+        let is_used = follows_plan && self.is_workload_known && raw.traffic.is_some();
+        if !is_used || speaker.supports(self.workload) {
+            return;
+        }
+        let listed = match &system.value.content {
+            Content::Map(entries) => entries
+                .iter()
+                .find(|(key, _)| key.text() == Some("workloads")),
+            _ => None,
+        };
+        let named = raw.workload.map(|typed| typed.value);
+        let node = named
+            .or(listed.map(|(_, value)| value))
+            .unwrap_or(system.value);
+        let supported = Model::described().filter(|model| speaker.supports(*model));
+        let supported: Vec<&str> = supported.map(Model::word).collect();
+        let workload = self.workload.word();
+        let message = format!(
+            "`speaks: {}` does not support the {workload} workload",
+            speaker.name
+        );
+        let help = format!(
+            "it supports {}; a client of your own can do others: clients: {{run: ./client}}",
+            supported.join(", ")
+        );
+        self.errors.add_help(node.place, message, help);
+    }
+
     /// A system that describes each of its servers has no others.
     pub(super) fn check_count(&mut self, raw: &RawPlan, cluster: Option<&Cluster>) {
         let description = self.system.as_ref().and_then(System::description);

@@ -25,7 +25,7 @@ servers:
 
           def do_GET(self):
               with one_at_a_time:
-                  rows = database.execute("select value from rows").fetchall()
+                  rows = database.execute("select distinct value from rows").fetchall()
               self.answer([value for (value,) in rows])
 
           def do_POST(self):

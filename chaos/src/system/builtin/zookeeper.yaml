@@ -14,13 +14,14 @@ servers:
   files:
     myid: "{i}\n"
     # A tick is a quarter of the usual one, so that a leader that is cut off is missed within three seconds.
+    # Sessions may be of any length, since the `ttl` of a lock is a session timeout.
     zoo.cfg: |
       dataDir={dir}
       clientPort=2181
       tickTime=500
       initLimit=20
       syncLimit=5
-      maxSessionTimeout=40000
+      maxSessionTimeout=2147483647
       maxClientCnxns=0
       admin.enableServer=false
       {members}
