@@ -43,7 +43,6 @@ use crate::randomness::random_u64;
 use crate::state::{Clusters, RunDir, RunPlace, home};
 use counted::{Counted, Until};
 use runs::{PlannedRun, Runs, run_name};
-use shard::Part;
 use simulated::Saves;
 use summary::Note;
 use tally::Tally;
@@ -328,6 +327,8 @@ fn carry_out(request: &RunRequest, stay: Option<&Stay>) -> Result<Exit, Failure>
             refuse_if_up(&request.clusters, &planned.written.name)?;
         }
     }
+    // If this process is killed, the result of an earlier attempt in the same directory must not count.
+    shard::save(request, Vec::new())?;
     let interrupt = Interrupt::install()?;
     let page = request.watch.then(Page::of_run).transpose()?;
     let until = request.lasts.map(Until::new);
@@ -450,9 +451,7 @@ fn carry_out(request: &RunRequest, stay: Option<&Stay>) -> Result<Exit, Failure>
         if not_run > 0 {
             note(&format!("{not_run} of {planned} runs were not made"));
         }
-        if let (RunPlace::Below(dir), Some(shard)) = (&request.place, runs.shard) {
-            shard::save(dir, &Part::new(request, shard, tallies))?;
-        }
+        shard::save(request, tallies)?;
     }
     if let Some(signal) = interrupt.signal().filter(|_| was_search_ended) {
         return Err(Failure::Interrupted { signal });

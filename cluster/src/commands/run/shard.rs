@@ -5,7 +5,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::report::Verdict;
+use paxosctl_chaos::report::{Verdict, plain, world_in_short};
+use paxosctl_chaos::run::image_options;
 use paxosctl_chaos::under_test::World;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -18,6 +19,7 @@ use crate::cli::Shard;
 use crate::exit::{Exit, Failure};
 use crate::output::{print, width};
 use crate::private;
+use crate::state::RunPlace;
 
 /// Beside the runs that were saved.
 const FILE: &str = "series.json";
@@ -25,7 +27,7 @@ const FORMAT: u32 = 1;
 
 /// What is in the file.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Part {
+struct Part {
     format: u32,
     series: Series,
     shard: Shard,
@@ -50,16 +52,25 @@ struct First {
     seed: u64,
     /// Of the plan with all its settings: parts of different plans have no verdict in common.
     crc32c: u32,
+    /// `--time-scale`, unless it is 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    time_scale: Option<String>,
+    /// The digests of the plan's images, as `--image` options.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    images: String,
 }
 
 impl Part {
-    pub(super) fn new(request: &RunRequest, shard: Shard, runs: Vec<Tally>) -> Part {
+    fn new(request: &RunRequest, shard: Shard, runs: Vec<Tally>) -> Part {
         let made: usize = runs.iter().map(Tally::runs).sum();
         let firsts = request.runs.firsts.iter().map(|first| First {
             plan: first.written.name.clone(),
             world: first.world,
             seed: first.seed,
             crc32c: crc32c::crc32c(first.written.source.as_bytes()),
+            time_scale: (first.written.time_scale != 1.0)
+                .then(|| first.written.time_scale.to_string()),
+            images: image_options(&first.written).trim().to_owned(),
         });
         Part {
             format: FORMAT,
@@ -72,6 +83,65 @@ impl Part {
             not_made: request.runs.count() - made,
             runs,
         }
+    }
+
+    /// The settings in which it differs from another part, each with both values.
+    fn differences(&self, other: &Part) -> Vec<String> {
+        let (ours, theirs) = (&self.series, &other.series);
+        let mut found = Vec::new();
+        let mut compare = |what: &str, values: [String; 2]| {
+            let [one, other] = values.map(|value| {
+                if value.is_empty() {
+                    "none".to_owned()
+                } else {
+                    plain(&value)
+                }
+            });
+            let difference = format!("{what} ({one} and {other})");
+            if one != other && !found.contains(&difference) {
+                found.push(difference);
+            }
+        };
+        let names = |series: &Series| {
+            let names: Vec<&str> = series.plans.iter().map(|first| &*first.plan).collect();
+            names.join(", ")
+        };
+        compare("the plans", [ours, theirs].map(names));
+        compare(
+            "the number of parts",
+            [self, other].map(|part| part.shard.of.to_string()),
+        );
+        compare(
+            "--runs",
+            [ours, theirs].map(|series| series.runs.to_string()),
+        );
+        compare(
+            "--plant",
+            [ours, theirs].map(|series| series.plant.clone().unwrap_or_default()),
+        );
+        let pairs = ours.plans.iter().zip(&theirs.plans);
+        for (one, other) in pairs.filter(|(one, other)| one.plan == other.plan) {
+            let pair = [one, other];
+            compare("--seed", pair.map(|first| first.seed.to_string()));
+            compare(
+                "the kind of run",
+                pair.map(|first| world_in_short(first.world).to_owned()),
+            );
+            compare(
+                "--time-scale",
+                pair.map(|first| first.time_scale.clone().unwrap_or("1".into())),
+            );
+            compare("the images", pair.map(|first| first.images.clone()));
+            let checksum = format!("the checksum of the plan {}", plain(&one.plan));
+            compare(&checksum, pair.map(|first| format!("{:08x}", first.crc32c)));
+        }
+        found
+    }
+
+    fn shares_a_plan_with(&self, other: &Part) -> bool {
+        let is_theirs =
+            |ours: &First| (other.series.plans.iter()).any(|first| first.plan == ours.plan);
+        self.series.plans.iter().any(is_theirs)
     }
 
     fn read(path: &Path) -> Result<Part, Failure> {
@@ -90,11 +160,16 @@ impl Part {
     }
 }
 
+/// Saves the runs made so far, if the request is a part of a series and has a directory.
+///
 /// # Errors
 /// It cannot be written.
-pub(super) fn save(dir: &Path, part: &Part) -> Result<(), Failure> {
+pub(super) fn save(request: &RunRequest, runs: Vec<Tally>) -> Result<(), Failure> {
+    let (RunPlace::Below(dir), Some(shard)) = (&request.place, request.runs.shard) else {
+        return Ok(());
+    };
     let path = dir.join(FILE);
-    let text = serde_json::to_string_pretty(part).expect("it is JSON");
+    let text = serde_json::to_string_pretty(&Part::new(request, shard, runs)).expect("it is JSON");
     private::make_dir(dir)
         .and_then(|()| private::write(&path, text))
         .map_err(|error| Failure::file("write", &path, error))
@@ -134,6 +209,9 @@ fn files_in(dir: &Path, levels: u32) -> io::Result<Vec<PathBuf>> {
 struct Merged {
     /// As `3/16`.
     missing: Vec<String>,
+    /// Why parts with a common plan do not complete each other, a sentence each.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    mismatches: Vec<String>,
     not_made: usize,
     runs: Vec<Tally>,
 }
@@ -141,7 +219,7 @@ struct Merged {
 impl Merged {
     /// What keeps it from being whole, a sentence each.
     fn lacks(&self) -> Vec<String> {
-        let mut lacks = Vec::new();
+        let mut lacks = self.mismatches.clone();
         if !self.missing.is_empty() {
             let parts = count(self.missing.len(), "part");
             lacks.push(format!("{parts} not there: {}", self.missing.join(", ")));
@@ -153,9 +231,36 @@ impl Merged {
     }
 }
 
+/// The parts of one series that were found, by number.
+type Parts = BTreeMap<u32, (PathBuf, Part)>;
+
+/// Compares each incomplete series with the first other series that has one of its plans.
+fn mismatches<'a>(series: impl Iterator<Item = &'a Parts>) -> Vec<String> {
+    let firsts = series.filter_map(|parts| {
+        let (path, part) = parts.values().next()?;
+        Some((path, part, parts.len() < part.shard.of as usize))
+    });
+    let mut firsts: Vec<(&PathBuf, &Part, bool)> = firsts.collect();
+    firsts.sort_by_key(|&(path, _, is_incomplete)| (!is_incomplete, path));
+    let mut found = Vec::new();
+    for (index, (path, part, _)) in firsts.iter().enumerate() {
+        let mut earlier = firsts[..index].iter();
+        let related = earlier
+            .find(|(_, other, is_incomplete)| *is_incomplete && part.shares_a_plan_with(other));
+        if let Some((other_path, other, _)) = related {
+            let [one, another] = [other_path, path].map(|path| plain(&path.display().to_string()));
+            found.push(format!(
+                "{one} and {another} are not parts of one series: they differ in {}",
+                other.differences(part).join(", ")
+            ));
+        }
+    }
+    found
+}
+
 fn read_all(dirs: &[PathBuf]) -> Result<Merged, Failure> {
     // By the series and in how many parts it was made.
-    let mut all: BTreeMap<(Series, u32), BTreeMap<u32, (PathBuf, Part)>> = BTreeMap::new();
+    let mut all: BTreeMap<(Series, u32), Parts> = BTreeMap::new();
     for path in files(dirs)? {
         let part = Part::read(&path)?;
         let parts = all.entry((part.series.clone(), part.shard.of)).or_default();
@@ -170,6 +275,7 @@ fn read_all(dirs: &[PathBuf]) -> Result<Merged, Failure> {
         }
         parts.insert(part.shard.number, (path, part));
     }
+    let mismatches = mismatches(all.values());
     let mut missing = Vec::new();
     let mut not_made = 0;
     let mut tallies = Vec::new();
@@ -183,6 +289,7 @@ fn read_all(dirs: &[PathBuf]) -> Result<Merged, Failure> {
     }
     Ok(Merged {
         missing,
+        mismatches,
         not_made,
         runs: tallies,
     })
