@@ -36,7 +36,7 @@ pub use host::{Host, Program};
 pub use ids::remove_all;
 pub use instance::{Access, Instance, Mount};
 pub use link::{Count, LinkTraffic};
-pub use network::Network;
+pub use network::{LinksError, Network};
 pub use nix::{sys::signal::Signal, unistd::Pid};
 pub use paxosctl_tables::link::{Distribution, LinkHits, Rule, Side, Table, TableError, What};
 pub use paxosctl_tables::machine::{

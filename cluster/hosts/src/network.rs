@@ -12,6 +12,7 @@ use std::{fmt, io};
 use nix::sys::eventfd::{EfdFlags, EventFd};
 use nix::time::{ClockId, clock_gettime};
 use paxosctl_tables::link::{LinkHits, Rule, Table, TableError};
+use paxosctl_text::plain;
 
 use super::link::LinkTraffic;
 use super::refused::Refused;
@@ -24,6 +25,26 @@ use crate::prompt::take_short_turns;
 #[derive(Debug, Clone)]
 pub struct Network {
     threads: Arc<Threads>,
+}
+
+/// Why [`Network::set_links_checked`] refused a table.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum LinksError {
+    /// A rule is invalid in any network.
+    #[error(transparent)]
+    Table(#[from] TableError),
+    /// A rule names a host that was never started in this network.
+    #[error("rule `{}` names the unknown host `{}`; the hosts are [{}]", plain(rule), plain(host), plain(&known.join(", ")))]
+    #[non_exhaustive]
+    UnknownHost {
+        /// The id of the rule.
+        rule: String,
+        /// The name in the rule.
+        host: String,
+        /// The names of the hosts that were started.
+        known: Vec<String>,
+    },
 }
 
 struct Threads {
@@ -86,6 +107,9 @@ impl Network {
     /// or `*` for any, and no kinds of messages. They act where they say: as a packet leaves its
     /// sender, or as it arrives, after all delays.
     ///
+    /// A rule may name a host that starts later, so a misspelled name is accepted and affects nothing.
+    /// [`Network::set_links_checked`] refuses it.
+    ///
     /// # Errors
     /// The first rule that means nothing here; the table before stays in force.
     pub fn set_links(&self, table: Table) -> Result<(), TableError> {
@@ -97,6 +121,26 @@ impl Network {
         }
         self.ask(move |switch| switch.load(table));
         Ok(())
+    }
+
+    /// [`Network::set_links`] for rules whose hosts have all been started. A host that has ended since still counts.
+    ///
+    /// # Errors
+    /// A rule names an unknown host, or is invalid; the table before stays in force.
+    pub fn set_links_checked(&self, table: Table) -> Result<(), LinksError> {
+        table.check()?;
+        let known = self.ask(|switch| switch.names());
+        for rule in &table.rules {
+            let mut ends = [&rule.from, &rule.to].into_iter();
+            if let Some(host) = ends.find(|name| *name != "*" && !known.contains(name)) {
+                return Err(LinksError::UnknownHost {
+                    rule: rule.id.clone(),
+                    host: host.clone(),
+                    known,
+                });
+            }
+        }
+        Ok(self.set_links(table)?)
     }
 
     /// What the rules in force did, by rule and directed link, since the rule's id came into force.

@@ -199,6 +199,11 @@ impl Switch {
         Some(device)
     }
 
+    /// The names of all hosts that have ever joined.
+    pub fn names(&self) -> Vec<String> {
+        self.hosts.iter().map(|host| host.name.clone()).collect()
+    }
+
     /// Puts a table, which has been checked, in force.
     pub fn load(&mut self, table: Table) {
         for link in self.links.iter_mut().flatten() {
