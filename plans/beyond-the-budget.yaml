@@ -7,7 +7,7 @@ cluster:
   servers: 3
   clients: [ann, bob]
 traffic:
-  - {at: 500ms, for: 21s, load: {clients: 6, rate: 60/s, bytes: 16..256, mix: {send: 8, read: 2}}}
+  - {at: 500ms, for: 23s, load: {clients: 6, rate: 60/s, bytes: 16..256, mix: {send: 8, read: 2}}}
   - {at: 1s, every: 1s, times: 17, as: ann, say: "still there?"}
   - {at: 21500ms, as: bob, say: "is everybody back?", seen_by: all, within: 6s}
 faults:

@@ -9,7 +9,7 @@ cluster:
   clients: [ann, bob]
 traffic:
   - {at: 0.5s, as: ann, say: "before any disk trouble", seen_by: all, within: 2s}
-  - {at: 0.5s, for: 14s, load: {clients: 6, rate: 120/s, bytes: 32..512}}
+  - {at: 0.5s, for: 16s, load: {clients: 6, rate: 120/s, bytes: 32..512}}
   - {at: 13.5s, as: bob, say: "after all of it", seen_by: all, within: 3s}
 faults:
   - {at: 1s, for: 3s, slow_disk: {node: followers, by: 15ms, jitter: 10ms, probability: 50%}}

@@ -9,7 +9,7 @@ cluster:
   first_leader: s1
   clients: [ann, bob]               # ann at s1, bob at s2
 traffic:
-  - {at: 500ms, for: 15500ms, load: {clients: 4, rate: 60/s}}
+  - {at: 0s, for: 17s, load: {clients: 4, rate: 60/s}}
   - {at: 1s, as: ann, say: "what can happen to a message?"}
   - {at: 6s, as: bob, say: "it can be late, or lost"}
   - {at: 10500ms, as: ann, say: "or come twice, or after the next one", seen_by: [bob]}

@@ -14,6 +14,9 @@ use serde_json::{Value as Json, json};
 use crate::harness::{Need, ROLE_FLAG, require};
 use crate::support::Place;
 
+/// By default a search starts four hosts per core, which starves the tests that run beside it.
+pub const JOBS: &str = "--jobs=2";
+
 /// Tries all disks of the store in `tests/crash/log.py`, and returns the exit code with the check of the power cuts.
 fn crash(fault: &str) -> (i32, Json) {
     require(&[Need::Python]);
@@ -44,7 +47,7 @@ faults: [{{at: 2s, kill: s1, restart_after: 10ms}}]
     );
     place.file("log.yaml", &plan);
     let arguments = [
-        "crash", "log.yaml", "--seed", "1", "--report", "json", "--for", "10m",
+        "crash", "log.yaml", "--seed", "1", "--report", "json", "--for", "10m", JOBS,
     ];
     let output = place.run(&arguments);
     let result: Json = serde_json::from_str(&output.stdout)
@@ -131,7 +134,7 @@ cluster: {servers: 1}
 traffic: [{at: 0s, for: 8s, load: {clients: 1, rate: 10/s}}]
 ";
     place.file("slow.yaml", plan);
-    let output = place.run(&["crash", "slow.yaml", "--for", "100ms"]);
+    let output = place.run(&["crash", "slow.yaml", "--for", "100ms", JOBS]);
     let kill = output.stdout.lines().find(|line| line.contains("kill all"));
     let mut words = kill.into_iter().flat_map(str::split_whitespace);
     let fired_s = words.find_map(|word| word.parse::<f64>().ok());
@@ -221,7 +224,7 @@ fn own_log_survives(rate: u32) {
 #[apply(slow!)]
 fn the_chat_is_tried_as_any_other_system() {
     require(&[Need::Disks]);
-    let output = Place::new().run(&["crash", "chat", "--seed", "1", "--for", "10m"]);
+    let output = Place::new().run(&["crash", "chat", "--seed", "1", "--for", "10m", JOBS]);
     let told = &output.expect_code(0).stdout;
     assert!(told.contains(" disks tried, and "), "{told}");
 }

@@ -33,9 +33,10 @@ inventory::submit!(Tests(|| {
             SAMPLE => Kind::Fast,
             _ => Kind::Paced,
         };
-        // The original system's tests wait for half a minute.
+        // The original system's tests wait for half a minute. The scale also shortens their one-second deadlines, and
+        // a busy machine misses a deadline of 100 ms.
         let scale = if name.starts_with("seed/test") {
-            "0.1"
+            "0.5"
         } else {
             "1"
         };

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
+use crate::crash::JOBS;
 use crate::harness::{Need, require};
 use crate::support::puller::Puller;
 use crate::support::{Output, Place, finish, nothing_is_left};
@@ -150,7 +151,7 @@ fn a_crash_recording_is_searched_again() {
     let text = fs::read_to_string(&plan).expect("a plan");
     let here = place.path().to_str().expect("a UTF-8 path");
     fs::write(plan, text.replace(MADE_IN, here)).expect("written");
-    let searched = place.run(&["crash", RECORDING, "--seed", "1", "--report", "json"]);
+    let searched = place.run(&["crash", RECORDING, "--seed", "1", "--report", "json", JOBS]);
     assert_names_the_unsynced_write(searched.expect_code(1));
 }
 

@@ -181,7 +181,6 @@ mod tests {
     /// Two processes that were started at once: one of them gets the log. The other must not set the
     /// new log aside, too, under the feet of the first.
     #[test]
-    #[ignore = "slow: full tier"]
     fn of_two_processes_at_once_one_sets_the_log_aside() {
         for _ in 0..100 {
             let dir = tempfile::tempdir().unwrap();

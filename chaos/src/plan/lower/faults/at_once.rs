@@ -152,7 +152,6 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "slow: full tier"]
     fn more_faults_at_once_than_anybody_needs_are_refused() {
         let delay = "at: 2s, for: 1s, delay: {link: s1 <-> s2, by: 1ms}";
         assert_eq!(told(500, delay), [""; 0]);
