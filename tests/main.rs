@@ -32,6 +32,7 @@ mod isolated_chat;
 mod isolation;
 mod kept;
 mod late_damage;
+mod lock_models;
 mod machines;
 mod maelstrom;
 mod many;

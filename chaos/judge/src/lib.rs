@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![warn(missing_docs)]
 
+mod clip;
 pub mod linear;
 mod numbers;
 pub mod operations;

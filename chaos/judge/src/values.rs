@@ -3,9 +3,15 @@
 //! Most are whole numbers, which need no room of their own. Whoever reads a log again and again as it
 //! grows is given its beginning again each time, and that is kept once, too.
 
+mod exact;
+
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
 use serde_json::{Map, Value as Json};
+
+use crate::clip::ends;
+pub(crate) use exact::{Integer, as_f64, as_i128, digits, exact_number};
+pub use exact::{parse, to_text, unwrap_numbers};
 
 /// A JSON value of one history, by its kind and where it is kept. Numbers are equal if they are the
 /// same number, however they are written; `null` is [`Datum::NOTHING`].
@@ -97,6 +103,7 @@ impl Values {
                 let items: Vec<Datum> = items.iter().map(|item| self.keep(item)).collect();
                 self.items(&items)
             }
+            _ if is_canonical(json) => self.spelt(&json.to_string()),
             Json::Bool(_) | Json::Object(_) => self.spelt(&alike(json).to_string()),
         }
     }
@@ -141,18 +148,18 @@ impl Values {
             };
             let (first, last) = (&items[..letters / 4], &items[items.len() - letters / 4..]);
             let all = format!("[{} … {}]", some(first).join(","), some(last).join(","));
-            return crate::linear::ends(&all, letters);
+            return ends(&all, letters);
         }
         match self.json(datum) {
-            Json::String(text) if !looks_like_another(&text) => crate::linear::ends(&text, letters),
-            other => crate::linear::ends(&other.to_string(), letters),
+            Json::String(text) if !looks_like_another(&text) => ends(&text, letters),
+            other => ends(&to_text(&other), letters),
         }
     }
 
     /// A name, or what somebody said: a string as it is, anything else as [`Self::shown`] has it.
     pub fn told(&self, datum: Datum, letters: usize) -> String {
         match self.json(datum) {
-            Json::String(text) => crate::linear::ends(&text, letters),
+            Json::String(text) => ends(&text, letters),
             _ => self.shown(datum, letters),
         }
     }
@@ -173,6 +180,23 @@ fn whole(number: &serde_json::Number) -> Option<i64> {
     number
         .as_i64()
         .or_else(|| exact().map(|float| float as i64))
+}
+
+/// A field of a map, which in EDN is named by a keyword.
+pub(crate) fn field<'a>(value: &'a Json, name: &str) -> Option<&'a Json> {
+    let is_named = |key: &str| key.strip_prefix(':').unwrap_or(key) == name;
+    let mut fields = value.as_object()?.iter();
+    fields.find_map(|(key, field)| is_named(key).then_some(field))
+}
+
+/// Whether [`alike`] would leave the value as it is.
+fn is_canonical(json: &Json) -> bool {
+    match json {
+        Json::Number(number) => !number.is_f64(),
+        Json::Array(items) => items.iter().all(is_canonical),
+        Json::Object(fields) => fields.keys().is_sorted() && fields.values().all(is_canonical),
+        _ => true,
+    }
 }
 
 /// The same value with its numbers in one spelling and its fields in one order.

@@ -115,7 +115,7 @@ impl Line {
     /// It is none.
     #[inline(never)]
     pub fn read(line: &[u8]) -> serde_json::Result<Line> {
-        serde_json::from_slice(line)
+        paxosctl_judge::values::parse(line)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::builder::BoolishValueParser;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use paxosctl_chaos::system::Claim;
 use paxosctl_chaos::workload::{Foreign, Model, Workload};
@@ -26,7 +26,7 @@ pub struct CheckArgs {
     pub verbose: bool,
     /// Judge a history of these operations or transactions, such as whether it is linearizable: maps in EDN
     /// or JSON, or Jepsen's log lines
-    #[arg(short, long, value_enum)]
+    #[arg(short, long, value_parser = models())]
     pub model: Option<HistoryModel>,
     #[command(flatten)]
     pub transactions: TransactionArgs,
@@ -40,7 +40,8 @@ pub struct CheckArgs {
         long,
         value_name = "VALUE",
         requires = "model",
-        allow_negative_numbers = true
+        allow_negative_numbers = true,
+        default_value_if("model", REENTRANT_FENCED, NO_TOKEN_YET)
     )]
     pub initial: Option<String>,
     /// What a read that returned nil says
@@ -155,12 +156,33 @@ impl HistoryModel {
     }
 }
 
-/// Locks have models of their own here, and isolation levels an option.
+/// The model of a lock that is reentrant and fenced. [`HistoryModel`] is released and exhaustive, so this name stands
+/// for [`HistoryModel::ReentrantMutex`] with the initial state [`NO_TOKEN_YET`].
+const REENTRANT_FENCED: &str = "reentrant-fenced-mutex";
+
+/// The initial state of a lock that keeps a fencing token.
+const NO_TOKEN_YET: &str = "{:token nil}";
+
+fn models() -> impl TypedValueParser<Value = HistoryModel> {
+    let mut names = Vec::new();
+    for model in HistoryModel::value_variants() {
+        names.extend(model.to_possible_value());
+        if *model == HistoryModel::FencedMutex {
+            let help = "The same, and its holder may acquire it again and get its own token";
+            names.push(PossibleValue::new(REENTRANT_FENCED).help(help));
+        }
+    }
+    PossibleValuesParser::new(names).try_map(|name| match name.as_str() {
+        REENTRANT_FENCED => Ok(HistoryModel::ReentrantMutex),
+        name => HistoryModel::from_str(name, false),
+    })
+}
+
+/// Isolation levels have an option of their own.
 fn claims() -> impl TypedValueParser<Value = Claim> {
-    let known = || Claim::all().filter(|claim| *claim != Claim::Fenced);
-    let words = PossibleValuesParser::new(known().map(Claim::word));
-    words.map(move |word| {
-        known()
+    let words = PossibleValuesParser::new(Claim::all().map(Claim::word));
+    words.map(|word| {
+        Claim::all()
             .find(|claim| claim.word() == word)
             .unwrap_or_default()
     })
@@ -213,6 +235,14 @@ impl CheckArgs {
             HistoryModel::Set => Model::Set,
             HistoryModel::Queue => Model::Queue,
             HistoryModel::Counter => Model::Counter,
+            HistoryModel::Mutex
+            | HistoryModel::OwnerMutex
+            | HistoryModel::ReentrantMutex
+            | HistoryModel::FencedMutex
+                if self.claims == Some(Claim::Fenced) =>
+            {
+                Model::Mutex
+            }
             HistoryModel::Log if is_durable => Model::Log,
             HistoryModel::Register | HistoryModel::CasRegister if is_durable => Model::Register,
             HistoryModel::Kv if is_durable => {
@@ -228,6 +258,7 @@ impl CheckArgs {
         let (claim, models) = match self.claims {
             Some(claim @ Claim::Ordered(_)) => (claim, "register, cas-register, set and log"),
             Some(claim @ Claim::AtLeastOnce) => (claim, "queue"),
+            Some(claim @ Claim::Fenced) => (claim, "mutex, fenced-mutex and the other locks"),
             _ => return Ok(()),
         };
         match self.workload(model) {
@@ -237,6 +268,12 @@ impl CheckArgs {
                 claim.word()
             )),
         }
+    }
+
+    /// Whether the model is `reentrant-fenced-mutex`.
+    pub(crate) fn is_reentrant_fenced(&self) -> bool {
+        self.model == Some(HistoryModel::ReentrantMutex)
+            && self.initial.as_deref() == Some(NO_TOKEN_YET)
     }
 
     /// What the system claims. Stale reads of a `set-full` are violations only if that is said, as in Jepsen.
@@ -251,7 +288,7 @@ impl CheckArgs {
     /// # Errors
     /// In words, if an option was given that these models do not have.
     pub fn refuse_meanings(&self) -> Result<(), String> {
-        let given = self.initial.is_some()
+        let given = (self.initial.is_some() && !self.is_reentrant_fenced())
             || self.nil_read != NilReadSays::Absent
             || self.failed_cas != FailedCasSays::Nothing;
         match given {
@@ -294,7 +331,11 @@ impl CheckArgs {
             keys_in_values: self.keys_in_values,
             ..model.into()
         };
-        if let Some(initial) = &self.initial {
+        if let Some(initial) = self
+            .initial
+            .as_ref()
+            .filter(|_| !self.is_reentrant_fenced())
+        {
             meaning.initial = linear::initial(model, initial)
                 .map_err(|reason| format!("--initial {initial}: {reason}"))?;
         }

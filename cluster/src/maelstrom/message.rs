@@ -1,5 +1,6 @@
 //! Messages: who sends what to whom, as one JSON object a line.
 
+use paxosctl_judge::values;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
@@ -52,9 +53,8 @@ impl Message {
     }
 
     pub fn new(src: &str, dest: &str, body: &Json) -> Message {
-        let mut line = json!({"src": src, "dest": dest, "body": body})
-            .to_string()
-            .into_bytes();
+        let mut line =
+            values::to_text(&json!({"src": src, "dest": dest, "body": body})).into_bytes();
         line.push(b'\n');
         Message {
             src: src.to_owned(),
@@ -67,7 +67,7 @@ impl Message {
 
     /// All that it says.
     pub fn body(&self) -> Json {
-        let whole = serde_json::from_slice::<Whole>(&self.line);
+        let whole = values::parse::<Whole>(&self.line);
         whole.map_or(Json::Null, |whole| whole.body)
     }
 }

@@ -14,6 +14,7 @@ mod tests;
 
 use std::io::Write;
 
+use paxosctl_judge::values;
 use paxosctl_node::text::{clip, message};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -98,7 +99,7 @@ impl Request {
     /// # Errors
     /// It is no request; the text says why.
     pub fn read(line: &[u8]) -> Result<Request, String> {
-        serde_json::from_slice(line).map_err(|error| reason(&error))
+        values::parse(line).map_err(|error| reason(&error))
     }
 }
 
@@ -162,7 +163,9 @@ pub fn write_ready(out: &mut Vec<u8>, concurrency: u32) {
 }
 
 fn write_line(out: &mut Vec<u8>, line: &impl Serialize) {
+    let from = out.len();
     serde_json::to_writer(&mut *out, line).expect("JSON with text keys, into memory");
+    values::unwrap_numbers(out, from);
     out.push(b'\n');
 }
 
@@ -233,7 +236,7 @@ fn understood(line: &[u8]) -> Option<Said> {
     if line.trim_ascii_start().first() != Some(&b'{') {
         return Some(malformed("not a JSON object".into(), line));
     }
-    Some(match serde_json::from_slice(line) {
+    Some(match values::parse(line) {
         Ok(read) => meant(read).unwrap_or_else(|why| malformed(why.into(), line)),
         Err(error) => malformed(reason(&error), line),
     })

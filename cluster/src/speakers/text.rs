@@ -1,5 +1,6 @@
 //! JSON values as the text under which a system stores them, and back.
 
+use paxosctl_judge::values;
 use serde::de::IgnoredAny;
 use serde_json::{Number, Value};
 
@@ -14,14 +15,14 @@ pub fn stored(value: &Value) -> String {
 
 /// What was stored, by whomever.
 pub fn read_back(bytes: &[u8]) -> Value {
-    serde_json::from_slice(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into())
+    values::parse(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into())
 }
 
 /// The value as JSON, written alike if it is equal: names are sorted, and 3.0 is 3.
 pub fn json(value: &Value) -> String {
     match has_float(value) {
-        true => plain(value.clone()).to_string(),
-        false => value.to_string(),
+        true => values::to_text(&plain(value.clone())),
+        false => values::to_text(value),
     }
 }
 

@@ -14,6 +14,8 @@ const DEEPEST: u32 = 64;
 /// A longer word or string is no history.
 const LONGEST: usize = 1 << 28;
 
+const KEY_WITHOUT_VALUE: &str = "a map with a key that has no value";
+
 /// What is wrong, and where. `line` counts from 1.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EdnError {
@@ -32,6 +34,8 @@ pub struct Reader<R: BufRead> {
     around: Option<(u8, u64)>,
     closed: bool,
     json: bool,
+    /// The items of the collections that are open, so that each is allocated once and at its exact size.
+    open_items: Vec<Value>,
 }
 
 impl<R: BufRead> Reader<R> {
@@ -44,11 +48,13 @@ impl<R: BufRead> Reader<R> {
             line: 1,
             around: None,
             closed: false,
+            open_items: Vec::new(),
         }
     }
 
     /// The next form and the line on which it begins; `None` at the end. One vector or list around
     /// everything is looked through, as some tools save a history as one value.
+    #[cfg(test)]
     pub fn next_form(&mut self) -> Result<Option<(u64, Value)>, EdnError> {
         while let Some(line) = self.next_start()? {
             if let Some(value) = self.form(0)? {
@@ -105,7 +111,7 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// One form; `None` when it was one to be ignored (`#_ form`).
-    fn form(&mut self, depth: u32) -> Result<Option<Value>, EdnError> {
+    pub(in crate::linear) fn form(&mut self, depth: u32) -> Result<Option<Value>, EdnError> {
         if depth > DEEPEST {
             return Err(self.error("nested too deeply"));
         }
@@ -206,36 +212,36 @@ impl<R: BufRead> Reader<R> {
     }
 
     fn items(&mut self, close: u8, depth: u32) -> Result<Vec<Value>, EdnError> {
-        let opened = self.line;
-        let mut items = Vec::new();
-        loop {
-            self.skip_blank()?;
-            match self.peek()? {
-                None => {
-                    return Err(EdnError {
-                        line: opened,
-                        reason: format!("`{}` is missing", close as char),
-                    });
-                }
-                Some(found) if found == close => {
-                    self.take()?;
-                    return Ok(items);
-                }
-                Some(found @ (b'}' | b']' | b')')) => {
-                    return Err(self.error(&format!(
-                        "`{}` where `{}` was to close",
-                        found as char, close as char
-                    )));
-                }
-                Some(_) => items.extend(self.form(depth + 1)?),
-            }
+        let (opened, first) = (self.line, self.open_items.len());
+        while !self.closes(close, opened)? {
+            let item = self.form(depth + 1)?;
+            self.open_items.extend(item);
+        }
+        Ok(self.open_items.drain(first..).collect())
+    }
+
+    /// Goes to the next item of the collection that was opened on this line, or behind its closing bracket.
+    #[inline]
+    fn closes(&mut self, close: u8, opened: u64) -> Result<bool, EdnError> {
+        self.skip_blank()?;
+        match self.peek()? {
+            None => Err(EdnError {
+                line: opened,
+                reason: format!("`{}` is missing", close as char),
+            }),
+            Some(found) if found == close => self.take().map(|_| true),
+            Some(found @ (b'}' | b']' | b')')) => Err(self.error(&format!(
+                "`{}` where `{}` was to close",
+                found as char, close as char
+            ))),
+            Some(_) => Ok(false),
         }
     }
 
     /// `namespace`: of `#:namespace{…}`, which keys without one of their own are in.
     fn map(&self, items: Vec<Value>, namespace: Option<&str>) -> Result<Value, EdnError> {
         if !items.len().is_multiple_of(2) {
-            return Err(self.error("a map with a key that has no value"));
+            return Err(self.error(KEY_WITHOUT_VALUE));
         }
         let mut entries = Vec::with_capacity(items.len() / 2);
         let mut items = items.into_iter();
@@ -323,6 +329,9 @@ impl<R: BufRead> Reader<R> {
     }
 
     fn atom(&mut self) -> Result<Value, EdnError> {
+        if let Some(value) = self.frequent_atom() {
+            return Ok(value);
+        }
         let word = self.word()?;
         if word.is_empty() {
             return Err(self.error("a character that begins no value"));

@@ -6,6 +6,7 @@ use super::around::{Around, Key};
 use super::history::{Call, History, Lock, ModelKind, Operation};
 use super::reason::{Fitted, reason};
 use super::value::Value;
+use crate::clip::ends;
 use paxosctl_text::count;
 
 /// How many of the last operations of the prefix are told.
@@ -151,8 +152,8 @@ pub fn violation(history: &History, places: &[u32], prefix: &[u32], stuck: u32) 
 
 pub(super) fn operand(history: &History, operation: &Operation, clip: usize) -> Operand {
     let unknown = operation.returned.is_none();
-    let what = words(history.model, &operation.call, clip);
-    let whole = words(history.model, &operation.call, CLIP_WHOLE);
+    let what = words(history, &operation.call, clip);
+    let whole = words(history, &operation.call, CLIP_WHOLE);
     Operand {
         process: history.processes[operation.process as usize].clone(),
         whole: (whole != what).then_some(whole),
@@ -168,8 +169,8 @@ pub(super) fn operand(history: &History, operation: &Operation, clip: usize) -> 
     }
 }
 
-pub(super) fn words(model: ModelKind, call: &Call, clip: usize) -> String {
-    let kv = model == ModelKind::KeyValue;
+pub(super) fn words(history: &History, call: &Call, clip: usize) -> String {
+    let kv = history.model == ModelKind::KeyValue;
     let show = |value: &Value| within(value, clip);
     match call {
         Call::Read(value) => format!("{} → {}", if kv { "get" } else { "read" }, show(value)),
@@ -180,7 +181,7 @@ pub(super) fn words(model: ModelKind, call: &Call, clip: usize) -> String {
         Call::Append(value, Some(place)) => format!("append {} → place {place}", show(value)),
         Call::Add(value) => format!("add {}", show(value)),
         Call::Acquire(_, None) => "acquire".to_owned(),
-        Call::Acquire(_, Some(token)) => format!("acquire → token {token}"),
+        Call::Acquire(_, Some(token)) => format!("acquire → token {}", history.token(*token)),
         Call::Release(_) => "release".to_owned(),
     }
 }
@@ -254,8 +255,9 @@ impl Plain {
                 },
                 Call::Acquire(holder, given),
             ) => {
-                let is_free = holders.is_empty() || (*is_reentrant && holders.contains(holder));
-                is_free && (given.is_none() || given > token)
+                let is_reentry = *is_reentrant && holders.contains(holder);
+                let grows = given.is_none() || given > token || (is_reentry && given == token);
+                (holders.is_empty() || is_reentry) && grows
             }
             (Plain::Lock { holders, .. }, Call::Release(holder)) => holders.contains(holder),
             _ => true,
@@ -290,16 +292,4 @@ pub(super) fn within(value: &Value, letters: usize) -> String {
         Value::Text(text) => Value::text(&ends(text, letters)).to_string(),
         other => ends(&other.to_string(), letters),
     }
-}
-
-/// At most about `clip` characters of the text, from both of its ends.
-pub fn ends(text: &str, clip: usize) -> String {
-    let letters = text.chars().count();
-    if letters <= clip {
-        return text.to_string();
-    }
-    let half = clip / 2 - 1;
-    let first: String = text.chars().take(half).collect();
-    let last: String = text.chars().skip(letters - half).collect();
-    format!("{first} … {last}")
 }

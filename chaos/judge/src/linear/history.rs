@@ -154,7 +154,8 @@ pub struct Operation {
 pub struct History {
     /// What the operations do.
     pub model: ModelKind,
-    /// What is there at first, for every key.
+    /// What is there at first, for every key. A lock has no such value: where its fencing tokens exceed 64 bits, this
+    /// is the ascending list of all tokens, and each [`Call::Acquire`] has the index of its token.
     pub initial: Value,
     /// Whether the lines of the file were not in the order of time, and were put into it.
     pub ordered_by_time: bool,
@@ -231,6 +232,28 @@ impl History {
             }
         };
         self.operations.iter().filter(is_compared).count() as u64
+    }
+
+    /// The model as it is named on the command line. Only its tokens tell a reentrant lock that is fenced.
+    pub(super) fn model_word(&self) -> &'static str {
+        let has_token = |one: &Operation| matches!(one.call, Call::Acquire(_, Some(_)));
+        match self.model {
+            ModelKind::Mutex(Lock::Reentrant) if self.operations.iter().any(has_token) => {
+                "reentrant-fenced-mutex"
+            }
+            model => model.word(),
+        }
+    }
+
+    /// The fencing token that the number in a [`Call::Acquire`] stands for.
+    pub(super) fn token(&self, number: i64) -> Value {
+        let ranked = match &self.initial {
+            Value::List(tokens) => usize::try_from(number)
+                .ok()
+                .and_then(|rank| tokens.get(rank)),
+            _ => None,
+        };
+        ranked.cloned().unwrap_or(Value::Int(number))
     }
 
     /// About how much memory it takes, in bytes.

@@ -48,7 +48,7 @@ pub struct Judgement {
     pub ordered_by_time: bool,
     /// Whether it may be so only because every value is `[key value]`, and was taken as it is.
     pub perhaps_keyed: bool,
-    /// Whether no answer tells anything of the state, so that there was nothing to judge.
+    /// Whether no answer could be compared with another operation, so that there was nothing to judge.
     pub says_nothing: bool,
     /// Keys that are not linearizable, the first few.
     pub violations: Vec<Violation>,
@@ -124,11 +124,11 @@ pub fn judge(history: &History, budget: &Budget) -> Judgement {
     judge_in(history, budget, &[FIRST_ROUND_STEPS, u64::MAX])
 }
 
-/// The same of a whole history from elsewhere: without an answer that tells anything of the state, its verdict is
+/// The same of a whole history from elsewhere: without any [comparison](History::comparisons), its verdict is
 /// unknown.
 pub fn judge_alone(history: &History, budget: &Budget) -> Judgement {
     let judgement = judge(history, budget);
-    if judgement.verdict != Verdict::Linearizable || history.tells_state() {
+    if judgement.verdict != Verdict::Linearizable || history.comparisons() > 0 {
         return judgement;
     }
     Judgement {
@@ -169,6 +169,7 @@ fn decide<M: Model>(history: &History, budget: &Budget, rounds: &[u64]) -> Judge
         unknown_operations: history.operations.iter().filter(is_unknown).count(),
         left_out_operations: history.left_out,
         ordered_by_time: history.ordered_by_time,
+        model: history.model_word(),
         ..Judgement::undecided(history.model)
     };
     let most = by_key.iter().map(Vec::len).max().unwrap_or_default();

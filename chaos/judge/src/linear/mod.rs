@@ -27,13 +27,14 @@ mod tests;
 mod timeline;
 mod value;
 
+pub use crate::clip::ends;
 pub use around::{Around, Drawn};
 pub(crate) use edn::{EdnError, Reader};
-pub use explain::{Operand, Placed, Violation, ends};
+pub use explain::{Operand, Placed, Violation};
 pub(crate) use growing::{Step, has_order};
 pub use history::{Call, FailedCas, History, Lock, Meaning, ModelKind, NilRead, Operation};
-pub(crate) use import::{Ended, Moment, Paired, recorded};
-pub use import::{ImportError, import, initial};
+pub(crate) use import::{Ended, HOLDER_FIELDS, Moment, Paired, TOKEN_FIELDS, intern, recorded};
+pub use import::{ImportError, import, import_fenced, initial};
 pub(crate) use judge::first_look;
 pub use judge::{Budget, Judgement, Undecided, Verdict, Why, judge, judge_alone};
 pub(crate) use sums::Sums;

@@ -57,7 +57,7 @@ pub(super) fn reason(
     let told = |operation: &Operation| {
         format!(
             "{} by process {}",
-            words(key.history.model, &operation.call, CLIP),
+            words(key.history, &operation.call, CLIP),
             key.history.processes[operation.process as usize]
         )
     };
@@ -140,10 +140,15 @@ fn lock(
     };
     let acquired = || last(&|call| matches!(call, Call::Acquire(..)));
     match (&stuck.call, holder) {
-        (Call::Acquire(_, Some(token)), None) if Some(*token) <= highest => {
+        (Call::Acquire(by, Some(token)), _)
+            if holder.map_or(Some(*token) <= highest, |holder| {
+                holder == by && Some(*token) < highest
+            }) =>
+        {
             let given = last(&|call| matches!(call, Call::Acquire(_, Some(_))))?;
             Some(format!(
-                "Its token {token} is not higher than that of {given}."
+                "Its token {} is not higher than that of {given}.",
+                key.history.token(*token)
             ))
         }
         (Call::Acquire(..), Some(_)) => Some(format!(

@@ -5,6 +5,7 @@ use std::fmt::{self, Display, Formatter, Write};
 use serde_json::Value as Json;
 
 use super::atom;
+use crate::values::{Integer, digits, exact_number};
 
 /// One EDN value. Values are equal as EDN says, if they are made by the functions here and in
 /// [`super::atom`]: lists equal vectors, sets and maps have no order, and a number is its value.
@@ -101,7 +102,8 @@ impl Value {
         }
     }
 
-    /// The same in JSON, as far as that can say it: sets are lists there, and keywords strings.
+    /// The same in JSON, as far as that can say it: sets are lists there, and keywords strings. A number that JSON
+    /// would round becomes an exact one, as [`values::parse`](crate::values::parse) makes it.
     pub fn json(&self) -> Json {
         let list = |items: &[Value]| items.iter().map(Value::json).collect();
         match self {
@@ -109,9 +111,17 @@ impl Value {
             Value::Bool(truth) => Json::Bool(*truth),
             Value::Int(number) => (*number).into(),
             Value::Text(text) => Json::String(text.to_string()),
-            Value::Symbol(word) => {
-                serde_json::from_str(word).unwrap_or_else(|_| Json::String(word.to_string()))
-            }
+            Value::Symbol(word) => match serde_json::from_str::<serde_json::Number>(word) {
+                Ok(number) if atom::number(&number.to_string()).as_ref() == Some(self) => {
+                    number.into()
+                }
+                // JSON's numbers would round it.
+                Ok(_) => exact_number(word),
+                Err(_) if Integer::parse(word).is_some() => exact_number(word),
+                Err(_) => {
+                    serde_json::from_str(word).unwrap_or_else(|_| Json::String(word.to_string()))
+                }
+            },
             Value::Keyword(_) => Json::String(self.to_string()),
             Value::List(items) | Value::Set(items) => Json::Array(list(items)),
             Value::Map(entries) => {
@@ -178,6 +188,9 @@ pub fn json_value(json: &Json) -> Value {
         Json::String(text) => Value::text(text),
         Json::Array(items) => Value::List(items.iter().map(json_value).collect()),
         Json::Object(fields) => {
+            if let Some(digits) = digits(json) {
+                return Value::symbol(digits.to_owned());
+            }
             let fields = fields.iter();
             Value::map(
                 fields

@@ -28,7 +28,9 @@ pub(crate) fn check(context: &Context) -> Checked {
     let mut compared = 0;
     match context.model {
         Model::Register => {
-            for key in &Writes::of(context).keys {
+            let writes = Writes::of(context);
+            // Servers cannot differ about a key that nobody wrote, unless one invents a value.
+            for key in writes.keys.iter().filter(|key| !key.changes.is_empty()) {
                 let latest_us = |change: &Seen| context.operation(change.by).latest_us();
                 let unknown: Vec<_> = (key.changes.iter())
                     .filter(|change| latest_us(change) >= context.end.last_reads_us)
@@ -66,6 +68,9 @@ fn sums(context: &Context, places: &[u32], findings: &mut Findings) -> u64 {
     };
     let last: Vec<u32> = places.iter().filter(is_last_read).copied().collect();
     let operations = places.iter().map(|&place| context.operation(place));
+    if operations.clone().all(|one| one.function == Function::Read) {
+        return 0;
+    }
     let unknown = operations.filter(|add| {
         add.function == Function::Add
             && add.outcome != Outcome::Fail
@@ -111,7 +116,7 @@ fn elements(context: &Context, tally: &Tally, findings: &mut Findings) -> u64 {
     let last: Vec<u32> = last
         .filter(|&read| context.is_last(context.operation(read)))
         .collect();
-    if last.len() < 2 {
+    if last.len() < 2 || tally.elements.iter().all(|element| element.acked == 0) {
         return 0;
     }
     let mut counts = Counts::default();

@@ -4,13 +4,13 @@
 use std::collections::{HashMap, HashSet};
 
 use paxosctl_text::{count, moment, plain};
-use serde_json::json;
 
 use super::checked::Checked;
 use super::context::Context;
 use super::findings::Findings;
 use super::heard::Heard;
 use super::history::Operation;
+use crate::numbers::ByNumber;
 use crate::values::Datum;
 
 pub(crate) fn check(context: &Context) -> Checked {
@@ -27,13 +27,14 @@ pub(crate) fn check(context: &Context) -> Checked {
         }
     }
     let mut heard = Heard::of(context);
+    let mut verbs = Verbs::default();
     let (mut acked, mut unread) = (0, 0);
     for (place, operation) in (0..).zip(&context.history.operations) {
         if !operation.is_ok() || context.is_last(operation) {
             continue;
         }
         for (does, key, value) in steps(context, operation) {
-            if !values.is(does, &json!("append")) {
+            if verbs.is_read(context, does) {
                 continue;
             }
             acked += 1;
@@ -78,4 +79,17 @@ pub fn steps(
         Some(&[does, key, value]) => Some((does, key, value)),
         _ => None,
     })
+}
+
+/// Tells the steps that read from those that write, decoding each verb once.
+#[derive(Debug, Default)]
+pub(super) struct Verbs(ByNumber<Datum, bool>);
+
+impl Verbs {
+    pub fn is_read(&mut self, context: &Context, verb: Datum) -> bool {
+        *self.0.entry(verb).or_insert_with(|| {
+            let verb = context.history.values.json(verb);
+            matches!(verb.as_str(), Some("r" | ":r" | "read" | ":read"))
+        })
+    }
 }

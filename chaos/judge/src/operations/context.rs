@@ -99,8 +99,13 @@ impl<'a> Context<'a> {
 
     /// Whether reads may be stale, and a history from elsewhere does not say when they are not any more.
     pub(super) fn may_end_stale(&self) -> bool {
+        !self.is_linearizable() && !self.has_final_marks()
+    }
+
+    /// Whether the history says which reads are final. That of a run always does.
+    pub(super) fn has_final_marks(&self) -> bool {
         let origin = self.history.origin.as_ref();
-        !self.is_linearizable() && origin.is_some_and(|origin| !origin.marks_last_reads)
+        origin.is_none_or(|origin| origin.marks_last_reads)
     }
 
     /// Whether the read tells what was there in the end. One that [may be stale](Context::may_end_stale) does so only if

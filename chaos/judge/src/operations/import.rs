@@ -4,7 +4,7 @@ use std::io::BufRead;
 
 use super::history::{History, NEVER, NOBODY, Operation, Origin, Process};
 use super::workload::{Function, Outcome, Workload};
-use crate::linear::{Ended, ImportError, Moment, Paired, Value, ends, recorded};
+use crate::linear::{Ended, ImportError, Moment, Paired, Value, ends, intern, recorded};
 use crate::values::Datum;
 
 /// How much of a value is quoted, in letters.
@@ -48,7 +48,7 @@ fn import_any(
     let functions = workload.functions().iter().map(|function| function.word());
     let functions: Vec<&str> = functions.collect();
     let known = (workload.word(), functions.as_slice());
-    let recorded = recorded(
+    let mut recorded = recorded(
         input,
         known,
         keys_in_values.or(workload.keys_in_values()),
@@ -59,7 +59,10 @@ fn import_any(
         is_timed: recorded.is_timed(),
         marks_last_reads: (recorded.operations.iter()).any(|paired| paired.is_final),
     };
-    let mut history = History::default();
+    let mut history = History {
+        values: std::mem::take(&mut recorded.values),
+        ..History::default()
+    };
     let mut process_of: Vec<Option<u32>> = vec![None; recorded.processes.len()];
     let mut place_of = vec![0; recorded.operations.len()];
     let mut last = Last::default();
@@ -110,7 +113,7 @@ fn process(history: &mut History, name: String) -> u32 {
 
 fn call(history: &mut History, process: u32, called_us: u64, paired: &Paired) -> Operation {
     let function = Function::called(&paired.function).expect("the model has it");
-    let mut keep = |value: &Value| history.values.keep(&value.json());
+    let mut keep = |value: &Value| intern(&mut history.values, value);
     Operation {
         called_us,
         returned_us: NEVER,
@@ -138,7 +141,7 @@ fn answer(history: &mut History, place: u32, at_us: u64, paired: &Paired) {
     };
     let error = misfit.or_else(|| Some(paired.error.as_ref()?.to_string()));
     let error = error.map_or(Datum::NOTHING, |error| history.values.text(&error));
-    let value = history.values.keep(&paired.answered.json());
+    let value = (paired.interned).unwrap_or_else(|| intern(&mut history.values, &paired.answered));
     history.answer(place, at_us, outcome, value, error);
 }
 

@@ -7,6 +7,7 @@ use paxosctl_text::count;
 
 use super::checked::Checked;
 use super::context::Context;
+use super::fencing::{self, Tokens};
 use super::findings::Findings;
 use super::history::NEVER;
 use super::workload::Function;
@@ -26,49 +27,47 @@ pub(super) fn checks(context: &Context) -> Vec<Checked> {
     let (mut exclusive, mut fencing) = (Findings::new("exclusive"), Findings::new("fencing"));
     let calls = context.history.operations.iter();
     let last_call_us: ByNumber<u32, u64> = calls.map(|one| (one.process, one.called_us)).collect();
-    let (mut held, mut tokens, mut is_contended) = (0, 0, false);
+    let holders = fencing::holders(context);
+    let (mut held, mut contended, mut tokens) = (0, 0, Tokens::default());
     for places in context.by_key() {
         let holds = holds(context, &places, &last_call_us);
         held += holds.len() as u64;
-        is_contended |= overlaps(context, &places, &holds, &mut exclusive);
-        tokens += order_of_tokens(context, &holds, &mut fencing);
+        contended += overlaps(context, &places, &holds, &mut exclusive);
+        fencing::check(context, &places, &holders, &mut tokens, &mut fencing);
     }
     if !context.is_linearizable() {
-        if tokens < held {
-            let without = count(held - tokens, "acquire");
+        if tokens.missing > 0 {
+            let without = count(tokens.missing, "acquire");
             fencing.undecided(format!(
                 "{without} returned no token: a whole number is wanted as the value"
             ));
-        } else if tokens < 2 {
-            fencing.undecided("fewer than two tokens were given".to_owned());
         }
         let shared = exclusive.violations.len() as u64 + exclusive.more;
         let evidence = format!(
             "{}, {shared} given while another held the lock",
-            count(tokens, "token")
+            count(tokens.given, "token")
         );
-        return vec![Checked::new(
-            fencing.finish(evidence),
-            tokens.saturating_sub(1),
-        )];
+        let fencing = fencing.finish(evidence);
+        return vec![Checked::or_undecided(fencing, tokens.compared, ONE_TOKEN)];
     }
-    if !is_contended {
-        exclusive.undecided(
-            "nobody asked for a lock between another's `acquire` and `release`".to_owned(),
-        );
-    }
-    let fencing = match tokens {
-        0 => fencing.not_judged("no token was given"),
-        _ => fencing.finish(count(tokens, "token")),
-    };
     vec![
-        Checked::new(
+        Checked::or_undecided(
             exclusive.finish(format!("acquired {}", count(held, "time"))),
-            held,
+            contended,
+            "nobody asked for a lock between another's `acquire` and `release`",
         ),
-        Checked::new(fencing, tokens.saturating_sub(1)),
+        Checked::or_skipped(
+            fencing.finish(count(tokens.given, "token")),
+            tokens.compared,
+            match tokens.given {
+                0 => "no token was given",
+                _ => ONE_TOKEN,
+            },
+        ),
     ]
 }
+
+const ONE_TOKEN: &str = "fewer than two tokens were given for any one lock";
 
 /// Of one lock, in the order in which they began. A holder that acquires it again goes on holding it.
 fn holds(context: &Context, places: &[u32], last_call_us: &ByNumber<u32, u64>) -> Vec<Hold> {
@@ -94,8 +93,8 @@ fn holds(context: &Context, places: &[u32], last_call_us: &ByNumber<u32, u64>) -
     holds
 }
 
-/// Finds those who got the lock while another held it. Returns whether anybody tried to.
-fn overlaps(context: &Context, places: &[u32], holds: &[Hold], findings: &mut Findings) -> bool {
+/// Finds those who got the lock while another held it. Returns how many tried to.
+fn overlaps(context: &Context, places: &[u32], holds: &[Hold], findings: &mut Findings) -> u64 {
     // For each hold, the one that lasts longest among it and those before.
     let mut longest: Vec<&Hold> = Vec::new();
     for hold in holds {
@@ -121,44 +120,13 @@ fn overlaps(context: &Context, places: &[u32], holds: &[Hold], findings: &mut Fi
         );
     }
     let operations = places.iter().map(|&place| context.operation(place));
-    let mut tries =
+    let tries =
         operations.filter(|one| one.function == Function::Acquire && one.returned_us != NEVER);
-    !findings.is_silent()
-        || tries.any(|one| {
-            let begun = holds.partition_point(|hold| hold.from_us < one.returned_us);
-            longest[..begun].last().is_some_and(|hold| {
-                hold.until_us > one.called_us
-                    && context.operation(hold.acquire).process != one.process
-            })
+    let contended = tries.filter(|one| {
+        let begun = holds.partition_point(|hold| hold.from_us < one.returned_us);
+        longest[..begun].last().is_some_and(|hold| {
+            hold.until_us > one.called_us && context.operation(hold.acquire).process != one.process
         })
-}
-
-/// Each token is unlike all others, and above those that were answered before it was asked for. Returns how many there are.
-fn order_of_tokens(context: &Context, holds: &[Hold], findings: &mut Findings) -> u64 {
-    let mut given: ByNumber<i64, u32> = ByNumber::default();
-    // By the time of each answer, the highest token until then with its operation.
-    let mut highest: Vec<(u64, (i64, u32))> = Vec::new();
-    for hold in holds {
-        let one = context.operation(hold.acquire);
-        let Some(token) = context.history.values.json(one.value).as_i64() else {
-            continue;
-        };
-        let before = &highest[..highest.partition_point(|(at_us, _)| *at_us < one.called_us)];
-        let higher = before
-            .last()
-            .and_then(|&(_, (most, by))| (most > token).then_some(by));
-        if let Some(earlier) = given.insert(token, hold.acquire).or(higher) {
-            findings.violate(|| {
-                let (first, second) = (context.told_at(earlier), context.told(one));
-                let message = format!("a later holder has no higher token: {first}; then {second}");
-                context.violation(message, &[hold.acquire, earlier])
-            });
-        }
-        let own = (token, hold.acquire);
-        highest.push((
-            hold.from_us,
-            highest.last().map_or(own, |&(_, most)| most.max(own)),
-        ));
-    }
-    highest.len() as u64
+    });
+    contended.count() as u64
 }

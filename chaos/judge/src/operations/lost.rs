@@ -2,7 +2,8 @@
 //! last write of a register or one that can have come after it, the sum of a counter (P2; Jepsen's `set`,
 //! `total-queue` and `counter` checkers).
 //!
-//! An unknown operation may have happened or not, so its absence is no loss.
+//! An unknown operation may have happened or not, so its absence is no loss. An unknown dequeue may have taken
+//! one element: that excuses the element under `durable`, but `at-least-once` promises that a client receives it.
 
 use paxosctl_text::count;
 
@@ -10,22 +11,23 @@ use super::checked::Checked;
 use super::context::Context;
 use super::findings::{Findings, Verdict};
 use super::heard::Heard;
+use super::overwritten::Overwrites;
 use super::register::{Seen, Writes};
 use super::tally::Tally;
 use super::workload::{Function, Model};
-use super::{counter, polled};
+use super::{Claim, counter, polled};
 
-pub(crate) fn check(context: &Context) -> Checked {
+pub(crate) fn check(context: &Context, claim: Claim) -> Checked {
     let mut findings = Findings::new("lost");
     match context.model {
-        Model::Register | Model::RwRegister => register(context, findings),
+        Model::Register | Model::RwRegister => register(context, claim, findings),
         Model::Counter => sum(context, findings),
         Model::Set | Model::Log | Model::Queue => {
             let mut heard = Heard::of(context);
             let (mut acked, mut compared) = (0, 0);
             for tally in &context.tallies {
                 acked += tally.elements.iter().filter(|one| one.acked > 0).count() as u64;
-                compared += elements(context, tally, &mut heard, &mut findings);
+                compared += elements(context, claim, tally, &mut heard, &mut findings);
             }
             heard.tell(context, &mut findings);
             if acked == 0 {
@@ -64,7 +66,13 @@ fn sum(context: &Context, findings: Findings) -> Checked {
 }
 
 /// Looks for the acknowledged elements in the final reads. Returns how many elements had to be there.
-fn elements(context: &Context, tally: &Tally, heard: &mut Heard, findings: &mut Findings) -> u64 {
+fn elements(
+    context: &Context,
+    claim: Claim,
+    tally: &Tally,
+    heard: &mut Heard,
+    findings: &mut Findings,
+) -> u64 {
     let acked = tally.elements.iter().filter(|element| element.acked > 0);
     let number = acked.count() as u64;
     if number == 0 {
@@ -87,6 +95,7 @@ fn elements(context: &Context, tally: &Tally, heard: &mut Heard, findings: &mut 
         return 0;
     }
     let mut compared = 0;
+    let mut undelivered = Vec::new();
     // Each dequeue without an answer may have taken one, if it was called before the queue was found empty.
     let takes_us = &tally.unknown_takes_us;
     let mut excused = takes_us.partition_point(|&at_us| at_us <= tally.last_returned_us) as u64;
@@ -99,6 +108,9 @@ fn elements(context: &Context, tally: &Tally, heard: &mut Heard, findings: &mut 
         let missing = owed.saturating_sub(element.last);
         let excuse = excused.min(u64::from(missing));
         excused -= excuse;
+        if excuse > 0 && element.last == 0 {
+            undelivered.push(element.by);
+        }
         compared += u64::from(excuse < u64::from(owed));
         let key = context.operation(element.by).key;
         if u64::from(missing) == excuse || !heard.is_gone(context, key, element.by) {
@@ -123,14 +135,26 @@ fn elements(context: &Context, tally: &Tally, heard: &mut Heard, findings: &mut 
             )
         });
     }
+    if let (Claim::AtLeastOnce, Some(&first)) = (claim, undelivered.first()) {
+        findings.undecided(format!(
+            "{} never reached a client, such as {}; the queue lost them, or dequeues without an answer took them. \
+             A client should report an element as `ok` once it has received it, and `fail` if it acknowledged none",
+            count(undelivered.len() as u64, "acknowledged element"),
+            context.told_at(first)
+        ));
+    }
     compared
 }
 
 /// The final read of a register shows the last acknowledged write, or one that can have come after it.
-fn register(context: &Context, mut findings: Findings) -> Checked {
+fn register(context: &Context, claim: Claim, mut findings: Findings) -> Checked {
     let writes = Writes::of(context);
     let mut heard = Heard::of(context);
-    let mut keys = 0;
+    let mut overwrites = match claim {
+        Claim::Sessions(claim) => Some(Overwrites::new(context, &writes, claim)),
+        Claim::RealTime | Claim::AtLeastOnce => None,
+    };
+    let (mut keys, mut compared) = (0, 0);
     let mut unread = 0_u64;
     for key in &writes.keys {
         let Some(last) = key.last_acked(context, u64::MAX) else {
@@ -141,14 +165,28 @@ fn register(context: &Context, mut findings: Findings) -> Checked {
             continue;
         }
         keys += 1;
-        let is_lost = |read: &&Seen| key.is_outdated(context, read);
+        let read = &key.last_reads[0];
+        let latest = &key.last_reads[key.last_reads.len() - 1];
+        compared += u64::from(
+            key.last_acked(context, context.operation(latest.by).called_us)
+                .is_some(),
+        );
+        let mut missed = |read: &Seen| match &mut overwrites {
+            Some(overwrites) => overwrites.newer_than(key, read),
+            None => key.is_outdated(context, read).then_some(last),
+        };
+        let Some(last) = missed(read) else {
+            continue;
+        };
         // One server may be behind: that is not lost which another still has.
-        let lost: Vec<&Seen> = key.last_reads.iter().filter(is_lost).collect();
-        if lost.len() < key.last_reads.len() || !heard.is_gone(context, key.name, last) {
+        let mut others = key
+            .last_reads
+            .iter()
+            .filter(|other| other.value != read.value);
+        if !others.all(|other| missed(other).is_some()) || !heard.is_gone(context, key.name, last) {
             continue;
         }
         findings.violate(|| {
-            let read = lost[0];
             // A transaction has several keys.
             let found = match context.model {
                 Model::RwRegister => format!(
@@ -176,5 +214,10 @@ fn register(context: &Context, mut findings: Findings) -> Checked {
     if keys == 0 && unread == 0 {
         return Checked::skipped("lost", "nothing was acknowledged");
     }
-    Checked::new(findings.finish(count(keys, "key")), keys)
+    let findings = findings.finish(count(keys, "key"));
+    Checked::or_skipped(
+        findings,
+        compared,
+        "nothing was acknowledged before the final reads",
+    )
 }

@@ -8,6 +8,7 @@ mod context;
 mod counter;
 mod doubled;
 mod echoed;
+mod fencing;
 mod findings;
 mod foreign;
 mod heard;
@@ -21,6 +22,7 @@ mod lost;
 mod moved;
 mod offsets;
 mod order;
+mod overwritten;
 mod parts;
 mod polled;
 mod register;
@@ -28,8 +30,12 @@ mod reordered;
 mod session;
 mod stale;
 mod tally;
+#[cfg(test)]
+mod tests;
 mod unchanged;
 mod workload;
+
+use overwritten::SessionClaim;
 
 pub use appended::steps;
 pub use checked::Checked;
@@ -42,11 +48,22 @@ pub use session::{Guarantee, SessionOrder};
 pub use unchanged::Unchanged;
 pub use workload::{ACCOUNTS, Foreign, Function, Model, Outcome, Workload};
 
+/// What is claimed, as far as it changes the meaning of `lost` and `reordered`.
+#[derive(Debug, Clone, Copy)]
+enum Claim {
+    /// `durable` or `linearizable`: a write is newer than all that were acknowledged before it was called.
+    RealTime,
+    /// Real time orders nothing.
+    Sessions(SessionClaim),
+    /// Every element of a queue is delivered to a client.
+    AtLeastOnce,
+}
+
 /// Checks what the workload demands, one property after the other. Isolation levels of transactions are checked by
 /// [`txn`](crate::txn).
 pub fn check(context: &Context, workload: &Workload) -> Vec<Checked> {
     match workload {
-        Workload::Planned(_) => planned(context),
+        Workload::Planned(_) => planned(context, Claim::RealTime),
         Workload::Foreign(foreign) => foreign::checks(context, foreign),
     }
 }
@@ -54,17 +71,26 @@ pub fn check(context: &Context, workload: &Workload) -> Vec<Checked> {
 /// Checks a register, a set or a log whose reads may be stale, and whose sessions must see operations in this order.
 /// In an imported history, only reads that are marked as final must be up to date.
 pub fn check_sessions(context: &Context, order: SessionOrder) -> Vec<Checked> {
-    let mut checks = planned(context);
+    let sessions = session::checks(context, order);
+    let is_violated = sessions.iter().any(|found| !found.violations.is_empty());
+    let mut checks = planned(
+        context,
+        Claim::Sessions(SessionClaim { order, is_violated }),
+    );
     if context.may_end_stale() {
-        checks.retain(|found| ["invented", "doubled"].contains(&found.property));
+        checks.retain(|found| ["invented", "doubled", "reordered"].contains(&found.property));
     }
-    checks.extend(session::checks(context, order));
+    checks.extend(sessions);
     checks
 }
 
-/// Checks a queue that may deliver an element more than once.
+/// Checks a queue that may deliver an element more than once, but must deliver it: where only an indeterminate
+/// dequeue explains a missing element, `lost` is undecided.
 pub fn check_at_least_once(context: &Context, workload: &Workload) -> Vec<Checked> {
-    let mut checks = check(context, workload);
+    let mut checks = match workload {
+        Workload::Planned(_) => planned(context, Claim::AtLeastOnce),
+        Workload::Foreign(_) => check(context, workload),
+    };
     checks.retain(|found| found.property != "doubled");
     checks
 }
@@ -81,10 +107,10 @@ pub fn judge_sessions(context: &Context, order: SessionOrder) -> Vec<Findings> {
     checks.map(Checked::into_findings).collect()
 }
 
-fn planned(context: &Context) -> Vec<Checked> {
+fn planned(context: &Context, claim: Claim) -> Vec<Checked> {
     let (model, is_linearizable) = (context.model, context.is_linearizable());
     match model {
-        Model::Stream => return vec![offsets::check(context), lost::check(context)],
+        Model::Stream => return vec![offsets::check(context), lost::check(context, claim)],
         Model::Echo => return vec![echoed::check(context)],
         Model::UniqueIds => return foreign::checks(context, &Foreign::UniqueIds),
         Model::Mutex => return locks::checks(context),
@@ -98,21 +124,21 @@ fn planned(context: &Context) -> Vec<Checked> {
         Model::LongFork => {
             let forks = foreign::checks(context, &Foreign::LongFork { group: None });
             let registers = Context::new(context.history, Model::RwRegister, false, context.end);
-            return [forks, planned(&registers)].concat();
+            return [forks, planned(&registers, claim)].concat();
         }
         Model::ListAppend => return vec![appended::check(context)],
-        Model::RwRegister if context.has_last_reads() => return vec![lost::check(context)],
+        Model::RwRegister if context.has_last_reads() => return vec![lost::check(context, claim)],
         Model::RwRegister => return Vec::new(),
         // The search tells all of it.
         Model::Register if is_linearizable => return vec![linearizable::check(context, &[])],
         _ => {}
     }
-    let mut checks = vec![lost::check(context), invented::check(context)];
+    let mut checks = vec![lost::check(context, claim), invented::check(context)];
     if !context.tallies.is_empty() {
         checks.push(doubled::check(context));
     }
     if model == Model::Log {
-        checks.push(reordered::check(context));
+        checks.push(reordered::check(context, claim));
     }
     if is_linearizable {
         checks.push(stale::check(context));

@@ -4,30 +4,41 @@
 use std::collections::BTreeMap;
 
 use paxosctl_text::count;
+use serde_json::{Map, Value as Json};
 
 use super::checked::Checked;
 use super::context::Context;
 use super::findings::Findings;
+use super::foreign::Transfer;
 use super::heard::Heard;
 use super::workload::{Function, Outcome};
-use crate::values::Datum;
+use crate::values::{Datum, as_i128};
 
 pub(super) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("lost");
-    let values = &context.history.values;
     // The least and the most that each account can hold.
-    let mut bounds: BTreeMap<String, (i64, i64)> = BTreeMap::new();
+    let mut bounds: BTreeMap<String, (i128, i128)> = BTreeMap::new();
     let (mut acked, mut last_reads) = (Vec::new(), Vec::new());
     for (place, one) in (0..).zip(&context.history.operations) {
         if one.function == Function::Read {
-            last_reads.extend((one.is_ok() && context.is_last(one)).then_some(place));
+            if one.is_ok()
+                && context.is_last(one)
+                && let Json::Object(found) = context.history.values.json(one.value)
+            {
+                last_reads.push((place, found));
+            }
         } else if one.outcome != Outcome::Fail {
-            acked.extend(one.is_ok().then_some(place));
-            let transfer = values.json(one.value);
-            let amount = transfer["amount"].as_i64().unwrap_or_default();
-            for (end, moved) in [("from", -amount), ("to", amount)] {
-                let (least, most) = bounds.entry(transfer[end].to_string()).or_default();
-                let or_else = if one.is_ok() { moved } else { 0 };
+            let Some(transfer) = Transfer::of(context, one) else {
+                findings.undecided(format!("{} does not say what it moves", context.told(one)));
+                return Checked::new(findings, 0);
+            };
+            // A transfer that overlaps the final reads may be missing from them.
+            let is_owed = one.is_ok() && one.returned_us <= context.end.last_reads_us;
+            acked.extend(is_owed.then_some(place));
+            let amount = i128::from(transfer.amount);
+            for (account, moved) in [(transfer.from, -amount), (transfer.to, amount)] {
+                let (least, most) = bounds.entry(account).or_default();
+                let or_else = if is_owed { moved } else { 0 };
                 *least += moved.min(or_else);
                 *most += moved.max(or_else);
             }
@@ -37,22 +48,21 @@ pub(super) fn check(context: &Context) -> Checked {
         findings.undecided("no transfer was acknowledged".to_owned());
         return Checked::new(findings, 0);
     };
-    let wrong = |&read: &u32| {
-        let found = values.json(context.operation(read).value);
+    let wrong = |(read, found): &(u32, Map<String, Json>)| {
         bounds.iter().find_map(|(account, &(least, most))| {
-            let held = found[account]
-                .as_i64()
-                .filter(|held| !(least..=most).contains(held))?;
+            // An account that a read omits holds 0. What is no amount is reported by `balances`.
+            let held = found.get(account).map_or(Some(0), as_i128);
+            let held = held.filter(|held| !(least..=most).contains(held))?;
             let owed = if least == most {
                 least.to_string()
             } else {
                 format!("{least} to {most}")
             };
-            let told = context.told_at(read);
+            let told = context.told_at(*read);
             let message = format!(
                 "account {account} holds {held} in the end, and its transfers make {owed}: {told}"
             );
-            Some(context.violation(message, &[read]))
+            Some(context.violation(message, &[*read]))
         })
     };
     // What one server has is not lost.

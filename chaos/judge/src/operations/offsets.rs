@@ -2,7 +2,7 @@
 //! offset, and a poll returns messages in their order without leaving any out (after Jepsen's `kafka` checker).
 //! What is not returned yet is no finding: a poll may end anywhere, and `polled` knows what never came.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use paxosctl_text::{count, plain};
 use serde_json::Value as Json;
@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 use super::checked::Checked;
 use super::context::Context;
 use super::findings::Findings;
-use super::workload::Function;
+use super::workload::{Function, Outcome};
 
 /// What is known of a log: at each offset the message, and the operation that showed it first.
 type Log = BTreeMap<i64, (Json, u32)>;
@@ -64,6 +64,7 @@ pub(crate) fn check(context: &Context) -> Checked {
     for poll in polls.iter().filter(|poll| !poll.messages.is_empty()) {
         judge(context, poll, &logs[&poll.key], &mut findings);
     }
+    surplus(context, &logs, &mut findings);
     let known: usize = logs.values().map(BTreeMap::len).sum();
     if known == 0 {
         return Checked::skipped("offsets", "no message has an offset");
@@ -82,6 +83,41 @@ pub(crate) fn check(context: &Context) -> Checked {
         comparisons,
         "no message was polled",
     )
+}
+
+/// Reports the messages that stand at more offsets than they were sent: duplicates, and what nobody sent.
+fn surplus(context: &Context, logs: &BTreeMap<String, Log>, findings: &mut Findings) {
+    let values = &context.history.values;
+    // By log and message, how many sends may have happened, and how many offsets are known.
+    let mut counts: HashMap<(Json, Json), (u64, u64)> = HashMap::new();
+    for send in &context.history.operations {
+        if send.function == Function::Send && send.outcome != Outcome::Fail {
+            let value = values.json(send.value);
+            let answered = message(&value).filter(|_| send.is_ok());
+            let sent = answered.map_or(value, |(_, message)| message);
+            counts.entry((values.json(send.key), sent)).or_default().0 += 1;
+        }
+    }
+    for (key, log) in logs {
+        for (offset, (message, place)) in log {
+            let (sent, seen) = counts
+                .entry((key.as_str().into(), message.clone()))
+                .or_default();
+            *seen += 1;
+            if *seen != *sent + 1 {
+                continue;
+            }
+            findings.violate(|| {
+                let why = match *sent {
+                    0 => "was not sent, or its send failed".to_owned(),
+                    sent => format!("is a duplicate: it was sent {}", count(sent, "time")),
+                };
+                let (key, told) = (plain(key), context.told_at(*place));
+                let text = format!("{message} at offset {offset} of {key} {why}: {told}");
+                context.violation(text, &[*place])
+            });
+        }
+    }
 }
 
 /// `[3, "x"]`: an offset and what is there.

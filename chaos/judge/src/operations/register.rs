@@ -1,7 +1,7 @@
 //! What was written to each key of a register, and what was read of it, by single operations or by
 //! transactions.
 
-use super::appended::steps;
+use super::appended::{Verbs, steps};
 use super::context::Context;
 use super::history::Operation;
 use super::workload::{Function, Outcome};
@@ -13,6 +13,7 @@ use crate::values::Datum;
 pub(super) struct Writes {
     pub keys: Vec<Key>,
     key_of: ByNumber<Datum, usize>,
+    verbs: Verbs,
 }
 
 /// One key.
@@ -79,11 +80,10 @@ impl Writes {
 
     /// What a transaction leaves is what it writes last, and what it reads of its own is no news.
     fn transaction(&mut self, context: &Context, by: u32, outcome: Outcome) {
-        let values = &context.history.values;
         let mut own: Vec<(Datum, Datum)> = Vec::new();
         for (does, key, value) in steps(context, context.operation(by)) {
             let mine = own.iter_mut().find(|(written, _)| *written == key);
-            match (values.is(does, &"w".into()), mine) {
+            match (!self.verbs.is_read(context, does), mine) {
                 (true, Some(mine)) => mine.1 = value,
                 (true, None) => own.push((key, value)),
                 (false, None) if outcome == Outcome::Ok => {

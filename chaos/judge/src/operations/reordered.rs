@@ -1,21 +1,30 @@
 //! A log has one order: every read is the beginning of the last one, and what was appended after another
 //! append was answered stands behind it (P3, P5; Herlihy and Wing's real-time order).
 //!
+//! Under `sequential` and the session guarantees real time orders nothing. Under the session guarantees a read may also
+//! miss any element, so it only has to list its elements in the order of the last read.
+//!
 //! Elements that are lost, or stand somewhere twice, are for other checks, and left out here.
 
 use paxosctl_text::count;
 
+use super::Claim;
 use super::checked::Checked;
 use super::context::Context;
 use super::findings::Findings;
 use super::history::NEVER;
-use super::tally::Tally;
+use super::session::SessionOrder;
+use super::tally::{Counts, Tally};
 
 /// In the ranks: no place in the order.
 const NOWHERE: u32 = u32::MAX;
 
-pub(crate) fn check(context: &Context) -> Checked {
+pub(crate) fn check(context: &Context, claim: Claim) -> Checked {
     let mut findings = Findings::new("reordered");
+    let (is_by_time, are_prefixes) = match claim {
+        Claim::Sessions(claim) => (false, claim.order == SessionOrder::Sequential),
+        Claim::RealTime | Claim::AtLeastOnce => (true, true),
+    };
     let (mut length, mut compared) = (0, 0);
     for tally in &context.tallies {
         let Some(order) = Order::of(context, tally) else {
@@ -27,19 +36,29 @@ pub(crate) fn check(context: &Context) -> Checked {
                 **read != order.read
                     && !context.elements(context.operation(**read).value).is_empty()
             };
-            compared +=
-                (order.elements.len() - 1 + tally.reads.iter().filter(is_compared).count()) as u64;
+            compared += tally.reads.iter().filter(is_compared).count() as u64;
         }
-        real_time(context, tally, &order, &mut findings);
+        if is_by_time {
+            compared += order.elements.len().saturating_sub(1) as u64;
+            real_time(context, tally, &order, &mut findings);
+        }
+        let mut counts = Counts::default();
         for &read in &tally.reads {
-            one_read(context, tally, &order, read, &mut findings);
+            match are_prefixes {
+                true => one_read(context, tally, &order, read, &mut findings),
+                false => subsequence(context, tally, &order, read, &mut counts, &mut findings),
+            }
         }
     }
     if length == 0 {
         return Checked::skipped("reordered", "nothing was read");
     }
     let findings = findings.finish(format!("{} in order", count(length, "element")));
-    Checked::or_skipped(findings, compared, "no read returned two elements")
+    Checked::or_skipped(
+        findings,
+        compared,
+        "no two elements were read whose order could be compared",
+    )
 }
 
 /// The order of a log, by its last read; without one, by the longest.
@@ -56,7 +75,10 @@ impl Order {
         let weight = |&&read: &&u32| {
             let operation = context.operation(read);
             let length = context.elements(operation.value).len();
-            (context.is_last(operation), length)
+            (
+                context.is_last(operation) && !context.may_end_stale(),
+                length,
+            )
         };
         let &read = tally.reads.iter().max_by_key(weight)?;
         let mut order = Order {
@@ -142,5 +164,43 @@ fn one_read(context: &Context, tally: &Tally, order: &Order, read: u32, findings
         }
         next += 1;
         before = element;
+    }
+}
+
+/// The elements of a read stand in the order.
+fn subsequence(
+    context: &Context,
+    tally: &Tally,
+    order: &Order,
+    read: u32,
+    counts: &mut Counts,
+    findings: &mut Findings,
+) {
+    let values = |read: u32| context.elements(context.operation(read).value);
+    if values(order.read).starts_with(values(read)) {
+        return;
+    }
+    counts.next(tally);
+    let mut before: Option<u32> = None;
+    for &element in values(read).iter().filter_map(|value| tally.of.get(value)) {
+        let rank = |element: u32| order.ranks[element as usize];
+        if rank(element) == NOWHERE || counts.count(element) > 1 {
+            continue;
+        }
+        if let Some(before) = before.filter(|&before| rank(before) > rank(element)) {
+            let shown = |element: u32| context.shown(tally.elements[element as usize].value);
+            findings.violate(|| {
+                let message = format!(
+                    "one read has {} before {}, and another has them the other way round: {}; {}",
+                    shown(before),
+                    shown(element),
+                    context.told_at(read),
+                    context.told_at(order.read)
+                );
+                context.violation(message, &[read, order.read])
+            });
+            return;
+        }
+        before = Some(element);
     }
 }

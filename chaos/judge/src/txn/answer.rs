@@ -4,7 +4,7 @@
 use serde_json::Value as Json;
 
 use crate::linear::ends;
-use crate::values::alike;
+use crate::values::{alike, to_text};
 
 /// How the reason begins why something is no answer.
 pub const NO_ANSWER: &str = "no answer to the transaction";
@@ -33,7 +33,7 @@ pub fn answer(asked: &Json, told: Option<Json>) -> Result<Json, String> {
     };
     match told.is_array() && all.len() == answered.len() && all.iter().zip(&answered).all(fits) {
         true => Ok(told),
-        false => Err(misfit(&asked.to_string(), &told.to_string())),
+        false => Err(misfit(&to_text(asked), &to_text(&told))),
     }
 }
 

@@ -28,6 +28,7 @@ mod versions;
 
 pub use anomaly::Anomaly;
 pub use answer::{NO_ANSWER, answer};
+pub(crate) use components::{Arrows, components};
 pub use explain::{Example, Precedes, Told};
 pub use history::{History, Model, Unfit};
 pub use judge::{Expected, Found, Judgement, Verdict, judge};

@@ -172,7 +172,7 @@ fn lines(context: &Context, events: &[Event]) -> Vec<u8> {
             "type": kind, "process": operation.process, "f": "txn", "value": value,
             "time": event.at.0 * 1000,
         });
-        lines.extend_from_slice(line.to_string().as_bytes());
+        lines.extend_from_slice(paxosctl_judge::values::to_text(&line).as_bytes());
         lines.push(b'\n');
     }
     lines

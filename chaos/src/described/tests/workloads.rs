@@ -53,7 +53,11 @@ fn a_lock_is_held_from_its_answer_until_its_release_is_called() {
             "fencing",
         ),
         ("bob 3..7 acquire x; ann 5..6 release x", "", "fencing?"),
-        ("bob 3..4 acquire y 1; ann 5..6 release x", "exclusive?", ""),
+        (
+            "bob 3..4 acquire y 1; ann 5..6 release x",
+            "exclusive?",
+            "fencing?",
+        ),
         // Ann may have died.
         ("bob 3..4 acquire x 6", "exclusive?", ""),
     ] {
@@ -74,7 +78,7 @@ fn a_bank_keeps_its_total_and_its_transfers() {
         ("?", [-5, 5], ""),
         ("?", [-7, 7], ""),
         ("", [-5, 5], "lost"),
-        ("!", [-7, 7], "lost"),
+        ("!", [-7, 7], "balances lost"),
         ("?", [-7, 5], "total"),
     ] {
         let script = format!(
@@ -155,4 +159,27 @@ fn an_exported_call_tells_what_a_transaction_writes() {
             "{text}"
         );
     }
+}
+
+#[test]
+fn integers_beyond_64_bits_stay_exact_in_a_saved_run_and_its_exports() {
+    let ids = ["18446744073709551617", "18446744073709551618"];
+    let mut made = run(UniqueIds, Durable, "a 1..2 generate 0; b 3..4 generate 1");
+    for line in &mut made.lines {
+        if let Line::Return(answer) = line {
+            let number = answer.value.as_ref().and_then(|value| value.as_u64());
+            let id = ids[number.expect("an index") as usize];
+            answer.value = Some(crate::workload::values::parse(id.as_bytes()).expect("JSON"));
+        }
+    }
+    for (format, before) in [(Format::Edn, ":value "), (Format::JsonLines, "\"value\":")] {
+        let mut text = Vec::new();
+        export::write(&made.evidence(), format, &mut text).expect("into memory");
+        let text = String::from_utf8_lossy(&text);
+        assert!(
+            ids.iter().all(|id| text.contains(&format!("{before}{id}"))),
+            "{text}"
+        );
+    }
+    assert_eq!(wrong(made), "");
 }

@@ -49,8 +49,10 @@ impl Format {
         match self {
             Format::Edn => writeln!(out, "{}", edn::Edn(line)),
             Format::JsonLines => {
-                serde_json::to_writer(&mut *out, line)?;
-                out.write_all(b"\n")
+                let mut text = serde_json::to_vec(line)?;
+                paxosctl_judge::values::unwrap_numbers(&mut text, 0);
+                text.push(b'\n');
+                out.write_all(&text)
             }
         }
     }

@@ -4,6 +4,7 @@
 use serde_json::Value as Json;
 
 use crate::history::is_plain;
+use crate::workload::values::unwrap_numbers;
 use crate::workload::{Call, Outcome, Return};
 
 pub(super) fn call(line: &mut Vec<u8>, call: &Call) -> serde_json::Result<()> {
@@ -77,7 +78,12 @@ fn optional(line: &mut Vec<u8>, name: &[u8], value: Option<&Json>) -> serde_json
             number(line, whole.as_u64().unwrap_or_default());
             Ok(())
         }
-        other => serde_json::to_writer(line, other),
+        other => {
+            let from = line.len();
+            serde_json::to_writer(&mut *line, other)?;
+            unwrap_numbers(line, from);
+            Ok(())
+        }
     }
 }
 

@@ -181,8 +181,10 @@ pub fn undecided(report: &HistoryReport) -> Vec<String> {
 fn nothing_said(judgement: &Judgement) -> String {
     let why = match judgement.operations + judgement.left_out_operations {
         0 => "The history holds no operation of a client",
-        _ if judgement.model.ends_with("mutex") => "No lock was surely acquired or released",
-        _ => "Nothing was read: no answer tells what was there",
+        _ if judgement.model.ends_with("mutex") => {
+            "No lock was surely acquired or released that two acquires asked for"
+        }
+        _ => "Nothing was read that anybody tried to write: no answer tells what was there",
     };
     format!("{why}, so there is nothing to judge.")
 }

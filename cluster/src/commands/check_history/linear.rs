@@ -14,6 +14,7 @@ use crate::exit::{Exit, Failure};
 pub struct LinearRequest {
     file: PathBuf,
     meaning: Meaning,
+    is_reentrant_fenced: bool,
     budget: Duration,
     budget_bytes: usize,
     reports: Vec<Report>,
@@ -29,6 +30,7 @@ impl LinearRequest {
         Ok(LinearRequest {
             file: file.to_owned(),
             meaning,
+            is_reentrant_fenced: typed.is_reentrant_fenced(),
             budget: Duration::from_secs(typed.budget_seconds),
             budget_bytes: super::bytes(typed.budget_memory),
             reports: typed.reports,
@@ -93,6 +95,9 @@ fn report(
 fn read(request: &LinearRequest) -> Result<History, ReadError> {
     let input = open(&request.file).map_err(ReadError::Failure)?;
     let meaning = request.meaning.clone();
-    let history = linear::import(input, meaning, request.budget_bytes);
+    let history = match request.is_reentrant_fenced {
+        true => linear::import_fenced(input, meaning, request.budget_bytes),
+        false => linear::import(input, meaning, request.budget_bytes),
+    };
     history.map_err(|error| refused(&request.file, error))
 }

@@ -3,7 +3,7 @@
 
 use std::io::BufRead;
 
-use super::{EdnError, Reader};
+use super::{EdnError, KEY_WITHOUT_VALUE, Reader};
 use crate::linear::value::Value;
 
 /// Longer numbers may be too large for 64 bits.
@@ -64,6 +64,51 @@ impl<R: BufRead> Reader<R> {
         Ok(())
     }
 
+    /// Reads the map whose brace comes next without building it. `field` recognises the names of the entries that are
+    /// handed to `take`.
+    pub fn entries<F>(
+        &mut self,
+        field: impl Fn(&[u8]) -> Option<F>,
+        mut take: impl FnMut(F, Value),
+    ) -> Result<(), EdnError> {
+        self.take()?;
+        let opened = self.line;
+        while !self.closes(b'}', opened)? {
+            let name = match self.plain_name() {
+                Some(name) => field(name),
+                None => match self.form(1)? {
+                    Some(name) => name.word().and_then(|name| field(name.as_bytes())),
+                    None => continue,
+                },
+            };
+            let value = loop {
+                if self.closes(b'}', opened)? {
+                    return Err(self.error(KEY_WITHOUT_VALUE));
+                }
+                if let Some(value) = self.form(1)? {
+                    break value;
+                }
+            };
+            if let Some(name) = name {
+                take(name, value);
+            }
+        }
+        Ok(())
+    }
+
+    /// The next form, if it is a small number, `nil` or a plain keyword.
+    #[inline]
+    pub(super) fn frequent_atom(&mut self) -> Option<Value> {
+        match self.block.get(self.at..)? {
+            [b':', ..] => str::from_utf8(self.plain_name()?).ok().map(Value::keyword),
+            &[b'n', b'i', b'l', next, ..] if self.ends_atom(next) => {
+                self.at += 3;
+                Some(Value::Nil)
+            }
+            _ => self.small_number().map(Value::Int),
+        }
+    }
+
     /// The next form, if it is a small number.
     #[inline]
     pub fn small_number(&mut self) -> Option<i64> {
@@ -73,11 +118,11 @@ impl<R: BufRead> Reader<R> {
         let mut number = 0;
         let mut length = 0;
         while let Some(digit) = digits.get(length).filter(|byte| byte.is_ascii_digit()) {
-            number = number * 10 + i64::from(digit - b'0');
             length += 1;
             if length > MOST_DIGITS {
                 return None;
             }
+            number = number * 10 + i64::from(digit - b'0');
         }
         // Where the block ends, more digits may follow.
         let ends = digits.get(length).is_some_and(|&byte| self.ends_atom(byte));

@@ -30,11 +30,12 @@ const NEVER_COMPARED: [&str; 6] = [
     "unavailable",
 ];
 
-/// `ordered_by_time`: as [`History::ordered_by_time`].
+/// `ordered_by_time`: as [`History::ordered_by_time`]. `has_tokens`: whether each acquire returns a fencing token.
 pub(super) fn lower(
     pairs: Pairs,
     meaning: &Meaning,
     ordered_by_time: bool,
+    has_tokens: bool,
 ) -> Result<History, ImportError> {
     let called = pairs.operations.len();
     let mut operations = Vec::with_capacity(called);
@@ -65,7 +66,10 @@ pub(super) fn lower(
         times: pairs.clock.into_times(),
     };
     let mut key_of: HashMap<Option<Value>, u32> = HashMap::new();
-    let holders = Holders::new(&history.processes, &operations);
+    let holders = Holders::new(&history.processes, &operations, has_tokens);
+    if let Some(tokens) = holders.ranked_tokens() {
+        history.initial = tokens;
+    }
     for (mut paired, does) in operations {
         let (call, returned) = match meaning.model {
             ModelKind::Mutex(lock) => {

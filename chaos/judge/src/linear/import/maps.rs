@@ -25,18 +25,66 @@ pub(super) fn read(
     take: &mut dyn FnMut(Event) -> Result<(), ImportError>,
 ) -> Result<(), ImportError> {
     let mut reader = Reader::new(input, json);
-    loop {
-        match reader.next_form() {
-            Ok(None) => return Ok(()),
-            Ok(Some((line, form))) => {
+    let malformed = |error| malformed(error, json);
+    while let Some(line) = reader.next_start().map_err(malformed)? {
+        let mut fields = Fields::default();
+        let mut note = |field: Field, value: Value| {
+            fields[field as usize] = Some(if json { value.of_json() } else { value });
+        };
+        if reader.peek().map_err(malformed)? == Some(b'{') {
+            reader.entries(field, note).map_err(malformed)?;
+        } else {
+            // A map with a tag or a namespace, a form to ignore, or an error.
+            let Some(form) = reader.form(0).map_err(malformed)? else {
+                continue;
+            };
+            let Value::Map(entries) = form else {
                 let form = if json { form.of_json() } else { form };
-                if let Some(event) = event(line, form)? {
-                    take(event)?;
+                let reason = format!("a map is wanted here, and this is {}", kind_of(&form));
+                return Err(ImportError::new(line, reason, EXAMPLE));
+            };
+            for (name, value) in entries {
+                if let Some(field) = name.word().and_then(|name| field(name.as_bytes())) {
+                    note(field, value);
                 }
             }
-            Err(error) => return Err(malformed(error, json)),
+        }
+        if let Some(event) = event(line, fields)? {
+            take(event)?;
         }
     }
+    Ok(())
+}
+
+/// The entries of a map that mean something, in the order of [`Fields`].
+#[derive(Clone, Copy)]
+enum Field {
+    Process,
+    Type,
+    Function,
+    Value,
+    Key,
+    Error,
+    Position,
+    Final,
+    Time,
+}
+
+type Fields = [Option<Value>; Field::Time as usize + 1];
+
+fn field(name: &[u8]) -> Option<Field> {
+    Some(match name {
+        b"process" => Field::Process,
+        b"type" => Field::Type,
+        b"f" => Field::Function,
+        b"value" => Field::Value,
+        b"key" => Field::Key,
+        b"error" => Field::Error,
+        b"position" => Field::Position,
+        b"final" | b"final?" => Field::Final,
+        b"time" | b"time_ns" => Field::Time,
+        _ => return None,
+    })
 }
 
 fn malformed(error: EdnError, json: bool) -> ImportError {
@@ -51,34 +99,19 @@ fn malformed(error: EdnError, json: bool) -> ImportError {
     )
 }
 
-fn event(line: u64, form: Value) -> Result<Option<Event>, ImportError> {
-    let Value::Map(entries) = form else {
-        return Err(ImportError::new(
-            line,
-            format!("a map is wanted here, and this is {}", kind_of(&form)),
-            EXAMPLE,
-        ));
-    };
-    let mut process = None;
-    let mut kind = None;
-    let mut function = None;
-    let mut value = Value::Nil;
-    let mut is_final = false;
-    let (mut key, mut error, mut position, mut at) = (None, None, None, None);
-    for (name, entry) in entries {
-        match name.word() {
-            Some("process") => process = Some(entry),
-            Some("type") => kind = Some(entry),
-            Some("f") => function = Some(entry),
-            Some("value") => value = entry,
-            Some("key") => key = Some(entry),
-            Some("error") => error = Some(entry),
-            Some("position") => position = Some(entry),
-            Some("final" | "final?") => is_final = entry == Value::Bool(true),
-            Some("time" | "time_ns") => at = time(&entry),
-            _ => {}
-        }
-    }
+fn event(line: u64, fields: Fields) -> Result<Option<Event>, ImportError> {
+    let [
+        process,
+        kind,
+        function,
+        value,
+        key,
+        error,
+        position,
+        is_final,
+        at,
+    ] = fields;
+    let value = value.unwrap_or(Value::Nil);
     let missing = |name| missing(line, name);
     let process = match process {
         None => String::new(),
@@ -126,8 +159,8 @@ fn event(line: u64, form: Value) -> Result<Option<Event>, ImportError> {
         value,
         error: error.filter(|error| *error != Value::Nil),
         position,
-        is_final,
-        time: at,
+        is_final: is_final == Some(Value::Bool(true)),
+        time: at.as_ref().and_then(time),
     }))
 }
 

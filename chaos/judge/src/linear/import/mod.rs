@@ -10,6 +10,7 @@ mod lower;
 mod maps;
 mod order;
 mod pair;
+mod pool;
 mod recorded;
 mod unnamed;
 
@@ -18,18 +19,21 @@ use std::io::{BufRead, Cursor, Read};
 use paxosctl_text::{NoText, decode};
 
 use super::edn::Reader;
-use super::history::{History, Meaning, ModelKind};
+use super::history::{History, Lock, Meaning, ModelKind};
 use super::value::Value;
 use event::Event;
 pub(super) use event::shown;
 pub(crate) use event::{Kind, time};
 pub(crate) use form::Form;
 use form::form;
+pub(crate) use locks::{HOLDER_FIELDS, TOKEN_FIELDS};
 pub(crate) use maps::NO_CLIENTS;
 pub(crate) use order::{Clock, Span};
 pub(crate) use pair::{Ended, Paired};
 use pair::{Pairing, Pairs};
 pub(crate) use pair::{never_began, still_open};
+use pool::Pool;
+pub(crate) use pool::intern;
 pub(crate) use recorded::{Moment, recorded};
 
 /// Why a history could not be read, and what to do. `line` counts from 1; 0 for the whole file.
@@ -92,12 +96,36 @@ pub fn import(
     meaning: impl Into<Meaning>,
     memory_limit: usize,
 ) -> Result<History, ImportError> {
-    let file = read(&mut input, memory_limit)?;
-    let mut meaning = meaning.into();
+    let meaning = meaning.into();
+    let has_tokens = meaning.model == ModelKind::Mutex(Lock::Fenced);
+    import_any(&mut input, meaning, has_tokens, memory_limit)
+}
+
+/// Like [`import`], for a lock whose every acquisition returns a fencing token. With [`Lock::Reentrant`] that is
+/// Jepsen's `ReentrantFencedMutex`: a new holder gets a higher token than all before, and a holder that acquires the
+/// lock again gets its own token or a higher one.
+///
+/// # Errors
+/// As of [`import`]; or an acquisition returned no token.
+pub fn import_fenced(
+    mut input: impl BufRead,
+    meaning: impl Into<Meaning>,
+    memory_limit: usize,
+) -> Result<History, ImportError> {
+    import_any(&mut input, meaning.into(), true, memory_limit)
+}
+
+fn import_any(
+    input: &mut dyn BufRead,
+    mut meaning: Meaning,
+    has_tokens: bool,
+    memory_limit: usize,
+) -> Result<History, ImportError> {
+    let file = read(input, None, memory_limit)?;
     if file.is_json {
         meaning.initial = meaning.initial.of_json();
     }
-    lower::lower(file.pairs, &meaning, file.ordered_by_time)
+    lower::lower(file.pairs, &meaning, file.ordered_by_time, has_tokens)
 }
 
 /// What stands in a file, whatever it means.
@@ -142,9 +170,13 @@ fn no_text(error: NoText) -> ImportError {
     )
 }
 
-fn read(input: &mut dyn BufRead, memory_limit: usize) -> Result<File, ImportError> {
+fn read(
+    input: &mut dyn BufRead,
+    pool: Option<Pool>,
+    memory_limit: usize,
+) -> Result<File, ImportError> {
     let (form, input) = recognised(input)?;
-    let mut pairing = Pairing::new(form.slack());
+    let mut pairing = Pairing::new(form.slack(), pool);
     let mut take = |event: Event| {
         pairing.take(event)?;
         if pairing.bytes() > memory_limit {

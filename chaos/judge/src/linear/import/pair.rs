@@ -6,8 +6,10 @@ use std::fmt::Display;
 use super::ImportError;
 use super::event::{Event, Kind};
 use super::order::{Clock, Span};
+use super::pool::Pool;
 use super::unnamed::Unnamed;
 use crate::linear::value::Value;
+use crate::values::Datum;
 
 /// How an operation ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,6 +28,8 @@ pub(crate) struct Paired {
     pub key: Option<Value>,
     pub asked: Value,
     pub answered: Value,
+    /// The answer, if it was moved into the [`Pool`].
+    pub interned: Option<Datum>,
     pub error: Option<Value>,
     pub position: Option<u64>,
     pub is_final: bool,
@@ -60,6 +64,7 @@ pub(super) struct Pairs {
     pub processes: Vec<String>,
     pub operations: Vec<Paired>,
     pub clock: Clock,
+    pub pool: Option<Pool>,
 }
 
 #[derive(Default)]
@@ -120,9 +125,10 @@ pub(super) fn behind_key<'a>(asked: &Value, answered: &'a Value) -> Option<&'a V
 
 impl Pairing {
     /// `slack`: as [`Clock::slack`].
-    pub fn new(slack: i128) -> Pairing {
+    pub fn new(slack: i128, pool: Option<Pool>) -> Pairing {
         let mut pairing = Pairing::default();
         pairing.pairs.clock.slack = slack;
+        pairing.pairs.pool = pool;
         pairing
     }
 
@@ -209,6 +215,7 @@ impl Pairing {
             key: event.key,
             asked: event.value,
             answered: Value::Nil,
+            interned: None,
             error: None,
             position: None,
             is_final: event.is_final,
@@ -253,6 +260,7 @@ impl Pairing {
             key: before.key.clone(),
             asked: before.asked.clone(),
             answered: Value::Nil,
+            interned: None,
             error: None,
             position: None,
             is_final: before.is_final,
@@ -360,6 +368,9 @@ impl Pairing {
                 event.error
             }
         };
+        if let (Some(pool), Ended::Ok) = (&mut self.pairs.pool, operation.ended) {
+            pool.take(operation);
+        }
         if drains {
             // The place of the call of `drain_on`.
             self.events += 1;

@@ -6,15 +6,19 @@ use std::io::BufRead;
 use super::event::micros;
 use super::lower::Does;
 use super::pair::{Ended, Paired, Pairs, behind_key};
+use super::pool::Pool;
 use super::{ImportError, keys, read};
 use crate::linear::history::{Meaning, ModelKind};
 use crate::linear::value::Value;
+use crate::values::Values;
 
 /// All operations of a file but the reads that were not answered, in the order of their calls.
 #[derive(Debug)]
 pub(crate) struct Recorded {
     pub processes: Vec<String>,
     pub operations: Vec<Paired>,
+    /// What [`Paired::interned`] refers to.
+    pub values: Values,
     /// By the places of calls and returns.
     times: Vec<Option<i128>>,
 }
@@ -38,11 +42,16 @@ pub(crate) fn recorded(
     keys_in_values: Option<bool>,
     memory_limit: usize,
 ) -> Result<Recorded, ImportError> {
+    let pool = Pool {
+        values: Values::default(),
+        may_have_keys: keys_in_values != Some(false),
+    };
     let Pairs {
         processes,
         operations,
         clock,
-    } = read(input, memory_limit)?.pairs;
+        pool,
+    } = read(input, Some(pool), memory_limit)?.pairs;
     let mut known = Vec::with_capacity(operations.len());
     let mut asked_by_key = false;
     for mut paired in operations {
@@ -80,6 +89,8 @@ pub(crate) fn recorded(
                 continue;
             }
             "read" | "dequeue" | "generate" => Does::Read,
+            "acquire" => Does::Acquire,
+            "release" => Does::Release,
             _ => Does::Append,
         };
         known.push((paired, does));
@@ -98,6 +109,7 @@ pub(crate) fn recorded(
     Ok(Recorded {
         processes,
         operations: unanswered(known.into_iter().map(|(paired, _)| paired).collect()),
+        values: pool.map(|pool| pool.values).unwrap_or_default(),
         times: clock.into_times(),
     })
 }

@@ -23,7 +23,7 @@ struct Held {
     token: Option<i64>,
 }
 
-/// `REENTRANT`: its holder may acquire it again.
+/// `REENTRANT`: its holder may acquire it again, and may then be given the same token.
 #[derive(Debug)]
 pub struct Mutex<const REENTRANT: bool> {
     /// By the states' numbers.
@@ -97,7 +97,7 @@ impl<const REENTRANT: bool> Model for Mutex<REENTRANT> {
         let after = match op {
             MutexOp::Acquire(owner, token) => {
                 let again = REENTRANT && held.by == Some(owner);
-                let grows = token.is_none() || token > held.token;
+                let grows = token.is_none() || token > held.token || (again && token == held.token);
                 if (held.by.is_some() && !again) || !grows {
                     return None;
                 }
@@ -136,7 +136,10 @@ impl<const REENTRANT: bool> Model for Mutex<REENTRANT> {
     fn leads_to(&self, state: State, op: MutexOp) -> bool {
         match op {
             // Tokens only grow.
-            MutexOp::Acquire(_, Some(token)) => self.states[state.0 as usize].token < Some(token),
+            MutexOp::Acquire(_, token @ Some(_)) => {
+                let highest = self.states[state.0 as usize].token;
+                highest < token || (REENTRANT && highest == token)
+            }
             _ => true,
         }
     }

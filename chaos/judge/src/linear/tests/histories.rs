@@ -502,6 +502,11 @@ fn a_history_without_answers_that_tell_the_state_judges_nothing() {
         (
             Mutex(Lock::Plain),
             "0 :invoke :acquire nil, 0 :ok :acquire nil",
+            false,
+        ),
+        (
+            Mutex(Lock::Plain),
+            "0 :invoke :acquire nil, 0 :ok :acquire nil, 1 :invoke :acquire nil, 1 :fail :acquire nil",
             true,
         ),
     ] {

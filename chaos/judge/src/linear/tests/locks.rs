@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use crate::linear::{Budget, Lock, ModelKind, Verdict, import, judge};
+use crate::linear::{Budget, Lock, ModelKind, Verdict, import, import_fenced, judge};
 
 #[derive(Debug, Clone)]
 struct Op {
@@ -137,4 +137,65 @@ proptest! {
             prop_assert!(violation.reason.is_some(), "{}", text);
         }
     }
+}
+
+/// Judges acquires and releases that do not overlap: a client with its token, or without one to release.
+fn judge_fenced(lock: Lock, steps: &[(u8, Option<i128>)]) -> crate::linear::Judgement {
+    let lines = steps.iter().map(|(client, token)| {
+        let function = if token.is_some() { "acquire" } else { "release" };
+        let token = token.map_or("nil".to_owned(), |token| token.to_string());
+        format!(
+            "{{:process {client} :type :invoke :f :{function}}} {{:process {client} :type :ok :f :{function} :value {token}}}\n"
+        )
+    });
+    let text: String = lines.collect();
+    let history =
+        import_fenced(text.as_bytes(), ModelKind::Mutex(lock), 1 << 20).expect("a history");
+    let budget = Budget {
+        bytes: 1 << 20,
+        give_up: &|| false,
+    };
+    judge(&history, &budget)
+}
+
+#[test]
+fn a_reentrant_fenced_lock_repeats_a_token_only_to_its_holder() {
+    for base in [0, 1 << 100] {
+        for (again, next, is_sound) in [
+            (4, 5, true),
+            (5, 6, true),
+            (3, 5, false),
+            (4, 4, false),
+            (4, 2, false),
+        ] {
+            let token = |token: i128| Some(base + token);
+            let steps = [
+                (0, token(4)),
+                (0, token(again)),
+                (0, None),
+                (0, None),
+                (1, token(next)),
+            ];
+            let judgement = judge_fenced(Lock::Reentrant, &steps);
+            assert_eq!(
+                judgement.verdict == Verdict::Linearizable,
+                is_sound,
+                "{steps:?}"
+            );
+            assert_eq!(judgement.model, "reentrant-fenced-mutex");
+            if let Some(violation) = judgement.violations.first() {
+                let low = base + if again < 4 { again } else { next };
+                let reason = violation.reason.as_deref().unwrap_or_default();
+                assert!(
+                    reason.starts_with(&format!("Its token {low} is not higher")),
+                    "{reason}"
+                );
+            }
+        }
+    }
+    let still_held = [(0, Some(4)), (0, Some(4)), (0, None), (1, Some(5))];
+    assert_eq!(
+        judge_fenced(Lock::Reentrant, &still_held).verdict,
+        Verdict::NotLinearizable
+    );
 }

@@ -1,16 +1,17 @@
-//! Transfers between accounts change no total, and overdraw none (Jepsen's `bank` checker). Where it is known what an
-//! account held before the first transfer, it holds that and what some part of the transfers moved.
+//! Transfers between accounts change no total, and overdraw none (Jepsen's `bank` checker). Each account holds what
+//! it held at first, and what some part of the transfers moved.
 
 use paxosctl_text::count;
 use serde_json::Value as Json;
 
-use super::transfers::{Transfers, field};
+use super::transfers::Transfers;
 use crate::OrderBy;
 use crate::operations::checked::Checked;
 use crate::operations::context::Context;
 use crate::operations::findings::{Findings, Violation};
 use crate::operations::history::Operation;
-use crate::operations::workload::Function;
+use crate::operations::workload::{Function, Model};
+use crate::values::{as_f64, as_i128, field, to_text};
 
 /// What all accounts hold together: whole amounts exactly, others nearly.
 #[derive(Debug, Clone, Copy, Default)]
@@ -21,14 +22,14 @@ struct Total {
 
 impl Total {
     fn add(&mut self, amount: &Json) {
-        match amount.as_i64() {
-            Some(whole) => self.whole += i128::from(whole),
-            None => self.rest += amount.as_f64().unwrap_or_default(),
+        match as_i128(amount) {
+            Some(whole) => self.whole = self.whole.wrapping_add(whole),
+            None => self.rest += as_f64(amount).unwrap_or_default(),
         }
     }
 
     fn less(self, other: Total) -> f64 {
-        (self.whole - other.whole) as f64 + (self.rest - other.rest)
+        self.whole.wrapping_sub(other.whole) as f64 + (self.rest - other.rest)
     }
 
     /// Sums of fractions differ a little by the order in which they are made.
@@ -44,6 +45,14 @@ impl Total {
     }
 }
 
+/// How many reads there were, and how many each check compared with something.
+#[derive(Default)]
+struct Reads {
+    all: u64,
+    totals: u64,
+    balances: u64,
+}
+
 /// `total`: what all accounts hold; if it is not given, what the first read found.
 pub(super) fn checks(context: &Context, total: Option<i64>, allows_negative: bool) -> Vec<Checked> {
     let mut totals = Findings::new("total");
@@ -52,27 +61,41 @@ pub(super) fn checks(context: &Context, total: Option<i64>, allows_negative: boo
         whole: whole.into(),
         rest: 0.0,
     });
-    let mut reads = 0;
+    let mut reads = Reads::default();
     for places in context.by_key() {
         let findings = (&mut totals, &mut balances);
-        reads += one(context, &places, (wanted, allows_negative), findings);
+        one(
+            context,
+            &places,
+            (wanted, allows_negative),
+            findings,
+            &mut reads,
+        );
     }
-    if reads == 0 {
+    if reads.all == 0 {
         totals.undecided("nothing was read".to_owned());
     }
-    let evidence = count(reads, "read");
-    [totals, balances]
-        .map(|found| Checked::new(found.finish(evidence.clone()), reads))
-        .into()
+    let evidence = count(reads.all, "read");
+    let reason =
+        "a bank needs a transfer, and a second read or a known total to compare a read with";
+    vec![
+        Checked::or_undecided(totals.finish(evidence.clone()), reads.totals, reason),
+        Checked::or_skipped(
+            balances.finish(evidence),
+            reads.balances,
+            "no read can be compared with the transfers",
+        ),
+    ]
 }
 
-/// One bank. Returns how often it was read.
+/// Checks one bank.
 fn one(
     context: &Context,
     places: &[u32],
     (mut wanted, allows_negative): (Option<Total>, bool),
     (totals, balances): (&mut Findings, &mut Findings),
-) -> u64 {
+    counts: &mut Reads,
+) {
     let operations = places
         .iter()
         .map(|&place| (place, context.operation(place)));
@@ -80,6 +103,9 @@ fn one(
         .filter(|(_, operation)| operation.function == Function::Read && operation.is_ok())
         .collect();
     reads.order_by(|(_, read)| read.returned_us);
+    let is_transfer = |&place: &u32| context.operation(place).function == Function::Transfer;
+    let has_transfers = places.iter().any(is_transfer);
+    let (is_total_given, begins_empty) = (wanted.is_some(), context.model == Model::Bank);
     let mut transfers = None;
     let mut accounts = None;
     for &(place, read) in &reads {
@@ -89,13 +115,17 @@ fn one(
         };
         let mut sum = Total::default();
         found.values().for_each(|amount| sum.add(amount));
+        let is_first = accounts.is_none();
         let wanted = *wanted.get_or_insert(sum);
         let accounts = accounts.get_or_insert_with(|| found.clone());
         let unknown = found.keys().find(|name| !accounts.contains_key(*name));
-        let odd = found.iter().find(|(_, amount)| !amount.is_number());
+        let odd = found.iter().find(|(_, amount)| as_f64(amount).is_none());
         let overdrawn = found.iter().find(|(_, amount)| is_negative(amount));
-        let transfers =
-            transfers.get_or_insert_with(|| Transfers::new(context, places, (read, &found)));
+        let baseline = (!begins_empty).then_some((read, &found));
+        let transfers = transfers.get_or_insert_with(|| Transfers::new(context, places, baseline));
+        let is_traced = transfers.is_some() && (begins_empty || !is_first);
+        counts.totals += u64::from(is_total_given || (has_transfers && !is_first));
+        counts.balances += u64::from(has_transfers && (is_traced || !allows_negative));
         let unexplained = transfers.as_mut();
         let unexplained = unexplained.and_then(|transfers| transfers.unexplained(read, &found));
         let wrong = if let Some(name) = unknown {
@@ -103,10 +133,10 @@ fn one(
         } else if let Some((name, amount)) = odd {
             Some(format!("account {name} holds {amount}, which is no amount"))
         } else if let Some((name, amount)) = overdrawn.filter(|_| !allows_negative) {
-            Some(format!("account {name} is overdrawn: {amount}"))
+            Some(format!("account {name} is overdrawn: {}", to_text(amount)))
         } else {
             unexplained.map(|name| {
-                let amount = &found[name];
+                let amount = to_text(&found[name]);
                 format!("account {name} holds {amount}, which no transfers make of what it held at first")
             })
         };
@@ -119,11 +149,11 @@ fn one(
             totals.violate(|| unbalanced(context, (place, read), sum, wanted));
         }
     }
-    reads.len() as u64
+    counts.all += reads.len() as u64;
 }
 
 fn is_negative(amount: &Json) -> bool {
-    amount.as_f64().is_some_and(|amount| amount < 0.0)
+    as_f64(amount).is_some_and(|amount| amount < 0.0)
 }
 
 fn unbalanced(
@@ -160,5 +190,5 @@ fn unbalanced(
 /// What a transfer of `{:from 1, :to 2, :amount 5}` moves.
 fn amount(context: &Context, transfer: &Operation) -> Option<f64> {
     let value = context.history.values.json(transfer.value);
-    field(&value, "amount")?.as_f64()
+    as_f64(field(&value, "amount")?)
 }

@@ -12,14 +12,18 @@ use crate::values::Datum;
 
 pub(super) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("comments");
-    let mut reads = 0;
+    let (mut reads, mut compared) = (0, 0);
     for places in context.by_key() {
-        reads += one(context, &places, &mut findings);
+        let answered = one(context, &places, &mut findings);
+        reads += answered;
+        let is_write = |&place: &u32| context.operation(place).function == Function::Write;
+        compared += answered * u64::from(places.iter().any(is_write));
     }
     if reads == 0 {
         findings.undecided("nothing was read".to_owned());
     }
-    Checked::new(findings.finish(count(reads, "read")), reads)
+    let findings = findings.finish(count(reads, "read"));
+    Checked::or_undecided(findings, compared, "nothing that was read was ever written")
 }
 
 /// The comments of one key. Returns how often they were read.

@@ -1,177 +1,351 @@
 //! All reads see writes to several keys in one order: none sees x without y where another sees y without x
 //! (Jepsen's `long-fork` checker; what parallel snapshot isolation allows and snapshot isolation does not).
 //!
-//! Each key is written once, so the reads of the same keys must contain each other. Sorted by how much they
-//! found, it is enough to compare neighbours. Where the history has the writes, nothing else is read than they wrote.
+//! Each key is written once. A read therefore follows the write of every key that it found, and precedes the write of
+//! every key that it missed. One order of all writes explains the reads exactly if this graph has no cycle. The graph
+//! has one edge per step, so the check is linear, and reads need not name the same keys.
+//!
+//! Where the history has the writes, a read returns only what they wrote.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::VecDeque;
 
 use paxosctl_text::count;
 
-use crate::OrderBy;
 use crate::numbers::ByNumber;
+use crate::operations::appended::{Verbs, steps};
 use crate::operations::checked::Checked;
 use crate::operations::context::Context;
-use crate::operations::findings::Findings;
+use crate::operations::findings::{Findings, Violation};
 use crate::operations::workload::Outcome;
+use crate::txn::{Arrows, components};
 use crate::values::Datum;
 
-/// A read, and what it found by key.
-type Read = (u32, Vec<(Datum, Datum)>);
+/// How many reads of a cycle a message names.
+const SHOWN: usize = 8;
 
-/// By key and value, when it was called that wrote it.
-type Written = HashMap<(Datum, Datum), u64>;
+#[derive(Default)]
+struct Key {
+    name: Datum,
+    /// The last transaction that wrote this key and nothing else.
+    writer: Option<u32>,
+    /// The first value that a read found, and that read.
+    found: Option<(Datum, u32)>,
+    /// Whether a write was attempted, or a read found a value.
+    is_written: bool,
+    /// Whether nil was written, so that a read of nil does not precede the write.
+    is_cleared: bool,
+}
+
+/// The transactions that share one `:key`, or that have none.
+#[derive(Default)]
+struct Transactions {
+    keys: Vec<Key>,
+    key_of: ByNumber<Datum, u32>,
+    /// By key and value, when the first write that did not fail was called.
+    written: ByNumber<(u32, Datum), u64>,
+    has_writes: bool,
+    /// The read-only transactions: their places in the history, and where their steps end in `steps`.
+    reads: Vec<(u32, usize)>,
+    /// The key that each step read, and the value that it found.
+    steps: Vec<(u32, Datum)>,
+}
 
 /// `group`: how many keys each read must have.
 pub(super) fn checks(context: &Context, group: Option<usize>) -> Vec<Checked> {
-    let mut findings = Findings::new("long-fork");
+    let mut forks = Findings::new("long-fork");
     let mut invented = Findings::new("invented");
-    let mut reads = 0;
+    let (mut reads, mut comparable, mut values) = (0, 0, 0);
     for places in context.by_key() {
-        reads += one(context, &places, group, (&mut findings, &mut invented));
+        let transactions = Transactions::of(context, &places, group, &mut forks);
+        transactions.find_forks(context, &mut forks);
+        reads += transactions.reads.len() as u64;
+        comparable += transactions.comparable_reads();
+        // An imported history may have recorded the reads alone.
+        if transactions.has_writes || context.history.origin.is_none() {
+            values += transactions.find_invented(context, &mut invented);
+        }
     }
-    if reads == 0 {
-        findings.undecided("no transaction only reads".to_owned());
+    if reads == 0 && forks.is_silent() {
+        forks.undecided("no transaction only reads".to_owned());
     }
     let evidence = count(reads, "read");
-    [findings, invented]
-        .map(|found| Checked::new(found.finish(evidence.clone()), reads))
-        .into()
+    vec![
+        Checked::or_undecided(
+            forks.finish(evidence.clone()),
+            comparable,
+            "no two reads have two written keys in common",
+        ),
+        Checked::or_skipped(
+            invented.finish(evidence),
+            values,
+            "no value that was read can be compared with a write",
+        ),
+    ]
 }
 
-/// The transactions that name the same key of their own, or none. Returns how many only read.
-fn one(
-    context: &Context,
-    places: &[u32],
-    group: Option<usize>,
-    (findings, invented): (&mut Findings, &mut Findings),
-) -> u64 {
-    let mut groups: BTreeMap<Vec<Datum>, Vec<Read>> = BTreeMap::new();
-    let mut written_by: ByNumber<Datum, u32> = ByNumber::default();
-    let mut written = Written::new();
-    let mut reads = 0;
-    for &place in places {
+impl Transactions {
+    fn of(
+        context: &Context,
+        places: &[u32],
+        group: Option<usize>,
+        forks: &mut Findings,
+    ) -> Transactions {
+        let mut all = Transactions::default();
+        let mut verbs = Verbs::default();
+        let mut own = Vec::new();
+        for &place in places {
+            let operation = context.operation(place);
+            own.clear();
+            own.extend(
+                steps(context, operation)
+                    .map(|(verb, key, value)| (verbs.is_read(context, verb), all.key(key), value)),
+            );
+            for &(_, key, value) in own.iter().filter(|(is_read, ..)| !is_read) {
+                all.write(context, place, (key, value), own.len() == 1, forks);
+            }
+            if !operation.is_ok() || own.is_empty() || own.iter().any(|(is_read, ..)| !is_read) {
+                continue;
+            }
+            if let Some(group) = group.filter(|&group| group != own.len()) {
+                // A final read covers many groups at once.
+                if !context.is_last(operation) || !context.has_final_marks() {
+                    forks.undecided(format!(
+                        "{} does not read the {} of --group-size",
+                        context.told(operation),
+                        count(group as u64, "key"),
+                    ));
+                    continue;
+                }
+            }
+            for &(_, key, value) in &own {
+                all.read(context, place, (key, value), forks);
+            }
+            all.reads.push((place, all.steps.len()));
+        }
+        all
+    }
+
+    fn key(&mut self, name: Datum) -> u32 {
+        *self.key_of.entry(name).or_insert_with(|| {
+            self.keys.push(Key {
+                name,
+                ..Key::default()
+            });
+            self.keys.len() as u32 - 1
+        })
+    }
+
+    fn write(
+        &mut self,
+        context: &Context,
+        place: u32,
+        (number, value): (u32, Datum),
+        is_only_step: bool,
+        forks: &mut Findings,
+    ) {
         let operation = context.operation(place);
-        let steps = steps(context, operation.value);
+        let key = &mut self.keys[number as usize];
+        (self.has_writes, key.is_written) = (true, true);
         if operation.outcome == Outcome::Fail {
-            continue;
+            return;
         }
-        for &(_, key, value) in steps.iter().filter(|(reads, ..)| !reads) {
-            written.entry((key, value)).or_insert(operation.called_us);
-        }
-        if let [(false, key, _)] = steps[..]
-            && let Some(before) = written_by.insert(key, place)
-        {
-            findings.undecided(format!(
+        key.is_cleared |= value.is_nothing();
+        let first = self.written.entry((number, value));
+        first.or_insert(operation.called_us);
+        if is_only_step && let Some(before) = key.writer.replace(place) {
+            forks.undecided(format!(
                 "{} was written twice, so the order of its values cannot be told: {}; {}",
-                context.shown(key),
+                context.shown(key.name),
                 context.told_at(before),
                 context.told(operation)
             ));
         }
-        let is_read = !steps.is_empty() && steps.iter().all(|&(reads, ..)| reads);
-        if !operation.is_ok() || !is_read {
-            continue;
+    }
+
+    fn read(
+        &mut self,
+        context: &Context,
+        place: u32,
+        (number, value): (u32, Datum),
+        forks: &mut Findings,
+    ) {
+        self.steps.push((number, value));
+        if value.is_nothing() {
+            return;
         }
-        reads += 1;
-        if group.is_some_and(|group| group != steps.len()) {
-            findings.undecided(format!(
-                "{} does not read the {} of --group-size",
-                context.told(operation),
-                count(group.unwrap_or_default() as u64, "key"),
+        let key = &mut self.keys[number as usize];
+        key.is_written = true;
+        let (first, by) = *key.found.get_or_insert((value, place));
+        if first != value && forks.undecided.is_empty() {
+            forks.undecided(format!(
+                "{} had two values, so their order cannot be told: {}; {}",
+                context.shown(key.name),
+                context.told_at(by),
+                context.told_at(place)
             ));
-            continue;
         }
-        let found = steps.into_iter().map(|(_, key, value)| (key, value));
-        let mut found: Vec<(Datum, Datum)> = found.collect();
-        found.sort_unstable();
-        let keys = found.iter().map(|&(key, _)| key).collect();
-        groups.entry(keys).or_default().push((place, found));
     }
-    for reads in groups.values_mut() {
-        let there = |read: &Read| {
-            read.1
-                .iter()
-                .filter(|(_, value)| !value.is_nothing())
-                .count()
+
+    /// The steps of the read with this number.
+    fn steps_of(&self, read: usize) -> &[(u32, Datum)] {
+        let start = read.checked_sub(1).map_or(0, |before| self.reads[before].1);
+        &self.steps[start..self.reads[read].1]
+    }
+
+    /// Counts the reads that could be part of a fork: those with two written keys that other such reads have too.
+    fn comparable_reads(&self) -> u64 {
+        let written = |read: usize| {
+            let keys = self.steps_of(read).iter().map(|&(key, _)| key as usize);
+            keys.filter(|&key| self.keys[key].is_written)
         };
-        reads.order_by(there);
-        for pair in reads.windows(2) {
-            compare(context, &pair[0], &pair[1], findings);
+        let reads = || (0..self.reads.len()).filter(|&read| written(read).count() > 1);
+        let mut readers = vec![0_u32; self.keys.len()];
+        for key in reads().flat_map(written) {
+            readers[key] += 1;
         }
-        for read in reads.iter().filter(|_| !written.is_empty()) {
-            unwritten(context, read, &written, invented);
+        let is_comparable =
+            |&read: &usize| written(read).filter(|&key| readers[key] > 1).count() > 1;
+        reads().filter(is_comparable).count() as u64
+    }
+
+    /// Reports the reads that found what nobody had written by then. Returns how many reads found any value.
+    fn find_invented(&self, context: &Context, invented: &mut Findings) -> u64 {
+        let mut compared = 0;
+        for (read, &(place, _)) in self.reads.iter().enumerate() {
+            let operation = context.operation(place);
+            let found = || {
+                self.steps_of(read)
+                    .iter()
+                    .filter(|step| !step.1.is_nothing())
+            };
+            compared += u64::from(found().next().is_some());
+            let is_unwritten = |step: &&(u32, Datum)| {
+                let called_us = self.written.get(*step);
+                called_us.is_none_or(|&us| us > operation.returned_us)
+            };
+            let Some(&(key, value)) = found().find(is_unwritten) else {
+                continue;
+            };
+            invented.violate(|| {
+                let message = format!(
+                    "{} was read as {}, and nobody had written that: {}",
+                    context.shown(self.keys[key as usize].name),
+                    context.shown(value),
+                    context.told(operation)
+                );
+                context.violation(message, &[place])
+            });
+        }
+        compared
+    }
+
+    /// Reports one cycle of each strongly connected component.
+    fn find_forks(&self, context: &Context, forks: &mut Findings) {
+        let graph = Graph::of(self);
+        let components = components(&graph, 0..graph.len() as u32);
+        let mut components: Vec<Vec<u32>> = components.iter().map(<[u32]>::to_vec).collect();
+        components
+            .iter_mut()
+            .for_each(|nodes| nodes.sort_unstable());
+        components.sort_unstable();
+        for nodes in components {
+            forks.violate(|| self.fork(context, &graph.shortest_cycle(&nodes)));
         }
     }
-    reads
-}
 
-/// A read found what nobody had written by then.
-fn unwritten(context: &Context, read: &Read, written: &Written, invented: &mut Findings) {
-    let operation = context.operation(read.0);
-    let is_unknown = |found: &&(Datum, Datum)| {
-        let called_us = written.get(*found);
-        !found.1.is_nothing() && called_us.is_none_or(|&us| us > operation.returned_us)
-    };
-    if let Some(&(key, value)) = read.1.iter().find(is_unknown) {
-        invented.violate(|| {
-            let (key, value, read_back) = (
-                context.shown(key),
-                context.shown(value),
-                context.told(operation),
-            );
-            let message =
-                format!("{key} was read as {value}, and nobody had written that: {read_back}");
-            context.violation(message, &[read.0])
+    /// Explains a cycle that begins with a read and alternates between reads and keys.
+    fn fork(&self, context: &Context, cycle: &[u32]) -> Violation {
+        let name = |node: u32| context.shown(self.keys[node as usize - self.reads.len()].name);
+        let shown = (0..cycle.len()).step_by(2).take(SHOWN);
+        let places: Vec<u32> = shown
+            .clone()
+            .map(|at| self.reads[cycle[at] as usize].0)
+            .collect();
+        let seen = shown.map(|at| {
+            let found = cycle[(at + cycle.len() - 1) % cycle.len()];
+            format!("{} without {}", name(found), name(cycle[at + 1]))
         });
+        let mut seen = seen.collect::<Vec<_>>().join(", another ");
+        if cycle.len() == 2 {
+            seen = format!("{} both written and unwritten", name(cycle[1]));
+        } else if cycle.len() > 2 * SHOWN {
+            seen += &format!(", and so on through {} reads", cycle.len() / 2);
+        }
+        let told: Vec<String> = places.iter().map(|&place| context.told_at(place)).collect();
+        let latest_first: Vec<u32> = places.into_iter().rev().collect();
+        context.violation(
+            format!("one read saw {seen}: {}", told.join("; ")),
+            &latest_first,
+        )
     }
 }
 
-/// The steps of a transaction: whether each reads, its key and its value.
-fn steps(context: &Context, value: Datum) -> Vec<(bool, Datum, Datum)> {
-    let values = &context.history.values;
-    let steps = values.list(value).unwrap_or_default().iter();
-    let step = |&step: &Datum| {
-        let &[does, key, value] = values.list(step)? else {
-            return None;
-        };
-        let does = values.json(does);
-        Some((does == ":r" || does == "r", key, value))
-    };
-    steps.map(step).collect::<Option<_>>().unwrap_or_default()
+/// What precedes what. The nodes are the reads, followed by the writes of the keys.
+struct Graph {
+    /// Sorted.
+    edges: Vec<(u32, u32)>,
+    /// Where the edges of each node begin, and where the last one ends.
+    starts: Vec<u32>,
 }
 
-/// `more` found at least as many keys written as `less`.
-fn compare(context: &Context, less: &Read, more: &Read, findings: &mut Findings) {
-    let pairs = || less.1.iter().zip(&more.1);
-    let told = |read: &Read| context.told_at(read.0);
-    let is_other = |(one, other): &(&(Datum, Datum), &(Datum, Datum))| {
-        one.1 != other.1 && !one.1.is_nothing() && !other.1.is_nothing()
-    };
-    if let Some((&(key, _), _)) = pairs().find(is_other) {
-        findings.undecided(format!(
-            "{} had two values, so their order cannot be told: {}; {}",
-            context.shown(key),
-            told(less),
-            told(more)
-        ));
-        return;
+impl Graph {
+    fn of(transactions: &Transactions) -> Graph {
+        let reads = transactions.reads.len();
+        let mut edges = Vec::with_capacity(transactions.steps.len());
+        for read in 0..reads {
+            for &(key, value) in transactions.steps_of(read) {
+                let (read, write) = (read as u32, reads as u32 + key);
+                if !value.is_nothing() {
+                    edges.push((write, read));
+                } else if !transactions.keys[key as usize].is_cleared {
+                    edges.push((read, write));
+                }
+            }
+        }
+        edges.sort_unstable();
+        let mut starts = vec![0; reads + transactions.keys.len() + 1];
+        for &(from, _) in &edges {
+            starts[from as usize + 1] += 1;
+        }
+        for node in 1..starts.len() {
+            starts[node] += starts[node - 1];
+        }
+        Graph { edges, starts }
     }
-    let only =
-        |one: &(Datum, Datum), other: &(Datum, Datum)| !one.1.is_nothing() && other.1.is_nothing();
-    let in_less = pairs().find(|(one, other)| only(one, other));
-    let in_more = pairs().find(|(one, other)| only(other, one));
-    if let (Some((&(x, _), _)), Some((&(y, _), _))) = (in_less, in_more) {
-        findings.violate(|| {
-            let (x, y) = (context.shown(x), context.shown(y));
-            context.violation(
-                format!(
-                    "one read saw {x} without {y}, another {y} without {x}: {}; {}",
-                    told(less),
-                    told(more)
-                ),
-                &[more.0, less.0],
-            )
-        });
+
+    fn edges_from(&self, node: u32) -> &[(u32, u32)] {
+        let node = node as usize;
+        &self.edges[self.starts[node] as usize..self.starts[node + 1] as usize]
+    }
+
+    /// The shortest cycle through the first of the sorted nodes of a component, by breadth-first search.
+    fn shortest_cycle(&self, component: &[u32]) -> Vec<u32> {
+        let start = component[0];
+        let mut parents: ByNumber<u32, u32> = ByNumber::default();
+        let mut queue = VecDeque::from([start]);
+        while let Some(node) = queue.pop_front().filter(|_| !parents.contains_key(&start)) {
+            for &(_, next) in self.edges_from(node) {
+                if component.binary_search(&next).is_ok() && !parents.contains_key(&next) {
+                    parents.insert(next, node);
+                    queue.push_back(next);
+                }
+            }
+        }
+        let parent = |node: &u32| (*node != start).then(|| parents[node]);
+        let mut cycle: Vec<u32> = std::iter::successors(Some(parents[&start]), parent).collect();
+        cycle.reverse();
+        cycle
+    }
+}
+
+impl Arrows for Graph {
+    fn len(&self) -> usize {
+        self.starts.len() - 1
+    }
+
+    fn next(&self, node: u32, cursor: &mut u32) -> Option<u32> {
+        let &(_, next) = self.edges_from(node).get(*cursor as usize)?;
+        *cursor += 1;
+        Some(next)
     }
 }

@@ -10,6 +10,7 @@ mod transfers;
 mod unique_ids;
 
 pub use set_full::{Stable, stable};
+pub(super) use transfers::Transfer;
 
 use crate::operations::checked::Checked;
 use crate::operations::context::Context;

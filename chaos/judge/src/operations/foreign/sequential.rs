@@ -14,17 +14,24 @@ use crate::values::Datum;
 
 pub(super) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("sequential");
-    let mut reads = 0;
+    let (mut reads, mut compared) = (0, 0);
     for tally in &context.tallies {
         reads += tally.reads.len() as u64;
         for &read in &tally.reads {
+            let length = context.elements(context.operation(read).value).len();
+            compared += u64::from(length > 1 && !tally.elements.is_empty());
             judge(context, tally, read, &mut findings);
         }
     }
     if reads == 0 {
         findings.undecided("nothing was read".to_owned());
     }
-    Checked::new(findings.finish(count(reads, "read")), reads)
+    let findings = findings.finish(count(reads, "read"));
+    Checked::or_undecided(
+        findings,
+        compared,
+        "no read covers two elements of a key that was added to",
+    )
 }
 
 fn judge(context: &Context, tally: &Tally, read: u32, findings: &mut Findings) {

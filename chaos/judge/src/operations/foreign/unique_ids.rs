@@ -2,7 +2,6 @@
 
 use paxosctl_text::count;
 
-use crate::numbers::ByNumber;
 use crate::operations::checked::Checked;
 use crate::operations::context::Context;
 use crate::operations::findings::Findings;
@@ -13,53 +12,42 @@ const SHOWN: usize = 8;
 
 pub(super) fn check(context: &Context) -> Checked {
     let mut findings = Findings::new("unique");
-    let mut answered = 0;
-    for places in context.by_key() {
-        answered += one(context, &places, &mut findings);
-    }
-    if answered == 0 {
-        findings.undecided("no id was generated".to_owned());
-    }
-    let findings = findings.finish(count(answered, "id"));
-    Checked::or_undecided(
-        findings,
-        answered.saturating_sub(1),
-        "only one id was generated",
-    )
-}
-
-/// The ids of one key. Returns how many there are.
-fn one(context: &Context, places: &[u32], findings: &mut Findings) -> u64 {
-    let mut first: ByNumber<Datum, u32> = ByNumber::default();
-    // In the order in which each was first answered again.
-    let mut doubled: Vec<(Datum, Vec<u32>)> = Vec::new();
-    let mut place_of: ByNumber<Datum, usize> = ByNumber::default();
-    let mut answered = 0;
-    for &place in places {
-        let operation = context.operation(place);
-        if !operation.is_ok() {
-            continue;
-        }
-        answered += 1;
-        let before = *first.entry(operation.value).or_insert(place);
-        if before != place {
-            let doubled_place = *place_of.entry(operation.value).or_insert_with(|| {
-                doubled.push((operation.value, vec![before]));
-                doubled.len() - 1
-            });
-            doubled[doubled_place].1.push(place);
+    let mut ids: Vec<(Datum, Datum, u32)> = Vec::new();
+    let mut without_id = Vec::new();
+    for (place, operation) in (0..).zip(&context.history.operations) {
+        match (operation.is_ok(), operation.value.is_nothing()) {
+            (true, false) => ids.push((operation.key, operation.value, place)),
+            (true, true) => without_id.push(place),
+            (false, _) => {}
         }
     }
-    for (id, operations) in &doubled {
+    ids.sort_unstable();
+    let equal = ids.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1));
+    let mut duplicates: Vec<_> = equal.filter(|equal| equal.len() > 1).collect();
+    duplicates.sort_unstable_by_key(|equal| equal[1].2);
+    for equal in duplicates {
         findings.violate(|| {
-            let told = |&place: &u32| context.told_at(place);
-            let shown = &operations[..operations.len().min(SHOWN)];
-            let told: Vec<String> = shown.iter().map(told).collect();
-            let id = context.shown(*id);
-            let times = operations.len();
+            let shown: Vec<u32> = equal.iter().take(SHOWN).map(|id| id.2).collect();
+            let told: Vec<String> = shown.iter().map(|&place| context.told_at(place)).collect();
+            let (id, times) = (context.shown(equal[0].1), equal.len());
             let message = format!("{id} was generated {times} times: {}", told.join("; "));
-            context.violation(message, shown)
+            context.violation(message, &shown)
         });
     }
-    answered
+    if let Some(&first) = without_id.first() {
+        findings.undecided(format!(
+            "{} returned no id, such as {}",
+            count(without_id.len() as u64, "successful operation"),
+            context.told_at(first)
+        ));
+    } else if ids.is_empty() {
+        findings.undecided("no id was generated".to_owned());
+    }
+    // Every id but the first of its key could have been a duplicate.
+    let keys = ids.chunk_by(|one, other| one.0 == other.0).count();
+    Checked::or_undecided(
+        findings.finish(count(ids.len() as u64, "id")),
+        (ids.len() - keys) as u64,
+        "only one id was generated, so there is none to compare it with",
+    )
 }

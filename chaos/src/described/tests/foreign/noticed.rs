@@ -193,6 +193,12 @@ fn every_key_is_judged_alone() {
     let banks = [
         ("read", "[:a nil]", "[:a {1 10 2 10}]"),
         ("read", "[:b nil]", "[:b {1 5 2 10}]"),
+        (
+            "transfer",
+            "[:a {:from 1 :to 2 :amount 1}]",
+            "[:a {:from 1 :to 2 :amount 1}]",
+        ),
+        ("read", "[:a nil]", "[:a {1 9 2 11}]"),
     ];
     own(Workload::Foreign(bank.clone()), &banks, Pass);
     own(
@@ -203,6 +209,7 @@ fn every_key_is_judged_alone() {
     let ids = [
         ("generate", "[:a nil]", "[:a 1]"),
         ("generate", "[:b nil]", "[:b 1]"),
+        ("generate", "[:b nil]", "[:b 2]"),
     ];
     own(Workload::Foreign(Foreign::UniqueIds), &ids, Pass);
     own(

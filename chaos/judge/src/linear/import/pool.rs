@@ -1,0 +1,52 @@
+//! Interns the answers of reads while a file is parsed.
+//!
+//! A parsed value takes 32 bytes per element, and the answers of reads are most of a history. Interning each at once
+//! keeps the memory of an import close to that of its result.
+
+use super::pair::Paired;
+use crate::linear::value::Value;
+use crate::values::{Datum, Values};
+
+#[derive(Debug)]
+pub(super) struct Pool {
+    pub values: Values,
+    /// Whether a list of two or three may be a key with its value, which is decided only after the whole file is read.
+    pub may_have_keys: bool,
+}
+
+impl Pool {
+    /// Moves the answer of a successful operation into the pool, unless a key may still have to be taken out of it.
+    /// An empty collection stays behind, which says as little about keys.
+    pub fn take(&mut self, operation: &mut Paired) {
+        let empty = match (&*operation.function, &operation.answered) {
+            ("transfer", answered) if *answered == operation.asked => {
+                operation.answered = Value::Nil;
+                return;
+            }
+            ("read" | "txn", Value::List(items)) if items.len() > 3 || !self.may_have_keys => {
+                Value::List(Vec::new())
+            }
+            ("read", Value::Set(_)) => Value::Set(Vec::new()),
+            ("read", Value::Map(_)) => Value::Map(Vec::new()),
+            _ => return,
+        };
+        let answered = std::mem::replace(&mut operation.answered, empty);
+        operation.interned = Some(intern(&mut self.values, &answered));
+        if !self.may_have_keys {
+            operation.asked = Value::Nil;
+        }
+    }
+}
+
+/// Keeps what [`Value::json`] makes of a value, without building that for numbers and lists.
+pub(crate) fn intern(values: &mut Values, value: &Value) -> Datum {
+    match value {
+        Value::Int(number) => values.number(*number),
+        Value::Text(text) => values.text(text),
+        Value::List(items) | Value::Set(items) => {
+            let items: Vec<Datum> = items.iter().map(|item| intern(values, item)).collect();
+            values.items(&items)
+        }
+        other => values.keep(&other.json()),
+    }
+}

@@ -1,0 +1,274 @@
+//! Whether the final value of a register was overwritten by an acknowledged write, where real time orders nothing.
+//!
+//! Under the session guarantees and sequential consistency, all servers order the writes to a register in one way, and
+//! converge on the last of them. That order need not be the order in time: with Lamport clocks (Terry et al. 1994) a
+//! write may lose against one that was acknowledged long before it. A write X is therefore lost only if the claim makes
+//! it newer than the write W whose value the final read returned:
+//!
+//! | X is newer than W if | under |
+//! |---|---|
+//! | W is the initial state, or X is a `cas` from W's value | every claim |
+//! | one session wrote W, then X | every claim |
+//! | one session read W, then wrote X | `writes-follow-reads` |
+//! | one session wrote W, then read X | `read-your-writes` |
+//! | one session read W, then read X | `monotonic-reads` |
+//! | a chain of sessions and reads through other keys leads from W to X | `session`, `sequential` |
+//!
+//! If several writes have the final value, each of them must be overwritten. All rules but the last take one pass over
+//! the operations of the key. The last is a search of W's causal future, which ends at the last operation that could
+//! show X, and is usually short.
+
+use super::context::Context;
+use super::history::Operation;
+use super::register::{Key, Seen, Writes};
+use super::session::{Guarantee, SessionOrder};
+use super::workload::Function;
+use crate::numbers::ByNumber;
+use crate::values::Datum;
+
+/// How many steps the searches of all keys may take together, per operation of the history. Beyond that only the
+/// rules for single keys apply.
+const STEPS_PER_OPERATION: usize = 64;
+
+/// What is claimed of sessions.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct SessionClaim {
+    pub order: SessionOrder,
+    /// Whether the checks of the claim itself found a violation. A read of an old write is then taken for a stale
+    /// read, and not for proof that the old write was the newer one.
+    pub is_violated: bool,
+}
+
+impl SessionClaim {
+    fn includes(self, guarantee: Guarantee) -> bool {
+        !matches!(self.order, SessionOrder::Only(only) if only != guarantee)
+    }
+}
+
+pub(super) struct Overwrites<'a> {
+    context: &'a Context<'a>,
+    writes: &'a Writes,
+    claim: SessionClaim,
+    /// Built by the first search.
+    causality: Option<Causality>,
+}
+
+/// The write of each value of a key; `None` where several writes, or a write and the initial state, have the value.
+fn sources(key: &Key) -> ByNumber<Datum, Option<u32>> {
+    let mut sources = ByNumber::from_iter([(Datum::NOTHING, None)]);
+    for change in &key.changes {
+        let source = sources.entry(change.value);
+        source
+            .and_modify(|by| *by = None)
+            .or_insert(Some(change.by));
+    }
+    sources
+}
+
+/// The value that an operation found, if it is a read or a `cas` that succeeded.
+fn found(context: &Context, operation: &Operation) -> Option<Datum> {
+    match operation.function {
+        _ if !operation.is_ok() => None,
+        Function::Read => Some(operation.value),
+        Function::Cas => context.elements(operation.value).first().copied(),
+        _ => None,
+    }
+}
+
+impl<'a> Overwrites<'a> {
+    pub fn new(context: &'a Context<'a>, writes: &'a Writes, claim: SessionClaim) -> Self {
+        Overwrites {
+            context,
+            writes,
+            claim,
+            causality: None,
+        }
+    }
+
+    /// An acknowledged write that is newer than what this final read returned.
+    pub fn newer_than(&mut self, key: &Key, read: &Seen) -> Option<u32> {
+        let context = self.context;
+        let last = key.last_acked(context, context.operation(read.by).called_us)?;
+        let candidates = key
+            .changes
+            .iter()
+            .filter(|change| change.value == read.value);
+        let candidates: Vec<u32> = candidates.map(|change| change.by).collect();
+        if candidates.is_empty() {
+            // Any other value that nobody wrote is reported by `invented`.
+            return read.value.is_nothing().then_some(last);
+        }
+        let sources = sources(key);
+        let witnesses = self.witnesses(key, read, &sources);
+        let direct = self.within_key(key, read, &sources, &witnesses);
+        let mut newest = None;
+        for &write in candidates.iter().rev() {
+            let newer = direct.get(&write).copied();
+            newest.get_or_insert(newer.or_else(|| self.across_keys(write, &witnesses))?);
+        }
+        newest
+    }
+
+    /// The operations that write or read a write which the final read must reflect, each with that write.
+    fn witnesses(
+        &self,
+        key: &Key,
+        last: &Seen,
+        sources: &ByNumber<Datum, Option<u32>>,
+    ) -> ByNumber<u32, u32> {
+        let context = self.context;
+        let until_us = context.operation(last.by).called_us;
+        let is_owed = |&write: &u32| {
+            let write = context.operation(write);
+            write.is_ok() && write.returned_us < until_us
+        };
+        let writes = key.changes.iter().map(|change| change.by).filter(is_owed);
+        let reads = key.reads.iter().filter_map(|read| {
+            let is_early = !context.is_last(context.operation(read.by));
+            let write = (*sources.get(&read.value)?).filter(is_owed)?;
+            is_early.then_some((read.by, write))
+        });
+        writes.map(|write| (write, write)).chain(reads).collect()
+    }
+
+    /// Whether an operation that comes after the write `older` shows that `newer` overwrote it.
+    fn shows(&self, older: u32, newer: u32) -> bool {
+        let (one, other) = (self.context.operation(older), self.context.operation(newer));
+        older != newer && !(self.claim.is_violated && other.returned_us < one.called_us)
+    }
+
+    /// For the writes of the final value, the newer writes that the operations on this key alone show.
+    fn within_key(
+        &self,
+        key: &Key,
+        last: &Seen,
+        sources: &ByNumber<Datum, Option<u32>>,
+        witnesses: &ByNumber<u32, u32>,
+    ) -> ByNumber<u32, u32> {
+        let context = self.context;
+        let source = sources.get(&last.value).copied().flatten();
+        let mut operations: Vec<&Seen> = key.changes.iter().chain(&key.reads).collect();
+        operations.sort_unstable_by_key(|seen| seen.by);
+        let mut newer = ByNumber::default();
+        // By session, the last write of the final value that it made, and that it read.
+        let mut known: ByNumber<u64, [Option<u32>; 2]> = ByNumber::default();
+        for seen in operations {
+            let operation = context.operation(seen.by);
+            let is_read = operation.function == Function::Read;
+            let read = source.filter(|_| found(context, operation) == Some(last.value));
+            let witnessed = witnesses.get(&seen.by).copied();
+            let mut note = |older: Option<u32>| {
+                if let Some((older, write)) = older.zip(witnessed)
+                    && self.shows(older, write)
+                {
+                    newer.entry(older).or_insert(write);
+                }
+            };
+            note(read.filter(|_| !is_read));
+            let Some(session) = context.history.session(seen.by) else {
+                continue;
+            };
+            let [wrote, has_read] = known.entry(session).or_default();
+            note(wrote.filter(|_| !is_read || self.claim.includes(Guarantee::ReadYourWrites)));
+            note(has_read.filter(|_| match is_read {
+                true => self.claim.includes(Guarantee::MonotonicReads),
+                false => self.claim.includes(Guarantee::WritesFollowReads),
+            }));
+            *has_read = read.or(*has_read);
+            // An indeterminate write may take effect after all that its session does next.
+            if !is_read && operation.is_ok() && seen.value == last.value {
+                *wrote = Some(seen.by);
+            }
+        }
+        newer
+    }
+
+    /// A newer write of the same key that the causal future of this write shows.
+    fn across_keys(&mut self, write: u32, witnesses: &ByNumber<u32, u32>) -> Option<u32> {
+        if matches!(self.claim.order, SessionOrder::Only(_)) || self.writes.keys.len() < 2 {
+            return None;
+        }
+        let context = self.context;
+        let useful = witnesses
+            .iter()
+            .filter(|(_, newer)| self.shows(write, **newer));
+        let until_us = useful
+            .map(|(&by, _)| context.operation(by).returned_us)
+            .max()?;
+        if until_us < context.operation(write).called_us {
+            return None;
+        }
+        let mut causality = self
+            .causality
+            .take()
+            .unwrap_or_else(|| Causality::of(context, self.writes));
+        let newer = causality.search(context, write, until_us, |place| {
+            witnesses
+                .get(&place)
+                .copied()
+                .filter(|&newer| self.shows(write, newer))
+        });
+        self.causality = Some(causality);
+        newer
+    }
+}
+
+/// Session order and reads-from, as a graph on the places of operations.
+struct Causality {
+    /// Sorted.
+    edges: Vec<(u32, u32)>,
+    steps_left: usize,
+}
+
+impl Causality {
+    fn of(context: &Context, writes: &Writes) -> Causality {
+        let operations = &context.history.operations;
+        let mut edges = Vec::new();
+        let mut last_of: ByNumber<u64, u32> = ByNumber::default();
+        for (place, _) in (0..).zip(operations).filter(|(_, one)| one.is_ok()) {
+            if let Some(session) = context.history.session(place) {
+                edges.extend(last_of.insert(session, place).map(|before| (before, place)));
+            }
+        }
+        for key in &writes.keys {
+            let sources = sources(key);
+            edges.extend(key.changes.iter().chain(&key.reads).filter_map(|seen| {
+                let value = found(context, context.operation(seen.by))?;
+                Some(((*sources.get(&value)?)?, seen.by))
+            }));
+        }
+        edges.sort_unstable();
+        Causality {
+            edges,
+            steps_left: STEPS_PER_OPERATION * operations.len(),
+        }
+    }
+
+    /// The first result of `visit` in the causal future of an operation, among the operations called until `until_us`.
+    fn search(
+        &mut self,
+        context: &Context,
+        start: u32,
+        until_us: u64,
+        visit: impl Fn(u32) -> Option<u32>,
+    ) -> Option<u32> {
+        let mut visited: ByNumber<u32, ()> = ByNumber::default();
+        let mut stack = vec![start];
+        while let Some(place) = stack.pop() {
+            self.steps_left = self.steps_left.checked_sub(1)?;
+            if let Some(result) = visit(place) {
+                return Some(result);
+            }
+            let first = self.edges.partition_point(|&(from, _)| from < place);
+            let edges = self.edges[first..].iter();
+            for &(_, next) in edges.take_while(|&&(from, _)| from == place) {
+                if context.operation(next).called_us <= until_us
+                    && visited.insert(next, ()).is_none()
+                {
+                    stack.push(next);
+                }
+            }
+        }
+        None
+    }
+}
