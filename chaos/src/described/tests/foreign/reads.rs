@@ -151,10 +151,11 @@ fn told(ops: &[Op], adds: (&'static str, &dyn Fn(u32) -> String), reads: ReadWor
     }))
 }
 
-fn verdict(is_wrong: bool) -> Verdict {
-    match is_wrong {
-        true => Verdict::Violated,
-        false => Verdict::Pass,
+fn verdict(is_wrong: bool, could_be_wrong: bool) -> Verdict {
+    match (is_wrong, could_be_wrong) {
+        (true, _) => Verdict::Violated,
+        (false, true) => Verdict::Pass,
+        (false, false) => Verdict::Inconclusive,
     }
 }
 
@@ -176,9 +177,10 @@ proptest! {
         if reads(&ops).is_empty() {
             return Ok(());
         }
+        let writes = ops.iter().filter(|op| matches!(op.does, Does::Add(_))).count();
         let text = told(&ops, ("write", &element), ("read", &all));
         let result = judged(&text, Workload::Foreign(Foreign::Comments), Claim::Linearizable);
-        prop_assert_eq!(result.verdict, verdict(comments(&ops)), "{}", text);
+        prop_assert_eq!(result.verdict, verdict(comments(&ops), writes > 0), "{}", text);
         let write = |element: u32| format!("[[:w {element} 1]]");
         let steps = |found: Option<&[u32]>| {
             let there = |key| found.is_some_and(|found| found.contains(&key));
@@ -188,6 +190,6 @@ proptest! {
         };
         let text = told(&ops, ("txn", &write), ("txn", &steps));
         let result = judged(&text, Workload::Foreign(Foreign::LongFork { group: None }), Claim::Linearizable);
-        prop_assert_eq!(result.verdict, verdict(forks(&ops)), "{}", text);
+        prop_assert_eq!(result.verdict, verdict(forks(&ops), writes > 1 && reads(&ops).len() > 1), "{}", text);
     }
 }
