@@ -317,6 +317,32 @@ fn connections_are_refused_or_break_off_by_rules() {
 }
 
 #[apply(fast!)]
+fn a_checked_rule_must_name_known_hosts() {
+    let lan = Lan::of(2);
+    let _hosts = [lan.start(1), lan.start(2)];
+    let cut = |from, to| Table {
+        rules: vec![paxosctl_hosts::Rule::new("cut", from, to, What::Drop)],
+        ..Table::default()
+    };
+    for (from, to, unknown) in [("s1", "S2", "S2"), ("10.0.0.1", "*", "10.0.0.1")] {
+        let error = lan
+            .network
+            .set_links_checked(cut(from, to))
+            .expect_err(unknown);
+        assert_eq!(
+            error.to_string(),
+            format!("rule `cut` names the unknown host `{unknown}`; the hosts are [s1, s2]")
+        );
+        lan.network
+            .set_links(cut(from, to))
+            .expect("the host may start later");
+    }
+    lan.network
+        .set_links_checked(cut("*", "s2"))
+        .expect("known hosts");
+}
+
+#[apply(fast!)]
 fn a_connection_is_made_within_the_host() {
     let lan = Lan::of(2);
     let (dir, mut server, mut other) = (lan.spec(1).dir, lan.start(1), lan.start(2));

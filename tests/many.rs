@@ -333,3 +333,49 @@ fn a_search_ends_with_its_time_or_at_the_first_violation() {
     found.expect_code(1);
     assert!(found.stdout.contains(" violated"), "{}", found.stdout);
 }
+
+#[apply(fast!)]
+fn a_repeated_part_that_was_killed_does_not_count_as_passed() {
+    let place = place();
+    let part = ["run", "one.yaml", "--seed=7", "--shard=1/1", "--out=part"];
+    place.run(&[&part[..], &["--sim"]].concat()).expect_code(0);
+    place.run(&["report", "merge", "part"]).expect_code(0);
+
+    let passed = fs::read(place.path().join("part/series.json")).expect("a summary");
+    let endless = [&part[..], &["--sim", "--runs", "100000", "--jobs", "1"]].concat();
+    let mut again = place.command(&endless).spawn().expect("it starts");
+    let is_replaced = || {
+        let summary = fs::read(place.path().join("part/series.json")).ok()?;
+        (summary != passed && summary.ends_with(b"}")).then_some(())
+    };
+    wait_until("the earlier summary is replaced", is_replaced);
+    again.kill().expect("it runs");
+    again.wait().expect("it ends");
+    let merged = place.run(&["report", "merge", "part"]);
+    merged.expect_code(4);
+    assert!(merged.stdout.contains("not made"), "{}", merged.stdout);
+}
+
+#[apply(fast!)]
+fn parts_with_different_options_are_not_merged_silently() {
+    let place = place();
+    let run = |shard, out, options: &[&str]| {
+        let part = [
+            "run", "--sim", "one.yaml", "--runs", "2", "--shard", shard, "--out", out,
+        ];
+        place.run(&[&part[..], options].concat()).expect_code(0);
+    };
+    run("1/2", "a", &["--seed=7"]);
+    for (options, difference) in [
+        (["--seed=8", "--time-scale=1"], "--seed (7 and 8)"),
+        (["--seed=7", "--time-scale=2"], "--time-scale (1 and 2)"),
+    ] {
+        run("2/2", "b", &options);
+        let merged = place.run(&["report", "merge", "a", "b"]);
+        merged.expect_code(4);
+        let told = format!(
+            "a/series.json and b/series.json are not parts of one series: they differ in {difference}\n"
+        );
+        assert!(merged.stdout.contains(&told), "{}", merged.stdout);
+    }
+}

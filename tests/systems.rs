@@ -14,7 +14,7 @@ use crate::support::Place;
 const REQUIRED: [&str; 5] = ["etcd", "nats", "postgres", "redis", "sqlite"];
 
 /// Systems that are tested only where they are installed, because they are large.
-const OPTIONAL: [&str; 3] = ["galera", "rabbitmq", "zookeeper"];
+pub const OPTIONAL: [&str; 3] = ["galera", "rabbitmq", "zookeeper"];
 
 /// Prefixes of plans that take a minute each, or show a bug that later versions fixed.
 const MANUAL: [&str; 4] = [

@@ -67,12 +67,14 @@ fn who_is_cut_off_serves_nobody_and_comes_back() {
         Rule::new("cut", "s0", "*", What::Drop),
         Rule::new("cut", "*", "s0", What::Drop),
     ];
-    network.set_links(links(cut)).expect("sound rules");
+    network.set_links_checked(links(cut)).expect("sound rules");
     client(0, "write lost");
     client(0, "read");
     client(1, "write new");
     client(2, "read");
-    network.set_links(links(Vec::new())).expect("sound rules");
+    network
+        .set_links_checked(links(Vec::new()))
+        .expect("sound rules");
     client(0, "read");
 
     let by_first = seen.iter().filter(|(number, ..)| *number == 0);

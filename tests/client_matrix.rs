@@ -1,0 +1,201 @@
+//! Every built-in client with every workload that it supports, against a healthy system and without faults. Each run
+//! must pass: anything else is a bug of the client or of a checker.
+
+use std::collections::BTreeMap;
+use std::io::stdin;
+
+use paxosctl_chaos::system::{BuiltIn, SPEAKERS, Speaker, builtins};
+use paxosctl_chaos::workload::Model;
+use serde_json::{Value, json};
+
+use crate::harness::{Kind, Need, ROLE_FLAG, Test, Tests, require, skip, unavailable};
+use crate::support::Place;
+use crate::systems::OPTIONAL;
+
+const LOAD: &str = "traffic: [{at: 0s, for: 800ms, load: {clients: 3, rate: 100/s}}]";
+
+/// Loads never add an element twice.
+const REPEATED_ADD: &str = "claims: durable
+traffic: [{at: 0s, as: ann, add: 1}, {as: ann, add: 1}, {as: ann, read: all}]";
+
+/// A server for one built-in client.
+struct Subject {
+    name: &'static str,
+    description: String,
+    /// The workloads that the description lists, and claims something of.
+    offered: Vec<Model>,
+    speaker: Option<&'static Speaker>,
+}
+
+impl Subject {
+    fn all() -> Vec<Subject> {
+        let systems = builtins().iter().chain([&BuiltIn::CHAT]);
+        let systems = systems.map(|system| {
+            let description = system.description().expect("a valid description");
+            Subject {
+                name: system.name,
+                description: system.text.to_owned(),
+                speaker: Speaker::of(&description.client),
+                offered: description.workloads,
+            }
+        });
+        systems.chain([Subject::library()]).collect()
+    }
+
+    /// [`memory_store`] behind `paxosctl serve`.
+    fn library() -> Subject {
+        let program = std::env::current_exe().expect("the test program");
+        let start = format!(
+            "paxosctl serve {{ip}}:7000 '{}' {ROLE_FLAG} memory_store",
+            program.display()
+        );
+        let description = format!(
+            "version: 1\nname: library\nservers:\n  start: {start:?}\n  ready: {{tcp: 7000}}\n  \
+             env: {{WORKLOAD: \"{{workload}}\"}}\nclients: {{speaks: lines}}\nworkloads: [register]\n"
+        );
+        Subject {
+            name: "library",
+            description,
+            offered: Model::described().collect(),
+            speaker: Speaker::find("lines"),
+        }
+    }
+
+    fn supports(&self, workload: Model) -> bool {
+        match self.speaker {
+            // What an HTTP API can do is up to its description.
+            Some(speaker) if speaker.name != "http" => speaker.supports(workload),
+            _ => self.offered.contains(&workload),
+        }
+    }
+
+    fn test(&self, name: &str, workload: Model, traffic: &str) -> Test {
+        let word = workload.word();
+        // The description of NATS configures a cluster, which a single server does not form.
+        let servers = if self.name == "nats" { 3 } else { 1 };
+        let mut description = self.description.clone();
+        let mut plan = format!(
+            "version: 1\nsystem: system.yaml\nworkload: {word}\ncluster: {{servers: {servers}}}\n{traffic}\n"
+        );
+        if !self.offered.contains(&workload) {
+            plan += "claims: linearizable\n";
+        }
+        let listed = description
+            .lines()
+            .find(|line| line.starts_with("workloads: ["));
+        if !listed
+            .expect("a list of workloads")
+            .split(['[', ']', ',', ' '])
+            .any(|name| name == word)
+        {
+            description = description.replace("\nworkloads: [", &format!("\nworkloads: [{word}, "));
+        }
+        let is_optional = OPTIONAL.contains(&self.name);
+        let body = move || passes(&description, &plan, is_optional);
+        let name = format!("{}/{name}", self.name);
+        Test::new(module_path!(), &name, Kind::Paced, body)
+    }
+}
+
+inventory::submit!(Tests(|| {
+    let mut tests = Vec::new();
+    for subject in Subject::all() {
+        for workload in Model::described().filter(|workload| subject.supports(*workload)) {
+            tests.push(subject.test(workload.word(), workload, LOAD));
+        }
+        if subject.supports(Model::Set) {
+            tests.push(subject.test("repeated-add", Model::Set, REPEATED_ADD));
+        }
+    }
+    tests
+}));
+
+fn passes(description: &str, plan: &str, is_optional: bool) {
+    require(&[Need::Hosts]);
+    let place = Place::new();
+    place.file("system.yaml", description);
+    place.file("plan.yaml", plan);
+    let output = place.run(&["run", "plan.yaml", "--seed", "1"]);
+    let mut errors = output.stderr.lines();
+    if let Some(missing) = errors.find(|line| line.contains("not installed:")) {
+        output.expect_code(3);
+        let needed = format!("the system: {}", missing.trim());
+        match is_optional {
+            true => skip(&needed),
+            false => unavailable(&needed),
+        }
+    }
+    output.expect_code(0);
+}
+
+#[apply(fast!)]
+fn every_built_in_client_is_in_the_matrix() {
+    let subjects = Subject::all();
+    for speaker in &SPEAKERS {
+        let is_used = |subject: &Subject| subject.speaker == Some(speaker);
+        assert!(subjects.iter().any(is_used), "{}", speaker.name);
+    }
+}
+
+/// A linearizable store in memory that speaks the client protocol.
+#[apply(role!)]
+fn memory_store() {
+    let workload = std::env::var("WORKLOAD").expect("the workload");
+    let mut data = BTreeMap::new();
+    println!("{}", json!({"type": "ready"}));
+    for line in stdin().lines() {
+        let request: Value = serde_json::from_str(&line.expect("a line")).expect("JSON");
+        let id = &request["id"];
+        let answer = match execute(&workload, &request, &mut data) {
+            Some(value) => json!({"id": id, "type": "ok", "value": value}),
+            None => json!({"id": id, "type": "fail", "error": "the value is another one"}),
+        };
+        println!("{answer}");
+    }
+}
+
+/// Returns the answer, or `None` for a `cas` that does not match.
+fn execute(workload: &str, request: &Value, data: &mut BTreeMap<String, Value>) -> Option<Value> {
+    let (function, value) = (
+        request["f"].as_str().expect("a function"),
+        &request["value"],
+    );
+    if function == "txn" {
+        let steps = value.as_array().expect("steps").iter().map(|step| {
+            let request = json!({"f": step[0], "key": step[1], "value": step[2]});
+            match execute(workload, &request, data) {
+                read if step[0] == "r" => json!(["r", step[1], read]),
+                _ => step.clone(),
+            }
+        });
+        return Some(steps.collect());
+    }
+    let held = data
+        .entry(request["key"].to_string())
+        .or_insert_with(|| match workload {
+            "set" | "log" | "queue" | "list-append" => json!([]),
+            "counter" => json!(0),
+            "bank" => json!({}),
+            _ => Value::Null,
+        });
+    let increase = |number: &mut Value, by: i64| *number = json!(number.as_i64().unwrap_or(0) + by);
+    match (function, held) {
+        ("read" | "r", held) => return Some(held.clone()),
+        ("generate", _) => return Some(request["id"].clone()),
+        ("write" | "w", held) => *held = value.clone(),
+        ("cas", held) if *held == value[0] => *held = value[1].clone(),
+        ("cas", _) => return None,
+        ("add", Value::Array(set)) if set.contains(value) => {}
+        ("add" | "append" | "enqueue", Value::Array(list)) => list.push(value.clone()),
+        ("add", sum) => increase(sum, value.as_i64().expect("a number")),
+        ("dequeue", Value::Array(queue)) if queue.is_empty() => {}
+        ("dequeue", Value::Array(queue)) => return Some(queue.remove(0)),
+        ("transfer", accounts) => {
+            let amount = value["amount"].as_i64().expect("an amount");
+            increase(&mut accounts[value["from"].to_string()], -amount);
+            increase(&mut accounts[value["to"].to_string()], amount);
+        }
+        _ => panic!("unexpected request: {request}"),
+    }
+    Some(Value::Null)
+}

@@ -1,0 +1,77 @@
+//! Correct systems that are slow to prepare, to start a client or to apply a write. None of them may be accused.
+
+use std::io::stdin;
+
+use serde_json::{Value, json};
+
+use crate::harness::{Need, ROLE_FLAG, require};
+use crate::support::{Output, Place};
+
+/// Runs one `add` against `store`, a role behind `paxosctl serve`. `servers` are more keys of the description.
+fn run(store: &str, servers: &str, clients: &str) -> Output {
+    require(&[Need::Hosts]);
+    let program = std::env::current_exe().expect("the test program");
+    let start = format!(
+        "paxosctl serve {{ip}}:7000 '{}' {ROLE_FLAG} {store}",
+        program.display()
+    );
+    let plan = format!(
+        "version: 1
+system:
+  name: slow
+  servers: {{start: {start:?}, ready: {{tcp: 7000}}, env: {{WORKLOAD: set}}{servers}}}
+  clients: {clients}
+  workloads: [set]
+  claims: durable
+cluster: {{servers: 1}}
+traffic: [{{at: 0s, as: ann, add: 1}}]
+settle: 60s
+"
+    );
+    let place = Place::new();
+    place.file("plan.yaml", &plan);
+    place.run(&["run", "plan.yaml"])
+}
+
+/// A set whose first two reads miss all elements.
+#[apply(role!)]
+fn lagging_set() {
+    let (mut elements, mut reads) = (Vec::new(), 0);
+    println!("{}", json!({"type": "ready"}));
+    for line in stdin().lines() {
+        let request: Value = serde_json::from_str(&line.expect("a line")).expect("JSON");
+        match request["f"] == "add" {
+            true => elements.push(request["value"].clone()),
+            false => reads += 1,
+        }
+        let visible = if reads > 2 { &elements[..] } else { &[] };
+        println!(
+            "{}",
+            json!({"id": request["id"], "type": "ok", "value": visible})
+        );
+    }
+}
+
+#[apply(fast!)]
+fn final_reads_wait_for_a_server_that_lags() {
+    let output = run("lagging_set", "", "{speaks: lines}");
+    output.expect_code(0);
+    assert!(output.stderr.contains("reading again"), "{}", output.stderr);
+}
+
+#[apply(slow!)]
+fn final_reads_wait_for_a_client_that_starts_slowly() {
+    let delay = "sh -c 'sleep 7; exec \"$0\" \"$@\"'";
+    let program = env!("CARGO_BIN_EXE_paxosctl");
+    let client = format!("{delay} '{program}' speak lines --model set {{server:7000}}");
+    run("memory_store", "", &format!("{{run: {client:?}}}")).expect_code(0);
+}
+
+#[apply(slow!)]
+fn prepare_is_reported_and_does_not_count_against_within() {
+    let servers = ", prepare: \"sh -c 'echo formatting; sleep 8'\", within: 7s";
+    let output = run("memory_store", servers, "{speaks: lines}");
+    output.expect_code(0);
+    let told = "still waiting for s1: `prepare` is running\n  | formatting";
+    assert!(output.stderr.contains(told), "{}", output.stderr);
+}
