@@ -21,7 +21,7 @@ pub(crate) fn deciding_checks(model: Model, claim: Claim) -> Vec<&'static str> {
         (Model::Mutex, Claim::Linearizable) => "exclusive",
         (Model::Mutex, _) => "fencing",
         (Model::Register | Model::Set | Model::Log, Claim::Linearizable) => "linearizable",
-        (Model::Queue | Model::Counter, Claim::Linearizable) => "stale",
+        (Model::Queue | Model::Counter, Claim::Linearizable) => return vec!["stale", "lost"],
         (_, Claim::Ordered(SessionOrder::Session)) => {
             return Guarantee::ALL.map(Guarantee::word).to_vec();
         }

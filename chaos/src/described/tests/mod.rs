@@ -1,5 +1,6 @@
 //! Made-up runs of systems that are not the chat, and what they are judged to be.
 
+mod calibration;
 mod checks;
 mod counts;
 mod crossed;

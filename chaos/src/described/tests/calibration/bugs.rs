@@ -1,0 +1,387 @@
+//! Bugs to inject into a reference store.
+//!
+//! A bug that strikes at random often leaves no trace, and then a pass is right. So each bug comes with a short script
+//! of extra clients that runs amid the random load, makes the store misbehave at one step, and observes the result.
+//! Every history with the script therefore breaks the bug's claims, whatever the load did.
+
+use paxosctl_judge::operations::{Guarantee, SessionOrder};
+use serde_json::{Value as Json, json};
+
+use super::claims::{implies, level};
+use crate::system::Claim;
+use crate::workload::{Function, Model, Operation};
+
+/// Keys that the load does not use.
+const X: u64 = 9001;
+const Y: u64 = 9002;
+/// Values that the load does not write, and amounts that exceed the sum of all that it adds.
+const FIRST: u64 = 1000;
+const SECOND: u64 = 3000;
+
+/// How the store treats one step of a script.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Behavior {
+    Correct,
+    /// Does not see the update of the step with this index.
+    Misses(usize),
+    /// Sees no update at all.
+    MissesAll,
+    /// Acknowledges the update, and discards it.
+    Discards,
+    /// Stores the update, and answers `fail`.
+    Denies,
+    /// Stores the update twice.
+    Duplicates,
+    /// Never delivers the update to the first replica.
+    SkipsReplica,
+    /// Answers with the list in reverse.
+    Reverses,
+    /// Answers this, and stores nothing.
+    Answers(Json),
+}
+
+/// A client of the script, its operation, and what the store does with it.
+pub type Step = (usize, Operation, Behavior);
+
+pub struct Bug {
+    pub name: &'static str,
+    pub script: Vec<Step>,
+    /// The weakest claims that it breaks; `None` for all.
+    weakest: Option<Vec<Claim>>,
+}
+
+impl Bug {
+    pub fn breaks(&self, model: Model, claim: Claim) -> bool {
+        let is_implied = |weakest: &Claim| implies(model, claim, *weakest);
+        (self.weakest.as_ref()).is_none_or(|weakest| weakest.iter().any(is_implied))
+    }
+}
+
+fn bug(name: &'static str, weakest: &[Claim], script: &[Step]) -> Bug {
+    Bug {
+        name,
+        script: script.to_vec(),
+        weakest: (!weakest.is_empty()).then(|| weakest.to_vec()),
+    }
+}
+
+/// For [`bug`]: it breaks every claim.
+const ALL: &[Claim] = &[];
+
+fn operation(function: Function, key: Option<Json>, value: Option<Json>) -> Operation {
+    Operation {
+        function,
+        key,
+        value,
+    }
+}
+
+fn write(model: Model, key: u64, value: u64) -> Operation {
+    let (function, key, value) = match model {
+        Model::Register => (Function::Write, Some(key.into()), value.into()),
+        Model::Set | Model::Counter => (Function::Add, None, value.into()),
+        Model::Log => (Function::Append, None, value.into()),
+        Model::Queue => (Function::Enqueue, None, value.into()),
+        Model::Stream => (Function::Send, Some(key.to_string().into()), value.into()),
+        Model::Bank => {
+            let transfer = json!({"from": 0, "to": 1, "amount": value});
+            (Function::Transfer, None, transfer)
+        }
+        Model::LongFork => (Function::Txn, None, json!([["w", key, 1]])),
+        _ => (Function::Txn, None, json!([[model.writes(), key, value]])),
+    };
+    operation(function, key, Some(value))
+}
+
+/// An operation that reads these keys, or all that there is in a workload without keys.
+pub fn read(model: Model, keys: &[Json]) -> Operation {
+    match model {
+        Model::Register => operation(Function::Read, keys.first().cloned(), None),
+        Model::Queue => operation(Function::Dequeue, None, None),
+        Model::Stream => {
+            let name = |key: &Json| super::semantics::list_name(Some(key));
+            let offsets = keys.iter().map(|key| (name(key), Json::from(0)));
+            operation(Function::Poll, Some(Json::Object(offsets.collect())), None)
+        }
+        _ if model.has_steps() => {
+            let steps = keys.iter().map(|key| json!(["r", key, null]));
+            operation(Function::Txn, None, Some(steps.collect()))
+        }
+        _ => operation(Function::Read, None, None),
+    }
+}
+
+/// The bugs that a store of this workload can have.
+pub fn bugs(model: Model) -> Vec<Bug> {
+    use Behavior::{
+        Answers, Correct, Denies, Discards, Duplicates, Misses, MissesAll, Reverses, SkipsReplica,
+    };
+    let w = |client, key, value, behavior| (client, write(model, key, value), behavior);
+    let r = |client, behavior| (client, read(model, &[X.into(), Y.into()]), behavior);
+    let first = w(0, X, FIRST, Correct);
+    let lost = || {
+        let key = if model == Model::LongFork { Y } else { X };
+        bug(
+            "lost write",
+            ALL,
+            &[first.clone(), w(0, key, SECOND, Discards)],
+        )
+    };
+    let denied = |weakest: &[Claim]| {
+        bug(
+            "failed write applied",
+            weakest,
+            &[w(0, X, FIRST, Denies), r(1, Correct)],
+        )
+    };
+    let doubled = |weakest: &[Claim]| {
+        bug(
+            "write applied twice",
+            weakest,
+            &[w(0, X, FIRST, Duplicates)],
+        )
+    };
+    let diverged = || bug("replica diverges", ALL, &[w(0, X, FIRST, SkipsReplica)]);
+    let stale = |weakest| bug("stale read", &[weakest], &[first.clone(), r(1, Misses(0))]);
+    let invented = |answer| {
+        bug(
+            "invented value",
+            ALL,
+            &[first.clone(), r(1, Answers(answer))],
+        )
+    };
+    let fork = |weakest: &[Claim]| {
+        let script = [
+            first.clone(),
+            w(1, Y, SECOND, Correct),
+            r(2, Misses(0)),
+            r(3, Misses(1)),
+        ];
+        bug("long fork", weakest, &script)
+    };
+    let linearizable = Claim::Linearizable;
+    match model {
+        Model::Register => {
+            let cas = operation(Function::Cas, Some(X.into()), Some(json!([null, SECOND])));
+            let script = [first.clone(), (1, cas, Misses(0))];
+            let mut bugs = session_bugs(model);
+            bugs.extend([
+                lost(),
+                denied(ALL),
+                diverged(),
+                stale(linearizable),
+                invented(json!(SECOND)),
+            ]);
+            bugs.push(bug("cas on a stale value", &[linearizable], &script));
+            bugs
+        }
+        Model::Set | Model::Log => {
+            let mut bugs = session_bugs(model);
+            bugs.extend([
+                lost(),
+                denied(ALL),
+                doubled(ALL),
+                diverged(),
+                stale(linearizable),
+            ]);
+            bugs.push(invented(json!([SECOND])));
+            bugs.push(fork(&[Claim::Ordered(SessionOrder::Sequential)]));
+            if model == Model::Log {
+                let script = [
+                    first.clone(),
+                    w(0, X, SECOND, Correct),
+                    r(1, Correct),
+                    r(1, Reverses),
+                ];
+                bugs.push(bug("log turns around", ALL, &script));
+            }
+            bugs
+        }
+        Model::Counter => vec![
+            lost(),
+            denied(ALL),
+            doubled(ALL),
+            diverged(),
+            stale(linearizable),
+            invented(json!(SECOND)),
+        ],
+        Model::Queue => {
+            // More elements than the load can take before the next step.
+            let mut script: Vec<Step> = (0..8).map(|n| w(0, X, FIRST + n, Correct)).collect();
+            script.push(r(1, MissesAll));
+            let empty = bug("empty although elements wait", &[linearizable], &script);
+            vec![
+                lost(),
+                denied(ALL),
+                doubled(&[Claim::Durable]),
+                invented(json!(SECOND)),
+                empty,
+            ]
+        }
+        Model::Bank => {
+            let half = bug(
+                "half a transfer",
+                ALL,
+                &[first.clone(), r(1, Answers(json!({"1": FIRST})))],
+            );
+            let million = invented(json!({"0": -1_000_000, "1": 1_000_000}));
+            vec![lost(), denied(ALL), doubled(ALL), half, million]
+        }
+        Model::LongFork => vec![lost(), denied(ALL), fork(ALL)],
+        Model::Stream => {
+            let script = [
+                first.clone(),
+                w(0, X, SECOND, Correct),
+                r(1, Answers(json!({X.to_string(): [[1, SECOND]]}))),
+            ];
+            let skipped = bug("poll skips a message", ALL, &script);
+            let reused = bug(
+                "offset reused",
+                ALL,
+                &[first.clone(), w(1, X, SECOND, Misses(0))],
+            );
+            vec![lost(), skipped, reused]
+        }
+        Model::ListAppend | Model::RwRegister => {
+            let mut bugs = transaction_bugs(model);
+            bugs.extend([
+                lost(),
+                denied(&[level("read-committed")]),
+                stale(level("strong-snapshot-isolation")),
+            ]);
+            bugs.push(fork(&[
+                level("snapshot-isolation"),
+                level("repeatable-read"),
+            ]));
+            if model == Model::ListAppend {
+                bugs.push(doubled(ALL));
+            }
+            bugs
+        }
+        Model::Mutex => lock_bugs(),
+        Model::UniqueIds => {
+            let generate = |client| {
+                (
+                    client,
+                    operation(Function::Generate, None, None),
+                    Answers(json!(FIRST)),
+                )
+            };
+            vec![bug("id given twice", ALL, &[generate(0), generate(1)])]
+        }
+        Model::Echo => {
+            let echo = operation(Function::Echo, Some("ping".into()), None);
+            vec![bug("wrong echo", ALL, &[(0, echo, Answers("pong".into()))])]
+        }
+    }
+}
+
+/// One bug for each session guarantee.
+fn session_bugs(model: Model) -> Vec<Bug> {
+    use Behavior::{Correct, Misses};
+    let w = |client, value| (client, write(model, X, value), Correct);
+    let r = |client, behavior| (client, read(model, &[X.into()]), behavior);
+    // A read of a register shows one write, so it takes two reads to show two writes out of order.
+    let out_of_order = |earlier, later| match model {
+        Model::Register => vec![r(2, Correct), r(2, Misses(later))],
+        _ => vec![r(2, Misses(earlier))],
+    };
+    let bugs = Guarantee::ALL.map(|guarantee| {
+        let script = match guarantee {
+            Guarantee::ReadYourWrites => vec![w(0, FIRST), w(0, SECOND), r(0, Misses(1))],
+            Guarantee::MonotonicReads => {
+                vec![w(0, FIRST), w(0, SECOND), r(1, Correct), r(1, Misses(1))]
+            }
+            Guarantee::MonotonicWrites => {
+                [vec![w(0, FIRST), w(0, SECOND)], out_of_order(0, 1)].concat()
+            }
+            Guarantee::WritesFollowReads => [
+                vec![w(0, FIRST), r(1, Correct), w(1, SECOND)],
+                out_of_order(0, 2),
+            ]
+            .concat(),
+        };
+        let claim = Claim::Ordered(SessionOrder::Only(guarantee));
+        bug(guarantee.word(), &[claim], &script)
+    });
+    bugs.into()
+}
+
+fn transaction_bugs(model: Model) -> Vec<Bug> {
+    use Behavior::{Correct, Misses};
+    let txn = |client, read: u64, written: u64, value: u64, behavior| {
+        let steps = json!([["r", read, null], [model.writes(), written, value]]);
+        (
+            client,
+            operation(Function::Txn, None, Some(steps)),
+            behavior,
+        )
+    };
+    let own_write = [
+        (0, write(model, X, FIRST), Correct),
+        (0, read(model, &[X.into()]), Misses(0)),
+    ];
+    vec![
+        bug(
+            "own write missed",
+            &[level("strong-session-snapshot-isolation")],
+            &own_write,
+        ),
+        bug(
+            "lost update",
+            &[level("cursor-stability"), level("update-atomic")],
+            &[
+                txn(0, X, X, FIRST, Correct),
+                txn(1, X, X, SECOND, Misses(0)),
+            ],
+        ),
+        bug(
+            "write skew",
+            &[level("repeatable-read")],
+            &[
+                txn(0, X, Y, FIRST, Correct),
+                txn(1, Y, X, SECOND, Misses(0)),
+            ],
+        ),
+    ]
+}
+
+fn lock_bugs() -> Vec<Bug> {
+    let lock = |function| operation(function, Some(X.into()), None);
+    let acquire = |client, token: u64| {
+        (
+            client,
+            lock(Function::Acquire),
+            Behavior::Answers(token.into()),
+        )
+    };
+    let release = |client| {
+        (
+            client,
+            lock(Function::Release),
+            Behavior::Answers(Json::Null),
+        )
+    };
+    vec![
+        bug(
+            "two holders",
+            &[Claim::Linearizable],
+            &[acquire(0, 1), acquire(1, 2), release(0), release(1)],
+        ),
+        bug(
+            "token reused",
+            ALL,
+            &[acquire(0, 1), release(0), acquire(1, 1), release(1)],
+        ),
+        bug(
+            "token goes back",
+            ALL,
+            &[acquire(0, 2), release(0), acquire(1, 1), release(1)],
+        ),
+        bug(
+            "old token after expiry",
+            ALL,
+            &[acquire(0, 1), acquire(1, 2), release(1), acquire(0, 1)],
+        ),
+    ]
+}

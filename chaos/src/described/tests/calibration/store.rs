@@ -1,0 +1,307 @@
+//! Reference stores of three replicas, each correct by construction for the claims that it lists.
+//!
+//! All stores keep one table of updates. They differ in which updates an operation sees (its *view*), and in the
+//! timestamps that order them.
+
+use std::collections::BTreeMap;
+
+use paxosctl_judge::operations::{Guarantee, SessionOrder};
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use serde_json::Value as Json;
+
+use super::claims::{claims, implies, level};
+use super::semantics::{Effect, evaluate, list_name};
+use crate::system::Claim;
+use crate::workload::{Function, Model, Operation};
+
+pub const REPLICAS: usize = 3;
+
+/// A set of updates: bit `n` stands for the `n`th that the store accepted.
+pub type View = u128;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// A single copy.
+    Linearizable,
+    /// Updates go through a primary; reads see a backup's prefix, no shorter than the session's. As in ZooKeeper.
+    PrimaryBackup,
+    /// Sequentially consistent in logical time, so a write may be ordered before one that was acknowledged earlier. As
+    /// in Tardis (Yu and Devadas 2015).
+    LogicalTime,
+    /// Lamport timestamps and causal delivery; a replica catches up with a session before it serves it. As in Bayou.
+    Causal,
+    /// Lamport timestamps and delivery in any order; a session ends when it changes replicas.
+    EventualSticky,
+    /// Lamport timestamps and delivery in any order; each operation goes to any replica.
+    EventualRoaming,
+    /// As `EventualRoaming`, with timestamps from a perfect clock.
+    EventualRealTime,
+    /// Transactions read the state at their call, and the first of two that write a key commits.
+    Snapshot,
+    /// A lock that may expire while its holder runs, with fencing tokens.
+    Lease,
+    /// A queue that may deliver an element again.
+    Redelivering,
+}
+
+impl Kind {
+    pub const ALL: [Kind; 10] = [
+        Kind::Linearizable,
+        Kind::PrimaryBackup,
+        Kind::LogicalTime,
+        Kind::Causal,
+        Kind::EventualSticky,
+        Kind::EventualRoaming,
+        Kind::EventualRealTime,
+        Kind::Snapshot,
+        Kind::Lease,
+        Kind::Redelivering,
+    ];
+
+    /// The strongest claims that the store satisfies; `None` if it does not offer the workload.
+    fn guarantees(self, model: Model) -> Option<Vec<Claim>> {
+        use Guarantee::{MonotonicReads, ReadYourWrites};
+        use Model::{Bank, Counter, Log, LongFork, Mutex, Queue, Register, Set, Stream};
+        let sequential = Claim::Ordered(SessionOrder::Sequential);
+        let only = |guarantee| Claim::Ordered(SessionOrder::Only(guarantee));
+        let is_transactional = model.has_transactions();
+        Some(match (self, model) {
+            (Kind::Linearizable, _) if is_transactional => vec![level("strict-serializable")],
+            (Kind::Linearizable, _) => vec![Claim::Linearizable],
+            (Kind::PrimaryBackup, _) if is_transactional => {
+                vec![level("strong-session-serializable")]
+            }
+            (Kind::PrimaryBackup, Register | Set | Log) => vec![sequential, Claim::Durable],
+            (Kind::PrimaryBackup, Counter | Bank | LongFork | Stream) => vec![Claim::Durable],
+            (Kind::LogicalTime, Register | Set | Log) => vec![sequential],
+            (Kind::Causal, Register | Set | Log) => vec![Claim::Ordered(SessionOrder::Session)],
+            (Kind::Causal, Counter | Bank) => vec![Claim::Durable],
+            (Kind::EventualSticky, Register | Set | Log) => {
+                vec![only(ReadYourWrites), only(MonotonicReads)]
+            }
+            (Kind::EventualRoaming, Set | Counter) => vec![Claim::Durable],
+            (Kind::EventualRoaming, Register | Log) => vec![],
+            (Kind::EventualRealTime, Register) => vec![Claim::Durable],
+            (Kind::Snapshot, _) if is_transactional => vec![level("strong-snapshot-isolation")],
+            (Kind::Lease, Mutex) => vec![Claim::Fenced],
+            (Kind::Redelivering, Queue) => vec![Claim::AtLeastOnce],
+            _ => return None,
+        })
+    }
+
+    /// The stores that offer a workload.
+    pub fn offering(model: Model) -> impl Iterator<Item = Kind> {
+        let all = Kind::ALL.into_iter();
+        all.filter(move |kind| kind.guarantees(model).is_some())
+    }
+
+    /// All claims about the workload that the store satisfies.
+    pub fn satisfied(self, model: Model) -> Vec<Claim> {
+        let strongest = self.guarantees(model).unwrap_or_default();
+        let mut satisfied = claims(model);
+        satisfied.retain(|&claim| strongest.iter().any(|&own| implies(model, own, claim)));
+        satisfied
+    }
+
+    /// Whether every update sees all earlier ones, as a compare-and-set must.
+    pub fn has_cas(self) -> bool {
+        matches!(self, Kind::Linearizable | Kind::PrimaryBackup)
+    }
+}
+
+/// What a store knows of a client's session.
+#[derive(Debug, Clone, Default)]
+pub struct Session {
+    pub replica: usize,
+    pub process: u64,
+    /// The updates that existed when the current operation was called.
+    pub snapshot: View,
+    seen: View,
+    logical_time: u64,
+}
+
+struct Update {
+    appends: Vec<(String, Json)>,
+    /// Ties are broken by the index of the update.
+    timestamp: u64,
+    /// The view in which it was made.
+    dependencies: View,
+}
+
+pub struct Store {
+    kind: Kind,
+    model: Model,
+    updates: Vec<Update>,
+    /// The indexes of all updates, in timestamp order.
+    order: Vec<usize>,
+    replicas: [View; REPLICAS],
+    /// Of `LogicalTime`: the latest time at which each key was read.
+    read_times: BTreeMap<String, u64>,
+}
+
+impl Store {
+    pub fn new(kind: Kind, model: Model) -> Store {
+        Store {
+            kind,
+            model,
+            updates: Vec::new(),
+            order: Vec::new(),
+            replicas: [0; REPLICAS],
+            read_times: BTreeMap::new(),
+        }
+    }
+
+    pub fn all(&self) -> View {
+        (1 << self.updates.len()) - 1
+    }
+
+    /// Delivers one update to one replica.
+    pub fn replicate(&mut self, rng: &mut ChaCha8Rng) {
+        let replica = rng.random_range(0..REPLICAS);
+        let missing: Vec<usize> = self.indexes(!self.replicas[replica]).collect();
+        if missing.is_empty() {
+            return;
+        }
+        let index = missing[rng.random_range(0..missing.len())];
+        self.replicas[replica] |= match self.kind {
+            Kind::PrimaryBackup | Kind::Causal => self.updates[index].dependencies | 1 << index,
+            _ => 1 << index,
+        };
+    }
+
+    /// Lets the session's next operation see every update.
+    pub fn catch_up(&mut self, session: &mut Session) {
+        self.replicas = [self.all(); REPLICAS];
+        session.snapshot = self.all();
+        session.logical_time = self.latest(self.all()).max(session.logical_time);
+    }
+
+    /// Evaluates an operation without the `hidden` updates. Nothing is stored until [`Store::commit`].
+    ///
+    /// # Errors
+    /// The reason why the operation is refused.
+    pub fn evaluate(
+        &mut self,
+        session: &mut Session,
+        operation: &Operation,
+        hidden: View,
+        rng: &mut ChaCha8Rng,
+    ) -> Result<Effect, &'static str> {
+        let view = self.view(session, operation, rng) & !hidden;
+        session.seen |= view;
+        let has_expired = self.kind == Kind::Lease && rng.random_ratio(1, 3);
+        let list = |key: &str| {
+            let mut values = self.list(view, key);
+            values.extend(has_expired.then_some(Json::Null));
+            values
+        };
+        let mut effect = evaluate(self.model, operation, session.process, &list)?;
+        if has_expired {
+            let key = list_name(operation.key.as_ref());
+            effect.appends.insert(0, (key, Json::Null));
+        }
+        let is_overwritten =
+            |(key, _): &(String, Json)| !self.list(!view & !hidden, key).is_empty();
+        if self.kind == Kind::Snapshot && effect.appends.iter().any(is_overwritten) {
+            return Err("write conflict");
+        }
+        let may_redeliver =
+            self.kind == Kind::Redelivering && operation.function == Function::Dequeue;
+        if may_redeliver && rng.random_ratio(1, 4) {
+            effect.appends.clear();
+        }
+        Ok(effect)
+    }
+
+    /// Stores the appends of the operation that was evaluated last. Returns the update, if there is one.
+    pub fn commit(&mut self, session: &mut Session, appends: Vec<(String, Json)>) -> View {
+        let Some((key, _)) = appends.first() else {
+            return 0;
+        };
+        let index = self.updates.len();
+        assert!(index + 1 < View::BITS as usize, "too many updates");
+        let replica = self.replicas[session.replica];
+        let (timestamp, dependencies) = match self.kind {
+            Kind::LogicalTime => {
+                let read_time = self.read_times.get(key).copied().unwrap_or(0);
+                session.logical_time = session.logical_time.max(read_time) + 1;
+                (session.logical_time, 0)
+            }
+            Kind::Causal | Kind::EventualSticky | Kind::EventualRoaming => {
+                (self.latest(replica) + 1, replica)
+            }
+            _ => (index as u64, self.all()),
+        };
+        let position =
+            (self.order).partition_point(|&other| self.updates[other].timestamp <= timestamp);
+        self.order.insert(position, index);
+        self.updates.push(Update {
+            appends,
+            timestamp,
+            dependencies,
+        });
+        session.seen |= 1 << index;
+        if self.kind != Kind::PrimaryBackup {
+            self.replicas[session.replica] |= 1 << index;
+        }
+        1 << index
+    }
+
+    /// Frees the locks of a process whose connection ended.
+    pub fn release_locks(&mut self, session: &mut Session, keys: &[Json]) {
+        for key in keys.iter().map(|key| list_name(Some(key))) {
+            if self.list(self.all(), &key).last() == Some(&session.process.into()) {
+                self.commit(session, vec![(key, Json::Null)]);
+            }
+        }
+    }
+
+    fn view(&mut self, session: &mut Session, operation: &Operation, rng: &mut ChaCha8Rng) -> View {
+        let only_reads = operation.only_reads() || operation.function == Function::Poll;
+        match self.kind {
+            Kind::PrimaryBackup if only_reads => self.replicas[session.replica] | session.seen,
+            Kind::Linearizable | Kind::PrimaryBackup | Kind::Lease | Kind::Redelivering => {
+                self.all()
+            }
+            Kind::Snapshot => session.snapshot,
+            Kind::LogicalTime => {
+                session.logical_time += rng.random_range(0..3);
+                if only_reads {
+                    let key = list_name(operation.key.as_ref());
+                    let read_time = self.read_times.entry(key).or_default();
+                    *read_time = session.logical_time.max(*read_time);
+                }
+                let past = self.indexes(self.all());
+                let past =
+                    past.filter(|&index| self.updates[index].timestamp <= session.logical_time);
+                past.fold(0, |view, index| view | 1 << index)
+            }
+            Kind::Causal => {
+                self.replicas[session.replica] |= session.seen;
+                self.replicas[session.replica]
+            }
+            Kind::EventualSticky | Kind::EventualRoaming | Kind::EventualRealTime => {
+                self.replicas[session.replica]
+            }
+        }
+    }
+
+    /// The updates of a view, in timestamp order.
+    fn indexes(&self, view: View) -> impl DoubleEndedIterator<Item = usize> {
+        let all = self.order.iter().copied();
+        all.filter(move |index| view >> index & 1 == 1)
+    }
+
+    fn latest(&self, view: View) -> u64 {
+        let last = self.indexes(view).next_back();
+        last.map_or(0, |index| self.updates[index].timestamp)
+    }
+
+    fn list(&self, view: View, key: &str) -> Vec<Json> {
+        let appends = self.indexes(view);
+        let appends = appends.flat_map(|index| &self.updates[index].appends);
+        let own = appends.filter(|(written, _)| written == key);
+        own.map(|(_, value)| value.clone()).collect()
+    }
+}
