@@ -18,8 +18,8 @@ pub(crate) fn check(context: &Context) -> CountedCheck {
     let evidence = context.evidence;
     let mut restarts = 0;
     let mut kept = 0;
-    // Open acceptances that were looked for in a log that a fault had set back.
-    let mut set_back = 0;
+    // Restarts of a server that had accepted something: its chosen index must cover what it no longer holds.
+    let mut at_risk = 0;
     for (place, server) in evidence.servers.iter().enumerate() {
         let name = &evidence.header.servers[place];
         let mut disks: BTreeMap<u64, Held> = BTreeMap::new();
@@ -55,13 +55,14 @@ pub(crate) fn check(context: &Context) -> CountedCheck {
                     };
                     if let Some(before) = before {
                         restarts += 1;
-                        set_back += before.above(recovery.chosen).count() as u64;
+                        at_risk += u64::from(before.above(0).next().is_some());
                         let mut open = before.above(recovery.chosen);
                         let lost = open.find(|&of| problem(context, recovery, of).is_some());
                         lost.map(|lost| taken.entry(disk).or_insert(lost));
                     }
                     if let Some(held) = disks.get(&disk) {
                         restarts += 1;
+                        at_risk += u64::from(held.above(0).next().is_some());
                         for accepted in held.above(recovery.chosen) {
                             kept += 1;
                             let Some(problem) = problem(context, recovery, accepted) else {
@@ -93,7 +94,7 @@ pub(crate) fn check(context: &Context) -> CountedCheck {
         return findings.not_judged("no restarts");
     }
     findings.finish(
-        kept + set_back,
+        kept + at_risk,
         format!(
             "{} over {}",
             count(kept, "open acceptance"),
