@@ -131,11 +131,7 @@ fn at_least_once_allows_twice_and_not_never() {
 
 #[test]
 fn nothing_is_owed_to_a_session_of_what_an_earlier_one_did() {
-    // In a session of their own, the empty reads violate nothing, and test nothing.
-    for (sessions, found) in [
-        ([1, 1, 1, 4], "read-your-writes"),
-        ([1, 2, 2, 4], "read-your-writes?"),
-    ] {
+    for (sessions, found) in [([1, 1, 1, 4], "read-your-writes"), ([1, 2, 2, 4], "")] {
         let script = "a 1..2 add 1; a 3..4 read []; a 5..6 read []; final 10; b 11..12 read [1]";
         let mut made = run(Set, Claim::Ordered(SessionOrder::Session), script);
         for line in &mut made.lines {
