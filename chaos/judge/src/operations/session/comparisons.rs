@@ -16,18 +16,11 @@ pub(super) fn guarantee(steps: &Steps, guarantee: Guarantee) -> u64 {
     count as u64
 }
 
-/// How many reads could have violated sequential consistency. The first read of a session can be placed directly after
-/// any write, unless it is a `cas` or shows several writes.
+/// How many reads sequential consistency constrains: all reads of a written key.
 pub(super) fn sequential(steps: &Steps) -> u64 {
     let writes = writes_by_key(steps);
-    let is_register = steps.context.model == Model::Register;
-    let mut has_begun = vec![false; steps.sessions];
-    let reads = steps.all.iter().filter(|step| {
-        let follows = std::mem::replace(&mut has_begun[step.session], true);
-        let shows_order = (!is_register || step.writes) && writes[step.key] > 1;
-        is_read(step) && writes[step.key] > 0 && (follows || shows_order)
-    });
-    reads.count() as u64
+    let reads = steps.all.iter().filter(|step| is_read(step));
+    reads.filter(|read| writes[read.key] > 0).count() as u64
 }
 
 fn is_read(step: &Step) -> bool {
@@ -64,21 +57,21 @@ fn after_own_write(steps: &Steps) -> usize {
     reads.count()
 }
 
-/// Reads of a key that their session read before, unless both reads found the initial state.
+/// Reads of a written key that their session read before.
 fn after_own_read(steps: &Steps) -> usize {
-    let mut saw_before: ByNumber<_, bool> = ByNumber::default();
-    let reads = steps.all.iter().filter(|step| is_read(step));
-    let reads = reads.filter(|step| {
-        let sees = saw_write(steps, step);
-        let before = saw_before.insert((step.session, step.key), sees);
-        before.is_some_and(|saw| saw || sees)
+    let writes = writes_by_key(steps);
+    let mut has_read: ByNumber<_, ()> = ByNumber::default();
+    let reads = steps.all.iter().filter(|step| {
+        is_read(step)
+            && writes[step.key] > 0
+            && has_read.insert((step.session, step.key), ()).is_some()
     });
     reads.count()
 }
 
 /// Reads that test a *dependent* write: one that follows, in its session, a step that `is_dependency`. A read of a set
-/// or a log tests the dependent writes that it contains. A read of a register shows a single write, so it tests those
-/// that its session read before.
+/// or a log tests the dependent writes that it contains. A read of a register tests the write that it returns, and
+/// those that its session read before.
 fn of_dependent_writes(steps: &Steps, is_dependency: impl Fn(&Step) -> bool) -> usize {
     let is_register = steps.context.model == Model::Register;
     let mut has_dependency: ByNumber<_, bool> = ByNumber::default();
@@ -101,9 +94,8 @@ fn of_dependent_writes(steps: &Steps, is_dependency: impl Fn(&Step) -> bool) -> 
             return elements.iter().copied().any(is_dependent);
         }
         let saw = &mut saw_dependent[read.session];
-        let is_tested = *saw && writes[read.key] > 0;
         *saw = *saw || is_dependent(read.read);
-        is_tested
+        *saw && writes[read.key] > 0
     });
     reads.count()
 }

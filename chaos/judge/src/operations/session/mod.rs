@@ -178,7 +178,7 @@ impl Checker<'_> {
     fn sequential(&self) -> Checked {
         let broken = "no order of all operations has those of each session in their order";
         let found = self.check(SessionOrder::Sequential.word(), Demand::Sequential, broken);
-        let untried = "no session read a written key after another operation";
+        let untried = "no session read a written key";
         Checked::or_undecided(found, comparisons::sequential(&self.steps), untried)
     }
 

@@ -149,7 +149,6 @@ fn what_shows_nothing_is_undecided() {
         "w0=1? r0=null",
         "r0=null r0=null",
         "w1=1 r0=null r0=null",
-        "w0=1 w0=2 | r0=2",
     ] {
         for order in [SessionOrder::Session, SessionOrder::Sequential] {
             let found = judged(Model::Register, order, &script(Model::Register, text));
@@ -163,9 +162,9 @@ fn only_constrained_reads_count_as_comparisons() {
     use Model::{Register, Set};
     for (model, text, counts) in [
         (Register, "w0=1 r0=1 r1=null", [1, 0, 0, 0]),
-        (Register, "w0=1 | r0=null r0=null r0=1 r0=1", [0, 2, 0, 0]),
-        (Register, "w0=1 w1=2 | r1=2 r0=1", [0, 0, 1, 0]),
-        (Register, "w0=1 | r0=1 w1=2 | r1=2 r0=1", [0, 0, 0, 1]),
+        (Register, "w0=1 | r0=null r0=null r0=1 r0=1", [0, 3, 0, 0]),
+        (Register, "w0=1 w1=2 | r1=2 r0=1", [0, 0, 2, 0]),
+        (Register, "w0=1 | r0=1 w1=2 | r1=2 r0=1", [0, 0, 0, 2]),
         (Register, "w0=1 | r0=null w1=2 | r1=2 r0=1", [0, 0, 0, 0]),
         (Set, "w0=1 w0=2 | r0=[1] | r0=[1,2]", [0, 0, 1, 0]),
         (Set, "w0=1 | r0=[1] w0=2 | r0=[1,2] r0=[1,2]", [0, 1, 0, 2]),
@@ -207,13 +206,13 @@ fn final_reads_count_for_their_session() {
     }
 }
 
-/// Sessions that each read the last but one write, write twice, and end with an indeterminate write.
+/// Sessions that each read the first write of the session before, write twice, and end with an indeterminate write.
 fn short_sessions(sessions: u32) -> Vec<Op> {
     let session = |number: u32| {
         let (read, first) = (json!((3 * number).checked_sub(3)), 3 * number);
         let write = |nth: u32| (number, Function::Write, 0, json!(first + nth), nth < 2);
-        let read = || (number, Function::Read, 0, read.clone(), true);
-        [read(), read(), write(0), write(1), write(2)]
+        let read = (number, Function::Read, 0, read, true);
+        [read, write(0), write(1), write(2)]
     };
     (0..sessions).flat_map(session).collect()
 }
@@ -229,7 +228,7 @@ fn the_work_does_not_grow_with_the_number_of_sessions() {
 
 #[test]
 fn a_deadline_ends_the_search() {
-    let history = history(&short_sessions(40_000));
+    let history = history(&short_sessions(50_000));
     let mut context = Context::new(&history, Model::Register, false, END);
     context.set_deadline(Instant::now());
     let found = checks(&context, SessionOrder::Only(Guarantee::MonotonicWrites));
