@@ -45,6 +45,7 @@ pub struct Context<'a> {
     numbers: Vec<u32>,
     processes: Vec<u32>,
     deadline: Option<Instant>,
+    is_exported_run: bool,
 }
 
 impl<'a> Context<'a> {
@@ -68,6 +69,7 @@ impl<'a> Context<'a> {
             numbers,
             processes,
             deadline: None,
+            is_exported_run: false,
         };
         if context.may_end_stale() {
             context.read_us = read_us(history);
@@ -81,6 +83,31 @@ impl<'a> Context<'a> {
     /// Replaces the default limits of all searches by a deadline. What is not decided by then is undecided.
     pub fn set_deadline(&mut self, deadline: Instant) {
         self.deadline = Some(deadline);
+    }
+
+    /// Declares the imported history to be an exported run that ended so, as [`import_with_end`](super::import_with_end)
+    /// found.
+    ///
+    /// # Panics
+    /// If the final reads begin at another time than [`Context::new`] was told.
+    pub fn set_exported_end(&mut self, end: End) {
+        assert_eq!(end.last_reads_us, self.end.last_reads_us);
+        self.end = end;
+        self.is_exported_run = true;
+    }
+
+    /// Whether the history is that of a run, saved or exported, so that its servers and its end are known.
+    pub fn is_run(&self) -> bool {
+        self.history.origin.is_none() || self.is_exported_run
+    }
+
+    /// The same history and limits under another model, whose reads may be stale.
+    pub(super) fn with_model(&self, model: Model) -> Context<'a> {
+        Context {
+            deadline: self.deadline,
+            is_exported_run: self.is_exported_run,
+            ..Context::new(self.history, model, false, self.end)
+        }
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -118,7 +145,7 @@ impl<'a> Context<'a> {
     /// Whether a run tried to read everything once more. Of transactions on registers, earlier ones did not.
     pub(super) fn has_last_reads(&self) -> bool {
         let mut operations = self.history.operations.iter();
-        self.history.origin.is_none() && operations.any(|operation| self.is_last(operation))
+        self.is_run() && operations.any(|operation| self.is_last(operation))
     }
 
     /// The operation in this place.
@@ -129,7 +156,7 @@ impl<'a> Context<'a> {
     /// Why nobody can say what was there in the end.
     pub(super) fn without_last_reads(&self) -> &'static str {
         match (self.end.is_complete, self.end.last_reads_us) {
-            _ if self.history.origin.is_some() => "the history has no read at its end that tells",
+            _ if !self.is_run() => "the history has no read at its end that tells",
             (true, NEVER) => "the run never came to the final reads",
             (true, _) => "the final reads got no answer",
             _ => "the run ended before everything was read once more",

@@ -78,7 +78,7 @@ impl Heard {
         let by_most = is_majority(context.end.running)
             && answers.is_none_or(|answers| !answers.is_partly || is_majority(answers.number));
         // Of a history from elsewhere nobody knows the servers.
-        by_itself || by_most || context.history.origin.is_some()
+        by_itself || by_most || !context.is_run()
     }
 
     /// Leaves open what may be elsewhere.

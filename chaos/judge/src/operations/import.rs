@@ -2,10 +2,11 @@
 
 use std::io::BufRead;
 
+use super::context::End;
 use super::history::{History, NEVER, NOBODY, Operation, Origin, Process};
 use super::workload::{Function, Outcome, Workload};
 use crate::linear::{Ended, ImportError, Moment, Paired, Value, ends, intern, recorded};
-use crate::values::Datum;
+use crate::values::{Datum, Values};
 
 /// How much of a value is quoted, in letters.
 const QUOTED: usize = 80;
@@ -35,34 +36,38 @@ pub fn import(
     keys_in_values: Option<bool>,
     memory_limit: usize,
 ) -> Result<Imported, ImportError> {
-    import_any(&mut input, workload, keys_in_values, memory_limit)
+    let imported = import_with_end(&mut input, workload, keys_in_values, memory_limit)?;
+    Ok(imported.0)
 }
 
-/// Not generic, so that it is compiled once.
-fn import_any(
+/// [`import`], and for a file that `paxosctl export` wrote also the [`End`] of its run. With that end passed to
+/// [`Context::set_exported_end`](super::Context::set_exported_end), the history is judged exactly as the run was.
+///
+/// # Errors
+/// It is no history of such operations.
+pub fn import_with_end(
     input: &mut dyn BufRead,
     workload: &Workload,
     keys_in_values: Option<bool>,
     memory_limit: usize,
-) -> Result<Imported, ImportError> {
+) -> Result<(Imported, Option<End>), ImportError> {
     let functions = workload.functions().iter().map(|function| function.word());
     let functions: Vec<&str> = functions.collect();
     let known = (workload.word(), functions.as_slice());
-    let mut recorded = recorded(
-        input,
-        known,
-        keys_in_values.or(workload.keys_in_values()),
-        memory_limit,
-    )?;
-    let mut origin = Origin {
-        lines: Vec::new(),
-        is_timed: recorded.is_timed(),
-        marks_last_reads: (recorded.operations.iter()).any(|paired| paired.is_final),
-    };
+    let keys_in_values = keys_in_values.or(workload.keys_in_values());
+    let mut recorded = recorded(input, known, keys_in_values, memory_limit)?;
     let mut history = History {
         values: std::mem::take(&mut recorded.values),
         ..History::default()
     };
+    let export = recorded.export.as_ref();
+    let mut origin = Origin {
+        lines: Vec::new(),
+        is_timed: recorded.is_timed(),
+        marks_last_reads: export.is_some()
+            || (recorded.operations.iter()).any(|paired| paired.is_final),
+    };
+    history.servers = export.map_or(Vec::new(), |(export, _)| export.servers());
     let mut process_of: Vec<Option<u32>> = vec![None; recorded.processes.len()];
     let mut place_of = vec![0; recorded.operations.len()];
     let mut last = Last::default();
@@ -70,50 +75,55 @@ fn import_any(
         let paired = &recorded.operations[moment.operation];
         last.note(moment, paired);
         if moment.is_return {
-            answer(
-                &mut history,
-                place_of[moment.operation],
-                moment.at_us,
-                paired,
-            );
+            let place = place_of[moment.operation];
+            answer(&mut history, place, moment.at_us, paired);
             continue;
         }
         let lines = [paired.called_line, paired.last_line()];
         let [called, last] = lines.map(|line| u32::try_from(line).unwrap_or(u32::MAX));
         origin.lines.push((called, last));
-        let process = process_of[paired.process as usize].get_or_insert_with(|| {
-            let name = &recorded.processes[paired.process as usize];
-            process(&mut history, format!("process {name}"))
+        let attribution = export.map(|_| paired.attribution).unwrap_or_default();
+        let caller = attribution.process.unwrap_or(paired.process) as usize;
+        let process = *process_of[caller].get_or_insert_with(|| {
+            let name = &recorded.processes[caller];
+            add_process(&mut history, format!("process {name}"))
         });
         place_of[moment.operation] = history.operations.len() as u32;
-        let operation = call(&mut history, *process, moment.at_us, paired);
-        history.operations.push(operation);
+        let server = attribution.server.and_then(|server| server.try_into().ok());
+        history.operations.push(Operation {
+            server: server.unwrap_or(NOBODY),
+            ..call(&mut history.values, process, moment.at_us, paired)
+        });
+        if export.is_some_and(|(export, _)| export.has_sessions()) {
+            history.sessions.push(attribution.session.map(u64::from));
+        }
     }
     history.origin = Some(origin);
-    Ok(Imported {
-        history,
-        last_reads_us: last.reads_us().unwrap_or(NEVER),
-        end_us: last.end_us,
-    })
-}
-
-/// The process of a client that does one thing at a time.
-fn process(history: &mut History, name: String) -> u32 {
-    let known = history.clients.iter().position(|client| *client == name);
-    let client = known.unwrap_or_else(|| {
-        history.clients.push(name);
-        history.processes.push(Process {
-            client: history.clients.len() as u32 - 1,
-            number: 0,
-        });
-        history.clients.len() - 1
+    let end = export.map(|(_, run)| End {
+        last_reads_us: run.final_reads_ns.map_or(NEVER, |ns| ns / 1000),
+        is_complete: run.is_complete,
+        servers: run.servers,
+        running: run.running,
     });
-    client as u32
+    let imported = Imported {
+        history,
+        last_reads_us: end.map_or(last.reads_us().unwrap_or(NEVER), |end| end.last_reads_us),
+        end_us: last.end_us,
+    };
+    Ok((imported, end))
 }
 
-fn call(history: &mut History, process: u32, called_us: u64, paired: &Paired) -> Operation {
+/// Adds a client that does one thing at a time, and returns its process.
+fn add_process(history: &mut History, name: String) -> u32 {
+    let client = history.clients.len() as u32;
+    history.clients.push(name);
+    history.processes.push(Process { client, number: 0 });
+    client
+}
+
+fn call(values: &mut Values, process: u32, called_us: u64, paired: &Paired) -> Operation {
     let function = Function::called(&paired.function).expect("the model has it");
-    let mut keep = |value: &Value| intern(&mut history.values, value);
+    let mut keep = |value: &Value| intern(values, value);
     Operation {
         called_us,
         returned_us: NEVER,
@@ -141,7 +151,10 @@ fn answer(history: &mut History, place: u32, at_us: u64, paired: &Paired) {
     };
     let error = misfit.or_else(|| Some(paired.error.as_ref()?.to_string()));
     let error = error.map_or(Datum::NOTHING, |error| history.values.text(&error));
-    let value = (paired.interned).unwrap_or_else(|| intern(&mut history.values, &paired.answered));
+    let value = match history.operations[place as usize].function.reads() {
+        true => (paired.interned).unwrap_or_else(|| intern(&mut history.values, &paired.answered)),
+        false => Datum::NOTHING,
+    };
     history.answer(place, at_us, outcome, value, error);
 }
 

@@ -43,7 +43,7 @@ pub use context::{Context, End};
 pub use findings::{Findings, Verdict, Violation};
 pub use foreign::{Stable, stable};
 pub use history::{History, NEVER, NOBODY, Operation, Origin, Process};
-pub use import::{Imported, import};
+pub use import::{Imported, import, import_with_end};
 pub use session::{Guarantee, SessionOrder};
 pub use unchanged::Unchanged;
 pub use workload::{ACCOUNTS, Foreign, Function, Model, Outcome, Workload};
@@ -123,7 +123,7 @@ fn planned(context: &Context, claim: Claim) -> Vec<Checked> {
         }
         Model::LongFork => {
             let forks = foreign::checks(context, &Foreign::LongFork { group: None });
-            let registers = Context::new(context.history, Model::RwRegister, false, context.end);
+            let registers = context.with_model(Model::RwRegister);
             return [forks, planned(&registers, claim)].concat();
         }
         Model::ListAppend => return vec![appended::check(context)],

@@ -1,5 +1,6 @@
 //! One line of a history: a call or a return.
 
+use super::export;
 use crate::linear::value::Value;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +49,7 @@ pub(super) struct Event {
     pub is_final: bool,
     /// Grows with the time at which it happened, in billionths of whatever the history counts in.
     pub time: Option<i128>,
+    pub export: export::Fields,
 }
 
 /// A time as [`Event::time`]: a number, or `2024-01-31T10:00:00.5Z`. Jepsen writes -1 for none.

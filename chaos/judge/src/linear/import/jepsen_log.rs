@@ -156,6 +156,7 @@ fn event(line: u64, fields: &Fields) -> Result<Event, ImportError> {
         position: None,
         is_final: false,
         time: fields.time(),
+        export: Default::default(),
     })
 }
 

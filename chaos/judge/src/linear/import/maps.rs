@@ -3,13 +3,14 @@
 //!
 //! `{:process 9, :type :invoke, :f :append, :key "0", :value "x 9 0 y"}`, or the same as
 //! `{"process": 9, "type": "invoke", …}`. The entries may stand in any order. `:type` and `:f`
-//! must be there, and `:process` in all or in none; `:value`, `:key`, `:error`, `:position`, `:final?` and `:time` may; others are ignored. A
+//! must be there, and `:process` in all or in none; `:value`, `:key`, `:error`, `:position`, `:final?` and `:time` may, and those of [`export`]; others are ignored. A
 //! map may take several lines, and one list may stand around them all.
 
 use std::io::BufRead;
 
 use super::ImportError;
 use super::event::{Event, Kind, time};
+use super::export;
 use crate::linear::edn::{EdnError, Reader};
 use crate::linear::value::Value;
 
@@ -19,11 +20,13 @@ const EXAMPLE: &str = "an operation looks like {:process 0, :type :invoke, :f :w
 /// Processes that are no clients, as JSON has them: Jepsen's, and one of `paxosctl export`.
 pub(crate) const NO_CLIENTS: [&str; 3] = ["nemesis", ":nemesis", "unexplained"];
 
+/// Hands each call and return to `take`. Returns the value of the last `:run` field.
 pub(super) fn read(
     input: impl BufRead,
     json: bool,
     take: &mut dyn FnMut(Event) -> Result<(), ImportError>,
-) -> Result<(), ImportError> {
+) -> Result<Option<Value>, ImportError> {
+    let mut run = None;
     let mut reader = Reader::new(input, json);
     let malformed = |error| malformed(error, json);
     while let Some(line) = reader.next_start().map_err(malformed)? {
@@ -49,11 +52,12 @@ pub(super) fn read(
                 }
             }
         }
+        run = fields[Field::Run as usize].take().or(run);
         if let Some(event) = event(line, fields)? {
             take(event)?;
         }
     }
-    Ok(())
+    Ok(run)
 }
 
 /// The entries of a map that mean something, in the order of [`Fields`].
@@ -68,9 +72,13 @@ enum Field {
     Position,
     Final,
     Time,
+    Session,
+    Server,
+    ForProcess,
+    Run,
 }
 
-type Fields = [Option<Value>; Field::Time as usize + 1];
+type Fields = [Option<Value>; Field::Run as usize + 1];
 
 fn field(name: &[u8]) -> Option<Field> {
     Some(match name {
@@ -83,6 +91,10 @@ fn field(name: &[u8]) -> Option<Field> {
         b"position" => Field::Position,
         b"final" | b"final?" => Field::Final,
         b"time" | b"time_ns" => Field::Time,
+        b"session" => Field::Session,
+        b"server" => Field::Server,
+        b"for-process" | b"for_process" => Field::ForProcess,
+        b"run" => Field::Run,
         _ => return None,
     })
 }
@@ -110,6 +122,10 @@ fn event(line: u64, fields: Fields) -> Result<Option<Event>, ImportError> {
         position,
         is_final,
         at,
+        session,
+        server,
+        for_process,
+        _,
     ] = fields;
     let value = value.unwrap_or(Value::Nil);
     let missing = |name| missing(line, name);
@@ -161,6 +177,11 @@ fn event(line: u64, fields: Fields) -> Result<Option<Event>, ImportError> {
         position,
         is_final: is_final == Some(Value::Bool(true)),
         time: at.as_ref().and_then(time),
+        export: export::Fields {
+            session,
+            server,
+            for_process,
+        },
     }))
 }
 

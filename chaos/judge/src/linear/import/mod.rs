@@ -2,6 +2,7 @@
 //! lines. Which of them a file is in is found out from its beginning.
 
 mod event;
+mod export;
 mod form;
 pub(crate) mod jepsen_log;
 mod keys;
@@ -186,12 +187,13 @@ fn read(
         }
         Ok(())
     };
-    match form {
+    let run = match form {
         Form::Edn => maps::read(input, false, &mut take)?,
         Form::Json => maps::read(input, true, &mut take)?,
-        Form::Log => jepsen_log::read(input, &mut take)?,
-    }
-    let (pairs, ordered_by_time) = pairing.finish()?;
+        Form::Log => jepsen_log::read(input, &mut take).map(|()| None)?,
+    };
+    let (mut pairs, ordered_by_time) = pairing.finish()?;
+    pairs.export.run = run;
     Ok(File {
         pairs,
         is_json: form == Form::Json,

@@ -5,6 +5,7 @@ use std::fmt::Display;
 
 use super::ImportError;
 use super::event::{Event, Kind};
+use super::export::{Attribution, Export};
 use super::order::{Clock, Span};
 use super::pool::Pool;
 use super::unnamed::Unnamed;
@@ -39,6 +40,7 @@ pub(crate) struct Paired {
     /// Its places among all calls and returns, from 1.
     pub called: u64,
     pub returned: u64,
+    pub attribution: Attribution,
 }
 
 impl Paired {
@@ -64,6 +66,7 @@ pub(super) struct Pairs {
     pub processes: Vec<String>,
     pub operations: Vec<Paired>,
     pub clock: Clock,
+    pub export: Export,
     pub pool: Option<Pool>,
 }
 
@@ -209,6 +212,8 @@ impl Pairing {
         self.last[process as usize] = (place, Last::Open);
         self.bytes += size_of::<Paired>() + event.value.bytes();
         self.bytes += event.key.as_ref().map_or(0, Value::bytes);
+        let mut attribution = Attribution::default();
+        (self.pairs.export).note(event.export, &self.process_of, &mut attribution);
         self.pairs.operations.push(Paired {
             process,
             function: event.function,
@@ -224,6 +229,7 @@ impl Pairing {
             returned_line: None,
             called: self.events,
             returned: u64::MAX,
+            attribution,
         });
         Ok(())
     }
@@ -246,7 +252,9 @@ impl Pairing {
             _ => return,
         };
         self.last[process].1 = Last::Unknown;
-        self.pairs.operations[place].returned_line = Some(event.line);
+        let operation = &mut self.pairs.operations[place];
+        operation.returned_line = Some(event.line);
+        (self.pairs.export).note(event.export, &self.process_of, &mut operation.attribution);
     }
 
     /// A drain that gave back one message gives back another, or says that there are no more: that is an operation
@@ -269,6 +277,7 @@ impl Pairing {
             returned_line: None,
             called: before.returned + 1,
             returned: u64::MAX,
+            attribution: before.attribution,
         };
         self.last[process] = (place, Last::Open);
         self.bytes += size_of::<Paired>();
@@ -371,6 +380,7 @@ impl Pairing {
         if let (Some(pool), Ended::Ok) = (&mut self.pairs.pool, operation.ended) {
             pool.take(operation);
         }
+        (self.pairs.export).note(event.export, &self.process_of, &mut operation.attribution);
         if drains {
             // The place of the call of `drain_on`.
             self.events += 1;

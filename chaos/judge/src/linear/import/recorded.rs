@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::io::BufRead;
 
 use super::event::micros;
+use super::export::{Export, ExportedRun};
 use super::lower::Does;
 use super::pair::{Ended, Paired, Pairs, behind_key};
 use super::pool::Pool;
@@ -12,13 +13,16 @@ use crate::linear::history::{Meaning, ModelKind};
 use crate::linear::value::Value;
 use crate::values::Values;
 
-/// All operations of a file but the reads that were not answered, in the order of their calls.
+/// All operations of a file in the order of their calls. Reads that were not answered are left out, unless the file is
+/// an exported run.
 #[derive(Debug)]
 pub(crate) struct Recorded {
     pub processes: Vec<String>,
     pub operations: Vec<Paired>,
     /// What [`Paired::interned`] refers to.
     pub values: Values,
+    /// `None` unless the file is an exported run.
+    pub export: Option<(Export, ExportedRun)>,
     /// By the places of calls and returns.
     times: Vec<Option<i128>>,
 }
@@ -51,11 +55,15 @@ pub(crate) fn recorded(
         operations,
         clock,
         pool,
+        export,
     } = read(input, Some(pool), memory_limit)?.pairs;
+    let run = export.run.as_ref().and_then(ExportedRun::of);
+    // An export names keys by `:key`, and says by `:ok` that a queue was empty.
+    let keys_in_values = keys_in_values.or(run.map(|_| false));
     let mut known = Vec::with_capacity(operations.len());
     let mut asked_by_key = false;
     for mut paired in operations {
-        if &*paired.function == "dequeue" && found_nothing(&paired) {
+        if &*paired.function == "dequeue" && run.is_none() && found_nothing(&paired) {
             let mut nothing = Value::Nil;
             if let Some((key, _)) = paired.answered.pair() {
                 nothing = Value::List(vec![key.clone(), Value::Nil]);
@@ -84,7 +92,7 @@ pub(crate) fn recorded(
             ));
         }
         let does = match &*paired.function {
-            "read" if paired.ended != Ended::Ok => {
+            "read" if paired.ended != Ended::Ok && run.is_none() => {
                 asked_by_key |= keys::asks_by_key(&paired);
                 continue;
             }
@@ -110,6 +118,7 @@ pub(crate) fn recorded(
         processes,
         operations: unanswered(known.into_iter().map(|(paired, _)| paired).collect()),
         values: pool.map(|pool| pool.values).unwrap_or_default(),
+        export: run.map(|run| (export, run)),
         times: clock.into_times(),
     })
 }

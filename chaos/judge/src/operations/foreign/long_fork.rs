@@ -61,7 +61,7 @@ pub(super) fn checks(context: &Context, group: Option<usize>) -> Vec<Checked> {
         reads += transactions.reads.len() as u64;
         comparable += transactions.comparable_reads();
         // An imported history may have recorded the reads alone.
-        if transactions.has_writes || context.history.origin.is_none() {
+        if transactions.has_writes || context.is_run() {
             values += transactions.find_invented(context, &mut invented);
         }
     }

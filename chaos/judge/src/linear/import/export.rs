@@ -1,0 +1,106 @@
+//! The fields that `paxosctl export` adds to a history, so that it can be judged exactly as its run was.
+//!
+//! They count only in a file that has a `:run` field. Other tools use the same names for other things.
+
+use std::collections::HashMap;
+
+use crate::linear::value::Value;
+
+/// These fields on one line.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Fields {
+    pub session: Option<Value>,
+    pub server: Option<Value>,
+    /// The process that called, where `:process` is a spare number.
+    pub for_process: Option<Value>,
+}
+
+/// These fields of one operation. Each is a number given by [`Export`], or the index of a process.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Attribution {
+    pub session: Option<u32>,
+    pub server: Option<u32>,
+    pub process: Option<u32>,
+}
+
+/// These fields of a whole file.
+#[derive(Debug, Default)]
+pub(crate) struct Export {
+    sessions: HashMap<Value, u32>,
+    servers: HashMap<Value, u32>,
+    /// The value of the last `:run` field.
+    pub run: Option<Value>,
+}
+
+impl Export {
+    /// Notes the fields of a call or a return. `processes`: their indices by their names.
+    pub(super) fn note(
+        &mut self,
+        fields: Fields,
+        processes: &HashMap<String, u32>,
+        of: &mut Attribution,
+    ) {
+        let number = |known: &mut HashMap<Value, u32>, name| {
+            let next = known.len() as u32;
+            *known.entry(name).or_insert(next)
+        };
+        if let Some(session) = fields.session {
+            of.session = Some(number(&mut self.sessions, session));
+        }
+        if let Some(server) = fields.server {
+            of.server = Some(number(&mut self.servers, server));
+        }
+        if let Some(process) = fields.for_process {
+            of.process = processes.get(&process.to_string()).copied();
+        }
+    }
+
+    pub fn has_sessions(&self) -> bool {
+        !self.sessions.is_empty()
+    }
+
+    /// The names of the servers, in the order of their numbers.
+    pub fn servers(&self) -> Vec<String> {
+        let mut names = vec![String::new(); self.servers.len()];
+        for (name, &number) in &self.servers {
+            names[number as usize] = match name {
+                Value::Text(name) => name.to_string(),
+                other => other.to_string(),
+            };
+        }
+        names
+    }
+}
+
+/// The `:run` field: how the run ended.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ExportedRun {
+    pub servers: usize,
+    pub running: usize,
+    pub is_complete: bool,
+    /// `None` if the run never came to its final reads.
+    pub final_reads_ns: Option<u64>,
+}
+
+impl ExportedRun {
+    /// `None` if the value is not what `paxosctl export` writes.
+    pub fn of(run: &Value) -> Option<ExportedRun> {
+        let Value::Map(entries) = run else {
+            return None;
+        };
+        let field = |wanted: &str| {
+            let found = entries.iter().find(|(name, _)| name.word() == Some(wanted));
+            found.map(|(_, value)| value)
+        };
+        let number = |name| match field(name)? {
+            Value::Int(number) => u64::try_from(*number).ok(),
+            _ => None,
+        };
+        Some(ExportedRun {
+            servers: number("servers")? as usize,
+            running: number("running")? as usize,
+            is_complete: *field("complete")? == Value::Bool(true),
+            final_reads_ns: number("final_reads_ns"),
+        })
+    }
+}
