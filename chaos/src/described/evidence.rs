@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
-use paxosctl_judge::operations::{History, Operation};
+use paxosctl_judge::operations::{End, History, NEVER, Operation};
 
 use crate::check::Asked;
-use crate::history::Course;
+use crate::history::{Course, Electorate, Ending, Phase, Reach, State};
 use crate::under_test::{Hits, Messages};
 
 /// All that is known of a run. Times are microseconds since the cluster was ready.
@@ -42,6 +42,28 @@ impl Evidence {
             leaders: Vec::new(),
             hits: Vec::new(),
             messages: None,
+        }
+    }
+
+    /// Which servers ran and could reach each other, over time.
+    pub(super) fn reach(&self) -> Reach {
+        let servers = self.header.servers.len();
+        Reach::of(
+            &self.course,
+            vec![Vec::new(); servers],
+            Electorate::of_all(servers),
+        )
+    }
+
+    /// How the run ended.
+    pub(super) fn end(&self, reach: &Reach) -> End {
+        let servers = &self.header.servers;
+        let runs = |server: &&String| reach.lifetimes.at_end(server) == State::Up;
+        End {
+            last_reads_us: self.phase(Phase::FinalReads).unwrap_or(NEVER),
+            is_complete: self.ending == Ending::Complete,
+            servers: servers.len(),
+            running: servers.iter().filter(runs).count(),
         }
     }
 

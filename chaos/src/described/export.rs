@@ -1,8 +1,11 @@
 //! A run of a system that is not the chat as other tools read it.
 
+use std::cell::Cell;
 use std::io::{self, Write};
 
+use paxosctl_judge::linear::json_value;
 use paxosctl_judge::operations::{NEVER, Operation};
+use serde_json::{Value as Json, json};
 
 use super::evidence::Evidence;
 use crate::history::export::{
@@ -12,13 +15,55 @@ use crate::history::export::{
 use crate::history::{ByNumber, Phase};
 use crate::workload::{Function, Outcome};
 
-/// Writes the whole history, one line after the other.
+/// Writes the whole history, one line after the other. The last line also says how the run ended.
 pub fn write(evidence: &Evidence, format: Format, out: &mut impl Write) -> io::Result<()> {
-    lines(evidence, &mut |line| format.write(line, out))
+    // Each line is held back until the next one comes, because the last one gets another field.
+    let mut held = Vec::new();
+    let for_process = Cell::new(None);
+    lines(evidence, &for_process, &mut |line| {
+        out.write_all(&held)?;
+        held.clear();
+        format.write(line, &mut held)?;
+        match for_process.take() {
+            Some(process) => add_field(&mut held, format, "for_process", &process.into()),
+            None => Ok(()),
+        }
+    })?;
+    if !held.is_empty() {
+        let end = evidence.end(&evidence.reach());
+        let run = json!({
+            "servers": end.servers,
+            "running": end.running,
+            "complete": end.is_complete,
+            "final_reads_ns": evidence.phase(Phase::FinalReads).map(|us| us.saturating_mul(1000)),
+        });
+        add_field(&mut held, format, "run", &run)?;
+    }
+    out.write_all(&held)
 }
 
-/// Hands out every line in the order of time. The first error of `take` ends it.
-fn lines(evidence: &Evidence, take: &mut dyn FnMut(&Line) -> io::Result<()>) -> io::Result<()> {
+/// Adds a field that [`Line`] does not have to a line that was written.
+fn add_field(line: &mut Vec<u8>, format: Format, name: &str, value: &Json) -> io::Result<()> {
+    assert!(line.ends_with(b"}\n"), "a line is one map");
+    line.truncate(line.len() - 2);
+    match format {
+        Format::Edn => writeln!(
+            line,
+            ", :{} {}}}",
+            name.replace('_', "-"),
+            json_value(value)
+        ),
+        Format::JsonLines => writeln!(line, ",\"{name}\":{value}}}"),
+    }
+}
+
+/// Hands out every line in the order of time. The first error of `take` ends it. Before a call under a spare number,
+/// `for_process` is set to the process that made the call.
+fn lines(
+    evidence: &Evidence,
+    for_process: &Cell<Option<u32>>,
+    take: &mut dyn FnMut(&Line) -> io::Result<()>,
+) -> io::Result<()> {
     let mut processes = Processes::new(evidence);
     let mut lines = Numbered::new(take);
     let operations = || (0..).zip(&evidence.asked.operations);
@@ -28,7 +73,10 @@ fn lines(evidence: &Evidence, take: &mut dyn FnMut(&Line) -> io::Result<()>) -> 
     for (at_us, moment) in in_order(evidence, calls, returns) {
         let line = match moment {
             Moment::Operation((place, false)) => {
-                called(evidence, place, processes.begin(evidence, place))
+                let own = evidence.asked.operations[place as usize].process;
+                let process = processes.begin(evidence, place);
+                for_process.set((process != own).then_some(own));
+                called(evidence, place, process)
             }
             Moment::Operation((place, true)) => {
                 returned(evidence, place, processes.end(evidence, place))
@@ -84,7 +132,7 @@ impl Processes {
         let is_over = operation.outcome == Outcome::Unknown;
         match self.spared.remove(&place) {
             Some(number) => {
-                // Operations under one number would pass for a session.
+                // To other tools, operations under one number would pass for a session.
                 let is_free = !is_over && evidence.asked.sessions.is_empty();
                 self.spare.extend(is_free.then_some(number));
                 number
@@ -131,7 +179,9 @@ fn returned(evidence: &Evidence, place: u32, process: u32) -> Line<'_> {
         true => None,
         false => Some(evidence.asked.values.told(operation.error, 1_000).into()),
     };
+    let session = evidence.asked.sessions.get(place as usize).copied();
     Line {
+        session: session.flatten().map(|session| format!("{session:016x}")),
         kind: match operation.outcome {
             Outcome::Ok => Kind::Ok,
             Outcome::Fail => Kind::Fail,

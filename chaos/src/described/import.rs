@@ -2,16 +2,115 @@
 
 use std::io::BufRead;
 use std::path::Path;
+use std::time::Instant;
 
 use paxosctl_judge::linear::ImportError;
 use paxosctl_judge::operations::{self, Imported, NEVER};
 
-use super::Evidence;
+use super::check::{Context, judge_operations_counted};
+use super::{Evidence, timeline};
 use crate::history::{Course, Ending, OPERATIONS_VERSION, Phase, RunHeader};
 use crate::plan::{Plan, parse};
+use crate::report::{CountedResult, Timeline, Verdict};
 use crate::system::Claim;
 use crate::under_test::World;
-use crate::workload::Workload;
+use crate::workload::{Foreign, Model, Workload};
+
+/// How [`check`] is to read and judge a history.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Request {
+    pub workload: Workload,
+    pub claim: Claim,
+    /// Whether every value is `[key value]`; `None` finds that out.
+    pub keys_in_values: Option<bool>,
+    /// For reading the history, in bytes.
+    pub memory_limit: usize,
+    /// When searches give up; `None` for the limits of a run.
+    pub deadline: Option<Instant>,
+    /// The name of the file and the command that judges it again, for the result.
+    pub file: String,
+    pub command: String,
+    pub wants_timeline: bool,
+}
+
+impl Request {
+    /// A request without limits, names or timeline.
+    pub fn new(workload: Workload, claim: Claim) -> Request {
+        Request {
+            workload,
+            claim,
+            keys_in_values: None,
+            memory_limit: usize::MAX,
+            deadline: None,
+            file: String::new(),
+            command: String::new(),
+            wants_timeline: false,
+        }
+    }
+}
+
+/// What [`check`] found.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct CheckedHistory {
+    pub result: CountedResult,
+    /// `None` unless it was asked for.
+    pub timeline: Option<Timeline>,
+    pub operations: usize,
+    /// Whether the file is an exported run, and so was judged exactly as that run.
+    pub is_export: bool,
+    pub has_final_reads: bool,
+}
+
+/// Reads a history and judges it by the checks of a run.
+///
+/// # Errors
+/// It is no history of such operations.
+pub fn check(input: &mut dyn BufRead, request: &Request) -> Result<CheckedHistory, ImportError> {
+    let (keys_in_values, memory_limit) = (request.keys_in_values, request.memory_limit);
+    let (imported, end) =
+        operations::import_with_end(input, &request.workload, keys_in_values, memory_limit)?;
+    let evidence = evidence(imported, (&request.file, &request.command));
+    let judge = |workload: &Workload| {
+        let plan = plan("history".as_ref(), workload, request.claim);
+        let mut context = Context::new(&evidence, &plan);
+        if let Some(end) = end {
+            context.seen.set_exported_end(end);
+        }
+        if let Some(deadline) = request.deadline {
+            context.seen.set_deadline(deadline);
+        }
+        let result = judge_operations_counted(&context, workload);
+        let operations = &evidence.asked.operations;
+        CheckedHistory {
+            timeline: request.wants_timeline.then(|| timeline(&context, &result)),
+            result,
+            operations: operations.len(),
+            is_export: end.is_some(),
+            has_final_reads: operations.iter().any(|one| context.seen.is_last(one)),
+        }
+    };
+    let Some((model, asks_more)) = end.and(model_of_run(&request.workload)) else {
+        return Ok(judge(&request.workload));
+    };
+    let strict = asks_more.then(|| judge(&request.workload));
+    let violated = strict.filter(|checked| checked.result.verdict == Verdict::Violated);
+    Ok(violated.unwrap_or_else(|| judge(&Workload::Planned(model))))
+}
+
+/// The workload of plans that has the name of a Jepsen checker, and whether that checker's options ask for more than a
+/// run does. A run knows more than the checker: the initial balances, and which reads are final.
+fn model_of_run(workload: &Workload) -> Option<(Model, bool)> {
+    match workload {
+        Workload::Foreign(Foreign::Bank {
+            total,
+            allows_negative,
+        }) => Some((Model::Bank, !allows_negative || total.unwrap_or(0) != 0)),
+        Workload::Foreign(Foreign::LongFork { group }) => Some((Model::LongFork, group.is_some())),
+        _ => None,
+    }
+}
 
 /// Reads a history as [`operations::import`] does. `file` is its name, and `command` judges it again.
 ///
@@ -24,11 +123,16 @@ pub fn import(
     memory_limit: usize,
     (file, command): (&str, &str),
 ) -> Result<Evidence, ImportError> {
+    let imported = operations::import(input, workload, keys_in_values, memory_limit)?;
+    Ok(evidence(imported, (file, command)))
+}
+
+fn evidence(imported: Imported, (file, command): (&str, &str)) -> Evidence {
     let Imported {
         history,
         last_reads_us,
         end_us,
-    } = operations::import(input, workload, keys_in_values, memory_limit)?;
+    } = imported;
     let mut course = Course::new(RunHeader {
         version: OPERATIONS_VERSION,
         plan: file.to_owned(),
@@ -47,10 +151,10 @@ pub fn import(
     if last_reads_us != NEVER {
         course.phases.push((last_reads_us, Phase::FinalReads));
     }
-    Ok(Evidence {
+    Evidence {
         asked: history,
         ..Evidence::new(course)
-    })
+    }
 }
 
 /// What a history from elsewhere is judged by, where a run has its plan.

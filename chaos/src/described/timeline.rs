@@ -58,39 +58,42 @@ fn lanes(context: &Context) -> Vec<Lane> {
         let client = evidence.asked.client_place(operation);
         asked[client as usize].push(operation);
     }
+    let mut sessions = vec![0; evidence.asked.clients.len()];
+    for process in &evidence.asked.processes {
+        sessions[process.client as usize] += 1;
+    }
     let loads: BTreeSet<&str> = (context.plan.traffic.iter())
         .filter_map(|traffic| match &traffic.what {
             Say::Load { name, .. } => Some(name.as_str()),
             _ => None,
         })
         .collect();
-    let clients = evidence
-        .asked
-        .clients
-        .iter()
-        .zip(&asked)
-        .map(|(name, asked)| {
-            // A load's process is there for the load alone.
-            let until_us = |one: &&Operation| one.returned_us.min(evidence.end_us);
-            let lived = match loads.contains(name.as_str()) {
-                true => (
-                    asked.first().map_or(0, |first| first.called_us),
-                    asked.iter().map(until_us).max().unwrap_or(evidence.end_us),
-                ),
-                false => (0, evidence.end_us),
-            };
-            let processes = evidence.asked.processes.iter();
-            let own = processes
-                .filter(|process| evidence.asked.clients[process.client as usize] == *name);
-            Lane {
-                sessions: own.count(),
-                joined: match loads.contains(name.as_str()) {
-                    true => Vec::new(),
-                    false => stays(context, asked),
-                },
-                ..lane(name, Kind::Client, lived)
-            }
-        });
+    let clients =
+        evidence
+            .asked
+            .clients
+            .iter()
+            .zip(&asked)
+            .zip(sessions)
+            .map(|((name, asked), sessions)| {
+                // A load's process is there for the load alone.
+                let until_us = |one: &&Operation| one.returned_us.min(evidence.end_us);
+                let lived = match loads.contains(name.as_str()) {
+                    true => (
+                        asked.first().map_or(0, |first| first.called_us),
+                        asked.iter().map(until_us).max().unwrap_or(evidence.end_us),
+                    ),
+                    false => (0, evidence.end_us),
+                };
+                Lane {
+                    sessions,
+                    joined: match loads.contains(name.as_str()) {
+                        true => Vec::new(),
+                        false => stays(context, asked),
+                    },
+                    ..lane(name, Kind::Client, lived)
+                }
+            });
     servers.chain(clients).collect()
 }
 

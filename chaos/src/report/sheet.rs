@@ -289,11 +289,27 @@ fn numbered(row: &FaultRow) -> String {
     }
 }
 
+/// The most clients of an imported history that get a row each. There each process is a client.
+const MOST_PROCESSES: usize = 100;
+
 /// The clients of a run.
 pub(crate) fn clients(result: &RunResult) -> Sheet {
+    let mut rows = result.clients.clone();
+    if result.servers == 0 && rows.len() > MOST_PROCESSES {
+        let others = rows.split_off(MOST_PROCESSES);
+        let sum = |of: fn(&ClientRow) -> u64| others.iter().map(of).sum();
+        rows.push(ClientRow {
+            client: format!("{} more", others.len()),
+            sent: sum(|row| row.sent),
+            acked: sum(|row| row.acked),
+            failed: sum(|row| row.failed),
+            unknown: sum(|row| row.unknown),
+            ..ClientRow::default()
+        });
+    }
     match result.system {
-        None => members(&result.clients),
-        Some(_) => askers(&result.clients),
+        None => members(&rows),
+        Some(_) => askers(&rows),
     }
 }
 

@@ -3,11 +3,11 @@
 use std::ops::Deref;
 
 use paxosctl_judge::OrderBy;
-use paxosctl_judge::operations::{self, Checked, End, History, NEVER, Operation};
+use paxosctl_judge::operations::{self, Checked, History, NEVER, Operation};
 
 use crate::check::{self, Asked, Gaps, Ground};
 use crate::described::evidence::Evidence;
-use crate::history::{Ending, Phase, Reach, State};
+use crate::history::Reach;
 use crate::plan::Plan;
 use crate::report::{CountedCheck, OperationRow, Violation, plain};
 use crate::system::Claim;
@@ -29,22 +29,10 @@ pub struct Context<'a> {
 impl<'a> Context<'a> {
     /// Works out what is derived.
     pub fn new(evidence: &'a Evidence, plan: &'a Plan) -> Context<'a> {
-        let servers = &evidence.header.servers;
-        let last_reads_us = evidence.phase(Phase::FinalReads).unwrap_or(NEVER);
-        let reach = Reach::of(
-            &evidence.course,
-            vec![Vec::new(); servers.len()],
-            crate::history::Electorate::of_all(servers.len()),
-        );
-        let gaps = gaps(evidence, &reach, last_reads_us);
+        let reach = evidence.reach();
+        let end = evidence.end(&reach);
+        let gaps = gaps(evidence, &reach, end.last_reads_us);
         let claim = Claim::of(plan);
-        let runs = |server: &&String| reach.lifetimes.at_end(server) == State::Up;
-        let end = End {
-            last_reads_us,
-            is_complete: evidence.ending == Ending::Complete,
-            servers: servers.len(),
-            running: servers.iter().filter(runs).count(),
-        };
         let is_linearizable = claim == Claim::Linearizable;
         Context {
             evidence,

@@ -91,7 +91,10 @@ pub fn judge_operations_counted(context: &Context, asked: &Workload) -> CountedR
         Workload::Planned(_) => workload(context),
         Workload::Foreign(_) => operations(context, asked),
     };
-    if context.seen.model == Model::Counter && context.seen.is_linearizable() {
+    if context.seen.model == Model::Counter
+        && context.seen.is_linearizable()
+        && !context.seen.is_run()
+    {
         // Each read is judged by `stale`, so none need be the last (as in Jepsen's `counter` checker).
         let open = |check: &&mut CountedCheck| {
             check.property == "lost" && check.outcome == Outcome::Inconclusive

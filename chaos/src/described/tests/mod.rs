@@ -7,6 +7,7 @@ mod crossed;
 mod export;
 mod faults;
 mod foreign;
+mod invariance;
 mod reading;
 mod reports;
 mod script;

@@ -16,12 +16,14 @@
 //! | `:position` | `position` | of an acknowledged message its index in the chat, from 1 |
 //! | `:final?` | `final` | `true` where everything was read once more at the end; of the chat never |
 //! | `:client` | `client` | the client's node: `ann` |
-//! | `:session` | `session` | the client's session, 16 hexadecimal digits |
+//! | `:session` | `session` | the client's session, 16 hexadecimal digits; of other systems than the chat only on an `ok`, and only where the run judges sessions |
 //! | `:server` | `server` | who answered: `s1` |
 //! | `:fault` | `fault` | the fault that an action serves: `f1`, or `heal` at the end |
 //! | `:planned` | `planned` | the fault as the plan says it: `kill leader` |
 //! | `:effect` | `effect` | of an action that is done, what was observed to change: `[{"change":"exited","node":"s1","status":"signal 9"}]` |
 //! | `:error` | `error` | why an operation failed or is unknown, or an action could not be carried out; of `died`, how the process ended |
+//! | `:for-process` | `for_process` | of other systems, on a call: the process that made it, where `process` is a spare number because that process returned in the same microsecond |
+//! | `:run` | `run` | of other systems, on the last line: how the run ended. `servers`, how many of them were `running`, whether the run was `complete`, and `final_reads_ns`, the time at which the final reads began, or nil |
 //!
 //! What a line does not have is left out, but `value`, which is then nil. An operation that was never
 //! answered gets its `info` at the end of the history.

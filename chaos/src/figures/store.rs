@@ -1,0 +1,286 @@
+//! A correct store in memory under the load of a plan, for any workload.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use serde_json::{Value as Json, json};
+
+use crate::history::{Line, Phase};
+use crate::workload::{ACCOUNTS, Call, Draws, Function, Model, Operation, Outcome, Return, Work};
+
+/// Clients that always have an operation under way.
+const CLIENTS: usize = 10;
+const KEYS: u32 = 10;
+/// The share of the writes that get no answer. Each of them ends its process.
+const INDETERMINATE: f64 = 0.02;
+/// The most changes that a stale read misses.
+const MOST_LAG: usize = 50;
+/// How often a set or a log is read. Each read returns all elements, so the size of the history grows with this number.
+const WHOLE_READS: u64 = 16;
+
+/// What to simulate.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Load {
+    pub model: Model,
+    /// Whether reads of registers, sets and logs may be stale. The store is sequentially consistent then.
+    pub is_stale: bool,
+    pub operations: u64,
+    /// Through how many servers everything is read at the end.
+    pub servers: u64,
+    pub seed: u64,
+}
+
+#[derive(Default)]
+struct Store {
+    /// The number of changes so far.
+    version: usize,
+    /// All values of each key, each with the version that wrote it.
+    keys: BTreeMap<String, Vec<(usize, Json)>>,
+    queue: VecDeque<Json>,
+    /// The sum of a counter, or the last id or fencing token.
+    number: i64,
+    is_locked: bool,
+    accounts: [i64; ACCOUNTS as usize],
+}
+
+impl Store {
+    fn write(&mut self, key: &Json, value: Json) {
+        self.version += 1;
+        let values = self.keys.entry(key.to_string()).or_default();
+        values.push((self.version, value));
+    }
+
+    fn read(&self, model: Model, key: &Json, version: usize) -> Json {
+        let values = self.keys.get(&key.to_string());
+        let values = values.map_or(&[][..], Vec::as_slice);
+        let known = &values[..values.partition_point(|(written, _)| *written <= version)];
+        let mut known = known.iter().map(|(_, value)| value);
+        match model {
+            Model::Set | Model::Log | Model::ListAppend => known.cloned().collect(),
+            Model::Counter => self.number.into(),
+            Model::Bank => (self.accounts.iter().enumerate())
+                .map(|(account, &held)| (account.to_string(), held))
+                .collect(),
+            _ => known.next_back().cloned().unwrap_or_default(),
+        }
+    }
+
+    /// Carries an operation out and returns its answer; `None` if it is refused. A read sees the store at `version`.
+    fn apply(&mut self, model: Model, asked: &Operation, version: usize) -> Option<Json> {
+        let key = asked.key.as_ref().unwrap_or(&Json::Null);
+        let mut value = asked.value.clone().unwrap_or_default();
+        match asked.function {
+            Function::Read => return Some(self.read(model, key, version)),
+            Function::Add if model == Model::Counter => self.number += value.as_i64()?,
+            Function::Cas if self.read(model, key, self.version) != value[0] => return None,
+            Function::Cas => self.write(key, value[1].take()),
+            Function::Enqueue => self.queue.push_back(value),
+            Function::Dequeue => return Some(self.queue.pop_front().unwrap_or_default()),
+            Function::Acquire if self.is_locked => return None,
+            Function::Acquire | Function::Generate => {
+                self.is_locked = true;
+                self.number += 1;
+                return Some(self.number.into());
+            }
+            Function::Release => self.is_locked = false,
+            Function::Transfer => {
+                self.accounts[value["from"].as_u64()? as usize] -= value["amount"].as_i64()?;
+                self.accounts[value["to"].as_u64()? as usize] += value["amount"].as_i64()?;
+            }
+            Function::Txn => {
+                for step in value.as_array_mut()? {
+                    match step[0] == "r" {
+                        true => step[2] = self.read(model, &step[1], self.version),
+                        false => self.write(&step[1], step[2].clone()),
+                    }
+                }
+                return Some(value);
+            }
+            _ => self.write(key, value),
+        }
+        Some(Json::Null)
+    }
+
+    /// The operations that show all that the store holds.
+    fn final_reads(&self, model: Model) -> Vec<Operation> {
+        let keys = self.keys.keys();
+        let keys = keys.map(|key| serde_json::from_str::<Json>(key).expect("it was JSON"));
+        match model {
+            Model::Register => keys.map(|key| plain(Function::Read, Some(key))).collect(),
+            Model::Queue => vec![plain(Function::Dequeue, None); self.queue.len() + 1],
+            Model::Mutex | Model::UniqueIds => Vec::new(),
+            _ if model.has_steps() => {
+                let steps: Vec<Json> = keys.map(|key| json!(["r", key, null])).collect();
+                let read = |steps: &[Json]| Operation {
+                    value: Some(steps.into()),
+                    ..plain(Function::Txn, None)
+                };
+                steps.chunks(100).map(read).collect()
+            }
+            _ => vec![plain(Function::Read, None)],
+        }
+    }
+}
+
+fn plain(function: Function, key: Option<Json>) -> Operation {
+    Operation {
+        function,
+        key,
+        value: None,
+    }
+}
+
+#[derive(Default)]
+struct Client {
+    process: u64,
+    /// The newest version that its process has seen.
+    known: usize,
+    /// What it does next instead of drawing an operation.
+    due: Vec<Operation>,
+    /// The operation under way, and once it has taken effect, its answer.
+    open: Option<(Call, Option<(Outcome, Json)>)>,
+}
+
+impl Load {
+    /// Hands out the calls and returns in the order of time, and between them the line that begins the final reads.
+    pub fn simulate(self, emit: &mut dyn FnMut(Line)) {
+        let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
+        let mut draws = self.draws();
+        let mut store = Store::default();
+        let mut clients: Vec<Client> = (0..CLIENTS as u64)
+            .map(|process| Client {
+                process,
+                ..Client::default()
+            })
+            .collect();
+        let is_read_whole = matches!(self.model, Model::Set | Model::Log);
+        let (mut processes, mut begun, mut ended, mut at_us) = (CLIENTS as u64, 0, 0, 0);
+        while ended < self.operations {
+            at_us += 1;
+            let place = rng.random_range(0..CLIENTS);
+            let client = &mut clients[place];
+            match client.open.take() {
+                None if begun == self.operations => {}
+                None => {
+                    begun += 1;
+                    if is_read_whole && begun % (2 * self.operations / WHOLE_READS + 1) == 0 {
+                        client.due = vec![plain(Function::Read, None); 2];
+                    }
+                    let call = Call {
+                        at_us,
+                        id: begun,
+                        client: format!("c{place}"),
+                        process: client.process,
+                        operation: client.due.pop().unwrap_or_else(|| draws.draw()),
+                    };
+                    emit(Line::Call(call.clone()));
+                    client.open = Some((call, None));
+                }
+                Some((call, None)) => {
+                    let answer = self.take_effect(&mut store, client, &call.operation, &mut rng);
+                    client.open = Some((call, Some(answer)));
+                }
+                Some((call, Some((outcome, value)))) => {
+                    ended += 1;
+                    if outcome == Outcome::Unknown {
+                        (client.process, client.known) = (processes, 0);
+                        processes += 1;
+                    } else if outcome == Outcome::Ok {
+                        draws.answered(&call.operation, Some(&value));
+                        if call.operation.function == Function::Acquire {
+                            client
+                                .due
+                                .push(plain(Function::Release, call.operation.key));
+                        }
+                    }
+                    let server = place as u64 % self.servers;
+                    emit(answer(call.id, at_us, server, (outcome, value)));
+                }
+            }
+        }
+        self.read_all(&mut store, processes, at_us + 1_000, emit);
+    }
+
+    fn draws(self) -> Draws {
+        let mix = match self.model {
+            Model::Register => vec![
+                (Function::Read, 2),
+                (Function::Write, 2),
+                (Function::Cas, 1),
+            ],
+            Model::Set => vec![(Function::Add, 1)],
+            Model::Log => vec![(Function::Append, 1)],
+            model => model.functions().iter().map(|&only| (only, 1)).collect(),
+        };
+        let keys = if self.model == Model::Mutex { 1 } else { KEYS };
+        let work = Work {
+            keys,
+            zipf: None,
+            mix,
+        };
+        let mut draws = Draws::new(self.model, &work, (0, 0), self.seed, (0, 1));
+        if self.is_stale {
+            draws.leave_alone();
+        }
+        draws
+    }
+
+    fn take_effect(
+        self,
+        store: &mut Store,
+        client: &mut Client,
+        asked: &Operation,
+        rng: &mut ChaCha8Rng,
+    ) -> (Outcome, Json) {
+        let is_read = asked.function == Function::Read;
+        if !is_read && asked.function != Function::Release && rng.random_bool(INDETERMINATE) {
+            // A lock that nobody knows to hold would never be released.
+            if !matches!(asked.function, Function::Acquire | Function::Dequeue) && rng.random() {
+                store.apply(self.model, asked, store.version);
+            }
+            return (Outcome::Unknown, Json::Null);
+        }
+        let lag = match self.is_stale && is_read {
+            true => rng.random_range(0..=MOST_LAG),
+            false => 0,
+        };
+        let version = store.version.saturating_sub(lag).max(client.known);
+        let answer = store.apply(self.model, asked, version);
+        client.known = if is_read { version } else { store.version };
+        answer.map_or((Outcome::Fail, Json::Null), |value| (Outcome::Ok, value))
+    }
+
+    fn read_all(self, store: &mut Store, process: u64, mut at_us: u64, emit: &mut dyn FnMut(Line)) {
+        let phase = Phase::FinalReads;
+        emit(Line::Phase { at_us, phase });
+        let mut id = self.operations;
+        for server in 0..self.servers {
+            for operation in store.final_reads(self.model) {
+                let value = store.apply(self.model, &operation, store.version);
+                (id, at_us) = (id + 1, at_us + 2);
+                emit(Line::Call(Call {
+                    at_us,
+                    id,
+                    client: "reader".to_owned(),
+                    process: process + server,
+                    operation,
+                }));
+                let answered = (Outcome::Ok, value.unwrap_or_default());
+                emit(answer(id, at_us + 1, server, answered));
+            }
+        }
+    }
+}
+
+fn answer(id: u64, at_us: u64, server: u64, (outcome, value): (Outcome, Json)) -> Line {
+    Line::Return(Return {
+        at_us,
+        id,
+        outcome,
+        value: Some(value).filter(|value| !value.is_null()),
+        error: None,
+        server: Some(format!("s{}", server + 1)),
+        session: None,
+    })
+}
