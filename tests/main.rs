@@ -21,6 +21,7 @@ mod disk;
 mod disk_systems;
 mod disks_by_hand;
 mod docs;
+mod exported_runs;
 mod fuzz_corpus;
 mod histories;
 mod history_reports;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use paxosctl_chaos::chat::figures;
-use paxosctl_chaos::figures::{LinearRun, SET, linear};
+use paxosctl_chaos::figures::{ClaimRun, LinearRun, SET, claims, linear};
 use paxosctl_chaos::figures::{TransactionsRun, transactions};
 use paxosctl_judge::txn::Model;
 use serde::Serialize;
@@ -28,8 +28,8 @@ pub(super) fn check(typed: &BenchCheckArgs) -> Result<Exit, Failure> {
     std::fs::create_dir(&dir).map_err(|error| Failure::file("make", &dir, error))?;
     let (messages, replicas) = (typed.messages, typed.replicas);
     note(&format!(
-        "making up a run of {messages} messages on {replicas} replicas, as many transactions, and \
-         operations on one key, and judging them"
+        "making up a run of {messages} messages on {replicas} replicas, as many transactions, as many \
+         operations for each workload and claim, and operations on one key, and judging them"
     ));
     let written = dir.clone();
     let work = move || Judging::measure(&written, messages, replicas);
@@ -38,6 +38,7 @@ pub(super) fn check(typed: &BenchCheckArgs) -> Result<Exit, Failure> {
     show(&figures, typed.json)?;
     let is_sound = figures.run.whole.verdict == "PASS";
     let are_valid = figures.transactions.iter().all(|run| run.valid)
+        && figures.claims.iter().all(ClaimRun::is_sound)
         && figures.linearizable.iter().all(LinearRun::is_sound);
     match is_sound && are_valid {
         true => Ok(Exit::Success),
@@ -47,13 +48,15 @@ pub(super) fn check(typed: &BenchCheckArgs) -> Result<Exit, Failure> {
     }
 }
 
-/// How long judging takes: a run of the chat, transactions, and operations of which an order is looked for.
+/// How long judging takes: a run of the chat, transactions, the search for a linearization, and each workload under
+/// each claim.
 #[derive(Debug, Serialize)]
 struct Judging {
     #[serde(flatten)]
     run: figures::CheckFigures,
     transactions: Vec<TransactionsRun>,
     linearizable: Vec<LinearRun>,
+    claims: Vec<ClaimRun>,
 }
 
 impl Judging {
@@ -75,6 +78,7 @@ impl Judging {
             run,
             transactions: measured.collect::<io::Result<_>>()?,
             linearizable: SET.map(|(count, clients)| linear(count, clients)).into(),
+            claims: claims(&dir.join("history.edn"), messages)?,
         })
     }
 }
@@ -94,7 +98,9 @@ impl fmt::Display for Judging {
         writeln!(f, "\n{}", header("operations of clients"))?;
         self.linearizable
             .iter()
-            .try_for_each(|run| write!(f, "{run}"))
+            .try_for_each(|run| write!(f, "{run}"))?;
+        writeln!(f, "\n{}", ClaimRun::header())?;
+        self.claims.iter().try_for_each(|run| write!(f, "{run}"))
     }
 }
 

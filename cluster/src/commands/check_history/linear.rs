@@ -1,12 +1,15 @@
 //! Registers, keys and logs: whether there is one order of all operations.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use paxosctl_chaos::report::HistoryReport;
-use paxosctl_judge::linear::{self, Budget, History, Judgement, Meaning, Verdict};
+use paxosctl_judge::linear::{self, Budget, Judgement, Meaning, Verdict};
 
-use super::{ReadError, Tells, open, refused, reports, too_large};
+use super::exported::RunChecks;
+use super::input::{Limits, ReadError};
+use super::reports::Counted;
+use super::{Tells, reports};
 use crate::cli::{CheckArgs, HistoryModel, Report};
 use crate::exit::{Exit, Failure};
 
@@ -15,8 +18,8 @@ pub struct LinearRequest {
     file: PathBuf,
     meaning: Meaning,
     is_reentrant_fenced: bool,
-    budget: Duration,
-    budget_bytes: usize,
+    limits: Limits,
+    run_checks: Option<RunChecks>,
     reports: Vec<Report>,
 }
 
@@ -31,8 +34,8 @@ impl LinearRequest {
             file: file.to_owned(),
             meaning,
             is_reentrant_fenced: typed.is_reentrant_fenced(),
-            budget: Duration::from_secs(typed.budget_seconds),
-            budget_bytes: super::bytes(typed.budget_memory),
+            limits: Limits::of(&typed),
+            run_checks: RunChecks::of(&typed, model, file),
             reports: typed.reports,
         })
     }
@@ -44,60 +47,64 @@ impl LinearRequest {
 /// The file is no history.
 pub fn check(request: &LinearRequest, tells: Tells) -> Result<Exit, Failure> {
     let begun = Instant::now();
-    let history = match read(request) {
-        Ok(history) => history,
-        Err(ReadError::TooLarge) => {
-            let why = too_large(request.budget_bytes);
-            let judgement = Judgement::undecided(request.meaning.model);
-            return report(request, judgement, begun, Some(why), tells);
+    let found = judge(request, begun);
+    if let Some(run_checks) = &request.run_checks {
+        let outcome = found.as_ref().ok().map(|found| outcome(&found.report));
+        if let Some(of_run) = run_checks.overrule(outcome, begun, tells)? {
+            return Ok(of_run);
         }
-        Err(ReadError::Failure(failure)) => return Err(failure),
-    };
-    if history.operations.is_empty() && history.left_out == 0 {
-        super::refuse_blank(&request.file)?;
     }
-    let give_up = || begun.elapsed() > request.budget;
-    let judgement = linear::judge_alone(
-        &history,
-        &Budget {
-            bytes: request.budget_bytes.saturating_sub(history.bytes()),
-            give_up: &give_up,
-        },
-    );
-    report(request, judgement, begun, None, tells)
+    let found = found?;
+    let outcome = outcome(&found.report);
+    reports::tell(&request.reports, &found, (&request.file, outcome), tells)
 }
 
-/// Shows the judgement, and says how it counts.
-fn report(
-    request: &LinearRequest,
-    judgement: Judgement,
-    begun: Instant,
-    too_large: Option<String>,
-    tells: Tells,
-) -> Result<Exit, Failure> {
-    let outcome = match judgement.verdict {
-        Verdict::Linearizable => Exit::Success,
-        Verdict::NotLinearizable => Exit::Violated,
-        Verdict::Unknown => Exit::Inconclusive,
+fn judge(request: &LinearRequest, begun: Instant) -> Result<Counted<HistoryReport>, Failure> {
+    let limits = request.limits;
+    let history = limits.read((&request.file, begun), |input| {
+        let meaning = request.meaning.clone();
+        match request.is_reentrant_fenced {
+            true => linear::import_fenced(input, meaning, limits.bytes),
+            false => linear::import(input, meaning, limits.bytes),
+        }
+    });
+    let (judgement, comparisons, too_large) = match history {
+        Ok(history) => {
+            if history.operations.is_empty() && history.left_out == 0 {
+                super::refuse_blank(&request.file)?;
+            }
+            let budget = Budget {
+                bytes: limits.bytes.saturating_sub(history.bytes()),
+                give_up: &|| begun.elapsed() > limits.time,
+            };
+            let judgement = linear::judge_alone(&history, &budget);
+            let comparisons = history.comparisons().max(judgement.violated_keys as u64);
+            (judgement, comparisons, None)
+        }
+        Err(ReadError::OverBudget(why)) => {
+            (Judgement::undecided(request.meaning.model), 0, Some(why))
+        }
+        Err(ReadError::Failure(failure)) => return Err(failure),
     };
     let report = HistoryReport {
         judgement,
         file: request.file.display().to_string(),
         command: reports::command(std::env::args_os().skip(1)),
         duration_us: u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX),
-        budget_seconds: request.budget.as_secs(),
-        budget_mib: request.budget_bytes as u64 >> 20,
+        budget_seconds: limits.time.as_secs(),
+        budget_mib: limits.bytes as u64 >> 20,
         too_large,
     };
-    reports::tell(&request.reports, &report, (&request.file, outcome), tells)
+    Ok(Counted {
+        report,
+        comparisons,
+    })
 }
 
-fn read(request: &LinearRequest) -> Result<History, ReadError> {
-    let input = open(&request.file).map_err(ReadError::Failure)?;
-    let meaning = request.meaning.clone();
-    let history = match request.is_reentrant_fenced {
-        true => linear::import_fenced(input, meaning, request.budget_bytes),
-        false => linear::import(input, meaning, request.budget_bytes),
-    };
-    history.map_err(|error| refused(&request.file, error))
+fn outcome(report: &HistoryReport) -> Exit {
+    match report.judgement.verdict {
+        Verdict::Linearizable => Exit::Success,
+        Verdict::NotLinearizable => Exit::Violated,
+        Verdict::Unknown => Exit::Inconclusive,
+    }
 }

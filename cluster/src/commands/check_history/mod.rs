@@ -1,15 +1,15 @@
 //! `check --model`: judges histories from elsewhere.
 
+mod exported;
+mod input;
 mod linear;
 mod operations;
 mod reports;
 mod transactions;
 
-use std::fs::{self, File};
-use std::io::BufReader;
+use std::fs;
 use std::path::{Path, PathBuf};
 
-use paxosctl_judge::linear::ImportError;
 use paxosctl_judge::txn;
 
 use crate::cli::{CheckArgs, HistoryModel, Output, Report, ReportKind};
@@ -128,49 +128,5 @@ fn refuse_blank(file: &Path) -> Result<(), Failure> {
             file.display()
         ))),
         false => Ok(()),
-    }
-}
-
-fn bytes(mib: u64) -> usize {
-    let mib = usize::try_from(mib).unwrap_or(usize::MAX);
-    mib.saturating_mul(1 << 20)
-}
-
-fn too_large(budget_bytes: usize) -> String {
-    format!(
-        "The history alone needs more than the {} MiB of --budget-memory: give it more, or \
-         judge a shorter history.",
-        budget_bytes >> 20
-    )
-}
-
-enum ReadError {
-    TooLarge,
-    Failure(Failure),
-}
-
-fn open(path: &Path) -> Result<BufReader<File>, Failure> {
-    let file = File::open(path)
-        .map_err(|error| Failure::Usage(format!("cannot read {}: {error}", path.display())))?;
-    Ok(BufReader::with_capacity(1 << 16, file))
-}
-
-fn refused(path: &Path, error: ImportError) -> ReadError {
-    match error {
-        ImportError::TooLarge { .. } => ReadError::TooLarge,
-        ImportError::Malformed { line, reason, help } => {
-            let place = if line == 0 {
-                path.display().to_string()
-            } else {
-                format!("{}:{line}", path.display())
-            };
-            let help = if help.is_empty() {
-                help
-            } else {
-                format!("\n  = help: {help}")
-            };
-            let text = format!("error: {reason}\n --> {place}{help}");
-            ReadError::Failure(Failure::Usage(text))
-        }
     }
 }

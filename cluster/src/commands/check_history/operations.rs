@@ -2,13 +2,14 @@
 //! runs.
 
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
-use paxosctl_chaos::described::{self, check, import};
+use paxosctl_chaos::described::import::{self, CheckedHistory, Request};
 use paxosctl_chaos::report::Look;
-use paxosctl_chaos::system::Claim;
 use paxosctl_chaos::workload::{Model, Workload};
 
-use super::{ReadError, Tells, open, refused, reports};
+use super::input::{Limits, ReadError};
+use super::{Tells, reports};
 use crate::cli::CheckArgs;
 use crate::commands::judge::{self, Judged};
 use crate::commands::reporting::Reports;
@@ -24,10 +25,8 @@ const SCREEN: Look = Look {
 #[derive(Debug)]
 pub struct OperationsRequest {
     file: PathBuf,
-    workload: Workload,
-    claims: Claim,
-    keys_in_values: Option<bool>,
-    budget_bytes: usize,
+    request: Request,
+    limits: Limits,
     reports: Reports,
 }
 
@@ -38,19 +37,59 @@ impl OperationsRequest {
         file: &Path,
     ) -> Result<OperationsRequest, Failure> {
         typed.refuse_meanings().map_err(Failure::Usage)?;
+        let (limits, claim) = (Limits::of(&typed), typed.claimed(&workload));
+        // What set-full measured stands in the evidence of a check that holds, and what of a counter could not
+        // be decided.
+        let reports = Reports::new(typed.reports, false)?.with_every_check(matches!(
+            workload,
+            Workload::Foreign(_) | Workload::Planned(Model::Counter)
+        ));
+        let mut request = Request::new(workload, claim);
+        request.file = file.display().to_string();
+        request.command = reports::command(std::env::args_os().skip(1));
+        request.keys_in_values = typed.keys_in_values;
+        request.memory_limit = limits.bytes;
+        request.wants_timeline = reports.show_charts();
         Ok(OperationsRequest {
             file: file.to_owned(),
-            claims: typed.claimed(&workload),
-            keys_in_values: typed.keys_in_values,
-            budget_bytes: super::bytes(typed.budget_memory),
-            // What set-full measured stands in the evidence of a check that holds, and what of a counter could not
-            // be decided.
-            reports: Reports::new(typed.reports, false)?.with_every_check(matches!(
-                workload,
-                Workload::Foreign(_) | Workload::Planned(Model::Counter)
-            )),
-            workload,
+            request,
+            limits,
+            reports,
         })
+    }
+
+    /// Reads the file and judges it, in the time that is left since `begun`.
+    pub fn judge(&self, begun: Instant) -> Result<CheckedHistory, ReadError> {
+        let mut request = self.request.clone();
+        request.deadline = Some(self.limits.deadline(begun));
+        (self.limits).read((&self.file, begun), |input| import::check(input, &request))
+    }
+
+    /// Makes the reports that were asked for.
+    ///
+    /// # Errors
+    /// A file cannot be written.
+    pub fn report(&self, checked: CheckedHistory, tells: Tells) -> Result<Exit, Failure> {
+        let judged = Judged {
+            timeline: checked.timeline,
+            result: checked.result,
+            sequence: None,
+        };
+        let outcome = judge::outcome(&judged.result)?;
+        if tells == Tells::Table || !self.reports.has_tables() {
+            self.reports.show(&judged)?;
+            if self.reports.has_tables() {
+                reports::line(&self.file, outcome)?;
+            }
+        } else {
+            self.reports.keep(&judged)?;
+            reports::line(&self.file, outcome)?;
+            if outcome != Exit::Success {
+                note(judged.result.tables(SCREEN).trim());
+            }
+        }
+        self.reports.finish()?;
+        Ok(outcome)
     }
 }
 
@@ -59,50 +98,19 @@ impl OperationsRequest {
 /// # Errors
 /// The file is no history.
 pub fn check(request: &OperationsRequest, tells: Tells) -> Result<Exit, Failure> {
-    let name = request.file.display().to_string();
-    let command = reports::command(std::env::args_os().skip(1));
-    let read = import::import(
-        open(&request.file)?,
-        &request.workload,
-        request.keys_in_values,
-        request.budget_bytes,
-        (&name, &command),
-    );
-    let evidence = match read.map_err(|error| refused(&request.file, error)) {
-        Ok(evidence) => evidence,
-        Err(ReadError::TooLarge) => {
-            if tells == Tells::Lines {
+    let checked = match request.judge(Instant::now()) {
+        Ok(checked) => checked,
+        Err(ReadError::OverBudget(why)) => {
+            if request.reports.has_tables() {
                 reports::line(&request.file, Exit::Inconclusive)?;
             }
-            note(&super::too_large(request.budget_bytes));
+            note(&why);
             return Ok(Exit::Inconclusive);
         }
         Err(ReadError::Failure(failure)) => return Err(failure),
     };
-    if evidence.asked.operations.is_empty() {
+    if checked.operations == 0 {
         super::refuse_blank(&request.file)?;
     }
-    let plan = import::plan(&request.file, &request.workload, request.claims);
-    let context = check::Context::new(&evidence, &plan);
-    let result = check::judge_operations_counted(&context, &request.workload);
-    let judged = Judged {
-        timeline: Some(described::timeline(&context, &result)),
-        result,
-        sequence: None,
-    };
-    let outcome = judge::outcome(&judged.result)?;
-    if tells == Tells::Table || !request.reports.has_tables() {
-        request.reports.show(&judged)?;
-        if request.reports.has_tables() {
-            reports::line(&request.file, outcome)?;
-        }
-    } else {
-        request.reports.keep(&judged)?;
-        reports::line(&request.file, outcome)?;
-        if outcome != Exit::Success {
-            note(judged.result.tables(SCREEN).trim());
-        }
-    }
-    request.reports.finish()?;
-    Ok(outcome)
+    request.report(checked, tells)
 }

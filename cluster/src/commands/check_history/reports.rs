@@ -5,6 +5,7 @@ use std::path::Path;
 
 use paxosctl_chaos::report::{Renders, no_command, plain};
 use paxosctl_chaos::run::quoted;
+use serde::Serialize;
 
 use super::Tells;
 use crate::cli::{Report, ReportKind};
@@ -16,25 +17,34 @@ use crate::output::{note, show, width};
 /// The columns of a table in a file.
 const FILE_WIDTH: u16 = 120;
 
+/// A report, and how many comparisons its checker made that could have failed.
+#[derive(Debug, Serialize)]
+pub struct Counted<R> {
+    #[serde(flatten)]
+    pub report: R,
+    pub comparisons: u64,
+}
+
 /// Makes the reports that were asked for, of the file and what came of it.
 ///
 /// # Errors
 /// A file cannot be written.
 pub fn tell(
     asked: &[Report],
-    history: &impl Renders,
+    counted: &Counted<impl Renders + Serialize>,
     (file, outcome): (&Path, Exit),
     tells: Tells,
 ) -> Result<Exit, Failure> {
+    let history = &counted.report;
     for report in asked {
         if let Some(path) = &report.path {
-            write(path, &rendered(report.kind, history, FILE_WIDTH))?;
+            write(path, &rendered(report.kind, counted, FILE_WIDTH))?;
         }
     }
     let on_screen = asked.iter().filter(|report| report.path.is_none());
     let on_screen: Vec<ReportKind> = on_screen.map(|report| report.kind).collect();
     for kind in &on_screen {
-        show(&rendered(*kind, history, width()))?;
+        show(&rendered(*kind, counted, width()))?;
     }
     match tells {
         _ if !on_screen.is_empty() => {}
@@ -64,10 +74,13 @@ pub fn line(file: &Path, outcome: Exit) -> Result<(), Failure> {
     show(&no_command(&format!("{file} \t {verdict}\n")))
 }
 
-fn rendered(kind: ReportKind, history: &impl Renders, width: u16) -> String {
+fn rendered(kind: ReportKind, counted: &Counted<impl Renders + Serialize>, width: u16) -> String {
+    let history = &counted.report;
     match kind {
         ReportKind::Table => history.table(width),
-        ReportKind::Json => history.json(),
+        ReportKind::Json => {
+            serde_json::to_string_pretty(counted).expect("all keys are strings") + "\n"
+        }
         ReportKind::Junit => history.junit(),
         ReportKind::Markdown => history.markdown(),
         ReportKind::Html => history.html(),

@@ -7,8 +7,11 @@ use std::time::Instant;
 use paxosctl_chaos::report::TransactionsReport;
 use paxosctl_judge::txn::{self, Expected, Model, Verdict};
 
-use super::{ReadError, Tells, open, refused, reports};
-use crate::cli::{CheckArgs, Report};
+use super::exported::RunChecks;
+use super::input::{Limits, ReadError};
+use super::reports::Counted;
+use super::{Tells, reports};
+use crate::cli::{CheckArgs, HistoryModel, Report};
 use crate::exit::{Exit, Failure};
 use crate::output::note;
 
@@ -19,7 +22,8 @@ pub struct TransactionsRequest {
     expected: Expected,
     /// The names of what is expected.
     names: Vec<String>,
-    budget_bytes: usize,
+    limits: Limits,
+    run_checks: Option<RunChecks>,
     reports: Vec<Report>,
 }
 
@@ -30,12 +34,17 @@ impl TransactionsRequest {
         file: &Path,
     ) -> Result<TransactionsRequest, Failure> {
         typed.refuse_meanings().map_err(Failure::Usage)?;
+        let named = match model {
+            Model::ListAppend => HistoryModel::ListAppend,
+            Model::RwRegister => HistoryModel::RwRegister,
+        };
         Ok(TransactionsRequest {
             file: file.to_owned(),
             model,
             expected: typed.transactions.expected(),
             names: typed.transactions.expected_names(),
-            budget_bytes: super::bytes(typed.budget_memory),
+            limits: Limits::of(&typed),
+            run_checks: RunChecks::of(&typed, named, file),
             reports: typed.reports,
         })
     }
@@ -47,17 +56,21 @@ impl TransactionsRequest {
 /// The file is no history.
 pub fn check(request: &TransactionsRequest) -> Result<Exit, Failure> {
     let begun = Instant::now();
-    let history = txn::read(open(&request.file)?, request.model, request.budget_bytes);
-    let history = match history.map_err(|error| refused(&request.file, error)) {
+    let history = request.limits.read((&request.file, begun), |input| {
+        txn::read(input, request.model, request.limits.bytes)
+    });
+    let history = match history {
         Ok(history) => history,
-        Err(ReadError::TooLarge) => {
+        Err(ReadError::OverBudget(why)) => {
             reports::line(&request.file, Exit::Inconclusive)?;
-            note(&super::too_large(request.budget_bytes));
+            note(&why);
             return Ok(Exit::Inconclusive);
         }
         Err(ReadError::Failure(failure)) => return Err(failure),
     };
     let judgement = txn::judge(&history, &request.expected);
+    let comparisons = history.comparisons().max(judgement.anomalies.len() as u64);
+    drop(history);
     let outcome = match judgement.verdict {
         Verdict::Valid => Exit::Success,
         Verdict::Invalid => Exit::Violated,
@@ -78,9 +91,17 @@ pub fn check(request: &TransactionsRequest) -> Result<Exit, Failure> {
     {
         fs::create_dir_all(directory).map_err(|error| Failure::file("make", directory, error))?;
     }
+    if let Some(run_checks) = &request.run_checks
+        && let Some(of_run) = run_checks.overrule(Some(outcome), begun, Tells::Lines)?
+    {
+        return Ok(of_run);
+    }
     reports::tell(
         &request.reports,
-        &report,
+        &Counted {
+            report,
+            comparisons,
+        },
         (&request.file, outcome),
         Tells::Lines,
     )

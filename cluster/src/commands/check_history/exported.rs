@@ -1,0 +1,96 @@
+//! An exported run gets the verdict of its run, also of the models that have a checker of their own.
+//!
+//! Those checkers ask other things than a run does. Their locks never expire, and isolation levels say nothing about a
+//! write that is missing from the final reads. So an export is also judged by the checks of a run, and where the two
+//! verdicts differ, the report of those checks is shown instead.
+
+use std::path::Path;
+use std::time::Instant;
+
+use paxosctl_chaos::system::Claim;
+use paxosctl_chaos::workload::{Model, Workload};
+use paxosctl_judge::txn::Level;
+
+use super::Tells;
+use super::input::may_be_export;
+use super::operations::OperationsRequest;
+use crate::cli::{CheckArgs, HistoryModel};
+use crate::commands::judge;
+use crate::exit::{Exit, Failure};
+
+/// The checks of a run, for a file that may be an export.
+#[derive(Debug)]
+pub struct RunChecks {
+    model: Model,
+    request: OperationsRequest,
+}
+
+impl RunChecks {
+    /// `None` if the file is no export, or if the options ask for something that no run is judged by.
+    pub fn of(typed: &CheckArgs, model: HistoryModel, file: &Path) -> Option<RunChecks> {
+        let isolation = || {
+            let levels = typed.transactions.expected().levels;
+            let level = levels
+                .first()
+                .copied()
+                .or_else(|| Level::named("read-uncommitted"));
+            level.map(Claim::Isolation)
+        };
+        let (model, claim) = match model {
+            HistoryModel::Register | HistoryModel::CasRegister => {
+                (Model::Register, Claim::Linearizable)
+            }
+            HistoryModel::Log => (Model::Log, Claim::Linearizable),
+            HistoryModel::Mutex
+            | HistoryModel::OwnerMutex
+            | HistoryModel::ReentrantMutex
+            | HistoryModel::FencedMutex => (Model::Mutex, Claim::Linearizable),
+            HistoryModel::ListAppend => (Model::ListAppend, isolation()?),
+            HistoryModel::RwRegister => (Model::RwRegister, isolation()?),
+            _ => return None,
+        };
+        if typed.keys_in_values == Some(true) || !may_be_export(file) {
+            return None;
+        }
+        let mut typed = typed.clone();
+        (typed.claims, typed.keys_in_values) = (Some(claim), Some(false));
+        let request = OperationsRequest::new(typed, Workload::Planned(model), file).ok()?;
+        Some(RunChecks { model, request })
+    }
+
+    /// Shows the verdict of the run and returns it, if it replaces `outcome`: the verdict of the model's own checker,
+    /// or `None` if that checker refused the file.
+    ///
+    /// # Errors
+    /// A report cannot be written.
+    pub fn overrule(
+        &self,
+        outcome: Option<Exit>,
+        begun: Instant,
+        tells: Tells,
+    ) -> Result<Option<Exit>, Failure> {
+        let is_settled = match self.model {
+            // The search is the same. But a run's registers have `cas`, which `--model register` refuses.
+            Model::Register => outcome.is_some(),
+            Model::Mutex => false,
+            _ => outcome == Some(Exit::Violated),
+        };
+        if is_settled {
+            return Ok(None);
+        }
+        let checked = self.request.judge(begun).ok();
+        let Some(checked) = checked.filter(|checked| checked.is_export) else {
+            return Ok(None);
+        };
+        let of_run = judge::outcome(&checked.result)?;
+        // Transactions of nodes for Maelstrom have no final reads, and their run does not ask for any.
+        let asks_too_much = self.model.has_transactions()
+            && !checked.has_final_reads
+            && of_run == Exit::Inconclusive;
+        let is_weaker = self.model.has_transactions() && Some(of_run) < outcome;
+        if Some(of_run) == outcome || asks_too_much || is_weaker {
+            return Ok(None);
+        }
+        self.request.report(checked, tells).map(Some)
+    }
+}

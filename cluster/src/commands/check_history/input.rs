@@ -1,0 +1,131 @@
+//! Reading a history file within the budgets of time and memory.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use paxosctl_judge::linear::ImportError;
+
+use crate::cli::CheckArgs;
+use crate::exit::Failure;
+
+/// So many bytes are read whatever the deadline, so that a budget of 0 s still judges a short history.
+const ALWAYS_READ: usize = 4 << 20;
+
+/// The `:run` field of an exported run is within so many bytes of the end of the file.
+const TAIL: u64 = 256;
+
+/// `--budget-seconds` and `--budget-memory`, which hold for each file by itself.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    pub time: Duration,
+    pub bytes: usize,
+}
+
+pub enum ReadError {
+    /// Why the history was not read to its end. The verdict is unknown.
+    OverBudget(String),
+    Failure(Failure),
+}
+
+impl Limits {
+    pub fn of(typed: &CheckArgs) -> Limits {
+        let mib = usize::try_from(typed.budget_memory).unwrap_or(usize::MAX);
+        Limits {
+            time: Duration::from_secs(typed.budget_seconds),
+            bytes: mib.saturating_mul(1 << 20),
+        }
+    }
+
+    pub fn deadline(self, begun: Instant) -> Instant {
+        // A longer time would overflow an `Instant`.
+        begun + self.time.min(Duration::from_secs(u32::MAX.into()))
+    }
+
+    /// Has `import` read the file. Reading ends when the time since `begun` is up.
+    pub fn read<T>(
+        self,
+        (path, begun): (&Path, Instant),
+        import: impl FnOnce(&mut dyn BufRead) -> Result<T, ImportError>,
+    ) -> Result<T, ReadError> {
+        let file = File::open(path).map_err(|error| {
+            let text = format!("cannot read {}: {error}", path.display());
+            ReadError::Failure(Failure::Usage(text))
+        })?;
+        let timed = Timed {
+            file,
+            deadline: self.deadline(begun),
+            bytes: 0,
+            is_expired: false,
+        };
+        let mut input = BufReader::with_capacity(1 << 16, timed);
+        let imported = import(&mut input);
+        if input.get_ref().is_expired {
+            return Err(ReadError::OverBudget(format!(
+                "Reading the history alone takes more than the {} s of --budget-seconds: give it more, or judge a \
+                 shorter history.",
+                self.time.as_secs()
+            )));
+        }
+        imported.map_err(|error| self.refused(path, error))
+    }
+
+    fn refused(self, path: &Path, error: ImportError) -> ReadError {
+        match error {
+            ImportError::TooLarge { .. } => ReadError::OverBudget(format!(
+                "The history alone needs more than the {} MiB of --budget-memory: give it more, or \
+                 judge a shorter history.",
+                self.bytes >> 20
+            )),
+            ImportError::Malformed { line, reason, help } => {
+                let place = if line == 0 {
+                    path.display().to_string()
+                } else {
+                    format!("{}:{line}", path.display())
+                };
+                let help = if help.is_empty() {
+                    help
+                } else {
+                    format!("\n  = help: {help}")
+                };
+                let text = format!("error: {reason}\n --> {place}{help}");
+                ReadError::Failure(Failure::Usage(text))
+            }
+        }
+    }
+}
+
+/// A file that fails to be read after a deadline.
+struct Timed {
+    file: File,
+    deadline: Instant,
+    bytes: usize,
+    is_expired: bool,
+}
+
+impl Read for Timed {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.bytes > ALWAYS_READ && Instant::now() > self.deadline {
+            self.is_expired = true;
+            return Err(io::ErrorKind::TimedOut.into());
+        }
+        let length = self.file.read(buffer)?;
+        self.bytes += length;
+        Ok(length)
+    }
+}
+
+/// Whether a regular file ends as an exported run does. It only saves importing other files twice.
+pub fn may_be_export(path: &Path) -> bool {
+    let tail = || {
+        let length = path.metadata().ok().filter(|file| file.is_file())?.len();
+        let mut tail = vec![0; length.min(TAIL) as usize];
+        let file = File::open(path).ok()?;
+        file.read_exact_at(&mut tail, length.saturating_sub(TAIL))
+            .ok()?;
+        Some(String::from_utf8_lossy(&tail).contains("final_reads_ns"))
+    };
+    tail().unwrap_or(false)
+}

@@ -1,0 +1,124 @@
+//! `check --model` on exported runs, its counts of comparisons, and its time budget.
+
+use std::fmt::Write;
+
+use serde_json::Value as Json;
+
+use crate::support::Place;
+
+/// A history of operations that follow each other. Each line is `PROCESS FUNCTION ASKED -> ANSWERED`, and `final` begins
+/// the final reads. With `is_export` it ends as the export of a run on one server does.
+fn history(script: &str, is_export: bool) -> String {
+    let (mut text, mut time, mut final_reads) = (String::new(), 0, None);
+    for line in script.lines() {
+        if line == "final" {
+            final_reads = Some(time + 1000);
+            continue;
+        }
+        let (call, answered) = line.split_once(" -> ").expect("an answer");
+        let [process, function, asked] = call.splitn(3, ' ').collect::<Vec<_>>()[..] else {
+            panic!("no call: {call}");
+        };
+        let mark = final_reads.map_or("", |_| " :final? true");
+        for (kind, value) in [("invoke", asked), ("ok", answered)] {
+            time += 1000;
+            let fields = format!(":process {process} :type :{kind} :f :{function} :value {value}");
+            writeln!(text, "{{:time {time} {fields}{mark}}}").expect("memory");
+        }
+    }
+    if is_export {
+        let final_reads = final_reads.map_or("nil".to_owned(), |time| time.to_string());
+        let run = r#""complete" true, "servers" 1, "running" 1, "final_reads_ns""#;
+        text.truncate(text.len() - 2);
+        writeln!(text, " :run {{{run} {final_reads}}}}}").expect("memory");
+    }
+    text
+}
+
+fn check(place: &Place, options: &str, text: &str) -> crate::support::Output {
+    place.file("h.edn", text);
+    let arguments = ["check"].into_iter().chain(options.split(' '));
+    place.run(&arguments.chain(["h.edn"]).collect::<Vec<_>>())
+}
+
+#[apply(fast!)]
+fn an_export_is_judged_by_the_checks_of_a_run() {
+    let place = Place::new();
+    let transfer = r#"{"from" 0, "to" 1, "amount" 5}"#;
+    let lost_transfer = format!(
+        "0 transfer {transfer} -> {transfer}\n0 read nil -> {{\"0\" -5, \"1\" 5}}\n\
+         0 transfer {transfer} -> {transfer}\nfinal\n1 read nil -> {{\"0\" -5, \"1\" 5}}"
+    );
+    let lost_write = "0 txn [[\"w\" 1 1]] -> [[\"w\" 1 1]]\n0 txn [[\"w\" 2 1]] -> [[\"w\" 2 1]]\nfinal\n\
+                      1 txn [[\"r\" 1 nil] [\"r\" 2 nil]] -> [[\"r\" 1 1] [\"r\" 2 nil]]";
+    let lost_append = "0 txn [[\"append\" 1 1]] -> [[\"append\" 1 1]]\nfinal\n\
+                       1 txn [[\"r\" 1 nil]] -> [[\"r\" 1 []]]";
+    for (options, script) in [
+        ("-m bank -n", &*lost_transfer),
+        ("-m long-fork", lost_write),
+        ("-m rw-register -c serializable", lost_write),
+        ("-m list-append -c serializable", lost_append),
+    ] {
+        let output = check(&place, options, &history(script, true));
+        output.expect_code(1);
+        assert_eq!(output.stdout, "h.edn \t false\n", "{options}");
+        assert!(output.stderr.contains("lost"), "{}", output.stderr);
+    }
+    // Isolation levels alone allow the final read to come first.
+    let foreign = history(lost_append, false);
+    check(&place, "-m list-append -c serializable", &foreign).expect_code(0);
+
+    let cas = "0 write 1 -> 1\n0 cas [1 2] -> [1 2]\n1 read nil -> 2";
+    check(&place, "-m register", &history(cas, true)).expect_code(0);
+    check(&place, "-m register", &history(cas, false)).expect_code(2);
+
+    // The first holder is never heard of again, so its lock may have expired.
+    let expired = "0 acquire nil -> 1\n1 acquire nil -> 2\n1 release nil -> nil";
+    check(&place, "-m mutex", &history(expired, false)).expect_code(1);
+    check(&place, "-m mutex", &history(expired, true)).expect_code(4);
+}
+
+#[apply(fast!)]
+fn comparisons_are_reported_and_none_is_unknown() {
+    let place = Place::new();
+    let registers = "0 write 1 -> 1\n0 read nil -> 1\n0 read nil -> 1";
+    let lists = "0 txn [[:append 1 1]] -> [[:append 1 1]]\n1 txn [[:r 1 nil]] -> [[:r 1 [1]]]";
+    for (options, script, wanted) in [
+        ("-m register", registers, 2),
+        ("-m register --claims read-your-writes", registers, 2),
+        ("-m register --claims monotonic-reads", registers, 1),
+        ("-m list-append", lists, 1),
+    ] {
+        let output = check(
+            &place,
+            &format!("{options} --verbose"),
+            &history(script, false),
+        );
+        let json: Json = serde_json::from_str(&output.expect_code(0).stdout).expect("JSON");
+        let claimed = json["checks"].as_array().and_then(|checks| checks.last());
+        assert_eq!(claimed.unwrap_or(&json)["comparisons"], wanted, "{options}");
+    }
+    let no_write = history("0 read nil -> nil\n0 read nil -> nil", false);
+    for claim in ["linearizable", "sequential", "session", "durable"] {
+        check(&place, &format!("-m register --claims {claim}"), &no_write).expect_code(4);
+    }
+}
+
+#[apply(fast!)]
+fn the_time_budget_ends_reading_under_every_checker() {
+    let place = Place::new();
+    let padding = format!(";{}\n", "x".repeat(5 << 20));
+    let registers = history("0 write 1 -> 1\n0 read nil -> 1", false);
+    let lists = history("0 txn [[:append 1 1]] -> [[:append 1 1]]", false);
+    for (options, text) in [
+        ("-m register", &registers),
+        ("-m register --claims session", &registers),
+        ("-m list-append", &lists),
+    ] {
+        let options = format!("{options} --budget-seconds 0");
+        let output = check(&place, &options, &format!("{text}{padding}"));
+        let said = format!("{}{}", output.expect_code(4).stdout, output.stderr);
+        assert!(said.contains("0 s of --budget-seconds"), "{said}");
+        assert!(output.stdout.ends_with("unknown\n"), "{said}");
+    }
+}
