@@ -275,7 +275,9 @@ proptest! {
             let result = run(MODELS[place], claim, seed, operations, Flaw::None).judge();
             prop_assert_eq!(violated(&result), Vec::<&str>::new(), "{:?}", result.reasons);
             let lost = outcome(&result, "lost");
-            prop_assert!(lost != Some(report::Outcome::Inconclusive), "{:?}", result.reasons);
+            // A very short run may have no acknowledged write, and then cannot test the claim.
+            let is_untested = result.reasons.iter().any(|reason| reason.ends_with("tested: nothing was acknowledged"));
+            prop_assert!(is_untested || lost != Some(report::Outcome::Inconclusive), "{:?}", result.reasons);
         }
     }
 }
