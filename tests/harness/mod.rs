@@ -135,7 +135,7 @@ fn trial(test: Test, slots: Arc<Slots>) -> Trial {
     let Test { name, kind, body } = test;
     if kind != Kind::Fast && !is_full_tier() {
         // The ignored flag would print no reason.
-        return Trial::ignorable_test(name, || Ok(Completion::ignored_with("full tier")));
+        return Trial::ignorable_test(name, || Ok(Completion::ignored_with("needs the full tier")));
     }
     let trial = Trial::ignorable_test(name.clone(), move || {
         let _slot = slots.acquire();
