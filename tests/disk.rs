@@ -13,7 +13,9 @@ use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
 use nix::errno::Errno;
-use nix::fcntl::{AT_FDCWD, AtFlags, FallocateFlags, RenameFlags, fallocate, renameat2};
+use nix::fcntl::{
+    AT_FDCWD, AtFlags, FallocateFlags, Flock, FlockArg, RenameFlags, fallocate, renameat2,
+};
 use nix::libc;
 use nix::unistd::{Whence, linkat, lseek64};
 use paxosctl_chaos::verb::{Keep, Place};
@@ -113,10 +115,11 @@ fn files_role() {
 
     // Locks are those of the machine.
     let (one, other) = (new("locked"), File::open("locked").expect("open"));
-    one.lock().expect("a lock");
-    assert!(other.try_lock().is_err());
+    let lock = |file| Flock::lock(file, FlockArg::LockExclusiveNonblock);
+    let one = lock(one).expect("a lock");
+    let (other, _) = lock(other).expect_err("it is held");
     drop(one);
-    other.try_lock().expect("free again");
+    lock(other).expect("free again");
 
     // Around the cache, at the end, and from file to file.
     let mut options = File::options();
