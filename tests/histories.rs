@@ -478,7 +478,12 @@ fn histories_for_the_checkers_of_jepsen_are_judged_as_by_those() {
         ),
         (
             "long-fork",
-            &["txn [[:w 1 1]]", "read → [[:r 1 1] [:r 2 nil]]"],
+            &[
+                "txn [[:w 1 1]]",
+                "read → [[:r 1 1] [:r 2 nil]]",
+                "txn [[:w 2 1]]",
+                "read → [[:r 1 1] [:r 2 1]]",
+            ],
             &[
                 "read → [[:r 1 1] [:r 2 nil]]",
                 "read → [[:r 2 1] [:r 1 nil]]",
@@ -529,10 +534,14 @@ fn options_of_the_checkers_of_jepsen_are_known() {
     let place = Place::new();
     let late = ["add 1", "read → []", "read → [1]"];
     place.file("late.edn", &history(&late));
-    place.file("debt.edn", &history(&["read → {1 12 2 -2}"]));
+    let transfer = "transfer {:from 2 :to 1 :amount 2}";
+    let debt = ["read → {1 10 2 0}", transfer, "read → {1 12 2 -2}"];
+    place.file("debt.edn", &history(&debt));
     // As elle-cli has them, without any process.
     let fork = "[{:type :invoke, :f :read, :value [[:r 1 nil] [:r 2 nil]]}
-                 {:type :ok, :f :read, :value [[:r 1 1] [:r 2 nil]]}]";
+                 {:type :ok, :f :read, :value [[:r 1 1] [:r 2 nil]]}
+                 {:type :invoke, :f :read, :value [[:r 1 nil] [:r 2 nil]]}
+                 {:type :ok, :f :read, :value [[:r 1 1] [:r 2 1]]}]";
     place.file("fork.edn", fork);
     for (arguments, code) in [
         (&["set-full", "late.edn"][..], 0),

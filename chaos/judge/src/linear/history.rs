@@ -227,7 +227,9 @@ impl History {
             match one.call {
                 _ if one.returned.is_none() || !one.call.tells_state() => false,
                 // A lock that only one acquire asked for had no rival.
-                Call::Acquire(..) | Call::Release(_) => changes > 1,
+                Call::Acquire(..) => changes > 1,
+                // A release is compared with the acquire before it, but that tests no token.
+                Call::Release(_) if self.model == ModelKind::Mutex(Lock::Fenced) => changes > 1,
                 _ => changes > 0,
             }
         };

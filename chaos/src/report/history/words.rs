@@ -182,7 +182,7 @@ fn nothing_said(judgement: &Judgement) -> String {
     let why = match judgement.operations + judgement.left_out_operations {
         0 => "The history holds no operation of a client",
         _ if judgement.model.ends_with("mutex") => {
-            "No lock was surely acquired or released that two acquires asked for"
+            "No lock was surely acquired or released in a way that could have been wrong"
         }
         _ => "Nothing was read that anybody tried to write: no answer tells what was there",
     };

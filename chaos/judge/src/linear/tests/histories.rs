@@ -509,6 +509,16 @@ fn a_history_without_answers_that_tell_the_state_judges_nothing() {
             "0 :invoke :acquire nil, 0 :ok :acquire nil, 1 :invoke :acquire nil, 1 :fail :acquire nil",
             true,
         ),
+        (
+            Mutex(Lock::Plain),
+            "0 :invoke :acquire nil, 0 :ok :acquire nil, 1 :invoke :release nil, 1 :ok :release nil",
+            true,
+        ),
+        (
+            Mutex(Lock::Fenced),
+            "0 :invoke :acquire nil, 0 :ok :acquire 7, 0 :invoke :release nil, 0 :ok :release nil",
+            false,
+        ),
     ] {
         let history = import(lines(operations).as_bytes(), model, MEMORY).expect("a history");
         let judgement = judge_alone(&history, &BUDGET);
