@@ -64,6 +64,7 @@ impl<'a> Steps<'a> {
             .collect();
         let (mut sessions, mut keys) = (ByNumber::default(), ByNumber::default());
         let mut writers: ByNumber<(usize, Datum), usize> = ByNumber::default();
+        let mut first_adders = ByNumber::default();
         let mut all = Vec::new();
         for (place, one) in operations {
             let (read, written) = match (one.function, history.values.list(one.value)) {
@@ -77,6 +78,16 @@ impl<'a> Steps<'a> {
                 .filter(|&of| one.is_ok() || last_of[&Some(of)] == place);
             let key = number(&mut keys, one.key);
             let writes = one.function != Function::Read;
+            if writes && context.model == Model::Set {
+                // A session that repeats its own acknowledged add changes nothing, wherever the repetition is placed.
+                let adder = history.session(place);
+                if adder.is_some() && first_adders.get(&(key, written)) == Some(&adder) {
+                    continue;
+                }
+                if one.is_ok() {
+                    first_adders.entry((key, written)).or_insert(adder);
+                }
+            }
             if writes {
                 *writers.entry((key, written)).or_default() += 1;
             }

@@ -158,6 +158,20 @@ fn what_shows_nothing_is_undecided() {
 }
 
 #[test]
+fn a_session_may_add_an_element_again() {
+    for (text, verdict) in [
+        ("w0=1 w0=1 r0=[1]", Verdict::Holds),
+        ("w0=1 w0=2 w0=1 r0=[1,2] | r0=[1]", Verdict::Holds),
+        ("w0=1 w0=1 r0=[]", Verdict::Violated),
+    ] {
+        for order in [SessionOrder::Session, SessionOrder::Sequential] {
+            let found = judged(Model::Set, order, &script(Model::Set, text));
+            assert_eq!(found[0].verdict(), verdict, "{text}");
+        }
+    }
+}
+
+#[test]
 fn only_constrained_reads_count_as_comparisons() {
     use Model::{Register, Set};
     for (model, text, counts) in [
