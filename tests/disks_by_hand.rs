@@ -182,7 +182,7 @@ fn ordinary_directories_are_left_alone() {
     assert_eq!(counter.lives("s1"), 2);
 }
 
-/// A server that ends by itself a second after a sync failed, beside a client that reads nothing from it.
+/// A server that ends by itself a second after a sync failed, beside a client that generates IDs without it.
 const LATE: &str = r#"
 version: 1
 name: late
@@ -193,15 +193,15 @@ system:
     start: "sh -c 'echo up > up; echo up; while sync up; do sleep 0.01; done; sleep 1; exit 7'"
     ready: {prints: up}
   clients: {run: "sh {here}/client.sh"}
-  workloads: [register]
+  workloads: [unique-ids]
 cluster: {servers: 1}
-traffic: [{at: 0s, for: 2500ms, load: {clients: 1, rate: 20/s, keys: 1, mix: {read: 1}}}]
+traffic: [{at: 0s, for: 2500ms, load: {clients: 1, rate: 20/s}}]
 faults: [{at: 500ms, fail_fsync: s1, restart_after: 200ms}]
 "#;
 const CLIENT: &str = r#"echo '{"type":"ready"}'
 while read -r line; do
-  id=${line#*:}
-  echo "{\"id\":${id%%,*},\"type\":\"ok\"}"
+  id=${line#*:}; id=${id%\}}
+  echo "{\"id\":${id%%,*},\"type\":\"ok\",\"value\":${id%%,*}}"
 done
 "#;
 

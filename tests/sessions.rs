@@ -46,7 +46,13 @@ fn a_history_from_elsewhere_is_judged_by_what_is_claimed() {
         (0, "read-your-writes", 1),
         (0, "at-least-once", 2),
     ] {
-        let operations = [(0, "write", 1), (0, "write", 2), (reader, "read", 1)].into_iter();
+        let operations = [
+            (0, "write", 1),
+            (0, "write", 2),
+            (reader, "read", 1),
+            (0, "read", 2),
+        ]
+        .into_iter();
         let lines = operations.flat_map(|(process, f, value)| {
             ["invoke", "ok"].map(|kind| {
                 format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n")
