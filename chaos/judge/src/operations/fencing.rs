@@ -140,10 +140,14 @@ fn grants(
                     tokens.missing += 1;
                     continue;
                 };
-                let held = open.get(holder).copied();
-                let held = held.filter(|&(last, depth)| depth > 0 && grants[last].token == token);
-                let (tenure, depth) =
-                    held.map_or((place, 0), |(last, depth)| (grants[last].tenure, depth));
+                let (tenure, depth) = match open.get(holder) {
+                    Some(&(last, depth @ 1..)) if grants[last].token == token => {
+                        (grants[last].tenure, depth)
+                    }
+                    // With no other grant in between, a new token may belong to a reentry, too.
+                    Some(&(last, depth)) if last + 1 == grants.len() => (place, depth),
+                    _ => (place, 0),
+                };
                 open.insert(holder, (grants.len(), depth + 1));
                 grants.push(Grant {
                     returned_us: operation.returned_us,
