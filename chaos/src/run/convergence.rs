@@ -55,7 +55,8 @@ impl Convergence {
     pub fn of(plan: &Plan) -> Option<Convergence> {
         let claim = Claim::of(plan);
         let is_real_time = match claim {
-            Claim::Linearizable => true,
+            // The checks of these workloads are the same under every claim, and allow stale reads.
+            Claim::Linearizable => !matches!(plan.workload, Model::Bank | Model::LongFork),
             Claim::Isolation(level) => {
                 Level::named("strong-read-uncommitted").is_some_and(|least| level.includes(least))
             }

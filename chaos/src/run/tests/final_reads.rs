@@ -114,6 +114,12 @@ fn run_with(
         "register" => ("write: {x: 1}", Function::Read, Some(json!("x")), None),
         "set" | "counter" => ("add: 1", Function::Read, None, None),
         "log" => ("append: 1", Function::Read, None, None),
+        "bank" => (
+            "transfer: {from: 0, to: 1, amount: 1}",
+            Function::Read,
+            None,
+            None,
+        ),
         "queue" => ("enqueue: 1", Function::Dequeue, None, None),
         _ => (
             "txn: [[append, x, 1]]",
@@ -182,6 +188,12 @@ fn replicas_that_catch_up_within_settle_are_not_accused() {
         ("set", "durable", json!([]), json!([1])),
         ("log", "sequential", json!([]), json!([1])),
         ("counter", "durable", json!(0), json!(1)),
+        (
+            "bank",
+            "linearizable",
+            json!({"0": 0, "1": 0}),
+            json!({"0": -1, "1": 1}),
+        ),
         (
             "list-append",
             "serializable",
