@@ -34,7 +34,7 @@ const ABORTS: [&str; 9] = [
 ];
 
 /// Lower-case fragments of errors that mean that no server evaluated the operation, whatever it was.
-const UNSERVED: [&str; 17] = [
+const UNSERVED: [&str; 21] = [
     "connect",
     "econn",
     "broken pipe",
@@ -45,6 +45,10 @@ const UNSERVED: [&str; 17] = [
     "not leader",
     "no such operation",
     "not supported",
+    "internal error",
+    "internal server error",
+    "http 5",
+    "due to timeout",
     "clusterdown ",
     "crossslot ",
     "readonly ",

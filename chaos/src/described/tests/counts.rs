@@ -176,6 +176,18 @@ fn refusals_are_answers_and_other_failures_are_errors() {
         (
             Mutex,
             ("!", acquire),
+            "HTTP 500 internal error",
+            Inconclusive,
+        ),
+        (
+            Register,
+            ("!", "read x"),
+            "aborted due to timeout",
+            Inconclusive,
+        ),
+        (
+            Mutex,
+            ("!", acquire),
             "no connection within 1s",
             Inconclusive,
         ),
