@@ -189,7 +189,7 @@ fn the_cluster_of_the_first_failing_run_is_kept() {
     assert!(output.stderr.contains(told), "{}", output.stderr);
     // The disks of a server that runs are not judged; those of the run after it are.
     assert_eq!(
-        output.stdout.matches(" disks ").count(),
+        output.stdout.matches("\n disks ").count(),
         1,
         "{}",
         output.stdout
