@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::io::stdin;
 
-use paxosctl_chaos::system::{BuiltIn, PROTOCOLS, ProtocolSpec, builtins};
-use paxosctl_chaos::workload::Model;
+use paxosctl_engine::system::{BuiltIn, PROTOCOLS, ProtocolSpec, builtins};
+use paxosctl_engine::workload::Model;
 use serde_json::{Value, json};
 
 use crate::external_systems::OPTIONAL;

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use paxosctl_chaos::fault::UnsyncedPolicy;
+use paxosctl_engine::fault::UnsyncedPolicy;
 
 use crate::harness::{Need, require};
 use crate::support::disk_host::DiskHost;

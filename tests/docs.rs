@@ -353,7 +353,7 @@ fn table_of_fault_kinds_is_up_to_date() {
     let page = fs::read_to_string(&path).expect("a page");
     let (before, rest) = page.split_once(BEGINS).expect("a table of verbs");
     let (stored, after) = rest.split_once("<!-- /verbs -->").expect("its end");
-    let derived = paxosctl_chaos::fault::manual_table();
+    let derived = paxosctl_engine::fault::manual_table();
     if std::env::var_os("REWRITE").is_some() {
         let page = format!("{before}{BEGINS}{derived}<!-- /verbs -->{after}");
         return fs::write(&path, page).expect("written");

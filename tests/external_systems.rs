@@ -9,8 +9,8 @@ use std::fs;
 use std::path::Path;
 
 use paxosctl::plans::{BUILT_IN, BuiltIn};
-use paxosctl_chaos::plan;
-use paxosctl_chaos::system::Description;
+use paxosctl_engine::plan;
+use paxosctl_engine::system::Description;
 
 use crate::harness::{Kind, Need, Test, Tests, require, skip, unavailable};
 use crate::plans::plans_in;

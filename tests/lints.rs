@@ -66,7 +66,9 @@ const CRATES: [(&str, &[&str]); 7] = [
     ("cluster/hosts", &["text", "tables"]),
     (
         "cluster",
-        &["text", "tables", "node", "judge", "chaos", "hosts"],
+        &[
+            "text", "tables", "node", "judge", "engine", "chaos", "hosts",
+        ],
     ),
 ];
 
@@ -230,7 +232,7 @@ fn every_end_to_end_test_is_registered() {
 }
 
 /// The modules of `chaos` in layer order: each may use only earlier modules.
-const MODULES: [&str; 22] = [
+const MODULES: [&str; 23] = [
     "rss",
     "wilson",
     "units",
@@ -242,6 +244,7 @@ const MODULES: [&str; 22] = [
     "plan",
     "under_test",
     "history",
+    "result",
     "report",
     "schedule",
     "run",
@@ -303,6 +306,7 @@ fn module_dependencies(krate: &str) -> BTreeMap<String, BTreeSet<String>> {
             .replace("hosts/src/sandbox/", "hosts/src/")
             .replace("hosts/src/net/", "hosts/src/");
         let text = text
+            .replace("crate::program::", "crate::")
             .replace("crate::sandbox::", "crate::")
             .replace("crate::net::", "crate::");
         let path = path

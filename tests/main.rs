@@ -57,7 +57,6 @@ mod plans;
 mod planted_store;
 mod processes;
 mod published_ports;
-mod released_paths;
 mod report_html;
 mod reports;
 mod robustness;

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::{fs, thread};
 
-use paxosctl_chaos::fault::{FaultKind, HealPolicy, KINDS, SelectorKind, SystemClass};
+use paxosctl_engine::fault::{FaultKind, HealPolicy, KINDS, SelectorKind, SystemClass};
 use rand::SeedableRng;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::plan;
+use paxosctl_engine::plan;
 
 use crate::harness::{Kind, Need, Test, Tests, require};
 use crate::support::Workdir;

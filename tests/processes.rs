@@ -5,8 +5,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use paxosctl_chaos::plan::{Arrivals, Load, Mix};
-use paxosctl_chaos::under_test::{Action, Backend, NodeChange, Observation, Op};
+use paxosctl_engine::plan::{Arrivals, Load, Mix};
+use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation, Op};
 use paxosctl_node::event::Event;
 use paxosctl_tables::link::{LinkFault, Rule, Side};
 

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use nix::libc::{self, clockid_t, timespec};
 use nix::unistd::Pid;
-use paxosctl_chaos::fault::UnsyncedPolicy;
+use paxosctl_engine::fault::UnsyncedPolicy;
 use paxosctl_hosts::{ClockSetting, Disk, Host, HostSpec};
 
 use crate::harness::{Need, require};

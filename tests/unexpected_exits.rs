@@ -4,7 +4,7 @@ use std::fs;
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use paxosctl_chaos::under_test::{Backend, LogSource, NodeChange, Observation, Op};
+use paxosctl_engine::under_test::{Backend, LogSource, NodeChange, Observation, Op};
 
 use crate::harness::{Need, require};
 use crate::support::stub_cluster::{

@@ -10,7 +10,8 @@ use crate::external;
 use crate::history::export::Format;
 use crate::history::{HistoryError, RunRecord};
 use crate::plan::Plan;
-use crate::report::{CheckResult, CountedCheck, CountedResult, RunResult, Timeline};
+use crate::report::Timeline;
+use crate::result::{CheckResult, RunResult};
 use crate::run::StateTracker;
 use crate::system::{Layout, System};
 
@@ -31,12 +32,7 @@ pub trait ParsedHistory: Deref<Target = RunRecord> + Send {
     fn export(&self, format: Format, out: &mut dyn Write) -> io::Result<()>;
 
     /// Checks the servers' on-disk logs against the history. `None` if the system's logs cannot be read.
-    fn disks(&self, logs: &dyn Fn() -> Vec<(ServerId, DiskLog)>) -> Option<CheckResult> {
-        self.counted_disks(logs).map(CountedCheck::into_check)
-    }
-
-    /// As [`ParsedHistory::disks`], with the number of comparisons.
-    fn counted_disks(&self, _logs: &dyn Fn() -> Vec<(ServerId, DiskLog)>) -> Option<CountedCheck> {
+    fn disks(&self, _logs: &dyn Fn() -> Vec<(ServerId, DiskLog)>) -> Option<CheckResult> {
         None
     }
 }
@@ -45,11 +41,6 @@ pub trait ParsedHistory: Deref<Target = RunRecord> + Send {
 pub trait RunChecker {
     /// Runs all checks, and fills the rows of the report.
     fn judge(&self) -> RunResult;
-
-    /// As [`RunChecker::judge`], with the number of comparisons of each check.
-    fn judge_counted(&self) -> CountedResult {
-        self.judge().into()
-    }
 
     /// Builds the timeline of the run. `result` is the result of its checks.
     fn timeline(&self, result: &RunResult) -> Timeline;
@@ -81,18 +72,14 @@ impl ParsedHistory for chat::history::ChatHistory {
         chat::history::export::write(self, format, &mut out)
     }
 
-    fn counted_disks(&self, logs: &dyn Fn() -> Vec<(ServerId, DiskLog)>) -> Option<CountedCheck> {
-        Some(chat::check::check_disks_counted(self, &logs()))
+    fn disks(&self, logs: &dyn Fn() -> Vec<(ServerId, DiskLog)>) -> Option<CheckResult> {
+        Some(chat::check::disks(self, &logs()))
     }
 }
 
 impl RunChecker for chat::check::ChatContext<'_> {
     fn judge(&self) -> RunResult {
         chat::check::check_timed(self, &mut |_, _| {})
-    }
-
-    fn judge_counted(&self) -> CountedResult {
-        chat::check::check_counted(self, &mut |_, _| {})
     }
 
     fn timeline(&self, result: &RunResult) -> Timeline {
@@ -137,10 +124,6 @@ impl ParsedHistory for ExternalHistory {
 impl RunChecker for external::check::Context<'_> {
     fn judge(&self) -> RunResult {
         external::check::judge_context(self)
-    }
-
-    fn judge_counted(&self) -> CountedResult {
-        external::check::judge_counted(self)
     }
 
     fn timeline(&self, result: &RunResult) -> Timeline {

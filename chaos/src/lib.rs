@@ -7,7 +7,6 @@ pub mod bench;
 pub mod chat;
 pub mod check;
 pub mod checker;
-mod compat;
 pub mod explore;
 pub mod external;
 pub mod fault;
@@ -16,6 +15,7 @@ pub mod name;
 pub mod passwords;
 pub mod plan;
 pub mod report;
+pub mod result;
 mod rss;
 pub mod run;
 pub mod schedule;
@@ -27,6 +27,3 @@ pub mod wilson;
 pub mod workload;
 
 pub use paxosctl_tables::fnv;
-
-#[doc(hidden)]
-pub use crate::compat::root::*;

@@ -20,9 +20,6 @@ use unicode_normalization::char::is_combining_mark;
 use unicode_normalization::{UnicodeNormalization, is_nfc};
 use unicode_width::UnicodeWidthStr;
 
-#[doc(hidden)]
-pub use crate::compat::name::*;
-
 /// Number of characters of a rejected name that an error message shows.
 const MAX_DISPLAYED_CHARS: usize = 40;
 

@@ -8,13 +8,13 @@
 
 use std::time::Duration;
 
-use paxosctl_chaos::chat::sim::{self, PlantedBug, SimBackend, SimOptions, SimStep};
-use paxosctl_chaos::fault::FaultEffect;
-use paxosctl_chaos::history::HistoryWriter;
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::{Outcome, RunResult};
-use paxosctl_chaos::schedule;
-use paxosctl_chaos::under_test::{Action, Backend, Observation};
+use paxosctl_engine::chat::sim::{self, PlantedBug, SimBackend, SimOptions, SimStep};
+use paxosctl_engine::fault::FaultEffect;
+use paxosctl_engine::history::HistoryWriter;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::result::{Outcome, RunResult};
+use paxosctl_engine::schedule;
+use paxosctl_engine::under_test::{Action, Backend, Observation};
 use paxosctl_node::event::Event;
 use paxosctl_tables::ServerId;
 use rand::seq::IndexedRandom;
@@ -68,7 +68,7 @@ fn audited(plan: &str, seed: u64, plant: Option<PlantedBug>) -> AuditedRun {
 
 fn clocks(plan: &Plan) -> usize {
     let faults = plan.faults.iter();
-    let host_faults = faults.filter(|fault| matches!(fault.verb.effect(), FaultEffect::Machine(_)));
+    let host_faults = faults.filter(|fault| matches!(fault.spec.effect(), FaultEffect::Machine(_)));
     host_faults.map(|fault| fault.times as usize).sum()
 }
 

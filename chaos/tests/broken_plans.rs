@@ -1,12 +1,12 @@
 //! Snapshot tests: every plan in `plans/broken/` is rejected with exactly the error text stored next to it.
 //!
-//! `REWRITE=1 cargo test -p paxosctl-chaos --test broken_plans` regenerates the texts; review the diff before you
+//! `REWRITE=1 cargo test -p paxosctl-engine --test broken_plans` regenerates the texts; review the diff before you
 //! commit it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::plan;
+use paxosctl_engine::plan;
 
 fn plans_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../plans")

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use paxosctl_chaos::fault::{FaultEffect, NodeSelector, SystemClass};
-use paxosctl_chaos::plan::{self, Plan, TrafficAction, Trigger};
-use paxosctl_chaos::schedule::{dry_run, expand_random};
-use paxosctl_chaos::system::{self, Claim, Command, Description, System};
-use paxosctl_chaos::workload::{Model, OpKind, Operation};
+use paxosctl_engine::fault::{FaultEffect, NodeSelector, SystemClass};
+use paxosctl_engine::plan::{self, Plan, TrafficAction, Trigger};
+use paxosctl_engine::schedule::{dry_run, expand_random};
+use paxosctl_engine::system::{self, Claim, Command, Description, System};
+use paxosctl_engine::workload::{Model, OpKind, Operation};
 use serde_json::{Value as Json, json};
 
 mod support {
@@ -254,8 +254,8 @@ expect: {violated: [linearizable, nodes_alive], acked: 50%}
     ));
     let faults: Vec<String> = (plan.faults.iter())
         .map(|fault| match &fault.when {
-            Some(when) => format!("{when}: {}", fault.verb),
-            None => fault.verb.to_string(),
+            Some(when) => format!("{when}: {}", fault.spec),
+            None => fault.spec.to_string(),
         })
         .collect();
     assert_eq!(
@@ -271,7 +271,7 @@ expect: {violated: [linearizable, nodes_alive], acked: 50%}
         ]
     );
     assert_eq!(plan.faults[0].when, Some(Trigger::Acked(100)));
-    let ahead = &plan.faults[3].verb;
+    let ahead = &plan.faults[3].spec;
     assert_eq!(ahead.effect(), FaultEffect::Step("promote".into()));
     assert_eq!(ahead.nodes(), Some(&NodeSelector::Ahead));
     assert!(plan.needs_disks() && plan.rolls_back());

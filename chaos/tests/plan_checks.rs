@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use paxosctl_chaos::fault::{FaultEffect, NodeSelector};
-use paxosctl_chaos::plan::{self, Plan, TrafficAction};
+use paxosctl_engine::fault::{FaultEffect, NodeSelector};
+use paxosctl_engine::plan::{self, Plan, TrafficAction};
 
 fn parse(text: &str) -> Result<Plan, Vec<String>> {
     plan::parse(Path::new("dir/x.yaml"), text).map_err(|errors| {
@@ -486,8 +486,8 @@ expect:
         if *seen_by == ["ann", "cy"])
     );
     let kill = &plan.faults[0];
-    assert_eq!(kill.verb.effect(), FaultEffect::Kill);
-    assert_eq!(kill.verb.nodes(), Some(&NodeSelector::Leader));
+    assert_eq!(kill.spec.effect(), FaultEffect::Kill);
+    assert_eq!(kill.spec.nodes(), Some(&NodeSelector::Leader));
     assert_eq!(
         (kill.times, kill.last_injection_time()),
         (3, Duration::from_secs(25))
@@ -500,7 +500,7 @@ expect:
     let faults: Vec<String> = plan
         .faults
         .iter()
-        .map(|fault| fault.verb.to_string())
+        .map(|fault| fault.spec.to_string())
         .collect();
     assert_eq!(
         faults,
@@ -580,7 +580,7 @@ fn faults_of_disks_and_clocks() {
             "version: 1\ncluster: {CLUSTER}\ntraffic: {TRAFFIC}\nfaults: [{{at: 1s, {fault}}}]\n"
         );
         let plan = parse(&text).expect("a plan");
-        let spec = plan.faults[0].verb.to_string();
+        let spec = plan.faults[0].spec.to_string();
         let lasts = plan.faults[0].lasts.map(|lasts| format!("{lasts:?}"));
         [spec].into_iter().chain(lasts).collect()
     };

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-use paxosctl_chaos::plan::{self, Plan};
+use paxosctl_engine::plan::{self, Plan};
 
 mod support {
     pub mod plans;

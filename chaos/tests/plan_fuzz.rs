@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use paxosctl_chaos::plan::emit::yaml;
-use paxosctl_chaos::plan::{self, Plan, PlanErrors};
-use paxosctl_chaos::schedule;
+use paxosctl_engine::plan::emit::yaml;
+use paxosctl_engine::plan::{self, Plan, PlanErrors};
+use paxosctl_engine::schedule;
 use proptest::prelude::*;
 
 mod support {

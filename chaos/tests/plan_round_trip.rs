@@ -1,8 +1,8 @@
 //! Round-trip tests: a serialized plan parses to the same plan.
 
-use paxosctl_chaos::plan::emit::{PlanComments, yaml, yaml_with};
-use paxosctl_chaos::plan::{self, Plan};
-use paxosctl_chaos::schedule::{dry_run, expand_random};
+use paxosctl_engine::plan::emit::{PlanComments, yaml, yaml_with};
+use paxosctl_engine::plan::{self, Plan};
+use paxosctl_engine::schedule::{dry_run, expand_random};
 use proptest::prelude::*;
 
 mod support {

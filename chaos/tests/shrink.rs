@@ -2,13 +2,10 @@
 
 use std::cell::Cell;
 
-use paxosctl_chaos::fault::{FaultEffect, Selector};
-use paxosctl_chaos::fnv::fnv1a;
-use paxosctl_chaos::plan::{Fault, Plan, TrafficAction};
-use paxosctl_chaos::shrink::{
-    Budget, FailureRate, Oracle, RetryOracle, ShrinkAttempt, ShrinkResult, StopReason,
-    measure_failure_rate, shrink,
-};
+use paxosctl_engine::fault::{FaultEffect, Selector};
+use paxosctl_engine::fnv::fnv1a;
+use paxosctl_engine::plan::{Fault, Plan, TrafficAction};
+use paxosctl_engine::shrink::{Budget, Oracle, ShrinkAttempt, ShrinkResult, StopReason, shrink};
 use proptest::prelude::*;
 
 mod support {
@@ -54,7 +51,7 @@ fn shrunk_faults(faults: &str, fails: impl Fn(&[Fault]) -> bool) -> Vec<String> 
 }
 
 fn is_kill(fault: &Fault) -> bool {
-    fault.verb.effect() == FaultEffect::Kill
+    fault.spec.effect() == FaultEffect::Kill
 }
 
 const STORM: &str = "
@@ -86,7 +83,7 @@ fn is_cut_after_kill(plan: &Plan, _seed: u64) -> bool {
         return false;
     };
     let cuts = plan.faults.iter().filter(|fault| {
-        matches!(fault.verb.on, Selector::Partition(_)) && fault.verb.to_string().contains("s1")
+        matches!(fault.spec.on, Selector::Partition(_)) && fault.spec.to_string().contains("s1")
     });
     plan.cluster.servers >= 3 && cuts.into_iter().any(|fault| fault.at > first)
 }
@@ -203,7 +200,7 @@ fn nodes_that_the_oracle_reports_hit_are_tried_first() {
         fn fails(&mut self, plan: &Plan, _seed: u64) -> bool {
             let fails = plan.cluster.servers == 3 && plan.faults.len() == 1;
             if fails {
-                self.0.push(plan.faults[0].verb.to_string());
+                self.0.push(plan.faults[0].spec.to_string());
             }
             fails
         }
@@ -227,7 +224,7 @@ fn selectors_become_as_simple_as_the_failure_allows() {
         shrunk_faults(&format!("  - {{at: 0s, {faults}}}\n"), |faults| {
             faults
                 .iter()
-                .any(|fault| fault.verb.to_string().contains(part))
+                .any(|fault| fault.spec.to_string().contains(part))
         })
     };
     for (fault, part, left) in [
@@ -296,7 +293,7 @@ fn selectors_become_as_simple_as_the_failure_allows() {
 fn shape_becomes_explicit_groups() {
     // The seed chooses the groups, so only their sizes identify the shape.
     let groups = |fault: &Fault| -> Vec<usize> {
-        let description = fault.verb.to_string();
+        let description = fault.spec.to_string();
         match description.strip_prefix("partition ") {
             Some(groups) if groups.contains('|') => {
                 let sizes = groups.split('|').map(|group| group.split(',').count());
@@ -308,7 +305,7 @@ fn shape_becomes_explicit_groups() {
     for (shape, sizes) in [("bridge", [2, 2]), ("halves", [3, 2])] {
         let left = shrunk_faults(&format!("  - {{at: 0s, partition: {shape}}}\n"), |faults| {
             faults.iter().any(|fault| {
-                fault.verb.to_string() == format!("partition {shape}") || groups(fault) == sizes
+                fault.spec.to_string() == format!("partition {shape}") || groups(fault) == sizes
             })
         });
         assert!(left[0].contains(" | "), "{left:?}");
@@ -359,7 +356,7 @@ faults: [{at: 5s, pause: load2}]\n",
             && plan
                 .faults
                 .iter()
-                .any(|fault| fault.verb.to_string().contains("load"))
+                .any(|fault| fault.spec.to_string().contains("load"))
     };
     let shrunk = shrink_plan(&plan, &mut oracle);
     let lines: Vec<&str> = shrunk.plan.source.lines().collect();
@@ -385,64 +382,23 @@ fn named_servers_are_renumbered_to_shrink_the_cluster() {
     let mut oracle = |plan: &Plan, _: u64| {
         plan.cluster.servers >= 5
             && plan.faults.len() == 2
-            && plan.faults[0].verb.to_string().split(',').count() == 2
+            && plan.faults[0].spec.to_string().split(',').count() == 2
     };
     let shrunk = shrink_plan(&plan, &mut oracle);
     let description: Vec<String> = shrunk
         .plan
         .faults
         .iter()
-        .map(|fault| fault.verb.to_string())
+        .map(|fault| fault.spec.to_string())
         .collect();
     assert_eq!(description, ["partition s3,s2 | s1", "kill s4"]);
     assert_eq!(shrunk.plan.cluster.servers, 5);
 }
 
-/// Fails on plans with a kill, but only on every third call.
-struct FlakyOracle(u32);
-
-impl Oracle for FlakyOracle {
-    fn fails(&mut self, plan: &Plan, _seed: u64) -> bool {
-        self.0 += 1;
-        plan.faults.iter().any(is_kill) && self.0.is_multiple_of(3)
-    }
-}
-
-#[test]
-fn flaky_failure_is_retried() {
-    let plan = read(STORM);
-    let mut oracle = FlakyOracle(0);
-    let mut repeated = RetryOracle::new(&mut oracle, 3);
-    let limited = Budget {
-        runs: 2000,
-        ..budget()
-    };
-    let shrunk = shrink(&plan, SEED, &limited, &mut repeated, &mut |_| {});
-    assert_eq!(shrunk.ending, StopReason::Minimal);
-    assert_eq!(shrunk.plan.faults.len(), 1);
-    assert_eq!(oracle.0, shrunk.tried);
-
-    let mut oracle = FlakyOracle(0);
-    let again = measure_failure_rate(&shrunk.plan, SEED, 20, &mut oracle, &|| false);
-    assert_eq!(
-        again,
-        FailureRate {
-            failed: 6,
-            runs: 20
-        }
-    );
-    assert_eq!(
-        again.to_string(),
-        "fails in 6 of 20 runs: 30.0% (95% interval 14.5% to 51.9%)"
-    );
-    let never = measure_failure_rate(&shrunk.plan, SEED, 20, &mut oracle, &|| true);
-    assert_eq!(never.to_string(), "was not rerun");
-}
-
 /// A family of failure conditions, monotone and not, selected by `which`.
 fn fails_by_rule(which: u64, plan: &Plan) -> bool {
     let kinds = plan.faults.iter().map(|fault| {
-        let description = fault.verb.to_string();
+        let description = fault.spec.to_string();
         fnv1a(description.split(' ').next().unwrap_or_default().bytes()) % 4
     });
     let kinds: Vec<u64> = kinds.collect();

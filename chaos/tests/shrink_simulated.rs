@@ -1,10 +1,10 @@
 //! Tests of shrinking on simulated servers with a planted bug.
 
-use paxosctl_chaos::chat::sim::{PlantedBug, SimOptions, Tamper, run_and_check};
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::Outcome;
-use paxosctl_chaos::schedule::expand_random;
-use paxosctl_chaos::shrink::{Budget, StopReason, shrink};
+use paxosctl_engine::chat::sim::{PlantedBug, SimOptions, Tamper, run_and_check};
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::result::Outcome;
+use paxosctl_engine::schedule::expand_random;
+use paxosctl_engine::shrink::{Budget, StopReason, shrink};
 
 mod support {
     pub mod read;

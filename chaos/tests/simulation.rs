@@ -3,11 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::chat::sim::{self, SimOptions};
-use paxosctl_chaos::history::HistoryWriter;
-use paxosctl_chaos::plan::{self, Plan};
-use paxosctl_chaos::report::{RunResult, Verdict};
-use paxosctl_chaos::schedule;
+use paxosctl_engine::chat::sim::{self, SimOptions};
+use paxosctl_engine::history::HistoryWriter;
+use paxosctl_engine::plan::{self, Plan};
+use paxosctl_engine::result::{RunResult, Verdict};
+use paxosctl_engine::schedule;
 
 /// Every runnable plan in the repository.
 fn plans() -> Vec<Plan> {

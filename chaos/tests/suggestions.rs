@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use paxosctl_chaos::plan;
+use paxosctl_engine::plan;
 
 const PLAN: &str = "version: 1
 system: etcd

@@ -1,4 +1,4 @@
-//! Command-line arguments, parsed with clap. [`crate::commands::execute`] runs the command.
+//! Command-line arguments, parsed with clap. [`crate::program::commands::execute`] runs the command.
 
 mod added;
 mod bench;
@@ -52,10 +52,7 @@ use clap_complete::Shell;
 use plan::PlanParser;
 use report::ReportParser;
 
-use crate::clients::{ServeArgs, SpeakCommand};
-
-#[doc(hidden)]
-pub use crate::compat::cli::*;
+use crate::program::clients::{ServeArgs, SpeakCommand};
 
 const VERSION: &str = if cfg!(debug_assertions) {
     concat!(env!("CARGO_PKG_VERSION"), " (debug build)")
@@ -200,7 +197,7 @@ pub enum CliCommand {
         subcommand,
         subcommand_value_name = "PROTOCOL",
         subcommand_help_heading = "Protocols",
-        after_long_help = crate::clients::EXAMPLE
+        after_long_help = crate::program::clients::EXAMPLE
     )]
     Speak(SpeakCommand),
     /// Serve a program that handles operations on stdin and stdout, such as a wrapper around an embedded database
@@ -217,7 +214,7 @@ pub struct UpArgs {
     #[arg(value_parser = PlanParser, hide_possible_values = true)]
     pub plan: PathBuf,
     /// Number of servers [default: the plan's, or 3]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(paxosctl_chaos::system::MAX_SERVERS)))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(paxosctl_engine::system::MAX_SERVERS)))]
     pub servers: Option<u16>,
     /// Run in the background: return as soon as the cluster is ready
     #[arg(short = 'd', long)]

@@ -1,12 +1,9 @@
 //! Exit codes of commands, on which scripts and CI systems rely.
 
-use paxosctl_chaos::chat::sim::PlantError;
-use paxosctl_chaos::under_test::BackendError;
+use paxosctl_engine::chat::sim::PlantError;
+use paxosctl_engine::under_test::BackendError;
 use paxosctl_hosts::HostError;
 use serde::{Deserialize, Serialize};
-
-#[doc(hidden)]
-pub use crate::compat::exit::*;
 
 /// Outcome of a command that ran to completion. The maximum of several counts, so a violation outranks everything.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

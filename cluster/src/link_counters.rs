@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
-use paxosctl_chaos::name;
-use paxosctl_chaos::under_test;
+use paxosctl_engine::name;
+use paxosctl_engine::under_test;
 
 use paxosctl_tables::link::LinkHits;
 

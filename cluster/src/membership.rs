@@ -14,11 +14,8 @@ use paxosctl_node::paxos::Quorum;
 use paxosctl_node::wire::{ClusterKey, MembersStatus, ServerStatus};
 use paxosctl_tables::ServerId;
 
-use crate::process::NodeHosts;
-use crate::status_client::{ObserverError, StatusClient};
-
-#[doc(hidden)]
-pub use crate::compat::membership::*;
+use crate::program::process::NodeHosts;
+use crate::program::status_client::{ObserverError, StatusClient};
 
 /// Timeout for each response of a server.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);

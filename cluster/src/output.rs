@@ -3,12 +3,10 @@
 use std::io::{ErrorKind, IsTerminal, Write};
 
 use comfy_table::{ContentArrangement, Table, presets};
-use paxosctl_chaos::report::escape_ci_commands;
 
-use crate::exit::Failure;
+use paxosctl_text::escape_ci_commands;
 
-#[doc(hidden)]
-pub use crate::compat::output::*;
+use crate::program::exit::Failure;
 
 /// Writes data to stdout.
 ///

@@ -5,14 +5,11 @@ mod suggestions;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::plan::{self, Plan, PlanErrors};
-use paxosctl_chaos::system::builtin;
+use paxosctl_engine::plan::{self, Plan, PlanErrors};
+use paxosctl_engine::system::builtin;
 
-use crate::output::note;
+use crate::program::output::note;
 use suggestions::{Suggestion, suggest};
-
-#[doc(hidden)]
-pub use crate::compat::plans::*;
 
 /// A plan from `plans/`, embedded in the binary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -13,11 +13,8 @@ use paxosctl_node::io::ServerAddresses;
 use paxosctl_tables::ServerId;
 use rand::{Rng, RngExt};
 
-use crate::exit::Failure;
-use crate::process::NodeHosts;
-
-#[doc(hidden)]
-pub use crate::compat::ports::*;
+use crate::program::exit::Failure;
+use crate::program::process::NodeHosts;
 
 /// Lower ports are left to well-known services.
 const MIN_PORT: u16 = 10_000;

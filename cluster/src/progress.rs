@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
-use paxosctl_chaos::history::{ActionLine, FaultStep, Phase};
-use paxosctl_chaos::name;
-use paxosctl_chaos::run::Progress;
-use paxosctl_chaos::under_test::{
+use paxosctl_engine::history::{ActionLine, FaultStep, Phase};
+use paxosctl_engine::name;
+use paxosctl_engine::run::Progress;
+use paxosctl_engine::under_test::{
     NodeChange, describe_clock_change, describe_unsynced_with_failed, format_file_list,
 };
 use serde_json::{Value, json};
 
-use crate::cli::ProgressKind;
-use crate::output::{Stream, in_ci, note};
+use crate::program::cli::ProgressKind;
+use crate::program::output::{Stream, in_ci, note};
 
 /// The progress display shared by all runs.
 pub struct ProgressBoard {
@@ -408,7 +408,7 @@ fn millis(at: Duration) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use paxosctl_chaos::under_test::Action;
+    use paxosctl_engine::under_test::Action;
 
     use super::*;
 

@@ -8,11 +8,11 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::Mutex;
 
-use paxosctl_chaos::passwords::Passwords;
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::system::Description;
+use paxosctl_engine::passwords::Passwords;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::system::Description;
 
-use crate::sync_util::lock;
+use crate::program::sync_util::lock;
 
 static PASSWORDS: Mutex<Passwords> = Mutex::new(Passwords::new());
 

@@ -20,8 +20,8 @@ use paxosctl_tables::ServerId;
 use paxosctl_tables::link::MessageKind;
 use serde::de::DeserializeOwned;
 
-use crate::process::NodeHosts;
-use crate::randomness::random_bytes;
+use crate::program::process::NodeHosts;
+use crate::program::randomness::random_bytes;
 
 /// The node name that paxosctl uses in the handshake.
 const NAME: &str = "paxosctl";

@@ -2,7 +2,7 @@
 
 use clap::CommandFactory;
 use paxosctl::cli::Cli;
-use paxosctl_chaos::system::{COMMON_OPTIONS, PROTOCOLS};
+use paxosctl_engine::system::{COMMON_OPTIONS, PROTOCOLS};
 
 const PAGE: &str = include_str!("../../docs/clients.md");
 

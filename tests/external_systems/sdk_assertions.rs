@@ -1,6 +1,6 @@
 //! Assertions that programs write to `ANTITHESIS_SDK_LOCAL_OUTPUT`.
 
-use paxosctl_chaos::system::escape_braces;
+use paxosctl_engine::system::escape_braces;
 use serde_json::{Value, json};
 
 use crate::harness::{Need, require};

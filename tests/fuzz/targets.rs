@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::path::Path;
 use std::sync::Arc;
 
-use paxosctl_chaos::plan::{self, emit};
+use paxosctl_engine::plan::{self, emit};
 use paxosctl_node::ids::ServerId;
 use paxosctl_node::net_faults::{LinkRules, MessageKind, NodeLinks, Side};
 use paxosctl_node::wal::{Disk, Identity, Log, MemoryDisk};

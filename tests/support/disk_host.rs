@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use paxosctl_chaos::fault::UnsyncedPolicy;
+use paxosctl_engine::fault::UnsyncedPolicy;
 use paxosctl_hosts::{Disk, Host, HostError, HostSpec, LostData};
 
 use super::hosts::{Lan, shell, wait_for_program};

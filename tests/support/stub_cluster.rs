@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use paxosctl::backend::chat::{ChatBackend, ClusterSpec, StartError};
 use paxosctl::interrupt::Interrupt;
 use paxosctl::process::Runtime;
-use paxosctl_chaos::under_test::{Action, Backend, NodeChange, Observation};
+use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation};
 
 use super::{TEST_TIMEOUT, Workdir};
 

@@ -4,11 +4,11 @@
 use std::fs::{self, File};
 use std::path::PathBuf;
 
-use paxosctl_chaos::history::{
+use paxosctl_engine::history::{
     ActionLine, FaultStep, HistoryWriter, Line, Phase, RunHeader, VERSION,
 };
-use paxosctl_chaos::plan;
-use paxosctl_chaos::under_test::{Action, LogSource, NodeChange};
+use paxosctl_engine::plan;
+use paxosctl_engine::under_test::{Action, LogSource, NodeChange};
 use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::value::{Command, Value};

@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::store::SyntheticLoad;
 use crate::external::import::{self, Request};
 use crate::history::Line;
-use crate::report::Verdict;
+use crate::result::Verdict;
 use crate::rss;
 use crate::system::Claim;
 use crate::workload::{Call, Model, Outcome, Workload};

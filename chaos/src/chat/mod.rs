@@ -16,6 +16,3 @@ pub mod trace;
 pub use offline_log::{durable, read_disk};
 pub(crate) use run_state::ChatRunState;
 pub use timeline::timeline;
-
-#[doc(hidden)]
-pub use crate::compat::chat::*;

@@ -1,11 +1,13 @@
 //! Builds the table rows of a chat run's result from its history.
 
+use paxosctl_text::sanitize;
+
 use super::check::ChatContext;
 use super::history::{AppliedMessage, Replica};
 use crate::check::ack_latency::latency;
 use crate::fnv::fnv1a;
 use crate::history::ProcessState;
-use crate::report::{ClientRow, ReplicaRow, TrafficSummary, sanitize};
+use crate::result::{ClientRow, ReplicaRow, TrafficSummary};
 
 /// One row per server, in plan order.
 pub(crate) fn replicas(context: &ChatContext) -> Vec<ReplicaRow> {

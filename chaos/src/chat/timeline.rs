@@ -3,14 +3,17 @@
 use std::borrow::Cow;
 use std::collections::HashMap;
 
+use paxosctl_text::{sanitize, truncate};
+
 use super::check::ChatContext;
 use super::history::{ChatHistory, ServerEventKind, ServerRecord, Session};
 use crate::history::Connectivity;
+use crate::report::Timeline;
 use crate::report::timeline::{
     Connection, Lane, LaneKind, LeaderTerm, OpColumns, OpOutcome, StepSeries, TimelineOp, bands,
     clamp_spans, marks,
 };
-use crate::report::{ReplicaRow, RunResult, Timeline, sanitize, truncate};
+use crate::result::{ReplicaRow, RunResult};
 
 /// Collects all timed events of a run. `result` is the check result of the same history.
 pub fn timeline(context: &ChatContext, result: &RunResult) -> Timeline {

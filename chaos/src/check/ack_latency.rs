@@ -1,11 +1,12 @@
 //! Checks acknowledgement latency and other percentiles against the plan's limits (`expect: ack_latency`).
 
 use paxosctl_judge::workloads::Amount;
+use paxosctl_text::time;
 
 use super::{CheckBase, Findings};
 use crate::history::micros;
 use crate::plan::AckLatency;
-use crate::report::{CountedCheck, Latency, time};
+use crate::result::{CheckResult, Latency};
 
 /// Check names for the p50, p95, p99 and max limits.
 const PROPERTIES: [&str; 4] = [
@@ -16,7 +17,7 @@ const PROPERTIES: [&str; 4] = [
 ];
 
 /// `sorted` holds all latencies from sending to acknowledgement, ascending.
-pub(crate) fn check(base: &CheckBase, sorted: &[u64]) -> Vec<CountedCheck> {
+pub(crate) fn check(base: &CheckBase, sorted: &[u64]) -> Vec<CheckResult> {
     let expected = base.plan.expect.ack_latency;
     check_limits(base, PROPERTIES, expected, "acknowledged request", sorted)
 }
@@ -28,7 +29,7 @@ pub(crate) fn check_limits(
     expected: AckLatency,
     unit: &'static str,
     sorted: &[u64],
-) -> Vec<CountedCheck> {
+) -> Vec<CheckResult> {
     if expected == AckLatency::default() {
         return Vec::new();
     }

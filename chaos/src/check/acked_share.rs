@@ -1,16 +1,17 @@
 //! Checks that at least the required share of all requests was acknowledged by the end (`expect: acked`).
 
 use paxosctl_judge::workloads::Amount;
+use paxosctl_text::percent;
 
 use super::{CheckBase, Findings};
-use crate::report::{CountedCheck, percent};
+use crate::result::CheckResult;
 
 /// `first_unacked` describes the first unacknowledged request.
 pub(crate) fn check(
     base: &CheckBase,
     (acked, sent): (u64, u64),
     first_unacked: impl FnOnce() -> Option<String>,
-) -> Option<CountedCheck> {
+) -> Option<CheckResult> {
     let required = base.plan.expect.acked?;
     let mut findings = Findings::new(base, "acked");
     if sent == 0 {

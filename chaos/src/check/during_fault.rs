@@ -1,8 +1,10 @@
 //! Shared logic for checking the requests made while the named faults last.
 
+use paxosctl_text::count;
+
 use super::{CheckBase, Findings};
 use crate::history::Injection;
-use crate::report::{CountedCheck, Violation, count};
+use crate::result::{CheckResult, Violation};
 
 /// Calls `happened` for every request made while one of the `faults` faults was certainly in force, to see whether a
 /// forbidden outcome occurred before the heal began. Requests already in flight when the fault took effect are exempt.
@@ -16,7 +18,7 @@ pub(crate) fn check<T>(
     invoked_us: &[u64],
     happened: impl Fn(usize, u64) -> Option<T>,
     describe: impl Fn(usize, T, &Injection) -> Violation,
-) -> Option<CountedCheck> {
+) -> Option<CheckResult> {
     if faults.is_empty() {
         return None;
     }

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::Amount;
+use paxosctl_text::sanitize;
 
 use crate::history::Injection;
-use crate::report::{Damage, sanitize};
+use crate::result::Damage;
 
 /// What a check's violations have touched so far.
 pub(crate) struct Extent<'c> {

@@ -8,12 +8,14 @@
 
 use std::collections::BTreeMap;
 
+use paxosctl_text::count;
+
 use super::fault_impact::{
     hit_only_idle_links, is_port_fault, killed_only_starting, why_ineffective,
 };
 use super::{CheckBase, FaultImpact, Findings};
 use crate::history::Injection;
-use crate::report::{CountedCheck, count};
+use crate::result::CheckResult;
 
 /// Among this many generated link faults, at least one is expected to hit a message.
 const MIN_LINK_FAULTS_FOR_HIT: u64 = 4;
@@ -36,7 +38,7 @@ fn missed_ports(base: &CheckBase, impact: &dyn FaultImpact, random: &str) -> Opt
     ))
 }
 
-pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CountedCheck {
+pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
     let mut findings = Findings::new(base, "faults-bit");
     let (mut planned, mut on_idle_links) = (0, 0);
     // Per `random` block: the number of generated faults, and the reason for each that had no effect.

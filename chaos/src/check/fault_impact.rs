@@ -1,11 +1,12 @@
 //! Observed impact of each fault injection on the system under test.
 
 use paxosctl_tables::link::{LinkFault, Rule};
+use paxosctl_text::{count, sanitize};
 
 use super::CheckBase;
 use crate::history::{ActionLine, Injection};
 use crate::name::server_of;
-use crate::report::{FaultRow, LinkRow, count, sanitize};
+use crate::result::{FaultRow, LinkRow};
 use crate::under_test::{
     Action, LinkHits, NodeChange, describe_clock_change, describe_unsynced_with_failed,
     format_file_list,

@@ -6,7 +6,7 @@ use paxosctl_judge::workloads::{self, Amount, Verdict};
 
 use super::CheckBase;
 use super::extent::{Extent, faults_between};
-use crate::report::{CheckResult, CountedCheck, Outcome, Violation};
+use crate::result::{CheckResult, Outcome, Violation};
 
 /// The findings of one check while it runs.
 pub(crate) struct Findings<'c> {
@@ -111,9 +111,9 @@ impl<'c> Findings<'c> {
 
     /// Returns the result. `comparisons` is the number of comparisons that could have failed: with none, the check is
     /// skipped rather than passed. `summary` summarizes what was checked.
-    pub fn finish(self, comparisons: u64, summary: String) -> CountedCheck {
+    pub fn finish(self, comparisons: u64, summary: String) -> CheckResult {
         let violations = self.count();
-        let check = CountedCheck::new(to_check_result(self.inner.finish(summary)), comparisons);
+        let check = to_check_result(self.inner.finish(summary)).with_comparisons(comparisons);
         if violations == 0 {
             return check;
         }
@@ -123,8 +123,8 @@ impl<'c> Findings<'c> {
     }
 
     /// Returns the result of a check that had nothing to check.
-    pub fn skipped(self, reason: &str) -> CountedCheck {
-        CountedCheck::new(to_check_result(self.inner.skipped(reason)), 0)
+    pub fn skipped(self, reason: &str) -> CheckResult {
+        to_check_result(self.inner.skipped(reason)).with_comparisons(0)
     }
 }
 
@@ -158,10 +158,8 @@ fn to_check_result(inner: workloads::Findings<Violation>) -> CheckResult {
         }
     };
     CheckResult {
-        property: inner.property.to_owned(),
-        outcome,
-        evidence,
         violations: inner.violations,
         more_violations: inner.more,
+        ..CheckResult::new(inner.property, outcome, evidence)
     }
 }

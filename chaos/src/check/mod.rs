@@ -26,15 +26,11 @@ pub(crate) use fault_impact::{FaultImpact, packets_hit, rows as fault_rows};
 pub(crate) use findings::Findings;
 pub(crate) use unavailability_windows::windows;
 pub(crate) use verdict::{STORAGE, decide_verdict, empty_result};
-pub use verdict::{add, add_changed};
 
 use std::ops::Range;
 
 use crate::history::{Connectivity, Injection, RunRecord};
 use crate::plan::Plan;
-
-#[doc(hidden)]
-pub use crate::compat::check::*;
 
 /// System-independent facts about a run, computed before its checks.
 pub struct CheckBase<'a> {

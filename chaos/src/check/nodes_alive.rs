@@ -1,14 +1,16 @@
 //! Checks that no process exits unexpectedly: only the plan takes nodes down (P4, P7).
 
+use paxosctl_text::{count, sanitize};
+
 use super::{CheckBase, Findings};
 use crate::history::output_index::starts_stack_trace;
-use crate::report::{CountedCheck, Violation, count, sanitize};
+use crate::result::{CheckResult, Violation};
 
 /// Number of a dead process's last output lines that are quoted in the violation.
 const OUTPUT_LINES: usize = 5;
 
 /// `processes` is the total number of processes in the run.
-pub(crate) fn check(base: &CheckBase, processes: usize) -> CountedCheck {
+pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
     let mut findings = Findings::new(base, "nodes-alive");
     for death in &base.record.deaths {
         findings.violate(|| {

@@ -1,9 +1,10 @@
 //! The traffic that passed a port fault because it used other ports. It explains a fault that matched no packet.
 
+use paxosctl_text::{count, sanitize};
+
 use crate::under_test::LinkHits;
 
 use super::packets_hit;
-use crate::report::{count, sanitize};
 
 /// Number of ports that an explanation lists.
 const MAX_LISTED: usize = 6;

@@ -3,10 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use paxosctl_text::{count, time};
+
 use super::{CheckBase, Findings};
 use crate::history::{Injection, micros};
 use crate::name::server_of;
-use crate::report::{CountedCheck, count, time};
+use crate::result::CheckResult;
 use crate::under_test::NodeChange;
 
 /// Time until acknowledgements resumed after a heal.
@@ -72,7 +74,7 @@ impl CheckBase<'_> {
     }
 }
 
-pub(crate) fn check(base: &CheckBase) -> Option<CountedCheck> {
+pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
     let limit_us = micros(base.plan.expect.recovered_within?);
     let mut findings = Findings::new(base, "recovered");
     let (mut slowest_us, mut comparisons) = (0, 0);

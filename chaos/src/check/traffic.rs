@@ -11,11 +11,12 @@
 //! others send. Neither does a run in which nothing was read.
 
 use paxosctl_tables::link::LinkFault;
+use paxosctl_text::count;
 
 use super::{CheckBase, Findings, OpenRequest};
 use crate::fault::FaultEffect;
 use crate::history::Injection;
-use crate::report::{CountedCheck, count};
+use crate::result::CheckResult;
 
 /// A fault injected before this time counts as present from the start.
 const FROM_THE_START_US: u64 = 1_000_000;
@@ -27,7 +28,7 @@ pub(crate) fn check(
     requests: impl Iterator<Item = OpenRequest>,
     cause: &str,
     ineffective: impl Iterator<Item = String>,
-) -> CountedCheck {
+) -> CheckResult {
     let mut findings = Findings::new(base, "traffic");
     let acks = &base.gaps.acks;
     if acks.is_empty() {
@@ -55,7 +56,7 @@ pub(crate) fn check(
             injection.heal_started_us() == Some(injection.in_force_us())
                 || injection.is_healed_by_others()
                 || base.plan.faults.iter().any(|fault| {
-                    fault.id == injection.fault && acts_afterwards(&fault.verb.effect())
+                    fault.id == injection.fault && acts_afterwards(&fault.spec.effect())
                 });
         let to_us = if momentary { u64::MAX } else { healed_us };
 

@@ -2,7 +2,7 @@
 //! exceeded what a cluster must survive.
 
 use super::{CheckBase, Gap};
-use crate::report::WindowRow;
+use crate::result::WindowRow;
 
 /// Maximum number of windows reported; a run with more has worse problems.
 const MAX_WINDOWS: usize = 1_000;

@@ -2,12 +2,13 @@
 //! (`expect: unavailable.max`, P4).
 
 use paxosctl_judge::workloads::Amount;
+use paxosctl_text::{time, timestamp};
 
 use super::{CheckBase, Findings};
 use crate::history::micros;
-use crate::report::{CountedCheck, Violation, time, timestamp};
+use crate::result::{CheckResult, Violation};
 
-pub(crate) fn check(base: &CheckBase) -> Option<CountedCheck> {
+pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
     let limit_us = micros(base.plan.expect.unavailable_max?);
     let mut findings = Findings::new(base, "unavailable");
     let Some(gap) = base.gaps.longest else {

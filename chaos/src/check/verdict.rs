@@ -1,12 +1,12 @@
 //! Derives a run's verdict from its check results.
 
+use paxosctl_text::{count, time};
+
 use super::CheckBase;
 use super::extent::faults_between;
 use crate::history::{HistoryEnding, Phase, RunRecord};
 use crate::plan::{Expect, Plan};
-use crate::report::{
-    CheckResult, CountedCheck, CountedResult, EXAMPLE, Outcome, RunResult, Verdict, count, time,
-};
+use crate::result::{CheckResult, EXAMPLE, Outcome, RunResult, Verdict};
 
 /// The check that reports data outside the breakable disks.
 pub(crate) const STORAGE: &str = "storage";
@@ -27,33 +27,22 @@ pub(crate) fn empty_result(base: &CheckBase) -> RunResult {
     }
 }
 
-/// Adds a check to an existing result and recomputes the verdict.
-pub fn add(result: &mut RunResult, check: CheckResult, record: &RunRecord, plan: &Plan) {
-    result.checks.push(check);
-    let mut counted = CountedResult::from(result.clone());
-    decide_verdict(&mut counted, record, plan);
-    *result = counted.into_result();
-}
-
-/// Prepends a check that reports that the history differs from the one that the run saved.
-pub fn add_changed(result: &mut RunResult, record: &RunRecord, plan: &Plan) {
-    let mut counted = CountedResult::from(result.clone());
-    counted.add_changed(record, plan);
-    *result = counted.into_result();
-}
-
-impl CountedResult {
-    /// As [`add`], and keeps the count of the check.
-    pub fn add(&mut self, mut check: CountedCheck, record: &RunRecord, plan: &Plan) {
+impl RunResult {
+    /// Adds a check, and recomputes the verdict.
+    pub fn add(&mut self, mut check: CheckResult, record: &RunRecord, plan: &Plan) {
         // What is checked after the run, such as the disks, may have been damaged by any of its faults.
-        if let Some(damage) = check.damage_mut().filter(|damage| damage.faults.is_empty()) {
+        if let Some(damage) = check
+            .damage
+            .as_mut()
+            .filter(|damage| damage.faults.is_empty())
+        {
             damage.faults = faults_between(&record.injections(), (0, u64::MAX));
         }
         self.extend([check]);
         decide_verdict(self, record, plan);
     }
 
-    /// As [`add_changed`].
+    /// Prepends a check that reports that the history differs from the one that the run saved.
     pub fn add_changed(&mut self, record: &RunRecord, plan: &Plan) {
         self.insert(0, changed_history());
         decide_verdict(self, record, plan);
@@ -61,21 +50,14 @@ impl CountedResult {
 }
 
 /// The check result for a history whose checksum does not match the saved one.
-fn changed_history() -> CountedCheck {
-    let check = CheckResult {
-        property: "history".to_string(),
-        outcome: Outcome::Inconclusive,
-        evidence: "history.jsonl was modified after the run: the other results may be due to that"
-            .to_string(),
-        violations: Vec::new(),
-        more_violations: 0,
-    };
-    CountedCheck::new(check, 1)
+fn changed_history() -> CheckResult {
+    let evidence = "history.jsonl was modified after the run: the other results may be due to that";
+    CheckResult::new("history", Outcome::Inconclusive, evidence.to_owned()).with_comparisons(1)
 }
 
 /// Sets the verdict. An interruption takes precedence, then any violation, and an inconclusive check never gives a
 /// pass. A plan that reproduces a known bug requires exactly its expected violations.
-pub(crate) fn decide_verdict(result: &mut CountedResult, record: &RunRecord, plan: &Plan) {
+pub(crate) fn decide_verdict(result: &mut RunResult, record: &RunRecord, plan: &Plan) {
     apply_storage(&mut result.checks);
     let mut reasons = Vec::new();
     let any = |wanted: Outcome| result.checks.iter().any(|check| check.outcome == wanted);
@@ -187,6 +169,7 @@ fn apply_storage(checks: &mut [CheckResult]) {
             check.evidence = "the crash states lack the data outside the breakable disk".to_owned();
             check.violations.clear();
             check.more_violations = 0;
+            check.damage = None;
         } else if let Some(first) = check.violations.first_mut()
             && !first.message.ends_with(&note)
         {

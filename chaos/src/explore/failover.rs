@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::subject::is_sharded;
 use crate::history::Line;
 use crate::plan::Plan;
-use crate::report::RunResult;
+use crate::result::RunResult;
 use crate::workload::Outcome;
 
 /// For each fault of the run, the time from its injection until the system served writes again while the fault lasted.

@@ -15,7 +15,7 @@ use std::time::Duration;
 use super::schedule::millis;
 use super::{Attempt, Explorer, Purpose, Trial};
 use crate::history::micros;
-use crate::report::{CountedResult, Outcome};
+use crate::result::{Outcome, RunResult};
 use crate::workload::Model;
 
 /// The paces of traffic after a heal in which an acknowledgement is usual.
@@ -45,7 +45,7 @@ pub(super) struct RecoveryProbes {
 
 impl RecoveryProbes {
     /// Notes a finished run. `result` is `None` if it could not run.
-    pub fn note(&mut self, trial: &Trial, result: Option<&CountedResult>) {
+    pub fn note(&mut self, trial: &Trial, result: Option<&RunResult>) {
         let mut rows = result.into_iter().flat_map(|result| &result.faults);
         self.has_recovered |= rows.any(|row| row.ready_us.is_some() && row.recovery_us.is_some());
         if matches!(trial.attempt, Attempt::RecoveryProbe { .. }) {
@@ -76,7 +76,7 @@ impl Explorer {
     pub(super) fn recovery_probe(
         &mut self,
         trial: &Trial,
-        result: &CountedResult,
+        result: &RunResult,
         is_overloaded: bool,
     ) -> Option<Trial> {
         let own = self.own_probe(trial, result, is_overloaded);
@@ -91,7 +91,7 @@ impl Explorer {
     fn own_probe(
         &mut self,
         trial: &Trial,
-        result: &CountedResult,
+        result: &RunResult,
         is_overloaded: bool,
     ) -> Option<Trial> {
         let usual = Duration::from_secs_f64(self.timing.pace().1 * USUAL_PACES);

@@ -162,7 +162,7 @@ impl Explorer {
         let may_overlap = has_others && !self.subject.spares_majority();
         let own_faults = &self.subject.base.faults;
         let has_own_faults = !own_faults.is_empty()
-            && (own_faults.iter()).all(|fault| self.kinds.contains(fault.verb.kind.name));
+            && (own_faults.iter()).all(|fault| self.kinds.contains(fault.spec.kind.name));
         let mut strategies = vec![
             (Strategy::Dense, 3, may_overlap),
             (Strategy::Scenarios, 4, may_overlap),

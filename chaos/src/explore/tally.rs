@@ -7,10 +7,8 @@ use super::{Attempt, Explorer, Purpose, Trial};
 use crate::history::micros;
 use crate::history::output_index::starts_stack_trace;
 use crate::plan::Plan;
-use crate::report::{
-    AssertionKind, AssertionStatus, CheckResult, CountedResult, Ending, Finding, KindStatus,
-    Origin, Outcome, Verdict,
-};
+use crate::report::{Ending, Finding, KindStatus, Origin};
+use crate::result::{AssertionKind, AssertionStatus, CheckResult, Outcome, RunResult, Verdict};
 
 /// Checks of the test and of the processes, as opposed to checks of the data.
 const NOT_ABOUT_DATA: [&str; 9] = [
@@ -51,7 +49,7 @@ impl Explorer {
         &mut self,
         trial: &Trial,
         plan: &Plan,
-        result: &CountedResult,
+        result: &RunResult,
         took: Duration,
         is_overloaded: bool,
     ) -> Recorded {
@@ -184,7 +182,7 @@ impl Explorer {
         self.report.add_note(note);
     }
 
-    fn note_tried(&mut self, trial: &Trial, result: Option<&CountedResult>) {
+    fn note_tried(&mut self, trial: &Trial, result: Option<&RunResult>) {
         self.probes.note(trial, result);
         let untried = &mut self.report.untried_workloads;
         untried.retain(|workload| workload != trial.workload.as_str());
@@ -204,7 +202,7 @@ impl Explorer {
     }
 
     /// Adds a run to the coverage. Returns whether a check of its data had enough to examine.
-    fn count(&mut self, trial: &Trial, plan: &Plan, result: &CountedResult) -> bool {
+    fn count(&mut self, trial: &Trial, plan: &Plan, result: &RunResult) -> bool {
         let is_claimed = self.is_claimed(trial);
         let report = &mut self.report;
         let mut effective = 0;
@@ -212,7 +210,7 @@ impl Explorer {
             let rows = result.faults.iter().filter(|row| row.fault == fault.id);
             let fired: Vec<_> = rows.filter(|row| !row.never_fired()).collect();
             let took_effect = fired.iter().filter(|row| row.bit).count() as u64;
-            let coverage = report.kind_mut(fault.verb.kind.name);
+            let coverage = report.kind_mut(fault.spec.kind.name);
             coverage.injected += fired.len() as u64;
             coverage.effective += took_effect;
             effective += took_effect;
@@ -246,7 +244,7 @@ impl Explorer {
                 }
             }
         }
-        for assertion in result.assertions() {
+        for assertion in &result.assertions {
             let is_reached = assertion.status != AssertionStatus::NotReached;
             // An `Unreachable` is meant to stay unreached, and an `AlwaysOrUnreachable` may.
             if !matches!(
@@ -278,7 +276,7 @@ impl Explorer {
         has_evidence
     }
 
-    fn record_violation(&mut self, trial: &Trial, result: &CountedResult) -> Recorded {
+    fn record_violation(&mut self, trial: &Trial, result: &RunResult) -> Recorded {
         let damages = result.damages();
         // The most specific violation names the finding. A server that exits, for example, also fails to settle.
         let named = |name: &str| damages.iter().find(|(check, _)| check.property == name);

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use super::lenient_json;
-use crate::report::{AssertionKind, AssertionStatus};
+use crate::result::{AssertionKind, AssertionStatus};
 use crate::under_test::LinkHits;
 
 /// Prefix of the rule, followed by the record as JSON.

@@ -7,11 +7,12 @@ use std::time::Instant;
 use paxosctl_judge::linearizability::ImportError;
 use paxosctl_judge::workloads::{self, Imported, NEVER};
 
-use super::check::{Context, judge_operations_counted};
+use super::check::{Context, judge_operations};
 use super::{OpHistory, timeline};
 use crate::history::{HistoryEnding, OPERATIONS_VERSION, Phase, RunHeader, RunRecord};
 use crate::plan::{Plan, parse};
-use crate::report::{CountedResult, Timeline, Verdict};
+use crate::report::Timeline;
+use crate::result::{RunResult, Verdict};
 use crate::system::Claim;
 use crate::under_test::ExecutionMode;
 use crate::workload::{JepsenWorkload, Model, Workload};
@@ -54,7 +55,7 @@ impl Request {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct CheckedHistory {
-    pub result: CountedResult,
+    pub result: RunResult,
     /// `None` unless requested.
     pub timeline: Option<Timeline>,
     pub operations: usize,
@@ -82,7 +83,7 @@ pub fn check(input: &mut dyn BufRead, request: &Request) -> Result<CheckedHistor
         if let Some(deadline) = request.deadline {
             context.workload.set_deadline(deadline);
         }
-        let result = judge_operations_counted(&context, workload);
+        let result = judge_operations(&context, workload);
         let operations = &history.asked.operations;
         CheckedHistory {
             timeline: request.wants_timeline.then(|| timeline(&context, &result)),

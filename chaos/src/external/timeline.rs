@@ -5,15 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::{NEVER, Operation};
+use paxosctl_text::sanitize;
 
 use super::check::Context;
 use crate::history::IntMap;
 use crate::plan::TrafficAction;
+use crate::report::Timeline;
 use crate::report::timeline::{
     Connection, Lane, LaneKind, LeaderTerm, MAX_TEXTS, OpColumns, OpDamage, OpOutcome, OpRows,
     TimelineOp, bands, clamp_spans, marks,
 };
-use crate::report::{RunResult, Timeline, sanitize};
+use crate::result::RunResult;
 use crate::workload::interner::ValueId;
 use crate::workload::{OpKind, Outcome};
 

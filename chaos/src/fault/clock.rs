@@ -29,13 +29,13 @@ pub(super) static CLOCK: FaultKind = FaultKind {
             |rate| format!(" rate {rate}"),
         ),
     ],
-    mistakes: validate,
+    validate,
     not_for: &[(
         SystemClass::Maelstrom,
         "Maelstrom nodes all share the machine's clock",
     )],
     draw: Some(draw),
-    unpicked: DefaultInRandom::InTheChat,
+    in_random: DefaultInRandom::InTheChat,
     ..FaultKind::new(
         "clock",
         "Skew servers' clocks",

@@ -46,13 +46,13 @@ pub(super) static DELAY: FaultKind = FaultKind {
         PROBABILITY,
         SIDE,
     ],
-    mistakes: validate,
-    holds_up: Some(DelayBound {
+    validate,
+    delay_bound: Some(DelayBound {
         longest: max_delay,
         limit: MAX_DELAY,
     }),
     draw: Some(draw),
-    unpicked: DefaultInRandom::Always,
+    in_random: DefaultInRandom::Always,
     ..FaultKind::new(
         "delay",
         "Delay messages on links",

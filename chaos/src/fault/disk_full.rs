@@ -23,7 +23,7 @@ pub(super) static DISK_FULL: FaultKind = FaultKind {
         let after = ParamValue::Bytes(generator.rng.random_range(0..=32) << 10);
         Some(generator.on_one_server()?.with_param("after", after))
     }),
-    unpicked: DefaultInRandom::InTheChat,
+    in_random: DefaultInRandom::InTheChat,
     ..FaultKind::new(
         "disk_full",
         "Fill servers' disks (ENOSPC)",

@@ -12,7 +12,7 @@ pub(super) static DROP: FaultKind = FaultKind {
         let share = generator.percent(5, 30);
         Some(generator.on_links()?.with_param("probability", share))
     }),
-    unpicked: DefaultInRandom::Always,
+    in_random: DefaultInRandom::Always,
     ..FaultKind::new(
         "drop",
         "Drop messages on links",

@@ -31,7 +31,7 @@ pub(super) static DUPLICATE: FaultKind = FaultKind {
         let fault = generator.on_links()?.with_param("copies", copies);
         Some(fault.with_param("probability", share))
     }),
-    unpicked: DefaultInRandom::Always,
+    in_random: DefaultInRandom::Always,
     ..FaultKind::new(
         "duplicate",
         "Duplicate messages on links",

@@ -25,7 +25,7 @@ pub enum FaultEffect {
     /// A disk or clock fault.
     Machine(HostFault),
     /// Kills servers and damages their disks while they are down.
-    Damage(Damage),
+    Damage(DiskDamage),
     /// Adds, removes or replaces a server.
     Members(MembersChange),
     /// An operator step, by its name in the system description.
@@ -109,7 +109,7 @@ impl FaultEffect {
 /// Damage to the disk of a stopped server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Damage {
+pub enum DiskDamage {
     /// One byte of the log is corrupted.
     FlipByte { place: LogRegion },
     /// The log is deleted.
@@ -120,10 +120,10 @@ pub enum Damage {
     RollBack,
 }
 
-impl Damage {
+impl DiskDamage {
     /// Whether the server loses its Paxos promises and so never votes again.
     pub fn is_permanent(self) -> bool {
-        !matches!(self, Damage::PowerLoss { .. })
+        !matches!(self, DiskDamage::PowerLoss { .. })
     }
 }
 

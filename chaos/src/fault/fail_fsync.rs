@@ -9,7 +9,7 @@ pub(super) static FAIL_FSYNC: FaultKind = FaultKind {
     keys: &[FILE],
     not_for: DISKLESS,
     draw: Some(FaultGenerator::on_one_server),
-    unpicked: DefaultInRandom::InTheChat,
+    in_random: DefaultInRandom::InTheChat,
     ..FaultKind::new(
         "fail_fsync",
         "Make servers' next fsync fail",

@@ -2,8 +2,8 @@
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{
-    Damage, FaultEffect, FaultGenerator, FaultKind, LogRegion, ParamSpec, ParamType, SelectorKind,
-    variant_names,
+    DiskDamage, FaultEffect, FaultGenerator, FaultKind, LogRegion, ParamSpec, ParamType,
+    SelectorKind, variant_names,
 };
 
 pub(super) static FLIP_BYTE: FaultKind = FaultKind {
@@ -27,7 +27,7 @@ pub(super) static FLIP_BYTE: FaultKind = FaultKind {
         SelectorKind::Servers,
         |params| {
             let region = params.variant("where").unwrap_or(LogRegion::Anywhere);
-            FaultEffect::Damage(Damage::FlipByte { place: region })
+            FaultEffect::Damage(DiskDamage::FlipByte { place: region })
         },
     )
 };

@@ -27,7 +27,7 @@ pub struct FaultGenerator {
 /// A generated fault and its cost: the number of servers that it makes unavailable.
 #[derive(Debug)]
 pub struct GeneratedFault {
-    pub verb: FaultSpec,
+    pub spec: FaultSpec,
     pub cost: usize,
 }
 
@@ -44,7 +44,7 @@ impl FaultGenerator {
     fn on_servers_within(&mut self, budget: usize) -> Option<GeneratedFault> {
         let (nodes, cost) = self.pick_servers(budget)?;
         let spec = FaultSpec::new(self.kind, Selector::Nodes(nodes));
-        Some(GeneratedFault { verb: spec, cost })
+        Some(GeneratedFault { spec, cost })
     }
 
     /// Generates a fault on all links between servers, so that it hits messages whichever servers are up.
@@ -54,10 +54,7 @@ impl FaultGenerator {
             to: NodeSelector::Servers,
         };
         let spec = FaultSpec::new(self.kind, Selector::Links(vec![all]));
-        Some(GeneratedFault {
-            verb: spec,
-            cost: 0,
-        })
+        Some(GeneratedFault { spec, cost: 0 })
     }
 
     /// Picks a selector within the budget. Returns it with the maximum number of servers that it selects.
@@ -107,7 +104,7 @@ impl FaultGenerator {
 impl GeneratedFault {
     /// Sets a parameter of the fault.
     pub fn with_param(mut self, key: &'static str, value: ParamValue) -> GeneratedFault {
-        self.verb.says.set(key, value);
+        self.spec.params.set(key, value);
         self
     }
 }

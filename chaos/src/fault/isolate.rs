@@ -14,9 +14,9 @@ pub(super) static ISOLATE: FaultKind = FaultKind {
         let (nodes, cost) = generator.pick_servers(generator.room.min(1))?;
         let alone = Selector::Partition(Partition::Shape(PartitionShape::Isolate(nodes)));
         let spec = FaultSpec::new(generator.kind, alone);
-        (generator.servers > 1).then_some(GeneratedFault { verb: spec, cost })
+        (generator.servers > 1).then_some(GeneratedFault { spec, cost })
     }),
-    unpicked: DefaultInRandom::Always,
+    in_random: DefaultInRandom::Always,
     ..FaultKind::new(
         "isolate",
         "Partition nodes from all other nodes",

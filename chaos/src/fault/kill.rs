@@ -4,7 +4,7 @@ use super::{DefaultInRandom, FaultEffect, FaultGenerator, FaultKind, SelectorKin
 
 pub(super) static KILL: FaultKind = FaultKind {
     draw: Some(FaultGenerator::on_servers),
-    unpicked: DefaultInRandom::Always,
+    in_random: DefaultInRandom::Always,
     ..FaultKind::new(
         "kill",
         "Kill nodes with SIGKILL",

@@ -12,10 +12,7 @@ pub(super) const UNMANAGED_MEMBERSHIP: &[(SystemClass, &str)] = &[(
 pub(super) fn draw(draw: &mut FaultGenerator) -> Option<GeneratedFault> {
     let (server, _) = draw.pick_servers(draw.room.min(1))?;
     let spec = FaultSpec::new(draw.kind, Selector::Nodes(server));
-    Some(GeneratedFault {
-        verb: spec,
-        cost: 1,
-    })
+    Some(GeneratedFault { spec, cost: 1 })
 }
 
 /// Generates the addition of the next server, up to two beyond the initial cluster size.
@@ -27,8 +24,5 @@ pub(super) fn generate_add(draw: &mut FaultGenerator) -> Option<GeneratedFault> 
     draw.next_server += 1;
     draw.added += 1;
     let spec = FaultSpec::new(draw.kind, Selector::Nodes(NodeSelector::Named(vec![name])));
-    Some(GeneratedFault {
-        verb: spec,
-        cost: 1,
-    })
+    Some(GeneratedFault { spec, cost: 1 })
 }

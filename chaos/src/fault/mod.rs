@@ -56,7 +56,7 @@ mod wipe;
 use std::fmt;
 use std::time::Duration;
 
-pub use effect::{Damage, FaultEffect, HealPolicy, LogRegion, MembersChange, UnsyncedPolicy};
+pub use effect::{DiskDamage, FaultEffect, HealPolicy, LogRegion, MembersChange, UnsyncedPolicy};
 use enum_names::variant_names;
 pub use generate::{FaultGenerator, GeneratedFault};
 pub use help::manual_table;
@@ -108,17 +108,17 @@ pub struct FaultKind {
     pub target: SelectorKind,
     /// The parameters that it takes besides its selector.
     pub keys: &'static [ParamSpec],
-    pub does: fn(&Params) -> FaultEffect,
+    pub effect: fn(&Params) -> FaultEffect,
     /// Validates the parameters.
-    pub mistakes: fn(&Params) -> Vec<ParamError>,
+    pub validate: fn(&Params) -> Vec<ParamError>,
     /// Bounds on the delay that the fault introduces, if any.
-    pub holds_up: Option<DelayBound>,
+    pub delay_bound: Option<DelayBound>,
     /// The systems that do not support the fault, each with a suggested alternative.
     pub not_for: &'static [(SystemClass, &'static str)],
     /// Generates a random fault of this kind; `None` if the kind cannot be generated.
     pub draw: Option<fn(&mut FaultGenerator) -> Option<GeneratedFault>>,
     /// Whether random faults include this kind when the plan does not pick it by name.
-    pub unpicked: DefaultInRandom,
+    pub in_random: DefaultInRandom,
     /// Whether a command injects it manually into a running cluster.
     pub has_command: bool,
 }
@@ -230,12 +230,12 @@ impl FaultKind {
             about,
             target,
             keys: &[],
-            does: effect,
-            mistakes: |_| Vec::new(),
-            holds_up: None,
+            effect,
+            validate: |_| Vec::new(),
+            delay_bound: None,
             not_for: &[],
             draw: None,
-            unpicked: DefaultInRandom::Never,
+            in_random: DefaultInRandom::Never,
             has_command: true,
         }
     }
@@ -256,7 +256,7 @@ impl FaultKind {
 
     /// The effect with default parameters. Its [`FaultEffect`] variant does not depend on the parameters.
     pub fn default_effect(&self) -> FaultEffect {
-        (self.does)(&self.default_params())
+        (self.effect)(&self.default_params())
     }
 
     /// The suggested alternative, if one of these classes of systems does not support the fault.
@@ -297,7 +297,7 @@ impl FaultKind {
         servers: u16,
         spare_majority: bool,
     ) -> Vec<&'static FaultKind> {
-        let is_default = |kind: &&FaultKind| match kind.unpicked {
+        let is_default = |kind: &&FaultKind| match kind.in_random {
             DefaultInRandom::Always => true,
             DefaultInRandom::InTheChat => is_chat,
             DefaultInRandom::Never => false,
@@ -314,7 +314,7 @@ impl FaultKind {
 pub struct FaultSpec {
     pub kind: &'static FaultKind,
     pub on: Selector,
-    pub says: Params,
+    pub params: Params,
 }
 
 impl FaultSpec {
@@ -323,7 +323,7 @@ impl FaultSpec {
         FaultSpec {
             kind,
             on,
-            says: kind.default_params(),
+            params: kind.default_params(),
         }
     }
 
@@ -337,7 +337,7 @@ impl FaultSpec {
     }
 
     pub fn effect(&self) -> FaultEffect {
-        (self.kind.does)(&self.says)
+        (self.kind.effect)(&self.params)
     }
 
     /// The parameters that differ from their defaults, in declaration order.
@@ -346,13 +346,13 @@ impl FaultSpec {
             .kind
             .keys
             .iter()
-            .filter_map(|key| Some((key, self.says.get(key.name)?)));
+            .filter_map(|key| Some((key, self.params.get(key.name)?)));
         params.filter(|(key, value)| key.default_value().as_ref() != Some(*value))
     }
 
     /// The files that the fault is limited to; `None` for the whole disk.
     pub fn files(&self) -> Option<FilePattern> {
-        self.says.text(disk_common::FILE.name)?.parse().ok()
+        self.params.text(disk_common::FILE.name)?.parse().ok()
     }
 
     /// Whether the fault affects only some of the messages on its links. A fault on a port is not partial: that port may

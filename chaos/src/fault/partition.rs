@@ -12,7 +12,7 @@ use super::{
 pub(super) static PARTITION: FaultKind = FaultKind {
     keys: &[PORT],
     draw: Some(draw),
-    unpicked: DefaultInRandom::Always,
+    in_random: DefaultInRandom::Always,
     ..FaultKind::new(
         "partition",
         "Partition the network into groups of nodes",
@@ -48,5 +48,5 @@ fn draw(draw: &mut FaultGenerator) -> Option<GeneratedFault> {
     choices.retain(|(_, cost)| *cost <= draw.room);
     let (partition, cost) = choices.choose(&mut draw.rng)?.clone();
     let spec = FaultSpec::new(draw.kind, Selector::Partition(partition));
-    Some(GeneratedFault { verb: spec, cost })
+    Some(GeneratedFault { spec, cost })
 }

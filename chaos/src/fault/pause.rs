@@ -4,7 +4,7 @@ use super::{DefaultInRandom, FaultEffect, FaultGenerator, FaultKind, SelectorKin
 
 pub(super) static PAUSE: FaultKind = FaultKind {
     draw: Some(FaultGenerator::on_servers),
-    unpicked: DefaultInRandom::Always,
+    in_random: DefaultInRandom::Always,
     ..FaultKind::new(
         "pause",
         "Pause nodes with SIGSTOP",

@@ -65,7 +65,7 @@ impl FaultKind {
 impl FaultSpec {
     /// The ports that the fault is limited to; empty if it is not limited.
     pub fn ports(&self) -> Vec<PortRange> {
-        match self.says.get(PORT.name) {
+        match self.params.get(PORT.name) {
             Some(ParamValue::Types(ranges)) => {
                 let ranges = ranges.iter();
                 ranges.filter_map(|range| range.parse().ok()).collect()
@@ -78,7 +78,7 @@ impl FaultSpec {
     #[must_use]
     pub fn with_ports(mut self, ranges: &[PortRange]) -> FaultSpec {
         if self.kind.takes_ports() && !ranges.is_empty() {
-            self.says.set(PORT.name, value(ranges));
+            self.params.set(PORT.name, value(ranges));
         }
         self
     }

@@ -4,8 +4,8 @@ use rand::seq::IndexedRandom;
 
 use super::disk_common::DISKLESS;
 use super::{
-    Damage, FaultEffect, FaultKind, ParamSpec, ParamType, ParamValue, SelectorKind, UnsyncedPolicy,
-    variant_names,
+    DiskDamage, FaultEffect, FaultKind, ParamSpec, ParamType, ParamValue, SelectorKind,
+    UnsyncedPolicy, variant_names,
 };
 
 pub(super) static POWER_OFF: FaultKind = FaultKind {
@@ -32,7 +32,7 @@ pub(super) static POWER_OFF: FaultKind = FaultKind {
         SelectorKind::AllServers,
         |params| {
             let keep = params.variant("keep").unwrap_or_default();
-            FaultEffect::Damage(Damage::PowerLoss { keep })
+            FaultEffect::Damage(DiskDamage::PowerLoss { keep })
         },
     )
 };

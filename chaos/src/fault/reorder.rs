@@ -26,13 +26,13 @@ pub(super) static REORDER: FaultKind = FaultKind {
         PROBABILITY,
         SIDE,
     ],
-    mistakes: |params| {
+    validate: |params| {
         let message = "the reordering window is too long".to_owned();
         too_long(params.time("within"), "within", message)
             .into_iter()
             .collect()
     },
-    holds_up: Some(DelayBound {
+    delay_bound: Some(DelayBound {
         longest: |params| params.time("within"),
         limit: MAX_DELAY,
     }),
@@ -42,7 +42,7 @@ pub(super) static REORDER: FaultKind = FaultKind {
         let fault = generator.on_links()?.with_param("within", within);
         Some(fault.with_param("probability", share))
     }),
-    unpicked: DefaultInRandom::Always,
+    in_random: DefaultInRandom::Always,
     ..FaultKind::new(
         "reorder",
         "Reorder messages on links",

@@ -25,7 +25,7 @@ pub(super) static RESTART: FaultKind = FaultKind {
         )
     }],
     draw: Some(FaultGenerator::on_one_server),
-    unpicked: DefaultInRandom::Always,
+    in_random: DefaultInRandom::Always,
     ..FaultKind::new(
         "restart",
         "Restart nodes, or start nodes that are down",

@@ -1,7 +1,7 @@
 //! Restores a disk to its state at the start of the run: `roll_back: s2`.
 
 use super::disk_common::{DISKLESS, FILE};
-use super::{Damage, FaultEffect, FaultGenerator, FaultKind, SelectorKind};
+use super::{DiskDamage, FaultEffect, FaultGenerator, FaultKind, SelectorKind};
 
 pub(super) static ROLL_BACK: FaultKind = FaultKind {
     keys: &[FILE],
@@ -11,6 +11,6 @@ pub(super) static ROLL_BACK: FaultKind = FaultKind {
         "roll_back",
         "Kill servers and roll their disks back to the start of the run",
         SelectorKind::Servers,
-        |_| FaultEffect::Damage(Damage::RollBack),
+        |_| FaultEffect::Damage(DiskDamage::RollBack),
     )
 };

@@ -17,7 +17,8 @@ struct SerializedFault {
     on: Selector,
     /// Parameters in plan syntax, without defaults.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    says: BTreeMap<String, Vec<String>>,
+    #[serde(rename = "says")]
+    params: BTreeMap<String, Vec<String>>,
 }
 
 impl Serialize for FaultKind {
@@ -38,7 +39,7 @@ const TYPES: &str = "types";
 
 impl Serialize for FaultSpec {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let says = self.non_default_params().map(|(key, value)| {
+        let params = self.non_default_params().map(|(key, value)| {
             let name = match value {
                 ParamValue::Types(_) if !key.is_port() => TYPES,
                 _ => key.name,
@@ -48,7 +49,7 @@ impl Serialize for FaultSpec {
         let stored = SerializedFault {
             name: self.kind.name.to_owned(),
             on: self.on.clone(),
-            says: says.collect(),
+            params: params.collect(),
         };
         stored.serialize(serializer)
     }
@@ -68,9 +69,9 @@ impl<'de> Deserialize<'de> for FaultSpec {
 fn parse_current(json: Json) -> Option<FaultSpec> {
     let stored: SerializedFault = serde_json::from_value(json).ok()?;
     let mut spec = FaultSpec::new(FaultKind::by_name(&stored.name)?, stored.on);
-    for (name, texts) in stored.says {
+    for (name, texts) in stored.params {
         if name == TYPES {
-            spec.says.set("kinds", ParamValue::Types(texts));
+            spec.params.set("kinds", ParamValue::Types(texts));
             continue;
         }
         let key = spec.kind.keys.iter().find(|key| key.name == name)?;
@@ -85,7 +86,7 @@ fn parse_current(json: Json) -> Option<FaultSpec> {
             }
             _ => None,
         })?;
-        spec.says.set(key.name, value);
+        spec.params.set(key.name, value);
     }
     Some(spec)
 }
@@ -124,7 +125,7 @@ fn parse_legacy(json: &Json) -> Option<FaultSpec> {
     let mut spec = FaultSpec::new(FaultKind::by_name(&name)?, on);
     for key in spec.kind.keys {
         if let Some(value) = field(key, fields).or_else(|| field(key, inner)) {
-            spec.says.set(key.name, value);
+            spec.params.set(key.name, value);
         }
     }
     Some(spec)

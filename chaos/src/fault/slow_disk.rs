@@ -36,8 +36,8 @@ pub(super) static SLOW_DISK: FaultKind = FaultKind {
         ),
         FILE,
     ],
-    mistakes: validate,
-    holds_up: Some(DelayBound {
+    validate,
+    delay_bound: Some(DelayBound {
         longest: max_delay,
         limit: MAX_SYNC_DELAY,
     }),
@@ -52,7 +52,7 @@ pub(super) static SLOW_DISK: FaultKind = FaultKind {
         let fault = fault.with_param("jitter", ParamValue::Time(jitter));
         Some(fault.with_param("probability", share))
     }),
-    unpicked: DefaultInRandom::InTheChat,
+    in_random: DefaultInRandom::InTheChat,
     ..FaultKind::new(
         "slow_disk",
         "Add latency to servers' fsync calls",

@@ -6,7 +6,7 @@ use crate::system::System;
 pub(crate) fn parse_spec(item: &str) -> FaultSpec {
     let text = format!("{{at: 0s, {item}}}");
     let fault = parse_fault(&text, &System::Chat, 9, &["ann".to_owned()]);
-    fault.unwrap_or_else(|errors| panic!("{errors}")).verb
+    fault.unwrap_or_else(|errors| panic!("{errors}")).spec
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn every_parameter_word_is_a_variant() {
                 let mut params = kind.default_params();
                 params.set(key.name, key.parse(name).expect(name));
                 // Panics for a word that is not a variant of the enum.
-                (kind.does)(&params);
+                (kind.effect)(&params);
             }
         }
     }

@@ -9,7 +9,7 @@ pub(super) static TORN_WRITE: FaultKind = FaultKind {
     keys: &[FILE],
     not_for: DISKLESS,
     draw: Some(FaultGenerator::on_one_server),
-    unpicked: DefaultInRandom::InTheChat,
+    in_random: DefaultInRandom::InTheChat,
     ..FaultKind::new(
         "torn_write",
         "Kill servers in the middle of their next write (a torn write)",

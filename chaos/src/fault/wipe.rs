@@ -1,7 +1,7 @@
 //! Erases a server's disk: `wipe: s5`.
 
 use super::disk_common::{DISKLESS, FILE};
-use super::{Damage, FaultEffect, FaultGenerator, FaultKind, SelectorKind};
+use super::{DiskDamage, FaultEffect, FaultGenerator, FaultKind, SelectorKind};
 
 pub(super) static WIPE: FaultKind = FaultKind {
     keys: &[FILE],
@@ -11,6 +11,6 @@ pub(super) static WIPE: FaultKind = FaultKind {
         "wipe",
         "Kill servers and erase their data",
         SelectorKind::Servers,
-        |_| FaultEffect::Damage(Damage::Wipe),
+        |_| FaultEffect::Damage(DiskDamage::Wipe),
     )
 };

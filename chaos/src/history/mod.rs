@@ -44,9 +44,6 @@ use crate::under_test::{
 pub use crate::units::micros;
 use crate::workload::{Call, Return};
 
-#[doc(hidden)]
-pub use crate::compat::history::*;
-
 /// One line of `history.jsonl`. Times are microseconds since the cluster was ready.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]

@@ -3,7 +3,7 @@
 use paxosctl_tables::host::HostFault;
 
 use super::{Activity, DiskKind, Fault, Plan, printer};
-use crate::fault::{Damage, FaultEffect};
+use crate::fault::{DiskDamage, FaultEffect};
 
 impl Plan {
     /// Whether servers get breakable disks, because the plan requests them or its faults need them. Only a breakable
@@ -17,7 +17,7 @@ impl Plan {
             return true;
         }
         self.effects().any(|effect| match effect {
-            FaultEffect::Damage(Damage::PowerLoss { .. }) => true,
+            FaultEffect::Damage(DiskDamage::PowerLoss { .. }) => true,
             effect => !self.system.breaks_own_disks() && effect.is_disk_fault(),
         })
     }
@@ -27,7 +27,7 @@ impl Plan {
         self.cluster.disk == Some(DiskKind::Breakable)
             || self
                 .effects()
-                .any(|effect| effect == FaultEffect::Damage(Damage::RollBack))
+                .any(|effect| effect == FaultEffect::Damage(DiskDamage::RollBack))
     }
 
     /// Whether servers get their own clocks, because the plan requests them or its faults need them.
@@ -53,7 +53,7 @@ impl Plan {
         let random_kinds = random_kinds.map(|(kind, _)| kind.default_effect());
         self.faults
             .iter()
-            .map(|fault| fault.verb.effect())
+            .map(|fault| fault.spec.effect())
             .chain(random_kinds)
     }
 }

@@ -42,7 +42,7 @@ pub fn lints(plan: &Plan) -> Vec<Lint> {
         None => {
             // Clients may talk to a sidecar, such as a proxy.
             let layout = plan.layout();
-            let names_sidecar = |it: &Fault| it.verb.names_node(&|name| layout.is_sidecar(name));
+            let names_sidecar = |it: &Fault| it.spec.names_node(&|name| layout.is_sidecar(name));
             let faults = plan.faults.iter().filter(|fault| !names_sidecar(fault));
             let faults = faults.filter_map(lint_fault);
             let keys = lint_single_key(plan).or_else(|| lint_empty_shards(plan));
@@ -119,11 +119,11 @@ fn load_keys(plan: &Plan) -> impl Iterator<Item = (usize, u32)> + Clone {
 }
 
 fn lint_fault(fault: &Fault) -> Option<Lint> {
-    let kinds = match fault.verb.says.get("kinds") {
+    let kinds = match fault.spec.params.get("kinds") {
         Some(ParamValue::Kinds(kinds)) => kinds.as_slice(),
         _ => &[],
     };
-    let pairs = match &fault.verb.on {
+    let pairs = match &fault.spec.on {
         Selector::Links(links) => {
             let links = links.iter();
             role_pairs(links.map(|link| (roles(&link.from), roles(&link.to))))
@@ -155,7 +155,7 @@ fn lint_fault(fault: &Fault) -> Option<Lint> {
     };
     Some(Lint {
         line: fault.line,
-        message: format!("`{}` cannot match any message", fault.verb),
+        message: format!("`{}` cannot match any message", fault.spec),
         help: help.to_owned(),
     })
 }

@@ -26,7 +26,7 @@ impl Plan {
 impl Fault {
     /// The server that this fault adds.
     pub fn added_server(&self) -> Option<&str> {
-        match (self.verb.effect(), self.verb.nodes()) {
+        match (self.spec.effect(), self.spec.nodes()) {
             (FaultEffect::Members(MembersChange::Add), Some(NodeSelector::Named(names))) => {
                 names.first().map(String::as_str)
             }

@@ -7,7 +7,7 @@
 //!
 //! [`EXAMPLE`], which `paxosctl plan example` prints, shows the format. Selectors, links, groups and partition shapes
 //! are documented in the modules that parse them, and the letters of a mode in [`paxosctl_node::link::Mode`]'s module.
-//! The fault kinds are declared in [`crate::verb`].
+//! The fault kinds are declared in [`crate::fault`].
 
 mod capabilities;
 mod checks;
@@ -71,9 +71,6 @@ use crate::fault::{FaultKind, FaultSpec};
 use crate::system::{BuiltIn, Claim, Description, System};
 pub use crate::units::{closest, parse_duration};
 use crate::workload::{Model, Operation};
-
-#[doc(hidden)]
-pub use crate::compat::plan::*;
 
 /// A commented example plan that shows every key.
 ///
@@ -351,7 +348,8 @@ pub struct Fault {
     /// Duration of a pause or a link fault; for a fault that terminates a process, the time until the restart. `None`:
     /// until the final heal.
     pub lasts: Option<Duration>,
-    pub verb: FaultSpec,
+    #[serde(rename = "verb")]
+    pub spec: FaultSpec,
     /// The id of the `random` item that generated this fault.
     #[serde(default)]
     pub drawn_by: Option<String>,

@@ -115,7 +115,7 @@ impl Scale {
             when,
             every,
             lasts,
-            verb: self.fault_spec(&fault.verb),
+            spec: self.fault_spec(&fault.spec),
             ..fault.clone()
         }
     }
@@ -123,14 +123,14 @@ impl Scale {
     fn fault_spec(&self, spec: &FaultSpec) -> FaultSpec {
         let mut scaled = spec.clone();
         // The maximum delay grows linearly with the durations, so cap the factor to keep it within the limit.
-        let scale = match &spec.kind.holds_up {
+        let scale = match &spec.kind.delay_bound {
             None => Scale(self.0),
             Some(DelayBound { longest, limit }) => {
-                let fits = limit.as_secs_f64() / longest(&spec.says).as_secs_f64();
+                let fits = limit.as_secs_f64() / longest(&spec.params).as_secs_f64();
                 Scale(self.0.min(fits))
             }
         };
-        for time in scaled.says.durations_mut() {
+        for time in scaled.params.durations_mut() {
             *time = scale.time(*time);
         }
         if let Selector::Modes(modes) = &mut scaled.on {
@@ -228,8 +228,8 @@ expect: {converged_within: 3s, unavailable: {max: 5s}, ack_latency: {p99: 1s}}
         );
         let fault = &plan.faults[0];
         assert_eq!((fault.lasts, fault.every), (Some(us(1)), Some(us(2))));
-        assert_eq!(fault.verb.to_string(), "mode s1 a:0.000001");
-        assert_eq!(plan.faults[1].verb.to_string(), "delay s1->s2 by 1us ± 1us");
+        assert_eq!(fault.spec.to_string(), "mode s1 a:0.000001");
+        assert_eq!(plan.faults[1].spec.to_string(), "delay s1->s2 by 1us ± 1us");
         assert!(crate::schedule::dry_run(&plan, 1).len() >= 4);
     }
 
@@ -244,17 +244,17 @@ expect: {converged_within: 3s, unavailable: {max: 5s}, ack_latency: {p99: 1s}}
         )
         .scaled(MAX_SCALE);
         let times = plan.faults[0]
-            .verb
+            .spec
             .clone()
-            .says
+            .params
             .durations_mut()
             .map(|time| *time)
             .sum::<Duration>();
         assert!(times <= MAX_DELAY && times > MAX_DELAY * 99 / 100);
         assert_eq!(
-            plan.faults[1].verb.to_string(),
+            plan.faults[1].spec.to_string(),
             "reorder s1->s2 within 3600s"
         );
-        assert_eq!(plan.faults[2].verb.to_string(), "mode s1 a:3600");
+        assert_eq!(plan.faults[2].spec.to_string(), "mode s1 a:3600");
     }
 }

@@ -2,10 +2,9 @@
 
 use paxosctl_judge::OrderBy;
 
-use super::counted::CountedResult;
-use super::model::{CheckResult, Outcome, RunResult};
 use super::text::{count, sanitize, truncate};
 use crate::plan::Plan;
+use crate::result::{CheckResult, Outcome, RunResult};
 
 /// GitHub's limit on annotations of one kind per step.
 const MAX_ANNOTATIONS: usize = 10;
@@ -54,17 +53,17 @@ impl Annotation {
 /// One annotation per failed or inconclusive check, or one for the whole run if no check is to blame; none for a run
 /// that passed. `file` is the plan's path in the repository.
 pub fn annotations(result: &RunResult, plan: &Plan, file: &str) -> Vec<Annotation> {
-    CountedResult::from(result.clone()).annotations(plan, file)
+    result.annotations(plan, file)
 }
 
-impl CountedResult {
+impl RunResult {
     /// As [`annotations`]. The annotation of a violated check starts with its damage.
     pub fn annotations(&self, plan: &Plan, file: &str) -> Vec<Annotation> {
         annotate(self, plan, file)
     }
 }
 
-fn annotate(result: &CountedResult, plan: &Plan, file: &str) -> Vec<Annotation> {
+fn annotate(result: &RunResult, plan: &Plan, file: &str) -> Vec<Annotation> {
     let mark = |rank, line, label: &str, message: &str| Annotation {
         rank,
         file: file.to_owned(),

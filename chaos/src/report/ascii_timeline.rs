@@ -3,8 +3,8 @@
 use paxosctl_judge::linearizability::{LinearizedOp, OpSummary, ViolationWindow, WindowOp};
 
 use super::imported::ascii::render_ascii;
-use super::model::{OperationRow, Violation};
 use super::text::timestamp;
+use crate::result::{OperationRow, Violation};
 
 /// Renders lines of at most `width` columns where possible. Empty for a single operation, which the message fully
 /// describes.

@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 
 use unicode_width::UnicodeWidthStr;
 
-use super::counted::CountedResult;
-use super::model::{CheckResult, Outcome, RunResult, Verdict};
 use super::phrases;
 use super::terminal::{TerminalStyle, TerminalWriter};
 use super::text::{grouped, sanitize};
+use crate::result::{CheckResult, Outcome, RunResult, Verdict};
 
 /// The check that reports a modified history.
 const HISTORY: &str = "history";
@@ -26,17 +25,17 @@ pub fn verdict_line(result: &RunResult, look: TerminalStyle) -> String {
 /// Renders the verdict, any failures, the run directory, the HTML report if there is one, and last the command that
 /// reproduces the run.
 pub fn footer(result: &RunResult, page: Option<&str>, look: TerminalStyle) -> String {
-    CountedResult::from(result.clone()).footer(page, look)
+    result.footer(page, look)
 }
 
-impl CountedResult {
+impl RunResult {
     /// As [`footer`], with the damage of each violated check.
     pub fn footer(&self, page: Option<&str>, look: TerminalStyle) -> String {
         render(self, page, look)
     }
 }
 
-fn render(result: &CountedResult, page: Option<&str>, look: TerminalStyle) -> String {
+fn render(result: &RunResult, page: Option<&str>, look: TerminalStyle) -> String {
     let mut out = TerminalWriter::new(look);
     verdict(&mut out, result);
     violated_checks(&mut out, result);
@@ -124,7 +123,7 @@ fn general_reasons(result: &RunResult) -> impl Iterator<Item = &String> {
 
 /// Prints the damage of each violated check, and an example for the first few. A modified history comes first, because
 /// all else may follow from it.
-fn violated_checks(out: &mut TerminalWriter, result: &CountedResult) {
+fn violated_checks(out: &mut TerminalWriter, result: &RunResult) {
     for check in result
         .checks
         .iter()

@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::damage::EXAMPLE;
-use super::model::{RunResult, Verdict, mode_name};
 use super::text::count;
+use crate::result::{EXAMPLE, RunResult, Verdict, mode_name};
 
 /// The distinct failures seen so far in a series of runs.
 #[derive(Debug, Default)]
@@ -125,7 +124,7 @@ mod tests {
         let mut result = RunResult::could_not_run(plan, seed, "paxosctl run x", String::new());
         result.set_verdict(verdict);
         result.reasons = reasons.iter().map(|reason| (*reason).to_owned()).collect();
-        let client = |name: &str| crate::report::ClientRow {
+        let client = |name: &str| crate::result::ClientRow {
             client: name.to_owned(),
             ..Default::default()
         };

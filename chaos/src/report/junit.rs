@@ -4,11 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use super::ascii_timeline::render_timeline;
-use super::counted::CountedResult;
-use super::model::{CheckResult, Outcome, RunResult, Verdict, mode_name};
 use super::phrases;
 use super::text::{count, sanitize};
-use super::titles::check_title;
+use crate::result::{CheckResult, Outcome, RunResult, Verdict, check_title, mode_name};
 
 /// Width of ASCII timelines, in columns.
 const WIDTH: usize = 120;
@@ -29,15 +27,15 @@ pub fn junit(results: &[RunResult]) -> String {
 /// Checks take no time of the run, so only suites have a time.
 pub fn junit_of<'a>(runs: impl IntoIterator<Item = (&'a str, &'a RunResult)>) -> String {
     let runs = runs.into_iter();
-    let runs: Vec<(&str, CountedResult)> = runs
+    let runs: Vec<(&str, RunResult)> = runs
         .map(|(title, result)| (title, result.clone().into()))
         .collect();
-    CountedResult::junit_of(runs.iter().map(|(title, result)| (*title, result)))
+    RunResult::junit_of(runs.iter().map(|(title, result)| (*title, result)))
 }
 
-impl CountedResult {
+impl RunResult {
     /// As [`junit_of`]. The message of a failure is the check's damage.
-    pub fn junit_of<'a>(runs: impl IntoIterator<Item = (&'a str, &'a CountedResult)>) -> String {
+    pub fn junit_of<'a>(runs: impl IntoIterator<Item = (&'a str, &'a RunResult)>) -> String {
         let mut taken = BTreeSet::new();
         let suites = runs
             .into_iter()
@@ -183,7 +181,7 @@ fn class_name(title: &str, result: &RunResult, taken: &mut BTreeSet<String>) -> 
         .expect("there is always a next number")
 }
 
-fn suite(result: &CountedResult, class: &str) -> Suite {
+fn suite(result: &RunResult, class: &str) -> Suite {
     let mut properties = vec![
         ("seed", result.seed.to_string()),
         ("world", mode_name(result.world).to_owned()),
@@ -236,7 +234,7 @@ fn suite(result: &CountedResult, class: &str) -> Suite {
 
 /// Explains a check's damage and all retained violations, followed by the command that reproduces them. The first line
 /// becomes the failure's message, so it has the faults too.
-fn failure(result: &CountedResult, check: &CheckResult, rerun: &str) -> String {
+fn failure(result: &RunResult, check: &CheckResult, rerun: &str) -> String {
     let mut text = result.brief_damage(&check.property);
     for violation in &check.violations {
         text.push_str("example: ");

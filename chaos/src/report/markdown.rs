@@ -5,14 +5,12 @@ use std::fmt::Write;
 use paxosctl_judge::OrderBy;
 
 use super::ascii_timeline::render_timeline;
-use super::counted::CountedResult;
-use super::damage::EXAMPLE;
 use super::group_failures::{FailureGroups, describe_repeats};
-use super::model::{Outcome, RunResult, Verdict};
 use super::phrases;
 use super::real_vs_sim::{COMPARISON_HEADER, compare_modes};
 use super::table::{self, ReportTable, TableCell, Tone};
 use super::text::{count, sanitize};
+use crate::result::{EXAMPLE, Outcome, RunResult, Verdict};
 
 /// Width of a code block on most repository hosts, in columns.
 pub(super) const WIDTH: usize = 100;
@@ -20,24 +18,24 @@ pub(super) const WIDTH: usize = 100;
 /// Renders one result: the verdict, its reasons and the explained violations. Passed checks, replicas, faults and
 /// clients are collapsed.
 pub fn markdown(result: &RunResult) -> String {
-    CountedResult::from(result.clone()).markdown()
+    result.markdown()
 }
 
-impl CountedResult {
+impl RunResult {
     /// As [`markdown`], with the damage of each violated check.
     pub fn markdown(&self) -> String {
         bounded_markdown(self, usize::MAX)
     }
 
     /// As [`markdown_of_all`], with the damage of each violated check.
-    pub fn markdown_of_all(results: &[CountedResult], max_bytes: usize) -> String {
+    pub fn markdown_of_all(results: &[RunResult], max_bytes: usize) -> String {
         series_markdown(results, max_bytes)
     }
 }
 
 /// Like [`markdown`], as a well-formed document within a size limit. The least important parts are omitted, with a
 /// notice. Empty if not even the verdict fits.
-fn bounded_markdown(result: &CountedResult, max_bytes: usize) -> String {
+fn bounded_markdown(result: &RunResult, max_bytes: usize) -> String {
     let rerun = code_block("sh", &sanitize(&result.command));
     let mut page = BoundedMarkdown::new(max_bytes.saturating_sub(rerun.len()));
     if !page.add(&heading(result)) {
@@ -105,11 +103,11 @@ const MAX_PASS_ROWS: usize = 100;
 /// Renders several results: a row for each, and the failures in full as far as `max_bytes` allows, since GitHub drops
 /// an oversized summary entirely. Of runs that failed in the same way, only the first is shown in full.
 pub fn markdown_of_all(results: &[RunResult], max_bytes: usize) -> String {
-    let results: Vec<CountedResult> = results.iter().cloned().map(Into::into).collect();
+    let results: Vec<RunResult> = results.iter().cloned().map(Into::into).collect();
     series_markdown(&results, max_bytes)
 }
 
-fn series_markdown(results: &[CountedResult], max_bytes: usize) -> String {
+fn series_markdown(results: &[RunResult], max_bytes: usize) -> String {
     if let [result] = results {
         return bounded_markdown(result, max_bytes);
     }
@@ -132,7 +130,7 @@ fn series_markdown(results: &[CountedResult], max_bytes: usize) -> String {
     let rows = results
         .iter()
         .map(|result| (result, groups.earlier_seed(result)));
-    let mut rows: Vec<(&CountedResult, Option<u64>)> = rows.collect();
+    let mut rows: Vec<(&RunResult, Option<u64>)> = rows.collect();
     rows.order_by(|(result, _)| result.passed());
     let failed = results.len() - passed;
     let max_rows = match max_bytes {
@@ -312,7 +310,7 @@ fn heading(result: &RunResult) -> String {
     )
 }
 
-fn violations(page: &mut BoundedMarkdown, result: &CountedResult) {
+fn violations(page: &mut BoundedMarkdown, result: &RunResult) {
     for (check, _) in result.damages() {
         for violation in &check.violations {
             let explained = phrases::explain_violation(violation);

@@ -1,12 +1,9 @@
-//! The result of a run, and its report formats.
+//! The report formats of a result.
 //!
 //! Text from nodes and clients is never markup: every format escapes it where it is written.
 
 mod annotations;
 mod ascii_timeline;
-mod assertions;
-mod counted;
-mod damage;
 mod exploration;
 mod footer;
 mod group_failures;
@@ -14,7 +11,6 @@ mod html;
 mod imported;
 mod junit;
 mod markdown;
-mod model;
 mod nemesis;
 mod phrases;
 mod real_vs_sim;
@@ -27,14 +23,8 @@ mod terminal;
 mod tests;
 mod text;
 pub(crate) mod timeline;
-mod titles;
 
 pub use annotations::{Annotation, annotations, workflow_commands};
-pub use assertions::{AssertionKind, AssertionRow, AssertionStatus};
-pub(crate) use counted::GroupRow;
-pub use counted::{CountedCheck, CountedResult};
-pub use damage::Damage;
-pub(crate) use damage::EXAMPLE;
 pub use exploration::{
     CheckCoverage, Ending, Exploration, Finding, KindCoverage, KindStatus, Origin, RunCounts,
     TriggerCounts,
@@ -48,21 +38,11 @@ pub(crate) use imported::transactions::{anomaly_amount, explain_example};
 pub use imported::{HistoryReport, Render};
 pub use junit::{junit, junit_of};
 pub use markdown::{markdown, markdown_of_all};
-pub use model::{
-    CheckResult, ClientRow, ErrorRow, FaultRow, HeldValue, Latency, LinkRow, MemberRow,
-    MessageCounts, OperationRow, Outcome, ReplicaRow, RunResult, RunResults, SCHEMA_VERSION,
-    Stable, TrafficSummary, Verdict, Violation, WindowRow, mode_name,
-};
 pub use phrases::{MALFORMED, RAISED, explain_violation};
 pub use real_vs_sim::{COMPARISON_HEADER, ModeComparison, compare_modes};
 pub use render::{details, json, json_of_all, tables};
 pub use schema::RESULT_SCHEMA;
 pub use series::SeriesReport;
 pub use terminal::{TerminalStyle, wrap_text};
-pub(crate) use text::{count, grouped, percent, time, timestamp};
 pub use text::{escape_ci_commands, fit, sanitize, truncate};
 pub use timeline::Timeline;
-pub use titles::check_title;
-
-#[doc(hidden)]
-pub use crate::compat::report::*;

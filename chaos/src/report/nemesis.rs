@@ -8,10 +8,9 @@ use std::collections::HashSet;
 use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::NemesisOp;
 
-use super::counted::CountedResult;
-use super::damage::{Damage, EXAMPLE};
 use super::text::truncate;
 use crate::history::HEAL;
+use crate::result::{Damage, EXAMPLE, RunResult};
 
 /// Length limit in characters for a name from the file.
 const MAX_NAME_CHARS: usize = 60;
@@ -137,7 +136,7 @@ fn heals_own(op: &NemesisOp, begun: &NemesisOp) -> bool {
     op.function == begun.function || ["start", "resume"].contains(&op.function.as_str())
 }
 
-impl CountedResult {
+impl RunResult {
     /// As [`Damage::attribute`], for every violated check of an imported history.
     pub fn attribute(&mut self, nemesis: &[NemesisOp]) {
         self.damages_mut()

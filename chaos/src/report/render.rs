@@ -2,12 +2,11 @@
 
 use serde::Serialize;
 
-use super::counted::CountedResult;
-use super::model::{CheckResult, Outcome, RunResult, RunResults, SCHEMA_VERSION, Violation};
 use super::phrases;
 use super::table;
 use super::terminal::{TerminalStyle, TerminalWriter};
 use super::text::{count, fit_list};
+use crate::result::{CheckResult, Outcome, RunResult, RunResults, SCHEMA_VERSION, Violation};
 
 /// The result as `result.json` holds it.
 pub fn json(result: &RunResult) -> String {
@@ -29,18 +28,18 @@ pub fn json_of_all(results: &[RunResult]) -> String {
 }
 
 /// The report formats that show the number of comparisons of each check.
-impl CountedResult {
+impl RunResult {
     /// As [`json`].
     pub fn json(&self) -> String {
         pretty_json(self)
     }
 
     /// As [`json_of_all`].
-    pub fn json_of_all<'a>(results: impl IntoIterator<Item = &'a CountedResult>) -> String {
+    pub fn json_of_all<'a>(results: impl IntoIterator<Item = &'a RunResult>) -> String {
         #[derive(Serialize)]
         struct Document<'a> {
             schema_version: u32,
-            runs: Vec<&'a CountedResult>,
+            runs: Vec<&'a RunResult>,
         }
         pretty_json(&Document {
             schema_version: SCHEMA_VERSION,
@@ -65,18 +64,18 @@ impl CountedResult {
 
 /// Renders the whole result for a terminal: [`details`] with every check, and [`footer`](super::footer).
 pub fn tables(result: &RunResult, style: TerminalStyle) -> String {
-    CountedResult::from(result.clone()).tables(style)
+    result.tables(style)
 }
 
 /// Renders the damage, checks, replicas, faults and traffic of a run. Passed checks are listed on one line, unless
 /// `verbose` requests their evidence and all violations. Empty for a run that never began.
 pub fn details(result: &RunResult, every_check: bool, style: TerminalStyle) -> String {
-    CountedResult::from(result.clone()).details(every_check, style)
+    result.details(every_check, style)
 }
 
 /// Starts the report of a failed run with what failed, so that its first lines tell what was lost and under which
 /// fault. The footer explains it.
-fn lead(out: &mut TerminalWriter, result: &CountedResult) {
+fn lead(out: &mut TerminalWriter, result: &RunResult) {
     let damages = result.damages();
     let lines = match damages.first() {
         Some((check, _)) => result.damage_lines(&check.property),
@@ -94,11 +93,11 @@ fn lead(out: &mut TerminalWriter, result: &CountedResult) {
     }
 }
 
-fn render_details(result: &CountedResult, every_check: bool, style: TerminalStyle) -> String {
+fn render_details(result: &RunResult, every_check: bool, style: TerminalStyle) -> String {
     let mut out = TerminalWriter::new(style);
     lead(&mut out, result);
     if every_check {
-        out.sheet(&table::counted_checks(result));
+        out.sheet(&table::checks_with_comparisons(result));
         violations(&mut out, result);
     } else {
         let notable = result.checks.iter().filter(|check| is_notable(check));
@@ -157,7 +156,7 @@ fn check_summary(out: &mut TerminalWriter, result: &RunResult) {
     }
 }
 
-fn violations(out: &mut TerminalWriter, result: &CountedResult) {
+fn violations(out: &mut TerminalWriter, result: &RunResult) {
     let violated = result.damages();
     if violated.is_empty() {
         return;

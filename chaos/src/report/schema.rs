@@ -1,6 +1,6 @@
 //! The published JSON schema of `result.json` and of `--report json`.
 //!
-//! The schema file is generated from the model's types by `REWRITE=1 cargo test -p paxosctl-chaos --lib schema`; a test
+//! The schema file is generated from the model's types by `REWRITE=1 cargo test -p paxosctl-engine --lib schema`; a test
 //! checks that it is up to date.
 
 /// A JSON schema, draft 2020-12: one result, or `{"schema_version": …, "runs": […]}`.
@@ -17,9 +17,8 @@ mod tests {
 
     use super::RESULT_SCHEMA;
     use crate::chat::check::support::TestHistory;
-    use crate::report::{
-        AssertionRow, Damage, RunResult, RunResults, json as rendered, json_of_all,
-    };
+    use crate::report::{json as rendered, json_of_all};
+    use crate::result::{RunResult, RunResults};
 
     fn derived() -> String {
         // Describe the serialized form, in which every field that is always written is required.
@@ -38,32 +37,7 @@ mod tests {
             "description": "The result of one run, or of several. Times are microseconds since the cluster was ready, and durations are microseconds. Fields may be added within one schema version.",
         });
         schema["anyOf"] = either["anyOf"].clone();
-        let damage = generator.subschema_for::<Damage>();
-        let groups = generator.subschema_for::<Vec<crate::report::GroupRow>>();
-        let assertions = generator.subschema_for::<Vec<AssertionRow>>();
         schema["$defs"] = Value::Object(generator.take_definitions(true));
-        let result = &mut schema["$defs"]["RunResult"]["properties"];
-        result["groups"] = json!(groups);
-        result["groups"]["description"] =
-            json!("The roles and shards. Absent if all servers are alike.");
-        let listed = &mut schema["$defs"]["RunResult"]["properties"]["assertions"];
-        *listed = json!(assertions);
-        listed["description"] =
-            json!("Present if the system reported assertions through Antithesis's SDKs.");
-        // `CountedResult` adds these fields to each check.
-        let check = &mut schema["$defs"]["CheckResult"]["properties"];
-        check["title"] = json!({
-            "description": "The property in words, such as `faults took effect` for `faults-bit`. It may change between releases.",
-            "type": "string",
-        });
-        check["damage"] = json!(damage);
-        check["damage"]["description"] = json!("Present if the check is violated.");
-        check["comparisons"] = json!({
-            "description": "How many comparisons the check made that could have failed. A check that holds made at least one. Absent in results of releases that did not count.",
-            "type": "integer",
-            "format": "uint64",
-            "minimum": 0,
-        });
         let mut text = serde_json::to_string_pretty(&schema).expect("plain JSON");
         text.push('\n');
         text
@@ -144,7 +118,7 @@ mod tests {
         }
         assert_eq!(
             RESULT_SCHEMA, derived,
-            "REWRITE=1 cargo test -p paxosctl-chaos --lib schema writes it anew"
+            "REWRITE=1 cargo test -p paxosctl-engine --lib schema writes it anew"
         );
     }
 

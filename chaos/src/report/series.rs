@@ -5,8 +5,8 @@ use std::fmt::Write;
 
 use super::junit::{Suite, document};
 use super::markdown::{code_block, escaped, mark};
-use super::model::Verdict;
 use super::text::{count, sanitize};
+use crate::result::Verdict;
 
 /// Failed runs that are listed for each plan.
 const MAX_LISTED: usize = 50;

@@ -2,12 +2,10 @@
 
 use serde::Serialize;
 
-use super::counted::CountedResult;
-use super::model::{
-    CheckResult, ClientRow, ErrorRow, FaultRow, MemberRow, Outcome, ReplicaRow, RunResult,
-};
 use super::text::{count, sanitize, time, timestamp};
-use super::titles::titled;
+use crate::result::{
+    CheckResult, ClientRow, ErrorRow, FaultRow, MemberRow, Outcome, ReplicaRow, RunResult, titled,
+};
 
 /// One table.
 #[derive(Debug, Serialize)]
@@ -40,7 +38,7 @@ pub(crate) enum Tone {
 }
 
 /// All tables that have rows, in the order in which they are shown.
-pub(crate) fn all_tables(result: &CountedResult) -> Vec<ReportTable> {
+pub(crate) fn all_tables(result: &RunResult) -> Vec<ReportTable> {
     [
         checks(result, &result.checks),
         replicas(result),
@@ -56,7 +54,7 @@ pub(crate) fn all_tables(result: &CountedResult) -> Vec<ReportTable> {
 
 /// The table of these checks of `result`. A violated check shows its damage before what it examined.
 pub(crate) fn checks<'a>(
-    result: &CountedResult,
+    result: &RunResult,
     checks: impl IntoIterator<Item = &'a CheckResult>,
 ) -> ReportTable {
     let rows = checks.into_iter().map(|check| {
@@ -90,7 +88,7 @@ pub(crate) fn checks<'a>(
 }
 
 /// All checks with their numbers of comparisons. A result of a release that did not count has no such column.
-pub(crate) fn counted_checks(result: &CountedResult) -> ReportTable {
+pub(crate) fn checks_with_comparisons(result: &RunResult) -> ReportTable {
     let mut table = checks(result, &result.checks);
     let counts = result.checks.iter();
     let counts = counts.map(|check| result.comparisons(&check.property));
@@ -106,7 +104,7 @@ pub(crate) fn counted_checks(result: &CountedResult) -> ReportTable {
 }
 
 /// The servers at the end of the run.
-pub(crate) fn replicas(result: &CountedResult) -> ReportTable {
+pub(crate) fn replicas(result: &RunResult) -> ReportTable {
     match result.is_chat() {
         true => chat_replicas(&result.replicas),
         false => with_roles(servers(&result.replicas, &result.faults), result),
@@ -114,7 +112,7 @@ pub(crate) fn replicas(result: &CountedResult) -> ReportTable {
 }
 
 /// Adds a column with each server's role or shard, if the system has any.
-fn with_roles(mut table: ReportTable, result: &CountedResult) -> ReportTable {
+fn with_roles(mut table: ReportTable, result: &RunResult) -> ReportTable {
     if result.groups.is_empty() {
         return table;
     }

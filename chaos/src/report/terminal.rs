@@ -7,9 +7,9 @@ use comfy_table::{
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 use super::ascii_timeline::render_timeline;
-use super::model::Violation;
 use super::table::{ReportTable, TableCell, Tone};
 use super::text::{escape_ci_commands, sanitize};
+use crate::result::Violation;
 
 /// Width and colour settings for terminal output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

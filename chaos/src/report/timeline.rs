@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use paxosctl_judge::OrderBy;
 use serde::Serialize;
 
-use super::model::RunResult;
 use super::text::{sanitize, truncate};
 use crate::history::{Death, FaultSpan, Phase, ProcessStates};
+use crate::result::RunResult;
 
 /// Message texts are included only up to this many messages, to limit the page size.
 pub(crate) const MAX_TEXTS: usize = 5_000;

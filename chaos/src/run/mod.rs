@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use crate::history::{self, FaultStep, Line, Phase, RunHeader, micros};
 use crate::plan::Plan;
-use crate::report::RunResult;
+use crate::result::RunResult;
 use crate::schedule;
 use crate::under_test::{Backend, BackendError, ExecutionMode, Observation, Op};
 use convergence::Convergence;
@@ -33,9 +33,6 @@ pub use progress::Progress;
 use record::leader_hint_time;
 pub use state_tracker::StateTracker;
 use triggers::Triggers;
-
-#[doc(hidden)]
-pub use crate::compat::run::*;
 
 /// Maximum interval between two checks of the stop flag.
 const TICK: Duration = Duration::from_millis(100);
@@ -324,7 +321,7 @@ impl Run<'_> {
                 }
                 if fired
                     && self.plan.faults[injection.fault]
-                        .verb
+                        .spec
                         .effect()
                         .is_instantaneous()
                 {

@@ -225,7 +225,7 @@ impl Run<'_> {
 
     /// Releases a held file operation if the fault needs the server to run.
     pub(super) fn before_injection(&mut self, injection: InjectionId) {
-        let effect = self.plan.faults[injection.fault].verb.effect();
+        let effect = self.plan.faults[injection.fault].spec.effect();
         if matches!(
             effect,
             FaultEffect::Step(_) | FaultEffect::Machine(HostFault::Clock { .. })

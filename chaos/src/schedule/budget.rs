@@ -52,15 +52,15 @@ impl FaultBudget {
         for fault in &plan.faults {
             for number in 1..=fault.times {
                 let mut rng = injection_rng(seed, &fault.id, number);
-                let cost = match resolve_statically(&fault.verb, &view, &layout, &mut rng) {
+                let cost = match resolve_statically(&fault.spec, &view, &layout, &mut rng) {
                     // Every server may depend on a sidecar.
-                    _ if fault.verb.names_node(&|node| layout.is_sidecar(node)) => max_failures,
-                    Ok(resolved) => cost(&fault.verb, &resolved),
+                    _ if fault.spec.names_node(&|node| layout.is_sidecar(node)) => max_failures,
+                    Ok(resolved) => cost(&fault.spec, &resolved),
                     // An unresolved selector, such as a client's server, means at most one server.
                     Err(_) => 1,
                 };
                 let from = fault.injection_time(number);
-                let effect = fault.verb.effect();
+                let effect = fault.spec.effect();
                 let to = match fault.lasts {
                     // The remaining servers must respond until the change is complete.
                     _ if matches!(effect, FaultEffect::Restart | FaultEffect::Members(_)) => from,

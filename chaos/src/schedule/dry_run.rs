@@ -58,16 +58,16 @@ pub fn dry_run(plan: &Plan, seed: u64) -> Vec<DryRunRow> {
         let (action, on) = match step.step {
             FaultStep::Break => {
                 let on = match resolve_in(
-                    &fault.verb,
+                    &fault.spec,
                     &view,
                     &layout,
                     &mut |query| Err(query.unknown()),
                     &mut rng,
                 ) {
-                    Ok(resolved) => resolved_text(&fault.verb, &resolved),
+                    Ok(resolved) => resolved_text(&fault.spec, &resolved),
                     Err(_) => "resolved when it fires".to_owned(),
                 };
-                (fault.verb.to_string(), on)
+                (fault.spec.to_string(), on)
             }
             FaultStep::Heal => (heal_text(fault).to_owned(), String::new()),
         };
@@ -84,7 +84,7 @@ pub fn dry_run(plan: &Plan, seed: u64) -> Vec<DryRunRow> {
 }
 
 fn heal_text(fault: &Fault) -> &'static str {
-    match fault.verb.effect() {
+    match fault.spec.effect() {
         FaultEffect::Kill
         | FaultEffect::Stop
         | FaultEffect::Restart

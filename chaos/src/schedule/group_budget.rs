@@ -78,10 +78,7 @@ impl GroupBudgets {
         draw.room = room;
         let generated = draw.kind.draw.and_then(|generate| generate(draw));
         (draw.servers, draw.has_leader) = whole_cluster;
-        let GeneratedFault {
-            verb: mut spec,
-            cost,
-        } = generated?;
+        let GeneratedFault { mut spec, cost } = generated?;
         confine(&mut spec.on, group, cost);
         for (quorum, budget) in &mut self.budgets {
             if includes(quorum, group) {

@@ -27,9 +27,6 @@ use crate::fnv::fnv1a;
 use crate::history::FaultStep;
 use crate::plan::{Plan, TrafficAction};
 
-#[doc(hidden)]
-pub use crate::compat::schedule::*;
-
 /// Injection and heal times of a plan's faults.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Timeline {

@@ -25,7 +25,7 @@ pub fn expand_random(plan: &Plan, seed: u64) -> Plan {
         let generator = Generation::new(&expanded, &random, seed);
         let mut faults = generator.map_or_else(Vec::new, Generation::generate);
         for fault in &mut faults {
-            fault.verb = (fault.verb.clone()).with_ports(&plan.system.random_ports(&random.id));
+            fault.spec = (fault.spec.clone()).with_ports(&plan.system.random_ports(&random.id));
             expanded.system.set_random_ports(&random.id, &[]);
         }
         if faults.is_empty() {
@@ -94,7 +94,7 @@ impl<'a> Generation<'a> {
                     every: None,
                     times: 1,
                     lasts: (!spec.effect().is_instantaneous()).then_some(lasts),
-                    verb: spec,
+                    spec,
                     drawn_by: Some(self.random.id.clone()),
                 });
             }
@@ -144,7 +144,7 @@ impl<'a> Generation<'a> {
             (None, true) => self.budget.remaining(at, until),
             (_, false) => self.draw.servers,
         };
-        let GeneratedFault { verb: spec, cost } = self.draw.kind.draw?(&mut self.draw)?;
+        let GeneratedFault { spec, cost } = self.draw.kind.draw?(&mut self.draw)?;
         match &mut self.groups {
             Some(groups) => groups.spend_everywhere(at, until, cost),
             None => self.budget.spend(at, until, cost),
@@ -279,7 +279,7 @@ mod tests {
         plan.faults
             .iter()
             .map(|fault| {
-                let text = fault.verb.to_string();
+                let text = fault.spec.to_string();
                 text.split(' ').next().unwrap_or_default().to_owned()
             })
             .collect()
@@ -313,7 +313,7 @@ mod tests {
         let faults = expand_random(&plan, 3).faults;
         let kills = faults
             .iter()
-            .filter(|f| f.verb.effect() == FaultEffect::Kill)
+            .filter(|f| f.spec.effect() == FaultEffect::Kill)
             .count();
         assert!(kills * 10 > faults.len() * 8, "{kills} of {}", faults.len());
     }

@@ -30,7 +30,7 @@ fn resolved(plan: &Plan, spec: &FaultSpec, seed: u64) -> ResolvedTarget {
 /// The distinct targets of a fault over many seeds.
 fn targets(fault: &str) -> BTreeSet<Vec<String>> {
     let plan = plan(SHARDED, &format!("faults: [{{at: 1s, {fault}}}]"));
-    let target = |seed| resolved(&plan, &plan.faults[0].verb, seed).names();
+    let target = |seed| resolved(&plan, &plan.faults[0].spec, seed).names();
     (0..100).map(target).collect()
 }
 
@@ -73,7 +73,7 @@ fn followers_belong_to_the_leaders_that_the_fault_names() {
             ServerQuery::KeyLeader(key) => Ok(key.replace('k', "s")),
             _ => Ok("s7".to_owned()),
         };
-        let (spec, rng) = (&plan.faults[0].verb, &mut injection_rng(1, "f", 1));
+        let (spec, rng) = (&plan.faults[0].spec, &mut injection_rng(1, "f", 1));
         let target = resolve_in(spec, &view, &plan.layout(), &mut locate, rng);
         target.expect(fault).names().join(" ")
     };
@@ -151,10 +151,10 @@ fn harmed(plan: &Plan, at: Duration, seed: u64) -> BTreeSet<String> {
     let mut harmed = BTreeSet::new();
     for (number, fault) in (0..).zip(active) {
         let is_cut = matches!(
-            fault.verb.kind.target,
+            fault.spec.kind.target,
             SelectorKind::Groups | SelectorKind::Alone
         );
-        match resolved(plan, &fault.verb, seed + number) {
+        match resolved(plan, &fault.spec, seed + number) {
             ResolvedTarget::Nodes(nodes) => harmed.extend(nodes),
             ResolvedTarget::Links(cut) if is_cut => {
                 let lost = |server: &String| {
@@ -202,7 +202,7 @@ fn no_server_is_harmed_at_random_while_a_sidecar_is_down() {
     let faults = expand_random(&plan(SHARDED, faults), 1).faults;
     let pauses = faults
         .iter()
-        .filter(|it| it.verb.effect() == FaultEffect::Pause);
+        .filter(|it| it.spec.effect() == FaultEffect::Pause);
     let first = pauses.map(|fault| fault.at).min().expect("some pause");
     assert!(first > Duration::from_secs(10), "{first:?}");
 }

@@ -38,7 +38,7 @@ fn view() -> ClusterView {
 fn resolved(fault: &str, view: &ClusterView, seed: u64) -> Result<String, String> {
     let plan = parse_plan(&format!("  - {{at: 2s, for: 1s, {fault}}}"));
     let mut rng = injection_rng(seed, "f1", 1);
-    match resolve(&plan.faults[0].verb, view, &mut rng) {
+    match resolve(&plan.faults[0].spec, view, &mut rng) {
         Ok(ResolvedTarget::Nodes(nodes)) => Ok(nodes.join(" ")),
         Ok(ResolvedTarget::Links(links)) => Ok(dry_run::link_names(&links).join(" ")),
         Ok(ResolvedTarget::Modes(modes)) => {
@@ -67,7 +67,7 @@ faults: [{at: 1s, for: 1s, isolate: s1}, {at: 3s, kill: all, restart_after: 1s}]
     let view = ClusterView::from_plan(&plan);
     let targets = |index: usize| {
         let resolved = resolve(
-            &plan.faults[index].verb,
+            &plan.faults[index].spec,
             &view,
             &mut injection_rng(1, "f", 1),
         );
@@ -140,7 +140,7 @@ fn selectors_resolve_against_the_view() {
 fn loads_are_not_killed() {
     let plan = parse_plan("  - {at: 2s, kill: all}");
     let mut rng = injection_rng(1, "f1", 1);
-    let Ok(ResolvedTarget::Nodes(nodes)) = resolve(&plan.faults[0].verb, &view(), &mut rng) else {
+    let Ok(ResolvedTarget::Nodes(nodes)) = resolve(&plan.faults[0].spec, &view(), &mut rng) else {
         panic!("`all` means nodes");
     };
     assert_eq!(nodes.join(" "), "s1 s2 s3 s4 s5 balancer ann bob");
@@ -263,7 +263,7 @@ fn random_pick_prefers_live_servers_and_is_deterministic() {
     let spec = parse_plan("  - {at: 2s, kill: random(2)}")
         .faults
         .remove(0)
-        .verb;
+        .spec;
     view = super::tests::view();
     let draw = |seed, fault: &str, injection| {
         let mut rng = injection_rng(seed, fault, injection);
@@ -352,7 +352,7 @@ faults:
         let plan = expand_random(&plan.unwrap_or_else(|errors| panic!("{errors}")), 7);
         let faults = plan.faults.iter();
         faults
-            .map(|fault| (fault.at, fault.verb.to_string()))
+            .map(|fault| (fault.at, fault.spec.to_string()))
             .collect()
     };
     let needs_leader =

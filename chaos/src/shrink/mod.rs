@@ -29,17 +29,11 @@ use std::collections::BTreeSet;
 
 pub use failure_rate::FailureRate;
 
-#[doc(hidden)]
-pub use crate::compat::retry_oracle::{RetryOracle, measure_failure_rate};
-
 use paxosctl_judge::OrderBy;
 
 use crate::fnv::fnv1a;
 use crate::plan::{self, Plan, emit};
 use crate::schedule;
-
-#[doc(hidden)]
-pub use crate::compat::shrink::*;
 
 /// Decides whether a plan fails in the required way. Implemented by any closure of plan and seed.
 pub trait Oracle {

@@ -23,11 +23,8 @@ pub(super) fn rename_nodes(plan: &Plan, rename: NodeRenamer) -> Plan {
         .faults
         .into_iter()
         .filter_map(|fault| {
-            let spec = rename_in_spec(fault.verb, rename)?;
-            Some(Fault {
-                verb: spec,
-                ..fault
-            })
+            let spec = rename_in_spec(fault.spec, rename)?;
+            Some(Fault { spec, ..fault })
         })
         .collect();
     let expect = &mut plan.expect;

@@ -19,8 +19,8 @@ pub(super) struct FaultSimplifier {
 impl FaultSimplifier {
     pub fn candidates(&self, spec: &FaultSpec) -> Vec<FaultSpec> {
         let with_params = simpler_params(spec).into_iter();
-        let with_params = with_params.map(|says| FaultSpec {
-            says,
+        let with_params = with_params.map(|params| FaultSpec {
+            params,
             ..spec.clone()
         });
         let on = match &spec.on {
@@ -158,14 +158,14 @@ fn simpler_lists<T: Clone>(list: &[T], simpler: &dyn Fn(&T) -> Vec<T>) -> Vec<Ve
 
 /// Simpler parameter sets: only the required parameters, each optional one removed, and fewer message kinds.
 fn simpler_params(spec: &FaultSpec) -> Vec<Params> {
-    let mut minimal = spec.says.clone();
+    let mut minimal = spec.params.clone();
     let mut simpler = Vec::new();
     for (key, value) in spec
         .non_default_params()
         .filter(|(key, _)| key.is_optional())
     {
         minimal.reset(key);
-        let mut without = spec.says.clone();
+        let mut without = spec.params.clone();
         without.reset(key);
         simpler.push(without);
         let fewer: Vec<ParamValue> = match value {
@@ -180,9 +180,9 @@ fn simpler_params(spec: &FaultSpec) -> Vec<Params> {
             _ => Vec::new(),
         };
         simpler.extend(fewer.into_iter().map(|value| {
-            let mut says = spec.says.clone();
-            says.set(key.name, value);
-            says
+            let mut params = spec.params.clone();
+            params.set(key.name, value);
+            params
         }));
     }
     if simpler.len() > 1 {

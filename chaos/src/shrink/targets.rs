@@ -16,7 +16,7 @@ impl Shrinker<'_> {
     }
 
     fn simplify_selector(&mut self, index: usize) -> bool {
-        let Fault { id, verb: spec, .. } = &self.best.faults[index];
+        let Fault { id, spec, .. } = &self.best.faults[index];
         let (id, current) = (id.clone(), complexity(spec));
         let simpler = FaultSimplifier {
             guesses: self.likely_servers(index),
@@ -30,14 +30,14 @@ impl Shrinker<'_> {
             .any(|spec| {
                 let mut plan = self.best.clone();
                 let description = format!("{id} as `{spec}`");
-                plan.faults[index].verb = spec;
+                plan.faults[index].spec = spec;
                 self.attempt(&description, plan)
             })
     }
 
     /// All servers, starting with those that the fault probably affects.
     fn likely_servers(&self, index: usize) -> Vec<String> {
-        let Fault { id, verb: spec, .. } = &self.best.faults[index];
+        let Fault { id, spec, .. } = &self.best.faults[index];
         let servers = self.best.servers();
         let mut likely_servers = self.oracle.hit(id);
         if let Ok(ResolvedTarget::Nodes(nodes)) = self.resolved(id, spec, None) {
@@ -81,7 +81,7 @@ impl Shrinker<'_> {
 
     /// Explicit groups equivalent to a partition shape, for each possible leader, where groups can express it.
     fn shape_as_groups(&self, index: usize) -> Vec<FaultSpec> {
-        let Fault { id, verb: spec, .. } = &self.best.faults[index];
+        let Fault { id, spec, .. } = &self.best.faults[index];
         if !matches!(spec.on, Selector::Partition(Partition::Shape(_))) {
             return Vec::new();
         }

@@ -210,7 +210,7 @@ fn times(plan: &mut Plan) -> Vec<&mut Duration> {
         times.push(&mut fault.at);
         times.extend(&mut fault.lasts);
         times.extend(&mut fault.every);
-        times.extend(fault.verb.says.durations_mut());
+        times.extend(fault.spec.params.durations_mut());
     }
     times
 }

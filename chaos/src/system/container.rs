@@ -48,7 +48,8 @@ impl UidMode {
 pub struct Mount {
     /// A path from the description's directory; of what is shared, a name for an empty directory, too. Or `:tmpfs`.
     pub from: String,
-    pub how: MountMode,
+    #[serde(rename = "how")]
+    pub mode: MountMode,
 }
 
 impl Mount {
@@ -62,7 +63,7 @@ impl Mount {
     pub(crate) fn inline(content: &str) -> Mount {
         Mount {
             from: format!("{}{content}", Mount::INLINE),
-            how: MountMode::ReadOnly,
+            mode: MountMode::ReadOnly,
         }
     }
 
@@ -74,7 +75,7 @@ impl Mount {
     pub(crate) fn tmpfs() -> Mount {
         Mount {
             from: Mount::TMPFS.to_owned(),
-            how: MountMode::Copied,
+            mode: MountMode::Copied,
         }
     }
 
@@ -106,7 +107,8 @@ impl MountMode {
 /// A node that runs next to the servers, and is neither selected by faults nor checked.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Sidecar {
-    pub how: Overrides,
+    #[serde(rename = "how")]
+    pub settings: Overrides,
     /// `None` if it must be inferred from the service's behaviour.
     pub runs: Option<SidecarLifetime>,
 }
@@ -216,17 +218,20 @@ impl Description {
 
     /// Describes any storage other than the servers' disks that may hold system state.
     pub fn off_disk_storage(&self) -> Option<String> {
-        let mut services = self.beside.iter();
+        let mut services = self.sidecars.iter();
         let service = services.find(|(_, service)| service.runs != Some(SidecarLifetime::Once));
         let mut mounts = self.server_specs().flat_map(|spec| spec.container.mounts);
-        let shared = mounts.find(|(_, mount)| mount.how == MountMode::Shared);
+        let shared = mounts.find(|(_, mount)| mount.mode == MountMode::Shared);
         let service = service.map(|(name, _)| format!("what the service `{name}` stores"));
         service.or(shared.map(|(path, _)| format!("the shared directory {path}")))
     }
 
     /// Mutable references to all image names.
     pub fn images_mut(&mut self) -> impl Iterator<Item = &mut String> {
-        let sidecars = self.beside.values_mut().map(|service| &mut service.how);
+        let sidecars = self
+            .sidecars
+            .values_mut()
+            .map(|service| &mut service.settings);
         let overrides = self.only.values_mut().chain(sidecars);
         let all = overrides.map(|overrides| &mut overrides.container);
         let all = all.chain([&mut self.servers.container]);

@@ -37,8 +37,8 @@ pub struct Description {
     /// Overrides for single servers, and the launch settings of each [`Role`](super::Role), by name.
     pub only: BTreeMap<String, Overrides>,
     /// Sidecar services, by name.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub beside: BTreeMap<String, Sidecar>,
+    #[serde(rename = "beside", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sidecars: BTreeMap<String, Sidecar>,
     pub lists: BTreeMap<String, ListTemplate>,
     /// Run at the first server that serves clients when all servers are ready, and retried until it exits 0.
     pub once_ready: Option<Command>,
@@ -307,7 +307,7 @@ impl Description {
     /// The effective launch specification of this server, role or sidecar.
     pub fn server_spec(&self, server: &str) -> ServerSpec {
         let role = self.role_of(server).or_else(|| self.role(server));
-        let mut server_spec = match (self.beside.get(server), &role) {
+        let mut server_spec = match (self.sidecars.get(server), &role) {
             (None, Some(role)) => {
                 let mut all = self.role_settings(&role.name);
                 if role.name != server {
@@ -317,7 +317,7 @@ impl Description {
                 ServerSpec::from_overrides(all, within)
             }
             (Some(service), _) => {
-                ServerSpec::from_overrides(service.how.clone(), self.servers.ready_within)
+                ServerSpec::from_overrides(service.settings.clone(), self.servers.ready_within)
             }
             (None, None) => {
                 let mut all = Overrides::from(self.servers.clone());
@@ -335,7 +335,7 @@ impl Description {
 
     /// The shared launch specification or those of the roles, and that of each overridden server and each sidecar.
     pub fn server_specs(&self) -> impl Iterator<Item = ServerSpec> {
-        let others = self.only.keys().chain(self.beside.keys());
+        let others = self.only.keys().chain(self.sidecars.keys());
         let others = others.map(|node| self.server_spec(node));
         let shared = self.roles().is_empty().then(|| self.servers.clone());
         shared.into_iter().chain(others)

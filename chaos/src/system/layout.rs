@@ -156,7 +156,7 @@ impl Description {
 
     fn layout_of(&self, servers: &[String]) -> Layout {
         let mut roles = self.stored_roles();
-        let sidecars = self.beside.iter();
+        let sidecars = self.sidecars.iter();
         let lasting = sidecars.filter(|(_, sidecar)| sidecar.runs != Some(SidecarLifetime::Once));
         let mut layout = Layout {
             sidecars: lasting.map(|(name, _)| name.clone()).collect(),

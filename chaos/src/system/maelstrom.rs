@@ -301,7 +301,7 @@ impl Description {
                 ..ServerSpec::default()
             },
             only: BTreeMap::new(),
-            beside: BTreeMap::new(),
+            sidecars: BTreeMap::new(),
             lists: BTreeMap::new(),
             once_ready: None,
             leader: None,

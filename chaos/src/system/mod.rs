@@ -46,9 +46,6 @@ pub use roles::{MAX_SERVERS, Role, SizeError};
 
 use crate::fault::SystemClass;
 
-#[doc(hidden)]
-pub use crate::compat::system::*;
-
 /// A commented example description that shows every key and serves as a template.
 ///
 /// ```yaml

@@ -4,7 +4,7 @@ use paxosctl_tables::host::{Flipped, LogRegion, LostData, UnsyncedPolicy};
 use paxosctl_text::sanitize;
 
 use super::NodeChange;
-use crate::fault::Damage;
+use crate::fault::DiskDamage;
 
 /// Access to the servers' disks. A disk is modified only while its server is down. An error is the no-op change that
 /// gives the reason.
@@ -27,16 +27,16 @@ pub trait ServerDisks {
     fn roll_back(&mut self, node: &str) -> Result<(), NodeChange>;
 
     /// Damages one disk.
-    fn damage(&mut self, name: &str, damage: Damage, seed: u64) -> NodeChange {
+    fn damage(&mut self, name: &str, damage: DiskDamage, seed: u64) -> NodeChange {
         let node = name.to_owned();
         let changed = match damage {
-            Damage::FlipByte { place: region } => {
+            DiskDamage::FlipByte { place: region } => {
                 (self.flip(name, region, seed)).map(|byte| NodeChange::flipped(node, byte))
             }
-            Damage::Wipe => self
+            DiskDamage::Wipe => self
                 .wipe(name)
                 .map(|bytes| NodeChange::Wiped { node, bytes }),
-            Damage::PowerLoss { keep } => {
+            DiskDamage::PowerLoss { keep } => {
                 (self.lose_power(name, keep, seed)).map(|lost| NodeChange::PowerLost {
                     node,
                     bytes: lost.bytes,
@@ -45,7 +45,7 @@ pub trait ServerDisks {
                     failed_bytes: lost.failed_bytes,
                 })
             }
-            Damage::RollBack => self
+            DiskDamage::RollBack => self
                 .roll_back(name)
                 .map(|()| NodeChange::RolledBack { node }),
         };
@@ -53,7 +53,7 @@ pub trait ServerDisks {
     }
 
     /// Damages the disks of these servers, each with a different seed.
-    fn damage_all(&mut self, names: &[String], damage: Damage, seed: u64) -> Vec<NodeChange> {
+    fn damage_all(&mut self, names: &[String], damage: DiskDamage, seed: u64) -> Vec<NodeChange> {
         let each = names.iter().zip(0..);
         each.map(|(name, number)| self.damage(name, damage, seed.wrapping_add(number)))
             .collect()

@@ -24,7 +24,7 @@ use paxosctl_tables::host::HostFaultRule;
 use paxosctl_tables::link::Rule;
 use serde::{Deserialize, Serialize};
 
-use crate::fault::Damage;
+use crate::fault::DiskDamage;
 use crate::fault::FilePattern;
 use crate::plan::{Load, Watch};
 use crate::workload::{Call, Operation, Return};
@@ -35,9 +35,6 @@ pub use paxosctl_tables::host::{Flipped, LostData, MAX_WRITEBACK_DELAY, flip, wr
 use paxosctl_text::{count, sanitize};
 pub use preconditions::{NodeAction, NodeState};
 pub use query::ServerQuery;
-
-#[doc(hidden)]
-pub use crate::compat::under_test::*;
 
 /// A running cluster. Implemented by real processes and by the simulation.
 ///
@@ -178,14 +175,14 @@ pub enum Action {
     /// Damages the disks of servers that are down. `seed` determines where.
     Damage {
         nodes: Vec<String>,
-        damage: Damage,
+        damage: DiskDamage,
         seed: u64,
     },
     /// Damages only the matching files. A separate action, so that a cluster supervised by an older release rejects it
     /// instead of damaging all files.
     DamageFiles {
         nodes: Vec<String>,
-        damage: Damage,
+        damage: DiskDamage,
         files: FilePattern,
         seed: u64,
     },
@@ -208,7 +205,7 @@ impl Action {
     /// Damage to whole disks, or to the matching files on each.
     pub fn damage(
         nodes: Vec<String>,
-        damage: Damage,
+        damage: DiskDamage,
         files: Option<FilePattern>,
         seed: u64,
     ) -> Action {

@@ -16,9 +16,6 @@ pub use kafka::KafkaGenerator;
 pub use paxosctl_judge::interner;
 pub use paxosctl_judge::workloads::{ACCOUNTS, JepsenWorkload, Model, OpKind, Outcome, Workload};
 
-#[doc(hidden)]
-pub use crate::compat::workload::*;
-
 /// An operation that a client is to execute.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Operation {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use paxosctl_chaos::chat::sim::SimStep;
+use paxosctl_engine::chat::sim::SimStep;
 use paxosctl_node::client::{ClientEvent, SessionEvent};
 use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::{Ballot, ClientId, Slot};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::plan::Plan;
+use paxosctl_engine::plan::Plan;
 
 /// The YAML files of a folder of the project, sorted.
 pub fn files(folder: &str) -> Vec<PathBuf> {

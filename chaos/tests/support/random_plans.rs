@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use paxosctl_chaos::plan::{self, Plan};
+use paxosctl_engine::plan::{self, Plan};
 use proptest::prelude::*;
 use proptest::sample::select;
 

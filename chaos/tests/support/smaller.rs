@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use paxosctl_chaos::plan::{self, Plan, emit};
+use paxosctl_engine::plan::{self, Plan, emit};
 
 /// The valid plans without one fault or one traffic entry. So a fault that an expectation names stays, and so does the
 /// join of a client that sends.

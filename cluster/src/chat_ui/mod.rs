@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use paxosctl_chaos::name;
+use paxosctl_engine::name;
 use paxosctl_node::ids::ClientId;
 use paxosctl_node::io::{Client, ClientConfig, ClientWork, NodeError};
 use paxosctl_node::wire::ClusterKey;
@@ -36,14 +36,14 @@ use pipe::PipeScreen;
 use render::{OutputStyle, Renderer};
 use view::ChatView;
 
-use crate::output::note;
-use crate::private_fs;
-use crate::state::Clusters;
+use crate::program::output::note;
+use crate::program::private_fs;
+use crate::program::state::Clusters;
 
 /// User and cluster of a chat session.
 #[derive(Debug)]
 pub struct ChatOptions {
-    /// The user's display name, as returned by [`paxosctl_chaos::name::parse_client_name`].
+    /// The user's display name, as returned by [`paxosctl_engine::name::parse_client_name`].
     pub name: String,
     /// Key that admits the client to the cluster.
     pub cluster: ClusterKey,

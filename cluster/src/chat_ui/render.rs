@@ -1,7 +1,7 @@
 //! Formats output for terminals and pipes. Text from other users is sanitized, so it cannot move the cursor, change
 //! colours or spoof another line.
 
-use paxosctl_chaos::fnv::fnv1a;
+use paxosctl_engine::fnv::fnv1a;
 use paxosctl_node::value::Command;
 
 use super::command::ACTION_PREFIX;

@@ -9,7 +9,7 @@ use clap::builder::TypedValueParser;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
-use crate::backend::external::PublishRequest;
+use crate::program::backend::external::PublishRequest;
 
 use super::ComposeOptions;
 use super::report::{Report, ReportKind, ReportParser};
@@ -99,7 +99,7 @@ fn with<T: Args>(command: Command) -> Command {
 
 /// Adds the limits for real processes, which [`Added::given`] reads. The released default of `--tries` no longer applies.
 fn shrink_options(command: Command) -> Command {
-    let positive_duration = |text: &str| match paxosctl_chaos::plan::parse_duration(text)? {
+    let positive_duration = |text: &str| match paxosctl_engine::plan::parse_duration(text)? {
         time if time.is_zero() => Err("it must be longer than 0".to_owned()),
         time => Ok(time),
     };

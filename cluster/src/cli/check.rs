@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::builder::BoolishValueParser;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
-use paxosctl_chaos::system::Claim;
-use paxosctl_chaos::workload::{JepsenWorkload, Model, Workload};
+use paxosctl_engine::system::Claim;
+use paxosctl_engine::workload::{JepsenWorkload, Model, Workload};
 use paxosctl_judge::linearizability::{self, FailedCas, Lock, ModelKind, ModelOptions, NilRead};
 
 use super::Report;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use paxosctl_chaos::plan::ComposeProject;
+use paxosctl_engine::plan::ComposeProject;
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct ComposeOptions {

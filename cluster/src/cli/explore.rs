@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Command};
-use paxosctl_chaos::plan::parse_duration;
+use paxosctl_engine::plan::parse_duration;
 
 use super::plan::PlanParser;
 use super::report::ReportParser;

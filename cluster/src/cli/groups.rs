@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use clap::builder::StyledStr;
 use clap::builder::styling::Styles;
-use paxosctl_chaos::fault::{FaultEffect, FaultKind};
+use paxosctl_engine::fault::{FaultEffect, FaultKind};
 
 use super::inject::{command_name, manual_fault_kinds};
 
@@ -114,7 +114,7 @@ mod tests {
     use clap::{Command, CommandFactory};
 
     use super::*;
-    use crate::cli::Cli;
+    use crate::program::cli::Cli;
 
     #[test]
     fn every_command_is_listed_once() {

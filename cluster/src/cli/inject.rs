@@ -3,7 +3,7 @@
 
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Subcommand};
-use paxosctl_chaos::fault::{FaultKind, HealPolicy, KINDS, ParamType, SelectorKind};
+use paxosctl_engine::fault::{FaultKind, HealPolicy, KINDS, ParamType, SelectorKind};
 use paxosctl_tables::ServerId;
 
 /// Selects the cluster that a command acts on.

@@ -93,7 +93,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::cli::{Cli, CliCommand};
+    use crate::program::cli::{Cli, CliCommand};
 
     fn reports(arguments: &[&str]) -> Result<Vec<Report>, clap::Error> {
         let all = ["paxosctl", "run", "plan.yaml"].iter().chain(arguments);

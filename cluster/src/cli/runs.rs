@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use paxosctl_chaos::plan::{MAX_SCALE, MIN_SCALE, parse_duration};
+use paxosctl_engine::plan::{MAX_SCALE, MIN_SCALE, parse_duration};
 
 use super::plan::PlanParser;
 use super::report::ReportParser;
@@ -97,7 +97,7 @@ pub struct CrashArgs {
     #[arg(long, value_name = "N")]
     pub seed: Option<u64>,
     /// Number of servers; either all lose power at once, or one does while the others are killed
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(paxosctl_chaos::system::MAX_SERVERS)))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(paxosctl_engine::system::MAX_SERVERS)))]
     pub servers: Option<u16>,
     /// Number of crash states tested in parallel [default: four per CPU core]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]

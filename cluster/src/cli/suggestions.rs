@@ -8,14 +8,14 @@ use std::path::Path;
 
 use clap::Command;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use paxosctl_chaos::fault::{HealPolicy, SelectorKind};
-use paxosctl_chaos::plan::closest;
-use paxosctl_chaos::run::shell_quote;
+use paxosctl_engine::fault::{HealPolicy, SelectorKind};
+use paxosctl_engine::plan::closest;
+use paxosctl_engine::run::shell_quote;
 use paxosctl_text::sanitize;
 
 use super::inject::{command_name, manual_fault_kinds, quoting_hint};
 use super::synonyms;
-use crate::plans::{self, BuiltIn};
+use crate::program::plans::{self, BuiltIn};
 
 /// Options that delete data or widen what a command stops.
 const DESTRUCTIVE_OPTIONS: [&str; 4] = ["fresh", "on", "restored", "all"];
@@ -149,7 +149,7 @@ mod tests {
     use clap::CommandFactory;
 
     use super::*;
-    use crate::cli::Cli;
+    use crate::program::cli::Cli;
 
     fn find<'a>(root: &'a Command, path: &str) -> &'a Command {
         let names = path.split_whitespace();
@@ -200,7 +200,7 @@ mod tests {
             let mut lines =
                 Vec::from_iter(others.into_iter().filter(|line| !line.starts_with(key)));
             lines.push(&snippet);
-            let plan = paxosctl_chaos::plan::parse(Path::new("tip.yaml"), &lines.join("\n"));
+            let plan = paxosctl_engine::plan::parse(Path::new("tip.yaml"), &lines.join("\n"));
             plan.unwrap_or_else(|errors| panic!("{tip}\n{errors}"));
             count += 1;
         }

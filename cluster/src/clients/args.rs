@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-use paxosctl_chaos::plan::{parse_duration, parse_http_matchers};
-use paxosctl_chaos::system::ResponseMatchers;
+use paxosctl_engine::plan::{parse_duration, parse_http_matchers};
+use paxosctl_engine::system::ResponseMatchers;
 
 use super::operation::Model;
 

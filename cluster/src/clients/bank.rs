@@ -1,6 +1,6 @@
 //! The bank workload for any system with transactions. Each account is a key.
 
-use paxosctl_chaos::workload::ACCOUNTS;
+use paxosctl_engine::workload::ACCOUNTS;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use paxosctl_chaos::system::ResponseMatchers;
+use paxosctl_engine::system::ResponseMatchers;
 use serde_json::Value;
 
 use super::address::Address;
@@ -379,7 +379,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::clients::args::api;
+    use crate::program::clients::args::api;
 
     /// Outcome of an operation that gets this response: `ok 1`, `unmet`, `failed` or `unknown`.
     fn outcome(options: &[&str], action: &Action, status: u16, body: &str) -> String {

@@ -10,8 +10,8 @@ use super::input::AsyncStdin;
 use super::jsonl::{ClientResponse, LineSplitter, Outcome, Request, write_ready};
 use super::protocol::Protocol;
 use super::worker::{Worker, WorkerContext};
-use crate::exit::Failure;
-use crate::output::{note, print_bytes};
+use crate::program::exit::Failure;
+use crate::program::output::{note, print_bytes};
 
 /// Size of the read buffer, in bytes.
 const READ_BYTES: usize = 64 << 10;

@@ -50,8 +50,8 @@ use std::rc::Rc;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::task::spawn_local;
 
-use crate::exit::{Exit, Failure};
-use crate::randomness::random_u64;
+use crate::program::exit::{Exit, Failure};
+use crate::program::randomness::random_u64;
 use address::Address;
 pub use args::{EXAMPLE, SpeakCommand};
 use args::{ReadFrom, SpeakArgs, TalkTo};
@@ -195,8 +195,8 @@ fn found(addresses: &[String], port: u16) -> Result<Vec<Address>, Failure> {
 #[cfg(test)]
 mod tests {
     use clap::ValueEnum;
-    use paxosctl_chaos::system::PROTOCOLS;
-    use paxosctl_chaos::workload;
+    use paxosctl_engine::system::PROTOCOLS;
+    use paxosctl_engine::workload;
 
     use super::operation::Model;
     use super::*;

@@ -1,12 +1,12 @@
 //! `chat`: selects a running cluster and starts the chat client.
 
 use nix::unistd::{User, getuid};
-use paxosctl_chaos::name;
+use paxosctl_engine::name;
 
-use crate::chat_ui::{self, ChatError, ChatOptions};
-use crate::cli::ChatArgs;
-use crate::exit::{Exit, Failure};
-use crate::state::{Clusters, RunningCluster};
+use crate::program::chat_ui::{self, ChatError, ChatOptions};
+use crate::program::cli::ChatArgs;
+use crate::program::exit::{Exit, Failure};
+use crate::program::state::{Clusters, RunningCluster};
 
 /// Joins the chat of a running cluster.
 pub fn chat(args: ChatArgs, clusters: Clusters) -> Result<Exit, Failure> {

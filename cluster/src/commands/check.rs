@@ -2,9 +2,9 @@
 
 use super::check_run;
 use super::reporting::Reports;
-use crate::cli::CheckArgs;
-use crate::exit::{Exit, Failure};
-use crate::state::RunDir;
+use crate::program::cli::CheckArgs;
+use crate::program::exit::{Exit, Failure};
+use crate::program::state::RunDir;
 
 /// Reports the verdict of the current checkers. The result saved by the run is not modified.
 pub fn check(args: CheckArgs) -> Result<Exit, Failure> {

@@ -6,25 +6,26 @@ use std::panic::resume_unwind;
 use std::path::Path;
 use std::thread;
 
-use paxosctl_chaos::chat::check::DiskLog;
-use paxosctl_chaos::chat::trace::{Sequence, TraceEvent, TraceStep, sequence_of_messages};
-use paxosctl_chaos::checker::{ParsedHistory, RunChecker};
-use paxosctl_chaos::history::FaultStep;
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::{CountedCheck, CountedResult, RunResult, Timeline, Verdict};
-use paxosctl_chaos::run::shell_quote;
+use paxosctl_engine::chat::check::DiskLog;
+use paxosctl_engine::chat::trace::{Sequence, TraceEvent, TraceStep, sequence_of_messages};
+use paxosctl_engine::checker::{ParsedHistory, RunChecker};
+use paxosctl_engine::history::FaultStep;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::report::Timeline;
+use paxosctl_engine::result::{CheckResult, RunResult, Verdict};
+use paxosctl_engine::run::shell_quote;
 use paxosctl_judge::OrderBy;
 use paxosctl_tables::ServerId;
 
-use crate::backend::chat::log_on_disk;
-use crate::exit::{Exit, Failure};
-use crate::output::note;
-use crate::state::{ChecksummedFile, RunDir};
+use crate::program::backend::chat::log_on_disk;
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::note;
+use crate::program::state::{ChecksummedFile, RunDir};
 
 /// A run's result, with the timeline and message sequence for reports.
 #[derive(Debug)]
 pub struct CheckedRun {
-    pub result: CountedResult,
+    pub result: RunResult,
     /// `None` for a run that never started.
     pub timeline: Option<Timeline>,
     /// The events leading to the first violation, if the run was traced or its messages were recorded.
@@ -32,15 +33,8 @@ pub struct CheckedRun {
 }
 
 impl From<RunResult> for CheckedRun {
-    /// For a run without checks.
-    fn from(result: RunResult) -> CheckedRun {
-        CountedResult::from(result).into()
-    }
-}
-
-impl From<CountedResult> for CheckedRun {
     /// Without a timeline or sequence.
-    fn from(result: CountedResult) -> CheckedRun {
+    fn from(result: RunResult) -> CheckedRun {
         CheckedRun {
             result,
             timeline: None,
@@ -77,7 +71,7 @@ impl<'a> SavedRun<'a> {
     }
 
     /// Flags a history that was modified after the run saved it. A killed run has no saved checksum.
-    fn verify_checksum(&self, result: &mut CountedResult) {
+    fn verify_checksum(&self, result: &mut RunResult) {
         let saved = fs::read_to_string(self.dir.history_sum());
         if saved.is_ok_and(|saved| saved != self.checksum) {
             result.add_changed(&self.history, self.plan);
@@ -85,13 +79,13 @@ impl<'a> SavedRun<'a> {
     }
 
     /// Adds the crash-consistency check, if the run's crash states were explored.
-    fn add_crash_check(&self, result: &mut CountedResult) -> Result<(), Failure> {
+    fn add_crash_check(&self, result: &mut RunResult) -> Result<(), Failure> {
         let path = self.dir.cuts();
         let text = match fs::read_to_string(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             read => read.map_err(|error| Failure::file("read", &path, error))?,
         };
-        let check: CountedCheck = serde_json::from_slice(text.as_bytes()).map_err(|error| {
+        let check: CheckResult = serde_json::from_slice(text.as_bytes()).map_err(|error| {
             Failure::Usage(format!(
                 "{} is not a valid saved check: {error}",
                 path.display()
@@ -105,7 +99,7 @@ impl<'a> SavedRun<'a> {
     }
 
     /// Adds the check that the servers' logs on disk match the history, if they can be read. No server may be running.
-    fn check_disks(&self, result: &mut CountedResult) {
+    fn check_disks(&self, result: &mut RunResult) {
         // If no node directory exists, only the history was kept. If some do, all must.
         let nodes = self.dir.nodes();
         let logs = || match nodes.is_dir() {
@@ -118,7 +112,7 @@ impl<'a> SavedRun<'a> {
                 Vec::new()
             }
         };
-        if let Some(disks) = self.history.counted_disks(&logs) {
+        if let Some(disks) = self.history.disks(&logs) {
             result.add(disks, &self.history, self.plan);
         }
     }
@@ -137,7 +131,7 @@ impl<'a> SavedRun<'a> {
     }
 
     /// Attaches the timeline and message sequence to a result.
-    fn with_attachments(&self, context: &dyn RunChecker, result: CountedResult) -> CheckedRun {
+    fn with_attachments(&self, context: &dyn RunChecker, result: RunResult) -> CheckedRun {
         CheckedRun {
             timeline: Some(context.timeline(&result)),
             sequence: self.message_sequence(&result),
@@ -174,7 +168,7 @@ impl<'a> SavedRun<'a> {
 ///
 /// # Errors
 /// The history cannot be read.
-pub fn with_history(dir: &RunDir, result: CountedResult) -> Result<CheckedRun, Failure> {
+pub fn with_history(dir: &RunDir, result: RunResult) -> Result<CheckedRun, Failure> {
     let plan = saved_plan(dir)?;
     let saved = SavedRun::read(dir, &plan)?;
     Ok(saved.with_attachments(&*saved.history.context(&plan), result))
@@ -201,7 +195,7 @@ pub fn while_running(
 ) -> Result<CheckedRun, Failure> {
     let saved = SavedRun::read(dir, plan)?;
     let context = saved.history.context(plan);
-    let mut result = context.judge_counted();
+    let mut result = context.judge();
     saved.verify_checksum(&mut result);
     saved.add_crash_check(&mut result)?;
     if have_stopped(&result) {

@@ -3,14 +3,14 @@
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 
-use paxosctl_chaos::history::export::Format;
-use paxosctl_chaos::system::System;
+use paxosctl_engine::history::export::Format;
+use paxosctl_engine::system::System;
 
 use super::check_run;
-use crate::cli::{ExportArgs, ExportFormat};
-use crate::exit::{Exit, Failure};
-use crate::output::stdout_error;
-use crate::state::RunDir;
+use crate::program::cli::{ExportArgs, ExportFormat};
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::stdout_error;
+use crate::program::state::RunDir;
 
 /// Writes the history, line by line.
 ///

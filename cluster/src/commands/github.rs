@@ -6,12 +6,13 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::{Annotation, CountedResult, Render, workflow_commands};
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::report::{Annotation, Render, workflow_commands};
+use paxosctl_engine::result::RunResult;
 
 use super::event_format::count;
-use crate::exit::Failure;
-use crate::output::{command, note};
+use crate::program::exit::Failure;
+use crate::program::output::{command, note};
 
 /// GitHub drops a step's whole summary if it exceeds 1024 KiB; each step has its own file. The space between these two
 /// limits is for a note on what was omitted.
@@ -32,7 +33,7 @@ pub struct GitHub {
 
 #[derive(Debug, Default)]
 struct PendingOutput {
-    results: Vec<CountedResult>,
+    results: Vec<RunResult>,
     detailed: usize,
     marks: Vec<Annotation>,
 }
@@ -49,7 +50,7 @@ impl GitHub {
     }
 
     /// Collects a run's annotations, and its result for the summary.
-    pub fn add_run(&self, result: &CountedResult, plan: &Plan) {
+    pub fn add_run(&self, result: &RunResult, plan: &Plan) {
         let mut pending = self.pending.lock().expect("nobody panics");
         if self.annotates {
             let marks = result.annotations(plan, &self.file(&plan.path));
@@ -125,13 +126,11 @@ impl GitHub {
 }
 
 /// Appends as much as fits after the output of earlier commands in this step.
-fn summarize(path: &Path, results: &[CountedResult]) -> Result<(), Failure> {
+fn summarize(path: &Path, results: &[RunResult]) -> Result<(), Failure> {
     append(path, |used| {
         let available = MAX_SUMMARY_BYTES.saturating_sub(used);
-        let text = CountedResult::markdown_of_all(
-            results,
-            usize::try_from(available).unwrap_or(usize::MAX),
-        );
+        let text =
+            RunResult::markdown_of_all(results, usize::try_from(available).unwrap_or(usize::MAX));
         if !text.is_empty() {
             return text;
         }

@@ -12,8 +12,8 @@ use paxosctl_node::wal::{Log, LogError, ReadOnlyLog};
 use paxosctl_tables::ServerId;
 
 use super::log_dump::{describe_value, log_dir};
-use crate::exit::{Exit, Failure};
-use crate::output::print;
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::print;
 
 /// Bytes of a log compared at a time.
 const CHUNK_BYTES: usize = 1 << 20;

@@ -8,19 +8,19 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-use paxosctl_chaos::chat::history::node_event;
-use paxosctl_chaos::name::server_of;
+use paxosctl_engine::chat::history::node_event;
+use paxosctl_engine::name::server_of;
 use paxosctl_judge::OrderBy;
 use paxosctl_node::event::NodeEvent;
 
 use super::event_format::describe;
 use super::services::ServiceNames;
-use crate::cli::{LogsArgs, LogsOptions};
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::output::print;
-use crate::process::{EVENTS_FILE, FileWatcher, STDERR_FILE, Tail};
-use crate::state::{AnyCluster, Clusters};
+use crate::program::cli::{LogsArgs, LogsOptions};
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::print;
+use crate::program::process::{EVENTS_FILE, FileWatcher, STDERR_FILE, Tail};
+use crate::program::state::{AnyCluster, Clusters};
 
 /// The file of a node that a line came from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

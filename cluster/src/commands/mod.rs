@@ -39,15 +39,15 @@ mod watch;
 
 pub use bench::serve_in_host;
 
-use paxosctl_chaos::plan;
+use paxosctl_engine::plan;
 
-use crate::cli::{
+use crate::program::cli::{
     Added, Cli, CliCommand, ExampleFor, HealOptions, LogCommand, MaelstromCommand, PlanCommand,
 };
-use crate::clients::{serve, speak};
-use crate::exit::{Exit, Failure};
-use crate::output::print;
-use crate::state::{Clusters, home};
+use crate::program::clients::{serve, speak};
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::print;
+use crate::program::state::{Clusters, home};
 pub(crate) use explore::explore;
 use inject::InjectRequest;
 #[doc(hidden)]
@@ -60,11 +60,8 @@ pub use shrink::ShrinkRequest;
 #[doc(hidden)]
 pub use up::UpRequest;
 
-#[doc(hidden)]
-pub use crate::compat::commands::*;
-
 /// Executes the parsed command. Errors in the arguments and plans are reported before anything starts. Arguments for
-/// which [`Cli`] has no field, such as `ps --json`, take effect only through [`crate::main`].
+/// which [`Cli`] has no field, such as `ps --json`, take effect only through [`crate::program::main`].
 ///
 /// # Errors
 /// A failure, which determines the exit code.

@@ -12,11 +12,11 @@ use paxosctl_node::planted::{self, UnknownBug};
 use paxosctl_node::wire::ClusterKey;
 use paxosctl_tables::ServerId;
 
-use crate::cli::{CompanionArgs, NodeArgs, NodeCommand, OnDamageArg};
-use crate::exit::{Exit, Failure};
-use crate::output::note;
-use crate::process::{close_inherited, die_with_parent, lock_dir, tie_before_exec};
-use crate::state::{SecretError, read_secret};
+use crate::program::cli::{CompanionArgs, NodeArgs, NodeCommand, OnDamageArg};
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::note;
+use crate::program::process::{close_inherited, die_with_parent, lock_dir, tie_before_exec};
+use crate::program::state::{SecretError, read_secret};
 
 /// Environment variable that names a bug to plant, in builds that include planted bugs.
 const PLANTED_BUG_VAR: &str = "PAXOSCTL_PLANTED_BUG";

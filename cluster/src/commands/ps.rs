@@ -6,12 +6,12 @@ mod json;
 
 use std::collections::BTreeMap;
 
-use paxosctl_chaos::report::sanitize;
+use paxosctl_text::sanitize;
 
-use crate::cli::PsOptions;
-use crate::exit::{Exit, Failure};
-use crate::output::{columns, note, print};
-use crate::state::{ActiveFaults, AnyCluster, Clusters};
+use crate::program::cli::PsOptions;
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::{columns, note, print};
+use crate::program::state::{ActiveFaults, AnyCluster, Clusters};
 use json::{ClusterJson, NodeJson};
 
 /// A cluster's state, formatted for display.

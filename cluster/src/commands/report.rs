@@ -2,14 +2,14 @@
 
 use std::fs;
 
-use paxosctl_chaos::report::{CountedResult, SCHEMA_VERSION};
+use paxosctl_engine::result::{RunResult, SCHEMA_VERSION};
 
 use super::reporting::Reports;
 use super::run::shard::merge;
 use super::{check_run, explore};
-use crate::cli::{Added, Report, ReportArgs, ReportCommand, ReportKind};
-use crate::exit::{Exit, Failure};
-use crate::state::RunDir;
+use crate::program::cli::{Added, Report, ReportArgs, ReportCommand, ReportKind};
+use crate::program::exit::{Exit, Failure};
+use crate::program::state::RunDir;
 
 /// For a single run, succeeds once the reports are written, whatever the verdict: the run already gave that.
 pub fn report(args: ReportArgs, added: &Added) -> Result<Exit, Failure> {
@@ -56,10 +56,10 @@ pub fn report(args: ReportArgs, added: &Added) -> Result<Exit, Failure> {
     Ok(Exit::Success)
 }
 
-fn saved_result(dir: &RunDir) -> Result<CountedResult, Failure> {
+fn saved_result(dir: &RunDir) -> Result<RunResult, Failure> {
     let path = dir.result();
     let text = fs::read_to_string(&path).map_err(|error| Failure::file("read", &path, error))?;
-    let result = CountedResult::from_json(&text).map_err(|error| {
+    let result = RunResult::from_json(&text).map_err(|error| {
         Failure::Usage(format!(
             "{} is not a result that a run saved: {error}",
             path.display()

@@ -5,18 +5,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
-use paxosctl_chaos::chat::trace::section;
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::{
-    CountedResult, RunResult, TerminalStyle, escape_ci_commands, html_index, verdict_line,
-};
+use paxosctl_engine::chat::trace::section;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::report::{TerminalStyle, html_index, verdict_line};
+use paxosctl_engine::result::RunResult;
+use paxosctl_text::escape_ci_commands;
 
 use super::check_run::CheckedRun;
 use super::github::GitHub;
-use crate::cli::{Report, ReportKind};
-use crate::exit::Failure;
-use crate::output::{Stream, note, print, show, width};
-use crate::state::RunDir;
+use crate::program::cli::{Report, ReportKind};
+use crate::program::exit::Failure;
+use crate::program::output::{Stream, note, print, show, width};
+use crate::program::state::RunDir;
 
 /// The requested reports.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub struct Reports {
 /// A result collected for the reports.
 #[derive(Debug)]
 struct CollectedResult {
-    result: CountedResult,
+    result: RunResult,
     /// The run's name in file names.
     name: String,
     /// The run's title, which is stable across days so that reports can be compared.
@@ -90,7 +90,7 @@ impl Reports {
     }
 
     /// Reports a new result to the CI system.
-    pub fn report_to_ci(&self, result: &CountedResult, plan: &Plan) {
+    pub fn report_to_ci(&self, result: &RunResult, plan: &Plan) {
         self.github.add_run(result, plan);
     }
 
@@ -190,16 +190,16 @@ impl Reports {
         let results = || collected.iter().map(|collected| &collected.result);
         for report in &self.requested {
             let text = match (report.kind, &report.path) {
-                (ReportKind::Json, _) if self.several_runs => CountedResult::json_of_all(results()),
-                (ReportKind::Json, _) => results().map(CountedResult::json).collect(),
-                (ReportKind::Junit, _) => CountedResult::junit_of(
+                (ReportKind::Json, _) if self.several_runs => RunResult::json_of_all(results()),
+                (ReportKind::Json, _) => results().map(RunResult::json).collect(),
+                (ReportKind::Junit, _) => RunResult::junit_of(
                     collected
                         .iter()
                         .map(|collected| (&*collected.title, &collected.result)),
                 ),
                 (ReportKind::Markdown, Some(_)) => {
-                    let results: Vec<CountedResult> = results().cloned().collect();
-                    CountedResult::markdown_of_all(&results, usize::MAX)
+                    let results: Vec<RunResult> = results().cloned().collect();
+                    RunResult::markdown_of_all(&results, usize::MAX)
                 }
                 (ReportKind::Table, Some(_)) => {
                     let all = results().map(|result| result.tables(FILE_STYLE));
@@ -210,7 +210,7 @@ impl Reports {
                         .iter()
                         .map(|collected| {
                             (
-                                &*collected.result,
+                                &collected.result,
                                 file_name(&sibling_path(path, &collected.name)),
                             )
                         })
@@ -308,7 +308,7 @@ fn sibling_path(path: &Path, name: &str) -> PathBuf {
     let (stem, extension) = (part(path.file_stem()), part(path.extension()));
     // A plan's name may contain a slash, or a colon, which CI systems reject in the names of artifacts.
     let name = match name.contains(['/', '\\', ':']) {
-        true => paxosctl_chaos::name::runs_dir_name(name),
+        true => paxosctl_engine::name::runs_dir_name(name),
         false => name.to_owned(),
     };
     if extension.is_empty() {

@@ -1,10 +1,10 @@
 //! `schema`: prints the JSON schema of results.
 
-use paxosctl_chaos::report::RESULT_SCHEMA;
+use paxosctl_engine::report::RESULT_SCHEMA;
 
-use crate::cli::SchemaKind;
-use crate::exit::{Exit, Failure};
-use crate::output::print;
+use crate::program::cli::SchemaKind;
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::print;
 
 pub fn schema(of: SchemaKind) -> Result<Exit, Failure> {
     match of {

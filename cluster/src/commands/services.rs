@@ -1,10 +1,10 @@
 //! Maps between the nodes of an external system and the names of its Compose services.
 
-use paxosctl_chaos::system::{Description, Layout};
+use paxosctl_engine::system::{Description, Layout};
 use paxosctl_text::sanitize;
 
-use crate::exit::Failure;
-use crate::state::Clusters;
+use crate::program::exit::Failure;
+use crate::program::state::Clusters;
 
 /// The service names and host names of a cluster's nodes. Empty for the chat.
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ impl ServiceNames {
         let hostname = || description.only.get(node)?.container.hostname.clone();
         let sidecar = || {
             description
-                .beside
+                .sidecars
                 .contains_key(node)
                 .then(|| node.to_owned())
         };
@@ -50,9 +50,9 @@ impl ServiceNames {
 
     /// The sidecars that have this name or alias.
     pub fn sidecars(&self, name: &str) -> Vec<String> {
-        let sidecars = self.0.iter().flat_map(|description| &description.beside);
+        let sidecars = self.0.iter().flat_map(|description| &description.sidecars);
         let named = sidecars.filter(|(node, sidecar)| {
-            let container = &sidecar.how.container;
+            let container = &sidecar.settings.container;
             let mut aliases = container.hostname.iter().chain(&container.names);
             *node == name
                 || aliases.any(|alias| alias == name)

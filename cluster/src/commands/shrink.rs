@@ -5,19 +5,19 @@ mod runner;
 
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::chat::sim::{self, PlantedBug, SimOptions};
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::RunResult;
-use paxosctl_chaos::shrink::{Budget, ShrinkResult, StopReason, shrink};
-use paxosctl_chaos::under_test::ExecutionMode;
+use paxosctl_engine::chat::sim::{self, PlantedBug, SimOptions};
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::result::RunResult;
+use paxosctl_engine::shrink::{Budget, ShrinkResult, StopReason, shrink};
+use paxosctl_engine::under_test::ExecutionMode;
 
 use super::check_run;
 use super::event_format::count;
-use crate::cli::{Added, ShrinkArgs};
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::output::{note, print};
-use crate::state::RunDir;
+use crate::program::cli::{Added, ShrinkArgs};
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::{note, print};
+use crate::program::state::RunDir;
 pub(super) use processes::{MinimizeOptions, minimize_run, sample_rate};
 
 /// File name of the shrunk plan in the run directory.
@@ -180,7 +180,7 @@ fn describe_plan(plan: &Plan, outcome: &str, path: &Path, options: &str) -> Stri
         count(plan.faults.len(), "fault"),
         count(plan.traffic.len(), "traffic item"),
         count(usize::from(plan.cluster.servers), "server"),
-        indented(&crate::redact::mask_plan(plan)),
+        indented(&crate::program::redact::mask_plan(plan)),
         path = path.display()
     )
 }

@@ -4,13 +4,13 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use paxosctl_chaos::report::RunResult;
-use paxosctl_chaos::under_test::ExecutionMode;
+use paxosctl_engine::result::RunResult;
+use paxosctl_engine::under_test::ExecutionMode;
 use tempfile::TempDir;
 
 use super::shrink::saved_result;
-use crate::exit::Failure;
-use crate::state::RunDir;
+use crate::program::exit::Failure;
+use crate::program::state::RunDir;
 
 /// A `paxosctl run` in progress. Dropping it removes its files.
 pub(super) struct SubprocessRun {

@@ -1,9 +1,9 @@
 //! A plan's timeline as text, which `--dry-run` prints and every run saves.
 
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::schedule::dry_run;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::schedule::dry_run;
 
-use crate::output::columns;
+use crate::program::output::columns;
 
 /// Formats the scheduled steps with their times and targets, as far as these are known in advance.
 pub fn render(plan: &Plan, seed: u64) -> String {

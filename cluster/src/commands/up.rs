@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use paxosctl_chaos::name::runs_dir_name;
-use paxosctl_chaos::plan::{DiskKind, Plan};
-use paxosctl_chaos::under_test::{Backend, Observation};
+use paxosctl_engine::name::runs_dir_name;
+use paxosctl_engine::plan::{DiskKind, Plan};
+use paxosctl_engine::under_test::{Backend, Observation};
 use paxosctl_node::ids::format_servers;
 use paxosctl_node::io::RealDisk;
 use paxosctl_node::wal::{self, Disk};
@@ -19,16 +19,16 @@ use paxosctl_tables::ServerId;
 
 use super::event_format::{count, describe};
 use super::{down, watch};
-use crate::backend::chat::{ChatBackend, ClusterSpec};
-use crate::backend::external::PublishRequest;
-use crate::cli::{DiskArg, UpArgs, UpOptions, WatchArgs};
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::output::note;
-use crate::plans;
-use crate::process::{FileWatcher, Identity, Runtime, STDERR_FILE, Tail};
-use crate::randomness::random_u64;
-use crate::state::{
+use crate::program::backend::chat::{ChatBackend, ClusterSpec};
+use crate::program::backend::external::PublishRequest;
+use crate::program::cli::{DiskArg, UpArgs, UpOptions, WatchArgs};
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::note;
+use crate::program::plans;
+use crate::program::process::{FileWatcher, Identity, Runtime, STDERR_FILE, Tail};
+use crate::program::randomness::random_u64;
+use crate::program::state::{
     AnyCluster, Clusters, Formation, RecordHeader, RunningCluster, RunningNode, SECRET_FILE,
     SupervisedCluster,
 };

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
-use paxosctl_chaos::plan;
-use paxosctl_chaos::report::sanitize;
+use paxosctl_engine::plan;
+use paxosctl_text::sanitize;
 
-use crate::exit::{Exit, Failure};
-use crate::output::{note, print};
-use crate::plans;
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::{note, print};
+use crate::program::plans;
 
 /// Loads every plan before failing, so that the errors of all plans are reported together.
 pub fn validate(paths: &[PathBuf]) -> Result<Exit, Failure> {

@@ -3,11 +3,11 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use paxosctl_chaos::external::{self, check};
-use paxosctl_chaos::history::{HistoryWriter, Line, Phase};
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::Outcome as Judged;
-use paxosctl_chaos::workload::{Call, Operation, Outcome, Return, Workload};
+use paxosctl_engine::external::{self, check};
+use paxosctl_engine::history::{HistoryWriter, Line, Phase};
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::result::Outcome as Judged;
+use paxosctl_engine::workload::{Call, Operation, Outcome, Return, Workload};
 
 use super::RecordedRun;
 
@@ -148,9 +148,9 @@ mod tests {
     use std::path::Path;
     use std::sync::Arc;
 
-    use paxosctl_chaos::history::RunHeader;
-    use paxosctl_chaos::plan::parse;
-    use paxosctl_chaos::workload::OpKind;
+    use paxosctl_engine::history::RunHeader;
+    use paxosctl_engine::plan::parse;
+    use paxosctl_engine::workload::OpKind;
     use serde_json::{Value, json};
 
     use super::*;
@@ -181,7 +181,7 @@ mod tests {
         let text = "version: 1\nsystem: sqlite\ncluster: {servers: 1}\n";
         let plan = parse(Path::new("a.yaml"), text).expect("a sound plan");
         let mut lines = vec![Line::Run(RunHeader {
-            version: paxosctl_chaos::history::OPERATIONS_VERSION,
+            version: paxosctl_engine::history::OPERATIONS_VERSION,
             plan: "a".into(),
             seed: 1,
             servers: vec!["s1".into()],

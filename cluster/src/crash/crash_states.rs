@@ -5,8 +5,8 @@ use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use paxosctl_chaos::history::Line;
-use paxosctl_chaos::workload::{Operation, Outcome};
+use paxosctl_engine::history::Line;
+use paxosctl_engine::workload::{Operation, Outcome};
 use paxosctl_hosts::{
     Condition, CrashChoice, DiskSnapshot, LostChange, OptionalLoss, Recording, Replay, Scenario,
     UnsyncedPolicy,

@@ -14,7 +14,7 @@ use paxosctl_judge::OrderBy;
 use super::crash_states::{CrashPoint, PowerCut, SurvivingState, cuts};
 use super::minimize::minimize_loss;
 use super::recover::{CrashContext, RecoveryFailure, RecoveryTester};
-use crate::exit::Failure;
+use crate::program::exit::Failure;
 
 /// Fraction of the time budget for power cuts during recovery.
 const RECOVERY_TIME_SHARE: f64 = 0.2;

@@ -4,18 +4,18 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use paxosctl_chaos::history::Line;
-use paxosctl_chaos::plan::{Cluster, DiskKind, Plan};
-use paxosctl_chaos::system::{Claim, Description};
-use paxosctl_chaos::workload::{Call, Model, OpKind, Operation, Outcome, Return};
+use paxosctl_engine::history::Line;
+use paxosctl_engine::plan::{Cluster, DiskKind, Plan};
+use paxosctl_engine::system::{Claim, Description};
+use paxosctl_engine::workload::{Call, Model, OpKind, Operation, Outcome, Return};
 use paxosctl_hosts::{DiskSnapshot, Recording};
 
 use super::check::{AckedState, CompletedOp, same_reads};
-use crate::backend::common::final_read_ops::FinalReadOps;
-use crate::backend::external::{SmokeCluster, StartError, one_more_write};
-use crate::clock::monotonic;
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
+use crate::program::backend::common::final_read_ops::FinalReadOps;
+use crate::program::backend::external::{SmokeCluster, StartError, one_more_write};
+use crate::program::clock::monotonic;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
 
 /// Time allowed for a ready server to respond to an operation.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);

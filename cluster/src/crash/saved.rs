@@ -5,14 +5,14 @@ use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
-use paxosctl_chaos::history::Line;
+use paxosctl_engine::history::Line;
 use paxosctl_hosts::Recording;
 use serde::{Deserialize, Serialize};
 
 use super::RecordedRun;
-use crate::exit::Failure;
-use crate::private_fs;
-use crate::state::RunDir;
+use crate::program::exit::Failure;
+use crate::program::private_fs;
+use crate::program::state::RunDir;
 
 const METADATA_FILE: &str = "about.json";
 

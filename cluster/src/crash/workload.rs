@@ -3,9 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use paxosctl_chaos::fault::{FaultEffect, HealPolicy};
-use paxosctl_chaos::plan::{Cluster, DiskKind, Expect, Fault, Plan, Traffic, TrafficAction, parse};
-use paxosctl_chaos::system::Claim;
+use paxosctl_engine::fault::{FaultEffect, HealPolicy};
+use paxosctl_engine::plan::{
+    Cluster, DiskKind, Expect, Fault, Plan, Traffic, TrafficAction, parse,
+};
+use paxosctl_engine::system::Claim;
 
 /// Length of the plan's prefix that is recorded.
 const MAX_DURATION: Duration = Duration::from_secs(5);
@@ -68,7 +70,7 @@ pub fn recording_plan(plan: Plan, servers: Option<u16>) -> Plan {
     }
     let mut faults: Vec<Fault> = plan.faults.into_iter().collect();
     faults.retain(|fault| {
-        let effect = fault.verb.effect();
+        let effect = fault.spec.effect();
         let is_process_fault = matches!(
             effect,
             FaultEffect::Step(_) | FaultEffect::Restart | FaultEffect::Kill | FaultEffect::Stop
@@ -83,7 +85,7 @@ pub fn recording_plan(plan: Plan, servers: Option<u16>) -> Plan {
     }
     for fault in &mut faults {
         // No node may be down when the recording ends.
-        if fault.verb.effect().heal_policy() == HealPolicy::StartsAgain {
+        if fault.spec.effect().heal_policy() == HealPolicy::StartsAgain {
             fault.lasts.get_or_insert(Duration::from_millis(10));
         }
     }

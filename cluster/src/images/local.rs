@@ -5,13 +5,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use paxosctl_chaos::report::sanitize;
-use paxosctl_chaos::system::{Description, LocalImage};
+use paxosctl_engine::system::{Description, LocalImage};
 use paxosctl_hosts::image::{Image, Source};
+use paxosctl_text::sanitize;
 
 use super::services::{self, print_note};
 use super::without_digest;
-use crate::exit::Failure;
+use crate::program::exit::Failure;
 
 /// The reasons that an image was not found, other than that the engines lack it.
 type Reasons = Vec<String>;

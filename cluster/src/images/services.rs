@@ -4,25 +4,28 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use paxosctl_chaos::plan::ComposeProject;
-use paxosctl_chaos::report::sanitize;
-use paxosctl_chaos::system::{Description, Overrides};
+use paxosctl_engine::plan::ComposeProject;
+use paxosctl_engine::system::{Description, Overrides};
+use paxosctl_text::sanitize;
 
-use crate::exit::Failure;
-use crate::output::note;
+use crate::program::exit::Failure;
+use crate::program::output::note;
 
 pub(crate) fn print_note(text: &str) {
     note(&format!("note: {}", sanitize(text)));
 }
 
 fn nodes(description: &Description) -> impl Iterator<Item = &Overrides> {
-    let sidecars = description.beside.values().map(|sidecar| &sidecar.how);
+    let sidecars = description
+        .sidecars
+        .values()
+        .map(|sidecar| &sidecar.settings);
     description.only.values().chain(sidecars)
 }
 
 fn nodes_mut(description: &mut Description) -> impl Iterator<Item = &mut Overrides> {
-    let sidecars = description.beside.values_mut();
-    (description.only.values_mut()).chain(sidecars.map(|sidecar| &mut sidecar.how))
+    let sidecars = description.sidecars.values_mut();
+    (description.only.values_mut()).chain(sidecars.map(|sidecar| &mut sidecar.settings))
 }
 
 /// Whether a node runs one of `services`, a list with commas.
@@ -102,8 +105,8 @@ pub(crate) fn apply(
     }
     let mut excluded = BTreeSet::new();
     for service in &options.without {
-        let sidecars = description.beside.iter();
-        let named = sidecars.filter(|(name, it)| *name == service || runs(&it.how, service));
+        let sidecars = description.sidecars.iter();
+        let named = sidecars.filter(|(name, it)| *name == service || runs(&it.settings, service));
         let named: Vec<String> = named.map(|(name, _)| name.clone()).collect();
         if named.is_empty() {
             return refuse(format!("--without: the system has no sidecar `{service}`"));
@@ -121,10 +124,10 @@ fn needed_by_servers(description: &Description) -> BTreeSet<String> {
     let mut open: Vec<&String> = awaited.map(|(node, _)| node).collect();
     let mut needed = BTreeSet::new();
     while let Some(node) = open.pop() {
-        if let Some(sidecar) = description.beside.get(node)
+        if let Some(sidecar) = description.sidecars.get(node)
             && needed.insert(node.clone())
         {
-            open.extend(sidecar.how.waits_for.keys());
+            open.extend(sidecar.settings.waits_for.keys());
         }
     }
     needed
@@ -138,8 +141,8 @@ pub(super) fn skip_unneeded(description: &mut Description, image: &str, reason: 
     }
     let needed = needed_by_servers(description);
     let mut skipped = BTreeSet::new();
-    for (name, sidecar) in &description.beside {
-        if has_image(&sidecar.how) && !needed.contains(name) {
+    for (name, sidecar) in &description.sidecars {
+        if has_image(&sidecar.settings) && !needed.contains(name) {
             print_note(&format!("the service `{name}` is skipped: {reason}"));
             skipped.insert(name.clone());
         }
@@ -149,13 +152,15 @@ pub(super) fn skip_unneeded(description: &mut Description, image: &str, reason: 
 
 /// Removes sidecars, and the sidecars that depend on them unless a server needs those.
 fn remove(description: &mut Description, mut removed: BTreeSet<String>) {
-    description.beside.retain(|name, _| !removed.contains(name));
+    description
+        .sidecars
+        .retain(|name, _| !removed.contains(name));
     let needed = needed_by_servers(description);
     loop {
-        let sidecars = description.beside.iter();
+        let sidecars = description.sidecars.iter();
         let mut optional = sidecars.filter(|(name, _)| !needed.contains(*name));
         let dependent = optional.find_map(|(name, sidecar)| {
-            let mut awaited = sidecar.how.waits_for.keys();
+            let mut awaited = sidecar.settings.waits_for.keys();
             Some((
                 name.clone(),
                 awaited.find(|it| removed.contains(*it))?.clone(),
@@ -167,7 +172,7 @@ fn remove(description: &mut Description, mut removed: BTreeSet<String>) {
         print_note(&format!(
             "the service `{name}` is skipped: it depends on `{missing}`, which is skipped"
         ));
-        description.beside.remove(&name);
+        description.sidecars.remove(&name);
         removed.insert(name);
     }
     let is_kept = |node: &String| !removed.contains(node);

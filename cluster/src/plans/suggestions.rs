@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use paxosctl_chaos::plan::closest;
+use paxosctl_engine::plan::closest;
 
 use super::BUILT_IN;
 

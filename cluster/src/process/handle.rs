@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 
 use super::hosts::{HostedProcess, SharedHost};
 use super::{Identity, ProcStat, RuntimeError};
-use crate::clock::monotonic;
+use crate::program::clock::monotonic;
 
 /// Time allowed for the kernel to kill, stop or resume a process.
 pub const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);

@@ -12,12 +12,12 @@ use std::time::Duration;
 use nix::fcntl::OFlag;
 use nix::sys::signal::Signal;
 use nix::unistd::{Pid, pipe2};
-use paxosctl_chaos::fault::UnsyncedPolicy;
+use paxosctl_engine::fault::UnsyncedPolicy;
 use paxosctl_hosts::{Disk, Host, HostError, HostSpec, LostData, Network, Program};
 use paxosctl_tables::link::{LinkFault, Rule};
 
 use super::NodeSpec;
-use crate::sync_util::lock;
+use crate::program::sync_util::lock;
 
 /// A server's port unless the plan names one. In its own host, every port is free.
 const PORT: u16 = 7000;

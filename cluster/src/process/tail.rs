@@ -13,7 +13,7 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, WatchDescriptor};
 
-use crate::private_fs;
+use crate::program::private_fs;
 
 /// A file that is read line by line as it grows.
 #[derive(Debug)]
@@ -141,7 +141,7 @@ impl<Key: Clone + Send + 'static> FileWatcher<Key> {
             .name("watcher".into())
             .spawn(move || {
                 if let Err(error) = watch(&watching, woken, &incoming, &mut lines) {
-                    crate::output::note(&format!(
+                    crate::program::output::note(&format!(
                         "warning: the nodes' files are no longer watched: {error}"
                     ));
                 }

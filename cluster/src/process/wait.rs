@@ -4,9 +4,9 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use paxosctl_chaos::under_test::{NodeChange, Observation};
+use paxosctl_engine::under_test::{NodeChange, Observation};
 
-use crate::clock::monotonic;
+use crate::program::clock::monotonic;
 
 /// Polling interval for effects: the kernel notifies only a tracer when a process stops.
 pub const FAST_POLL_INTERVAL: Duration = Duration::from_millis(1);

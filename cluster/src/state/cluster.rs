@@ -23,11 +23,11 @@ use serde::{Deserialize, Serialize};
 
 use super::pid_space::PidSpace;
 use super::secret::{SECRET_FLAG, SecretError, read_secret};
-use crate::clock::monotonic;
-use crate::exit::Failure;
-use crate::output::note;
-use crate::private_fs;
-use crate::process::{Identity, NodeSpec, Process, replace_file};
+use crate::program::clock::monotonic;
+use crate::program::exit::Failure;
+use crate::program::output::note;
+use crate::program::private_fs;
+use crate::program::process::{Identity, NodeSpec, Process, replace_file};
 
 pub(super) const STATE_FILE: &str = "state.json";
 const FORMATION_FILE: &str = "cluster.json";

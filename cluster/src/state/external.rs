@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{Clusters, VERSION, read_json, remove, write_json};
 use super::pid_space::PidSpace;
-use crate::exit::Failure;
-use crate::process::Identity;
+use crate::program::exit::Failure;
+use crate::program::process::Identity;
 
 pub(super) const SUPERVISED_FILE: &str = "kept.json";
 /// The supervisor's RPC socket.

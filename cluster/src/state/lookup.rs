@@ -1,10 +1,10 @@
 //! Selects the cluster that a command applies to, whichever system it runs.
 
-use paxosctl_chaos::name::runs_dir_name;
+use paxosctl_engine::name::runs_dir_name;
 
 use super::cluster::{Clusters, RunningCluster};
 use super::external::SupervisedCluster;
-use crate::exit::Failure;
+use crate::program::exit::Failure;
 
 /// A cluster that is running, or was when its state was written.
 #[derive(Debug, Clone, PartialEq)]

@@ -9,13 +9,13 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::fault::{FaultKind, SelectorKind};
-use paxosctl_chaos::history::micros;
-use paxosctl_chaos::name::server_of;
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::system::System;
-use paxosctl_chaos::under_test::NodeChange;
-use paxosctl_chaos::workload::Model;
+use paxosctl_engine::fault::{FaultKind, SelectorKind};
+use paxosctl_engine::history::micros;
+use paxosctl_engine::name::server_of;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::system::System;
+use paxosctl_engine::under_test::NodeChange;
+use paxosctl_engine::workload::Model;
 use paxosctl_tables::ServerId;
 use paxosctl_tables::host::HostFaultRule;
 use paxosctl_tables::link::Rule;
@@ -23,10 +23,10 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{Clusters, RunningCluster, VERSION, read_json, remove, write_json};
 use super::external::SupervisedCluster;
-use crate::clock::{monotonic, unix_ms};
-use crate::exit::Failure;
-use crate::private_fs;
-use crate::process::{Identity, MACHINE_FILE, Process};
+use crate::program::clock::{monotonic, unix_ms};
+use crate::program::exit::Failure;
+use crate::program::private_fs;
+use crate::program::process::{Identity, MACHINE_FILE, Process};
 
 const ACTIVE_FAULTS_FILE: &str = "by_hand.json";
 const RECORD_FILE: &str = "faults.jsonl";

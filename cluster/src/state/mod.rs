@@ -22,9 +22,6 @@ pub use secret::{SECRET_FILE, SECRET_FLAG, SecretError, load_or_create_secret, r
 
 use std::path::PathBuf;
 
-#[doc(hidden)]
-pub use crate::compat::state::*;
-
 /// The root state directory, relative to the working directory.
 pub fn home() -> PathBuf {
     PathBuf::from(".paxosctl")

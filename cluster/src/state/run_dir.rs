@@ -6,13 +6,13 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::name::runs_dir_name;
+use paxosctl_engine::name::runs_dir_name;
 use paxosctl_tables::name::dir_name;
 
 use super::home;
-use crate::clock::utc_stamp;
-use crate::exit::Failure;
-use crate::private_fs;
+use crate::program::clock::utc_stamp;
+use crate::program::exit::Failure;
+use crate::program::private_fs;
 
 /// The log of messages between nodes, next to the nodes' directories.
 pub const MESSAGES_FILE: &str = "messages.jsonl";

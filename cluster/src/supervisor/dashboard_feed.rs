@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use paxosctl_chaos::history::{Line, micros};
-use paxosctl_chaos::under_test::{Backend, Observation};
-use paxosctl_chaos::workload::Outcome;
+use paxosctl_engine::history::{Line, micros};
+use paxosctl_engine::under_test::{Backend, Observation};
+use paxosctl_engine::workload::Outcome;
 use paxosctl_hosts::Network;
 use serde::{Deserialize, Serialize};
 
-use crate::backend::external::{ExternalBackend, StartError};
-use crate::clock::monotonic;
-use crate::process::wait::ProcessMonitor;
+use crate::program::backend::external::{ExternalBackend, StartError};
+use crate::program::clock::monotonic;
+use crate::program::process::wait::ProcessMonitor;
 
 /// The client stops when no dashboard has polled for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_chaos::under_test::{Action, Effect, ServerQuery};
+use paxosctl_engine::under_test::{Action, Effect, ServerQuery};
 use serde::{Deserialize, Serialize};
 
 use super::dashboard_feed::DashboardData;
-use crate::backend::external::{EnterInfo, NodeSummary, SystemStatus};
-use crate::state::ActiveFaults;
+use crate::program::backend::external::{EnterInfo, NodeSummary, SystemStatus};
+use crate::program::state::ActiveFaults;
 
 /// A request to a supervisor.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -9,18 +9,18 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, Builder, JoinHandle};
 use std::time::Duration;
 
-use paxosctl_chaos::under_test::{Action, Backend, Effect, NodeChange, Observation};
+use paxosctl_engine::under_test::{Action, Backend, Effect, NodeChange, Observation};
 
 use super::dashboard_feed::DashboardFeed;
 use super::publish::Publisher;
 use super::rpc::{ClusterStatus, Request, Response};
 use super::socket;
-use crate::backend::external::ExternalBackend;
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::process::lock_dir;
-use crate::state::{ActiveFaults, Clusters, SupervisedCluster};
-use crate::sync_util::lock;
+use crate::program::backend::external::ExternalBackend;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::process::lock_dir;
+use crate::program::state::{ActiveFaults, Clusters, SupervisedCluster};
+use crate::program::sync_util::lock;
 
 const LOG_FILE: &str = "keeper.log";
 /// Interval for polling the cluster while no request arrives.

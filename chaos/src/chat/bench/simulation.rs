@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::chat::sim::{self, SimOptions};
 use crate::plan;
-use crate::report::Verdict;
+use crate::result::Verdict;
 
 /// Simulation speed under each load.
 #[derive(Debug, Clone, PartialEq, Serialize)]

@@ -7,13 +7,15 @@
 
 use std::collections::BTreeMap;
 
+use paxosctl_text::count;
+
 use super::acceptor_state::AcceptorState;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{Accepted, Recovery, ServerEventKind};
-use crate::report::{CountedCheck, Violation, count};
+use crate::result::{CheckResult, Violation};
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "acceptances-kept");
     let history = context.history;
     let mut restarts = 0;

@@ -13,13 +13,14 @@
 use std::collections::HashSet;
 
 use paxosctl_judge::workloads::Amount;
+use paxosctl_text::{count, timestamp};
 
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{Ack, Message};
-use crate::report::{CountedCheck, Violation, count, timestamp};
+use crate::result::{CheckResult, Violation};
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "ack-majority");
     let history = context.history;
     let acked: Vec<(&Message, Ack)> = history

@@ -6,19 +6,20 @@ use std::cell::OnceCell;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use paxosctl_judge::workloads::Amount;
+use paxosctl_text::{count, grouped};
 
 use super::context::ChatContext;
 use super::damage::Marks;
 use super::findings::Findings;
 use crate::chat::history::{Ack, Message, Replica};
-use crate::report::{CountedCheck, Violation, count, grouped};
+use crate::result::{CheckResult, Violation};
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     check_marking(context, &mut Marks::default())
 }
 
 /// As [`check`], and adds the lost messages to `marks`.
-pub(super) fn check_marking(context: &ChatContext, marks: &mut Marks) -> CountedCheck {
+pub(super) fn check_marking(context: &ChatContext, marks: &mut Marks) -> CheckResult {
     let mut findings = Findings::new(context, "acked-present");
     let history = context.history;
     let acked = history

@@ -2,15 +2,16 @@
 //! lacks a slot that it reports as chosen (P1; "The Part-Time Parliament", theorem 1).
 
 use paxosctl_judge::workloads::Amount;
+use paxosctl_text::count;
 
 use super::context::{ChatContext, value_text};
 use super::findings::Findings;
 use crate::chat::history::{HOLE, Replica};
 use crate::history::ProcessState;
-use crate::report::{CountedCheck, HeldValue, Violation, count};
+use crate::result::{CheckResult, HeldValue, Violation};
 use crate::under_test::LogSource;
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "agreement");
     let history = context.history;
     let mut readable = Vec::new();

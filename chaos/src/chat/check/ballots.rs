@@ -10,10 +10,11 @@ use std::collections::BTreeMap;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::ServerEventKind;
-use crate::report::{CountedCheck, count};
+use crate::result::CheckResult;
 use paxosctl_node::ids::Ballot;
+use paxosctl_text::count;
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "ballots");
     let history = context.history;
     let (mut events, mut comparisons) = (0, 0);

@@ -1,11 +1,13 @@
 //! Checks that only values accepted by a quorum are chosen: when the first server reports a slot as chosen, a majority
 //! had durably accepted the log's value for it in one ballot ("Paxos Made Simple", section 2.2; P1, P2).
 
+use paxosctl_text::{count, timestamp};
+
 use super::context::ChatContext;
 use super::findings::Findings;
-use crate::report::{CountedCheck, Violation, count, timestamp};
+use crate::result::{CheckResult, Violation};
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "chosen-majority");
     let history = context.history;
     if context.is_cut_short() {

@@ -1,11 +1,13 @@
 //! Checks FIFO order per session: a client's messages are numbered in sending order, are acknowledged at ascending
 //! positions in that order, and are in the log without a gap up to the last acknowledged one (P3).
 
+use paxosctl_text::count;
+
 use super::context::ChatContext;
 use super::findings::Findings;
-use crate::report::{CountedCheck, Violation, count};
+use crate::result::{CheckResult, Violation};
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "client-order");
     let history = context.history;
     for &message in &history.repeated_says {

@@ -6,6 +6,7 @@ use std::ops::Deref;
 use paxosctl_judge::parallel::in_order;
 use paxosctl_node::ids::ClientId;
 use paxosctl_node::value::Value;
+use paxosctl_text::truncate;
 
 use super::acceptances::AcceptanceIndex;
 use super::threads_for;
@@ -15,7 +16,6 @@ use crate::chat::history::{
 use crate::check::{AckGaps, CheckBase, OpenRequest};
 use crate::history::{Connectivity, HistoryEnding, Phase, ProcessState};
 use crate::plan::{Plan, TrafficAction};
-use crate::report::truncate;
 use crate::under_test::{LogSource, NodeChange};
 
 /// The history and the plan with data derived from them, shared by the checks and the report.

@@ -3,15 +3,16 @@
 //! counts from its exit. Convergence is not required if so many disks were damaged that no quorum may vote.
 
 use paxosctl_judge::workloads::Amount;
+use paxosctl_text::{count, time};
 
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::Replica;
 use crate::history::{Phase, ProcessState, micros};
-use crate::report::{CountedCheck, Violation, count, time};
+use crate::result::{CheckResult, Violation};
 use crate::run::QUIET_PERIOD;
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "convergence");
     let history = context.history;
     let limit = context

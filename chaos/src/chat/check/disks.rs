@@ -4,11 +4,10 @@
 use paxosctl_judge::workloads::Amount;
 use paxosctl_node::ids::{Ballot, Slot};
 use paxosctl_tables::ServerId;
+use paxosctl_text::{count, sanitize};
 
 use crate::chat::history::{ChatHistory, HOLE, ServerEventKind};
-use crate::report::{
-    CheckResult, CountedCheck, Damage, HeldValue, Outcome, Violation, count, sanitize,
-};
+use crate::result::{CheckResult, Damage, HeldValue, Outcome, Violation};
 use crate::under_test::{LogSource, ReplicaLog};
 
 /// A server's log as read from its disk.
@@ -27,25 +26,11 @@ pub struct DiskLog {
 /// must hold the same values, and an unreadable log is a violation. If there are no logs, only the history was kept,
 /// and the check is skipped.
 pub fn disks(history: &ChatHistory, logs: &[(ServerId, DiskLog)]) -> CheckResult {
-    check_disks_counted(history, logs).into_check()
-}
-
-/// As [`disks`], with the number of comparisons.
-pub(crate) fn check_disks_counted(
-    history: &ChatHistory,
-    logs: &[(ServerId, DiskLog)],
-) -> CountedCheck {
-    let mut result = CheckResult {
-        property: "disks".to_string(),
-        outcome: Outcome::Holds,
-        evidence: String::new(),
-        violations: Vec::new(),
-        more_violations: 0,
-    };
+    let mut result = CheckResult::new("disks", Outcome::Holds, String::new());
     if logs.is_empty() {
         result.outcome = Outcome::NotJudged;
         result.evidence = "nodes/ is missing".to_string();
-        return CountedCheck::new(result, 0);
+        return result.with_comparisons(0);
     }
     let (mut slots, mut comparisons) = (0, 0);
     for (server, log) in logs {
@@ -79,7 +64,7 @@ pub(crate) fn check_disks_counted(
         .iter()
         .flat_map(|violation| &violation.servers);
     damage.servers = servers.cloned().collect();
-    CountedCheck::new(result, comparisons).with_damage(damage)
+    result.with_comparisons(comparisons).with_damage(damage)
 }
 
 fn compare(history: &ChatHistory, server: ServerId, disk: &DiskLog) -> Option<Violation> {

@@ -3,17 +3,19 @@
 
 use std::collections::BTreeSet;
 
+use paxosctl_text::{count, sanitize};
+
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::ServerEventKind;
-use crate::report::{CountedCheck, Violation, count, sanitize};
+use crate::result::{CheckResult, Violation};
 use crate::under_test::Action;
 
 /// Writes that completed before the failure may still be reported, at up to this many distinct times.
 const MAX_LATE_REPORTS: usize = 2;
 
 /// Returns `None` if no fatal disk fault was injected.
-pub(crate) fn check(context: &ChatContext) -> Option<CountedCheck> {
+pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let mut findings = Findings::new(context, "failed-disk");
     let history = context.history;
     let rules = history

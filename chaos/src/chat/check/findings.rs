@@ -2,7 +2,7 @@
 
 use super::context::ChatContext;
 pub(crate) use crate::check::Findings;
-use crate::report::CountedCheck;
+use crate::result::CheckResult;
 
 impl Findings<'_> {
     /// Records that `number` of `all` items lie beyond the end of the logs. If a fault may have lost that tail
@@ -21,7 +21,7 @@ impl Findings<'_> {
         context: &ChatContext,
         comparisons: u64,
         summary: String,
-    ) -> CountedCheck {
+    ) -> CheckResult {
         if self.is_silent() && !context.has_logs() {
             return self.skipped("no log was read");
         }

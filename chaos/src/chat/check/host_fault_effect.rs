@@ -1,12 +1,12 @@
 //! Decides from the servers' events whether a disk or clock fault took effect, and describes its impact.
 
 use paxosctl_tables::host::{ClockRate, HostFault};
+use paxosctl_text::{count, sanitize};
 
 use super::context::ChatContext;
 use crate::chat::history::{ClockSet, DiskFaultHit, HostFaultRecord};
-use crate::fault::{Damage, FaultEffect};
+use crate::fault::{DiskDamage, FaultEffect};
 use crate::history::{ActionLine, Injection};
-use crate::report::{count, sanitize};
 use crate::under_test::{Action, NodeChange, clock_offset as offset, describe_clock_change};
 
 /// Reason that an injection of a disk or clock fault did not have its planned effect. `None` if it did, and for other
@@ -22,7 +22,7 @@ pub(crate) fn why_ineffective(context: &ChatContext, injection: &Injection) -> O
         .faults
         .iter()
         .find(|f| f.id == injection.fault)?;
-    let FaultEffect::Machine(host_fault) = fault.verb.effect() else {
+    let FaultEffect::Machine(host_fault) = fault.spec.effect() else {
         return None;
     };
     let generations = GenerationRange::new(injection);
@@ -117,8 +117,8 @@ fn nodes<'a>(injection: &'a Injection) -> Option<(&'a [String], bool)> {
         // A power loss drops only unsynced data, so there is nothing to detect. An older copy is a valid WAL, and its
         // server may learn only later that it was rolled back.
         Action::Damage { nodes, damage, .. } => match damage {
-            Damage::PowerLoss { .. } | Damage::RollBack => None,
-            Damage::FlipByte { .. } | Damage::Wipe => Some((nodes.as_slice(), true)),
+            DiskDamage::PowerLoss { .. } | DiskDamage::RollBack => None,
+            DiskDamage::FlipByte { .. } | DiskDamage::Wipe => Some((nodes.as_slice(), true)),
         },
         _ => None,
     })
@@ -277,7 +277,7 @@ fn why_damage_undetected(
         matches!(
             &line.action,
             Action::Damage {
-                damage: Damage::Wipe,
+                damage: DiskDamage::Wipe,
                 ..
             }
         )

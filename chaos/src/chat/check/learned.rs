@@ -4,15 +4,17 @@
 //! A server has learned a message when it first reports a chosen index at or above the message's slot, including the
 //! index that it recovers at startup. The slot is taken from the chat of the longest log.
 
+use paxosctl_text::{count, time};
+
 use super::context::ChatContext;
 use super::findings::Findings;
 use super::plan_messages::planned_messages;
 use crate::chat::history::ServerRecord;
 use crate::history::micros;
 use crate::plan::{Learned, TrafficAction};
-use crate::report::{CountedCheck, Violation, count, time};
+use crate::result::{CheckResult, Violation};
 
-pub(crate) fn check(context: &ChatContext) -> Option<CountedCheck> {
+pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let mut findings = Findings::new(context, "learned");
     let has_expectation = |what: &TrafficAction| matches!(what, TrafficAction::Say { learned, .. } if !learned.is_empty());
     if !context

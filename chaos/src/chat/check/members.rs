@@ -7,17 +7,18 @@ use std::collections::BTreeMap;
 use paxosctl_node::members::{Members, Voter};
 use paxosctl_node::paxos::Limits;
 use paxosctl_node::value::Value;
+use paxosctl_text::count;
 
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{ConfigChange, ServerEventKind};
-use crate::report::{CountedCheck, count};
+use crate::result::CheckResult;
 
 /// A joining server must know everything that was chosen this long before it joins. It is polled twice in a fifth of
 /// this time; the rest allows for slow clocks and late messages.
 const CATCH_UP_SLACK_US: u64 = 2_000_000;
 
-pub(crate) fn check(context: &ChatContext) -> Option<CountedCheck> {
+pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let mut findings = Findings::new(context, "members");
     let history = context.history;
     // The first report of each membership version.

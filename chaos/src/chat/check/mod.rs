@@ -54,7 +54,6 @@ mod voters;
 
 pub use context::ChatContext;
 pub(crate) use damage::Marks;
-pub(crate) use disks::check_disks_counted;
 pub use disks::{DiskLog, disks};
 
 use std::time::{Duration, Instant};
@@ -67,14 +66,11 @@ use crate::check::{
 };
 use crate::history::HistoryEnding;
 use crate::plan::Plan;
-use crate::report::{CountedCheck, CountedResult, RunResult};
+use crate::result::{CheckResult, RunResult};
 use paxosctl_judge::parallel::{available_threads, in_order};
 
-#[doc(hidden)]
-pub use crate::compat::chat_check::*;
-
 /// A check, which may produce no result or several.
-type CheckFn = fn(&ChatContext) -> Vec<CountedCheck>;
+type CheckFn = fn(&ChatContext) -> Vec<CheckResult>;
 
 /// Safety checks, which always run.
 const SAFETY_CHECKS: [CheckFn; 22] = [
@@ -134,14 +130,6 @@ pub fn check_run(history: &ChatHistory, plan: &Plan) -> RunResult {
 /// Like [`check_run`], and calls `took` with the name and duration of each part. The parts of a long run are checked in
 /// parallel.
 pub fn check_timed(context: &ChatContext, took: &mut dyn FnMut(&str, Duration)) -> RunResult {
-    check_counted(context, took).into_result()
-}
-
-/// As [`check_timed`], with the number of comparisons of each check.
-pub(crate) fn check_counted(
-    context: &ChatContext,
-    took: &mut dyn FnMut(&str, Duration),
-) -> CountedResult {
     let history = context.history;
     let mut work = SAFETY_CHECKS.to_vec();
     if history.ending == HistoryEnding::Complete {
@@ -160,7 +148,7 @@ pub(crate) fn check_counted(
     let Some((TaskResult::Rows(rows), rows_took)) = parts.next() else {
         unreachable!("the rows are the first part");
     };
-    let mut result = CountedResult::from(*rows);
+    let mut result = *rows;
     for (done, check_took) in parts {
         let TaskResult::Checks(results) = done else {
             unreachable!("only the first part makes rows");
@@ -177,7 +165,7 @@ pub(crate) fn check_counted(
 
 /// Result of one parallel task.
 enum TaskResult {
-    Checks(Vec<CountedCheck>),
+    Checks(Vec<CheckResult>),
     Rows(Box<RunResult>),
 }
 
@@ -200,7 +188,7 @@ fn without_checks(context: &ChatContext) -> RunResult {
     }
 }
 
-fn check_acked_share(context: &ChatContext) -> Option<CountedCheck> {
+fn check_acked_share(context: &ChatContext) -> Option<CheckResult> {
     let messages = &context.history.messages;
     let acked = messages.iter().filter(|m| m.ack.is_some()).count() as u64;
     acked_share::check(context, (acked, messages.len() as u64), || {

@@ -1,10 +1,12 @@
 //! Checks that no message sent during the named faults is acknowledged while they last (`expect: no_ack_during`, P4).
 
+use paxosctl_text::timestamp;
+
 use super::context::ChatContext;
 use crate::check::during_fault;
-use crate::report::{CountedCheck, Violation, timestamp};
+use crate::result::{CheckResult, Violation};
 
-pub(crate) fn check(context: &ChatContext) -> Option<CountedCheck> {
+pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let ack_before = |index: usize, to_us| {
         let ack = context.history.messages[index].ack;
         ack.filter(|ack| ack.at_us < to_us)

@@ -6,14 +6,16 @@
 
 use std::collections::HashMap;
 
+use paxosctl_text::{count, truncate};
+
 use super::context::ChatContext;
 use super::findings::Findings;
 use super::plan_messages::scripted_nodes;
 use crate::chat::history::{ByClient, NO_MESSAGE};
 use crate::plan::TrafficAction;
-use crate::report::{CountedCheck, count, truncate};
+use crate::result::CheckResult;
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "no-duplicates");
     let history = context.history;
     let mut comparisons = check_deliveries(context, &mut findings);

@@ -1,11 +1,13 @@
 //! Checks that no message sent during the named faults is chosen at any server while they last (`expect:
 //! nothing_chosen_during`, P4).
 
+use paxosctl_text::timestamp;
+
 use super::context::ChatContext;
 use crate::check::during_fault;
-use crate::report::{CountedCheck, Violation, timestamp};
+use crate::result::{CheckResult, Violation};
 
-pub(crate) fn check(context: &ChatContext) -> Option<CountedCheck> {
+pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     // Slot of a message in the log, and the time at which it was chosen.
     let chosen_before = |message_index: usize, to_us| {
         let index = context.index_of[message_index] as usize;

@@ -4,10 +4,11 @@
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{HOLE, Message, ServerEventKind};
-use crate::report::{CountedCheck, Violation, count, truncate};
+use crate::result::{CheckResult, Violation};
 use paxosctl_node::value::Command;
+use paxosctl_text::{count, truncate};
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "nothing-invented");
     let history = context.history;
     let chosen_times = first_chosen_times(context);
@@ -86,7 +87,7 @@ fn describe(command: &Command, problem: &Problem) -> String {
         ),
         Problem::Early(sent, chosen_us) => format!(
             "{stored} and a server knew its slot as chosen {} before it was sent",
-            crate::report::time(sent.said_us - chosen_us)
+            paxosctl_text::time(sent.said_us - chosen_us)
         ),
     }
 }

@@ -1,11 +1,13 @@
 //! Checks that a ballot proposes only one value per slot, across all acceptors and leader restarts ("Paxos Made
 //! Simple", section 2.2: proposals have different numbers).
 
+use paxosctl_text::count;
+
 use super::context::ChatContext;
 use super::findings::Findings;
-use crate::report::{CountedCheck, Violation, count};
+use crate::result::{CheckResult, Violation};
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "one-value");
     let history = context.history;
     let acceptances = &context.acceptances;

@@ -4,10 +4,11 @@
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{PageRead, Session};
-use crate::report::{CountedCheck, Violation, count, truncate};
+use crate::result::{CheckResult, Violation};
 use paxosctl_node::event::page_digest;
+use paxosctl_text::{count, truncate};
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "pages");
     let history = context.history;
     let pages: u64 = history.sessions.iter().map(|s| s.pages.len() as u64).sum();

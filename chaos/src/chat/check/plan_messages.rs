@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use paxosctl_text::truncate;
+
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::Message;
 use crate::plan::{Traffic, TrafficAction};
-use crate::report::truncate;
 
 /// For each node index, whether the plan scripts its messages. A load generates its own.
 pub(crate) fn scripted_nodes(context: &ChatContext) -> Vec<bool> {

@@ -2,15 +2,16 @@
 //! and that a client that listens until the end sees all of it (P5).
 
 use paxosctl_judge::workloads::Amount;
+use paxosctl_text::{count, time, truncate};
 
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{AppliedMessage, Delivery, Session};
 use crate::history::HistoryEnding;
 use crate::plan::TrafficAction;
-use crate::report::{CountedCheck, Violation, count, time, truncate};
+use crate::result::{CheckResult, Violation};
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "prefix");
     let history = context.history;
     let chat = history.chat();

@@ -3,12 +3,14 @@
 
 use std::collections::HashMap;
 
+use paxosctl_text::count;
+
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{ChatHistory, ServerEventKind};
-use crate::report::{CountedCheck, count};
+use crate::result::CheckResult;
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "promises");
     let history = context.history;
     if context.is_cut_short() {

@@ -7,11 +7,13 @@
 
 use std::collections::BTreeMap;
 
+use paxosctl_text::{count, timestamp};
+
 use super::acceptor_state::AcceptorState;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{Accepted, ServerEventKind};
-use crate::report::{CountedCheck, Violation, count, timestamp};
+use crate::result::{CheckResult, Violation};
 
 /// Constraints on the values that a ballot may propose.
 struct BallotConstraint {
@@ -23,7 +25,7 @@ struct BallotConstraint {
     bound: BTreeMap<u32, (Accepted, usize)>,
 }
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "proposals");
     let history = context.history;
     if context.is_cut_short() {

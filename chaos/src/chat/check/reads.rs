@@ -1,10 +1,12 @@
 //! Checks that reads are linearizable: a read sees every message that was acknowledged, read or delivered anywhere
 //! before its invocation, and none that was sent after its completion (Herlihy and Wing 1990).
 
+use paxosctl_text::{count, timestamp, truncate};
+
 use super::context::ChatContext;
 use super::damage::Marks;
 use super::findings::Findings;
-use crate::report::{CountedCheck, Violation, count, timestamp, truncate};
+use crate::result::{CheckResult, Violation};
 
 /// An observation that the chat had at least this length.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,12 +23,12 @@ enum WitnessKind {
     Delivered,
 }
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     check_marking(context, &mut Marks::default())
 }
 
 /// As [`check`], and adds the violating reads to `marks`.
-pub(super) fn check_marking(context: &ChatContext, marks: &mut Marks) -> CountedCheck {
+pub(super) fn check_marking(context: &ChatContext, marks: &mut Marks) -> CheckResult {
     let mut findings = Findings::new(context, "reads");
     let history = context.history;
     let reads: u64 = history.sessions.iter().map(|s| s.reads.len() as u64).sum();

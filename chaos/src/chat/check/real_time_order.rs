@@ -2,12 +2,13 @@
 //! linearizability, Herlihy and Wing 1990).
 
 use paxosctl_judge::OrderBy;
+use paxosctl_text::count;
 
 use super::context::ChatContext;
 use super::findings::Findings;
-use crate::report::{CountedCheck, Violation, count};
+use crate::result::{CheckResult, Violation};
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "real-time-order");
     let history = context.history;
     // The messages in the log by send time, and the acknowledged ones by acknowledgement time.

@@ -1,14 +1,16 @@
 //! Checks a plan's `seen_by` expectations: the message was delivered to each named client in time, or by the end of the
 //! run if there is no `within`.
 
+use paxosctl_text::{count, time, truncate};
+
 use super::context::ChatContext;
 use super::findings::Findings;
 use super::plan_messages::planned_messages;
 use crate::history::micros;
 use crate::plan::TrafficAction;
-use crate::report::{CountedCheck, Violation, count, time, truncate};
+use crate::result::{CheckResult, Violation};
 
-pub(crate) fn check(context: &ChatContext) -> Option<CountedCheck> {
+pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let mut findings = Findings::new(context, "seen-by");
     let history = context.history;
     let has_expectation = |action: &TrafficAction| matches!(action, TrafficAction::Say { seen_by, .. } if !seen_by.is_empty());

@@ -7,10 +7,12 @@
 
 use std::collections::BTreeMap;
 
+use paxosctl_text::{count, truncate};
+
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::Session;
-use crate::report::{CountedCheck, Violation, count, truncate};
+use crate::result::{CheckResult, Violation};
 
 /// A client's action or observation. At equal times actions sort first, so an observation constrains only later
 /// actions.
@@ -25,7 +27,7 @@ enum SessionStep {
     Wrote(u64),
 }
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "sessions");
     let history = context.history;
     let mut clients: BTreeMap<(u32, u32), Vec<&Session>> = BTreeMap::new();

@@ -1,9 +1,10 @@
 //! Finds loads that made no progress.
 
+use paxosctl_text::count;
+
 use super::context::{ChatContext, open_request};
 use crate::chat::history::Message;
 use crate::plan::TrafficAction;
-use crate::report::count;
 
 /// Describes the loads that received no acknowledgement although service was required.
 pub(crate) fn stalled(context: &ChatContext) -> impl Iterator<Item = String> {

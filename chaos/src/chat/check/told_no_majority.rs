@@ -1,10 +1,12 @@
 //! Checks that the named clients were notified that messages could not be stored (`expect: told_no_majority`, P4).
 
+use paxosctl_text::truncate;
+
 use super::context::ChatContext;
 use super::findings::Findings;
-use crate::report::{CountedCheck, truncate};
+use crate::result::CheckResult;
 
-pub(crate) fn check(context: &ChatContext) -> Option<CountedCheck> {
+pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let clients = &context.plan.expect.told_no_majority;
     if clients.is_empty() {
         return None;

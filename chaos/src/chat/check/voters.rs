@@ -2,10 +2,12 @@
 //! votes on lost state (P2; "Paxos Made Simple", section 2.5: acceptors have stable storage). Also checks that a server
 //! gets a new WAL or loses its vote only after a disk fault.
 
+use paxosctl_text::count;
+
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::ServerEventKind;
-use crate::report::{CountedCheck, Violation, count};
+use crate::result::{CheckResult, Violation};
 
 /// Voting state of a server's current disk.
 #[derive(Clone, Copy)]
@@ -15,7 +17,7 @@ struct VoterState {
     barred: bool,
 }
 
-pub(crate) fn check(context: &ChatContext) -> CountedCheck {
+pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "voters");
     let history = context.history;
     let (mut runs, mut comparisons) = (0, 0);

@@ -9,7 +9,7 @@ use paxosctl_tables::ServerId;
 
 use super::{ChatHistory, HOLE, ServerEventKind};
 use crate::history::{ActionLine, FaultSpan, VoterSet};
-use crate::report::MemberRow;
+use crate::result::MemberRow;
 use crate::under_test::{Action, NodeChange};
 
 /// The memberships of a run, ascending by their first slots.

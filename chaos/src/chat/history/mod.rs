@@ -31,8 +31,5 @@ use paxosctl_node::ids::ClientId;
 
 use crate::history::IntMap;
 
-#[doc(hidden)]
-pub use crate::compat::chat_history::*;
-
 /// A map keyed by client session, with unspecified iteration order.
 pub(crate) type ByClient<T> = IntMap<ClientId, T>;

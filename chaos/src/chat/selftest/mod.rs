@@ -11,6 +11,3 @@ pub use catalogue::{PLANS, Trial, plan, trials};
 pub use seed_search::{
     Detection, SeedSearch, failure_reasons, false_alarms, hunt, search_seeds_with,
 };
-
-#[doc(hidden)]
-pub use crate::compat::chat_selftest::*;

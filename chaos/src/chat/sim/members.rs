@@ -14,7 +14,7 @@ use super::node::SimNode;
 use super::queue::{NodeIndex, ProcessRun, SimEvent};
 use super::step::server_at;
 use super::world::Simulation;
-use crate::fault::Damage;
+use crate::fault::DiskDamage;
 use crate::history::micros;
 use crate::under_test::{ExpectedExit, NodeChange, Observation, ServerDisks};
 
@@ -141,7 +141,7 @@ impl Simulation {
         if !self.nodes[node].is_down() {
             changes = self.kill(&[name.to_owned()]);
         }
-        changes.push(self.damage(name, Damage::Wipe, 0));
+        changes.push(self.damage(name, DiskDamage::Wipe, 0));
         self.nodes[node].directory.clear_damaged();
         self.nodes[node].previous_log = None;
         changes.extend(self.start_and_join(node));

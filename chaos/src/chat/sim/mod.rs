@@ -64,9 +64,6 @@ use node::NodeRole;
 use queue::SimEvent;
 use world::Simulation;
 
-#[doc(hidden)]
-pub use crate::compat::chat_sim::*;
-
 /// Options of a simulation.
 #[derive(Debug, Clone, Default)]
 pub struct SimOptions {

@@ -7,7 +7,7 @@ use crate::chat::history::{ChatHistory, HistoryBuilder};
 use crate::chat::{ChatRunState, check};
 use crate::history::Line;
 use crate::plan::Plan;
-use crate::report::{CountedResult, RunResult};
+use crate::result::RunResult;
 use crate::run::{self, Progress, RunOutcome};
 use crate::under_test::{BackendError, ExecutionMode};
 
@@ -71,14 +71,9 @@ pub fn run(
 impl SimulatedRun {
     /// Checks the run, including the servers' disks.
     pub fn check(&self, plan: &Plan) -> RunResult {
-        self.check_counted(plan).into_result()
-    }
-
-    /// As [`SimulatedRun::check`], with the number of comparisons of each check.
-    pub fn check_counted(&self, plan: &Plan) -> CountedResult {
         let context = check::ChatContext::new(&self.evidence, plan);
-        let mut result = check::check_counted(&context, &mut |_, _| {});
-        let disks = check::check_disks_counted(&self.evidence, &self.target.disks());
+        let mut result = check::check_timed(&context, &mut |_, _| {});
+        let disks = check::disks(&self.evidence, &self.target.disks());
         result.add(disks, &self.evidence.course, plan);
         result
     }

@@ -4,10 +4,11 @@
 use std::fmt::Write;
 
 use paxosctl_judge::OrderBy;
+use paxosctl_text::{count, sanitize};
 
 use super::text::format_step;
 use super::{MessageOutcome, Sequence, TraceEvent};
-use crate::report::{count, escaped, sanitize};
+use crate::report::escaped;
 use crate::system::ServerNames;
 
 /// Sizes in pixels: between two lanes, between two steps, and above the first step.

@@ -7,8 +7,8 @@ use paxosctl_node::value::{Command, Value};
 use paxosctl_node::wire::{
     BalancerMessage, BalancerResponse, ClientMessage, PeerMessage, ServerMessage,
 };
+use paxosctl_text::count;
 
-use crate::report::count;
 use crate::under_test::Action;
 
 /// Number of characters shown of a message's text.

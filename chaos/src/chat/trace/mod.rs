@@ -19,9 +19,6 @@ pub use window::{Sequence, sequence, sequence_of_messages};
 use paxosctl_node::event::Event;
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use crate::compat::chat_trace::*;
-
 /// One step of a trace. Times are microseconds since the cluster was ready.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TraceStep {

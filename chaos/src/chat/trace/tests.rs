@@ -2,7 +2,7 @@ use paxosctl_node::event::Event;
 use paxosctl_node::ids::Slot;
 
 use super::*;
-use crate::report::{CheckResult, OperationRow, Outcome, RunResult, Violation};
+use crate::result::{CheckResult, OperationRow, Outcome, RunResult, Violation};
 
 fn sent(at_us: u64, from: &str, to: &str, message: &str, outcome: MessageOutcome) -> TraceStep {
     TraceStep {
@@ -126,6 +126,9 @@ fn window_has_the_violating_operations_and_server_traffic() {
             ..Violation::default()
         }],
         more_violations: 0,
+        comparisons: None,
+        title: None,
+        damage: None,
     });
     let sequence = sequence_of_messages(&steps, &result).expect("something is violated");
     let lines: Vec<String> = sequence.steps.iter().map(text::format_step).collect();

@@ -3,9 +3,9 @@
 use std::fmt::Write;
 
 use paxosctl_node::event::Event;
+use paxosctl_text::sanitize;
 
 use super::{MessageOutcome, Sequence, TraceEvent, TraceStep};
-use crate::report::sanitize;
 
 /// The arrival time is shown for messages that take longer than this.
 const SLOW_US: u64 = 20_000;
@@ -33,7 +33,7 @@ pub fn text(sequence: &Sequence) -> String {
         let _ = writeln!(
             out,
             "{} in between are unrelated and omitted",
-            crate::report::count(sequence.left_out as u64, "step")
+            paxosctl_text::count(sequence.left_out as u64, "step")
         );
     }
     out
@@ -91,7 +91,7 @@ fn describe_event(event: &Event) -> String {
             ..
         } => format!(
             "found on its disk: promised {promised}, chosen {chosen}, {}",
-            crate::report::count(accepted.len() as u64, "open acceptance")
+            paxosctl_text::count(accepted.len() as u64, "open acceptance")
         ),
         Event::Formed => "may vote".into(),
         Event::Members { from, members, .. } => {

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use paxosctl_node::event::Event;
 
 use super::{MessageOutcome, TraceEvent, TraceStep};
-use crate::report::{RunResult, Violation};
+use crate::result::{RunResult, Violation};
 
 /// Steps that are shown before the violation, and after it.
 const STEPS_BEFORE: usize = 90;

@@ -8,10 +8,8 @@ use std::time::Duration;
 use super::vocabulary::literal_text;
 use super::{Explorer, Purpose, Subject, Trial, Vocabulary, measure_failover};
 use crate::plan::{self, Expect, Plan, emit};
-use crate::report::{
-    CheckResult, CountedResult, Ending, Exploration, FaultRow, KindStatus, Origin, Outcome,
-    RunResult, TerminalStyle, Verdict, Violation,
-};
+use crate::report::{Ending, Exploration, KindStatus, Origin, TerminalStyle};
+use crate::result::{CheckResult, FaultRow, Outcome, RunResult, Verdict, Violation};
 
 const FAILOVER: Duration = Duration::from_millis(400);
 
@@ -61,15 +59,15 @@ fn search_plans(explorer: &Explorer, runs: u64) -> Vec<Plan> {
 
 fn kinds_of(plan: &Plan) -> Vec<&'static str> {
     let faults = plan.faults.iter();
-    faults.map(|fault| fault.verb.kind.name).collect()
+    faults.map(|fault| fault.spec.kind.name).collect()
 }
 
 /// A result in which every fault of the plan took effect and `lost` has this outcome.
-fn result(plan: &Plan, outcome: Outcome) -> CountedResult {
+fn result(plan: &Plan, outcome: Outcome) -> RunResult {
     checked(plan, "lost", outcome, "7 is missing")
 }
 
-fn checked(plan: &Plan, check: &str, outcome: Outcome, message: &str) -> CountedResult {
+fn checked(plan: &Plan, check: &str, outcome: Outcome, message: &str) -> RunResult {
     let mut result = RunResult::could_not_run(&plan.name, 1, "paxosctl run", String::new());
     let is_violated = outcome == Outcome::Violated;
     result.set_verdict(match is_violated {
@@ -88,6 +86,9 @@ fn checked(plan: &Plan, check: &str, outcome: Outcome, message: &str) -> Counted
         evidence: String::new(),
         violations: Vec::from_iter(is_violated.then_some(violation)),
         more_violations: 0,
+        comparisons: None,
+        title: None,
+        damage: None,
     });
     let rows = plan.faults.iter().map(|fault| FaultRow {
         fault: fault.id.clone(),
@@ -111,13 +112,13 @@ fn checked(plan: &Plan, check: &str, outcome: Outcome, message: &str) -> Counted
 }
 
 /// Records a trial with the result that `make` gives its plan.
-fn record(explorer: &mut Explorer, trial: &Trial, make: impl Fn(&Plan) -> CountedResult) {
+fn record(explorer: &mut Explorer, trial: &Trial, make: impl Fn(&Plan) -> RunResult) {
     let plan = plan_of(explorer, trial);
     explorer.record(trial, &plan, &make(&plan), trial.length, false);
     explorer.report.ending = Ending::Complete;
 }
 
-fn record_search(explorer: &mut Explorer, runs: u64, make: impl Fn(&Plan) -> CountedResult) {
+fn record_search(explorer: &mut Explorer, runs: u64, make: impl Fn(&Plan) -> RunResult) {
     for number in 1..=runs {
         let trial = explorer.search(number).expect("kinds are left");
         record(explorer, &trial, &make);
@@ -205,7 +206,7 @@ fn a_spared_majority_gets_one_fault_at_a_time() {
             assert_eq!(pair[1].when, Some(plan::Trigger::After(pair[0].id.clone())));
         }
         for fault in &plan.faults {
-            let target = fault.verb.to_string();
+            let target = fault.spec.to_string();
             assert!(
                 !target.contains("servers") && !target.contains(",s"),
                 "{target}"

@@ -104,7 +104,7 @@ fn slow_recovery_under_overload_must_repeat_with_a_longer_limit() {
 
 #[test]
 fn a_pass_needs_traffic_and_effective_faults_overall() {
-    let reasons = |change: fn(&mut CountedResult)| {
+    let reasons = |change: fn(&mut RunResult)| {
         let mut explorer = calibrated(described(3, ""), 1);
         record_search(&mut explorer, 8, |plan| {
             let mut result = result(plan, Outcome::Holds);
@@ -115,15 +115,15 @@ fn a_pass_needs_traffic_and_effective_faults_overall() {
     };
     assert_eq!(reasons(|_| {}), "");
     // The last fault never fired.
-    let unfired = |result: &mut CountedResult| {
+    let unfired = |result: &mut RunResult| {
         let last = result.faults.last_mut().expect("a fault");
         (last.bit, last.resolved) = (false, Vec::new());
     };
     assert_eq!(reasons(unfired), "");
     assert!(reasons(|result| result.traffic.acked = 1).starts_with("too little traffic"));
-    let undecided = |result: &mut CountedResult| result.checks[0].outcome = Outcome::Inconclusive;
+    let undecided = |result: &mut RunResult| result.checks[0].outcome = Outcome::Inconclusive;
     assert!(reasons(undecided).starts_with("too little traffic"));
-    let idle = |result: &mut CountedResult| {
+    let idle = |result: &mut RunResult| {
         result.faults[1..]
             .iter_mut()
             .for_each(|row| row.bit = false);
@@ -298,7 +298,7 @@ fn a_search_without_acknowledgements_points_at_the_client() {
     let mut explorer = calibrated(built_in("chat"), 1);
     let baseline = explorer.baseline();
     record(&mut explorer, &baseline, |plan| {
-        let mut result = result(plan, Outcome::Holds).into_result();
+        let mut result = result(plan, Outcome::Holds);
         result.traffic.acked = 0;
         result.into()
     });

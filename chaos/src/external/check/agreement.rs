@@ -7,13 +7,14 @@
 use std::collections::{HashMap, HashSet};
 
 use paxosctl_judge::workloads::NO_SERVER;
+use paxosctl_text::count;
 
 use super::context::Context;
-use crate::report::{CountedCheck, Outcome, count};
+use crate::result::{CheckResult, Outcome};
 
 /// Skips an `agreement` check that passed although no written key was read through two servers, and notes if only some
 /// keys were. Each shard of a system has its own servers, so this differs from key to key.
-pub(super) fn require_two_servers(context: &Context, check: &mut CountedCheck) {
+pub(super) fn require_two_servers(context: &Context, check: &mut CheckResult) {
     let history = &context.history.asked;
     // An imported history has no servers: its author vouches for the reads that are marked as final.
     if check.outcome != Outcome::Holds || history.origin.is_some() {
@@ -35,13 +36,13 @@ pub(super) fn require_two_servers(context: &Context, check: &mut CountedCheck) {
     }
     if !compared.is_empty() {
         if compared.len() < written.len() {
-            let mut result = check.clone().into_check();
+            let mut result = check.clone();
             result.evidence += &format!(
                 "; only {} of {} were read from two servers",
                 compared.len(),
                 count(written.len() as u64, "key")
             );
-            *check = CountedCheck::new(result, check.comparisons().unwrap_or(0));
+            *check = result.with_comparisons(check.comparisons.unwrap_or(0));
         }
         return;
     }

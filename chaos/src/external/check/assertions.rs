@@ -5,10 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use paxosctl_text::{count, sanitize};
+
 use super::context::Context;
 use crate::check::Findings;
 use crate::external::{AssertionRecord, UnreadAssertions};
-use crate::report::{AssertionKind, AssertionRow, AssertionStatus, CountedCheck, count, sanitize};
+use crate::result::{AssertionKind, AssertionRow, AssertionStatus, CheckResult};
 
 /// Each record with the time at which it was read.
 fn records<'a>(context: &'a Context) -> impl Iterator<Item = (u64, AssertionRecord)> + 'a {
@@ -35,7 +37,7 @@ pub(super) fn rows(context: &Context) -> Vec<AssertionRow> {
 }
 
 /// `rows` are those of [`rows`].
-pub(super) fn check(context: &Context, rows: &[AssertionRow]) -> Option<CountedCheck> {
+pub(super) fn check(context: &Context, rows: &[AssertionRow]) -> Option<CheckResult> {
     let hits = context.history.hits.iter();
     let unread: Vec<_> = hits.filter_map(UnreadAssertions::from_hits).collect();
     if rows.is_empty() && unread.is_empty() {

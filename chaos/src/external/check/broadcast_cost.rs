@@ -7,7 +7,7 @@ use super::context::Context;
 use crate::check::Findings;
 use crate::check::ack_latency::{check_limits, latency};
 use crate::plan::AckLatency;
-use crate::report::{CountedCheck, Stable};
+use crate::result::{CheckResult, Stable};
 
 const PROPERTIES: [&str; 4] = [
     "stable-latency-p50",
@@ -16,7 +16,7 @@ const PROPERTIES: [&str; 4] = [
     "stable-latency-max",
 ];
 
-pub(super) fn check(context: &Context) -> Vec<CountedCheck> {
+pub(super) fn check(context: &Context) -> Vec<CheckResult> {
     let wanted = context.plan.expect.stable_latency;
     let measured = (wanted != AckLatency::default()).then(|| measure(context));
     let times_us = measured
@@ -43,7 +43,7 @@ fn measure(context: &Context) -> Option<workloads::Stable> {
     Some(workloads::stable(&context.workload))
 }
 
-fn check_messages(context: &Context) -> Option<CountedCheck> {
+fn check_messages(context: &Context) -> Option<CheckResult> {
     let limit = context.plan.expect.messages_per_op?;
     let mut findings = Findings::new(context, "messages-per-op");
     let operations = context.history.asked.operations.iter();

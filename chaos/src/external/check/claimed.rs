@@ -6,7 +6,7 @@
 use paxosctl_judge::workloads::{Guarantee, Operation, SessionOrder, steps};
 
 use super::context::Context;
-use crate::report::{CountedCheck, Outcome};
+use crate::result::{CheckResult, Outcome};
 use crate::system::Claim;
 use crate::workload::{Model, OpKind};
 
@@ -33,10 +33,10 @@ pub(crate) fn deciding_checks(model: Model, claim: Claim) -> Vec<&'static str> {
 }
 
 /// Makes the first check of the claim inconclusive if all of them were skipped.
-pub(super) fn require(checks: &mut [CountedCheck], model: Model, claim: Claim) {
+pub(super) fn require(checks: &mut [CheckResult], model: Model, claim: Claim) {
     let names = deciding_checks(model, claim);
-    let decides = |check: &CountedCheck| names.contains(&check.property.as_str());
-    let is_examined = |check: &CountedCheck| decides(check) && check.outcome != Outcome::NotJudged;
+    let decides = |check: &CheckResult| names.contains(&check.property.as_str());
+    let is_examined = |check: &CheckResult| decides(check) && check.outcome != Outcome::NotJudged;
     if checks.iter().any(is_examined) {
         return;
     }

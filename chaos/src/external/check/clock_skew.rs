@@ -6,10 +6,12 @@
 
 use std::collections::BTreeSet;
 
+use paxosctl_text::sanitize;
+
 use super::context::Context;
 use crate::external::ClockGaps;
 use crate::history::Injection;
-use crate::report::{CheckResult, CountedCheck, FaultRow, Outcome, sanitize};
+use crate::result::{CheckResult, FaultRow, Outcome};
 use crate::under_test::NodeChange;
 
 const PLAIN_DISK: &str = "file timestamps keep the true time on a plain disk; with `disk: breakable` they follow the \
@@ -32,7 +34,7 @@ fn sentence(server: &str, gap: &str) -> String {
 }
 
 /// `others` are all other checks of the run.
-pub(super) fn check(context: &Context, others: &[CountedCheck]) -> Option<CountedCheck> {
+pub(super) fn check(context: &Context, others: &[CheckResult]) -> Option<CheckResult> {
     let (mut gaps, mut missed) = (BTreeSet::new(), BTreeSet::new());
     for (_, record) in records(context) {
         gaps.extend(record.gaps.iter().map(|gap| sentence(&record.server, gap)));
@@ -61,7 +63,7 @@ pub(super) fn check(context: &Context, others: &[CountedCheck]) -> Option<Counte
     if sentences.is_empty() {
         return None;
     }
-    let is_violated = |check: &CountedCheck| check.outcome == Outcome::Violated;
+    let is_violated = |check: &CheckResult| check.outcome == Outcome::Violated;
     let check = CheckResult {
         property: "clock-skew".to_owned(),
         outcome: match missed.is_empty() || others.iter().any(is_violated) {
@@ -71,8 +73,11 @@ pub(super) fn check(context: &Context, others: &[CountedCheck]) -> Option<Counte
         evidence: sentences.join("; "),
         violations: Vec::new(),
         more_violations: 0,
+        comparisons: None,
+        title: None,
+        damage: None,
     };
-    Some(CountedCheck::new(check, missed.len() as u64))
+    Some(check.with_comparisons(missed.len() as u64))
 }
 
 /// Adds the gaps that were seen during each firing to its row.

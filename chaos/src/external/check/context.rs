@@ -5,13 +5,14 @@ use std::sync::Mutex;
 
 use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::{self, Checked, History, NEVER, Operation};
+use paxosctl_text::sanitize;
 
 use crate::check::{self, AckGaps, CheckBase, OpenRequest};
 use crate::external::history::OpHistory;
 use crate::history::Connectivity;
 use crate::plan::Plan;
 use crate::report::timeline::OpDamage;
-use crate::report::{CountedCheck, OperationRow, Violation, sanitize};
+use crate::result::{CheckResult, OperationRow, Violation};
 use crate::system::{Claim, Description};
 use crate::workload::{OpKind, Outcome};
 
@@ -74,7 +75,7 @@ impl<'a> Context<'a> {
     }
 
     /// Converts a workload checker's result, adding information from the run and its plan.
-    pub(super) fn to_check(&self, checked: Checked) -> CountedCheck {
+    pub(super) fn to_check(&self, checked: Checked) -> CheckResult {
         let comparisons = checked.comparisons();
         let mut findings = check::Findings::new(self, checked.property);
         if let Some(impact) = checked.impact() {

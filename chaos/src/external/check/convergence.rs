@@ -2,13 +2,14 @@
 //! had to be stopped because it did not finish in that time, the limit counts from the last response.
 
 use paxosctl_judge::workloads::Amount;
+use paxosctl_text::{count, time};
 
 use super::context::Context;
 use crate::check::Findings;
 use crate::history::{HEAL, Phase, ProcessState, micros};
-use crate::report::{CountedCheck, Violation, count, time};
+use crate::result::{CheckResult, Violation};
 
-pub(crate) fn check(context: &Context) -> CountedCheck {
+pub(crate) fn check(context: &Context) -> CheckResult {
     let mut findings = Findings::new(context, "settled");
     let history = context.history;
     let expect = &context.plan.expect;

@@ -7,7 +7,7 @@ use paxosctl_judge::workloads::{Impact, NEVER, Operation};
 use super::context::Context;
 use crate::check::Findings;
 use crate::report::timeline::OpDamage;
-use crate::report::{Outcome, RunResult};
+use crate::result::{Outcome, RunResult};
 use crate::workload::OpKind;
 
 impl Context<'_> {
@@ -94,7 +94,7 @@ impl Context<'_> {
             violations.any(|violation| !violation.operations.is_empty())
         });
         if has_operations && marks().is_none() {
-            super::judge_counted(self);
+            super::judge_context(self);
         }
         marks().filter(|_| has_operations)
     }

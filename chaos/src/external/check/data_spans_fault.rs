@@ -10,12 +10,12 @@ use paxosctl_judge::workloads::WitnessedSpans;
 use super::context::Context;
 use crate::check::Findings;
 use crate::history::Injection;
-use crate::report::{CountedCheck, Outcome};
+use crate::result::{CheckResult, Outcome};
 use crate::under_test::NodeChange;
 use crate::workload::Model;
 
 /// Returns `found`, downgraded to inconclusive if it passed although no data spanned some fault.
-pub(super) fn require_spanning_data(context: &Context, mut found: CountedCheck) -> CountedCheck {
+pub(super) fn require_spanning_data(context: &Context, mut found: CheckResult) -> CheckResult {
     if found.outcome != Outcome::Holds {
         return found;
     }
@@ -37,7 +37,7 @@ pub(super) fn require_spanning_data(context: &Context, mut found: CountedCheck) 
         }
     }
     if !findings.is_silent() {
-        let reasons = findings.finish(0, String::new()).into_check().evidence;
+        let reasons = findings.finish(0, String::new()).evidence;
         found.downgrade(Outcome::Inconclusive, reasons);
     }
     found

@@ -9,9 +9,9 @@ use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
 use paxosctl_judge::workloads::Operation;
+use paxosctl_text::{count, percent, sanitize};
 
 use super::context::Context;
-use crate::report::{count, percent, sanitize};
 use crate::workload::interner::ValueId;
 use crate::workload::{OpKind, Outcome};
 

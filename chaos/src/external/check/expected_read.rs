@@ -1,13 +1,15 @@
 //! The `sees` check: a scripted read returns exactly the value that the plan expects.
 
+use paxosctl_text::{count, truncate};
+
 use super::context::Context;
 use crate::check::Findings;
 use crate::plan::TrafficAction;
 use crate::report::timeline::OpDamage;
-use crate::report::{CountedCheck, count, truncate};
+use crate::result::CheckResult;
 use crate::workload::Outcome;
 
-pub(crate) fn check(context: &Context) -> Option<CountedCheck> {
+pub(crate) fn check(context: &Context) -> Option<CheckResult> {
     let plan = context.plan;
     let has_expectation =
         |say: &TrafficAction| matches!(say, TrafficAction::Do { sees: Some(_), .. });

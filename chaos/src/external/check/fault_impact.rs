@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use paxosctl_tables::host::HostFault;
+use paxosctl_text::count;
 
 use super::context::Context;
 use crate::check::{FaultImpact, other_ports, packets_hit};
@@ -11,7 +12,6 @@ use crate::external::OpHistory;
 use crate::fault::FaultEffect;
 use crate::history::{Injection, ProcessStates};
 use crate::plan::Plan;
-use crate::report::count;
 use crate::under_test::NodeChange;
 
 /// Measures impact by the packets that the virtual switch counted.
@@ -124,7 +124,7 @@ impl Context<'_> {
 /// The disk fault with this id; `None` for other faults.
 fn disk_fault(plan: &Plan, id: &str) -> Option<HostFault> {
     let fault = plan.faults.iter().find(|fault| fault.id == id)?;
-    match fault.verb.effect() {
+    match fault.spec.effect() {
         // A clock fault's effect is recorded with its injection.
         FaultEffect::Machine(HostFault::Clock { .. }) => None,
         FaultEffect::Machine(host_fault) => Some(host_fault),

@@ -6,9 +6,11 @@
 
 use std::collections::{HashMap, HashSet};
 
+use paxosctl_text::count;
+
 use super::context::Context;
 use crate::check::Findings;
-use crate::report::{CountedCheck, count};
+use crate::result::CheckResult;
 use crate::workload::OpKind;
 use crate::workload::interner::ValueId;
 
@@ -16,7 +18,7 @@ use crate::workload::interner::ValueId;
 const MIN_FRACTION: f64 = 0.25;
 
 /// The inconclusive check that replaces those of the workload; `None` unless the keys were ignored.
-pub(super) fn check(context: &Context) -> Option<CountedCheck> {
+pub(super) fn check(context: &Context) -> Option<CheckResult> {
     let (history, model) = (&context.history.asked, context.workload.model);
     let mut keys = history.operations.iter().map(|operation| operation.key);
     let first = keys.next()?;

@@ -8,12 +8,13 @@
 use std::collections::HashMap;
 
 use paxosctl_judge::workloads::{Operation, steps};
+use paxosctl_text::{count, sanitize, time, timestamp};
 
 use super::context::{Context, RETRY_WINDOW_US};
 use super::error_rate::{self, MAX_CHARS};
 use crate::check::Findings;
 use crate::history::micros;
-use crate::report::{CountedCheck, Outcome, count, sanitize, time, timestamp};
+use crate::result::{CheckResult, Outcome};
 use crate::workload::OpKind;
 use crate::workload::interner::ValueId;
 
@@ -107,7 +108,7 @@ impl<'a> KeyAvailability<'a> {
     }
 
     /// Replaces an `unavailable` check that holds if some key's writes failed for longer than the limit.
-    pub fn refine_unavailable(&self, check: CountedCheck) -> CountedCheck {
+    pub fn refine_unavailable(&self, check: CheckResult) -> CheckResult {
         let limit = self.context.plan.expect.unavailable_max;
         let Some(limit_us) = limit
             .map(micros)
@@ -128,7 +129,7 @@ impl<'a> KeyAvailability<'a> {
     }
 
     /// Replaces a `recovered` check that holds if some key's writes still failed when the limit had passed.
-    pub fn refine_recovered(&self, check: CountedCheck) -> CountedCheck {
+    pub fn refine_recovered(&self, check: CheckResult) -> CheckResult {
         let context = self.context;
         let limit = context.plan.expect.recovered_within;
         let Some(limit_us) = limit
@@ -239,7 +240,7 @@ impl<'a> KeyAvailability<'a> {
     }
 }
 
-fn replace(check: CountedCheck, findings: Findings) -> CountedCheck {
+fn replace(check: CheckResult, findings: Findings) -> CheckResult {
     match findings.is_silent() {
         true => check,
         false => findings.finish(1, String::new()),

@@ -22,6 +22,7 @@ mod transactions;
 pub use context::Context;
 
 use paxosctl_judge::workloads;
+use paxosctl_text::{count, timestamp};
 
 use self::key_outages::KeyAvailability;
 use super::OpHistory;
@@ -32,7 +33,7 @@ use crate::check::{
 use crate::history::HistoryEnding;
 use crate::plan::{Plan, TrafficAction};
 use crate::report::timeline::OpDamage;
-use crate::report::{CountedCheck, CountedResult, Outcome, RunResult, count, timestamp};
+use crate::result::{CheckResult, Outcome, RunResult};
 use crate::system::Claim;
 use crate::workload::{Model, Workload};
 
@@ -43,11 +44,6 @@ pub fn judge(history: &OpHistory, plan: &Plan) -> RunResult {
 
 /// Like [`judge`], with a context that the caller can reuse.
 pub fn judge_context(context: &Context) -> RunResult {
-    judge_counted(context).into_result()
-}
-
-/// As [`judge_context`], with the number of comparisons of each check.
-pub(crate) fn judge_counted(context: &Context) -> CountedResult {
     let mut checks = workload(context);
     let processes = context.history.header.servers.len() + context.history.asked.clients.len();
     checks.push(nodes_alive::check(context, processes));
@@ -64,14 +60,14 @@ pub(crate) fn judge_counted(context: &Context) -> CountedResult {
     let mut faults = check::fault_rows(context, context);
     storage::annotate(context, &mut faults);
     clock_skew::annotate(context, &mut faults);
-    let mut result = CountedResult::from(RunResult {
+    let mut result = RunResult {
         replicas: rows::servers(context),
         faults,
         traffic: rows::traffic(context),
         clients: rows::clients(context),
         errors: rows::errors(context),
         ..empty_result(context)
-    });
+    };
     result.assertions = assertions;
     result.groups = rows::groups(context);
     result.extend(checks);
@@ -81,7 +77,7 @@ pub(crate) fn judge_counted(context: &Context) -> CountedResult {
 
 /// Makes a run inconclusive that would pass although it tested next to nothing. Other runs are left alone: they have
 /// a better reason, and a plan that expects a violation must not lose its verdict.
-fn reject_vacuous_pass(context: &Context, keys: &KeyAvailability, checks: &mut [CountedCheck]) {
+fn reject_vacuous_pass(context: &Context, keys: &KeyAvailability, checks: &mut [CheckResult]) {
     if !would_pass(checks) {
         return;
     }
@@ -97,19 +93,14 @@ fn reject_vacuous_pass(context: &Context, keys: &KeyAvailability, checks: &mut [
     }
 }
 
-fn would_pass(checks: &[CountedCheck]) -> bool {
+fn would_pass(checks: &[CheckResult]) -> bool {
     let mut outcomes = checks.iter().map(|check| check.outcome);
     outcomes.all(|outcome| matches!(outcome, Outcome::Holds | Outcome::NotJudged))
 }
 
-/// Checks an imported history, of which only the operations and their workload are known.
-pub fn judge_operations(context: &Context, workload: &Workload) -> RunResult {
-    judge_operations_counted(context, workload).into_result()
-}
-
-/// As [`judge_operations`], with the number of comparisons of each check. A history in which no check made any is
-/// inconclusive.
-pub fn judge_operations_counted(context: &Context, requested: &Workload) -> CountedResult {
+/// Checks an imported history, of which only the operations and their workload are known. A history in which no
+/// check made a comparison is inconclusive.
+pub fn judge_operations(context: &Context, requested: &Workload) -> RunResult {
     let mut checks = match requested {
         Workload::Planned(_) => workload(context),
         Workload::Foreign(_) => operations(context, requested),
@@ -119,7 +110,7 @@ pub fn judge_operations_counted(context: &Context, requested: &Workload) -> Coun
         && !context.workload.is_run()
     {
         // `stale` checks every read, so no final read is needed (as in Jepsen's `counter` checker).
-        let open = |check: &&mut CountedCheck| {
+        let open = |check: &&mut CheckResult| {
             check.property == "lost" && check.outcome == Outcome::Inconclusive
         };
         for check in checks.iter_mut().filter(open) {
@@ -163,13 +154,13 @@ pub fn judge_operations_counted(context: &Context, requested: &Workload) -> Coun
         traffic.undecided(reason);
         checks.push(traffic.finish(0, String::new()));
     }
-    let mut result = CountedResult::from(RunResult {
+    let mut result = RunResult {
         traffic: rows::traffic(context),
         clients: rows::clients(context),
         errors: rows::errors(context),
         windows: Vec::new(),
         ..empty_result(context)
-    });
+    };
     result.extend(checks);
     for violation in result
         .checks
@@ -189,7 +180,7 @@ pub fn judge_operations_counted(context: &Context, requested: &Workload) -> Coun
 }
 
 /// The checks that the workload's model and the system's claim require.
-fn workload(context: &Context) -> Vec<CountedCheck> {
+fn workload(context: &Context) -> Vec<CheckResult> {
     let model = context.workload.model;
     let mut checks = match model.has_transactions() {
         true => transactions::check(context),
@@ -215,7 +206,7 @@ fn workload(context: &Context) -> Vec<CountedCheck> {
 }
 
 /// The checks that use only the operations.
-fn operations(context: &Context, workload: &Workload) -> Vec<CountedCheck> {
+fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
     if let Some(check) = ignored_keys::check(context) {
         return vec![check];
     }
@@ -242,7 +233,7 @@ fn operations(context: &Context, workload: &Workload) -> Vec<CountedCheck> {
     checks.collect()
 }
 
-fn liveness_checks(context: &Context, keys: &KeyAvailability) -> Vec<CountedCheck> {
+fn liveness_checks(context: &Context, keys: &KeyAvailability) -> Vec<CheckResult> {
     let mut checks = vec![convergence::check(context)];
     checks.extend(expected_read::check(context));
     checks.extend(check_acked_share(context));
@@ -260,7 +251,7 @@ fn liveness_checks(context: &Context, keys: &KeyAvailability) -> Vec<CountedChec
     checks
 }
 
-fn check_acked_share(context: &Context) -> Option<CountedCheck> {
+fn check_acked_share(context: &Context) -> Option<CheckResult> {
     let acked_count = context.service_ops().filter(|(_, op)| op.is_ok()).count();
     let share = (acked_count as u64, context.service_ops().count() as u64);
     acked_share::check(context, share, || {
@@ -270,7 +261,7 @@ fn check_acked_share(context: &Context) -> Option<CountedCheck> {
 }
 
 /// Checks that no request is acknowledged while a selected fault is active (`expect: no_ack_during`, P4).
-fn no_ack_during(context: &Context) -> Option<CountedCheck> {
+fn no_ack_during(context: &Context) -> Option<CheckResult> {
     let indexes: Vec<u32> = context
         .service_ops()
         .map(|(index, _)| index as u32)

@@ -4,10 +4,10 @@
 use std::collections::{HashMap, HashSet};
 
 use paxosctl_judge::workloads::{Operation, steps};
+use paxosctl_text::{count, sanitize};
 
 use super::context::Context;
 use super::error_rate::MAX_CHARS;
-use crate::report::{count, sanitize};
 use crate::workload::{Model, OpKind};
 
 /// The reason that acknowledged operations cannot be verified; `None` if any response observes them.

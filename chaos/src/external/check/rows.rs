@@ -4,14 +4,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use paxosctl_judge::OrderBy;
+use paxosctl_text::sanitize;
 
 use super::broadcast_cost::stable;
 use super::context::Context;
 use crate::check::ack_latency::latency;
 use crate::history::ProcessState;
-use crate::report::{
-    ClientRow, ErrorRow, GroupRow, MessageCounts, ReplicaRow, TrafficSummary, sanitize,
-};
+use crate::result::{ClientRow, ErrorRow, GroupRow, MessageCounts, ReplicaRow, TrafficSummary};
 use crate::under_test::NodeChange;
 use crate::workload::{Model, OpKind, Outcome};
 

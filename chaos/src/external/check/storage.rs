@@ -6,12 +6,14 @@
 
 use std::collections::BTreeMap;
 
+use paxosctl_text::sanitize;
+
 use super::context::Context;
 use crate::check::STORAGE;
 use crate::external::{Fate, OutsideData};
 use crate::history::Injection;
 use crate::name::server_of;
-use crate::report::{CheckResult, CountedCheck, FaultRow, Outcome, sanitize};
+use crate::result::{CheckResult, FaultRow, Outcome};
 use crate::under_test::{Action, format_file_list};
 
 /// Directories named in one sentence.
@@ -23,9 +25,9 @@ fn records(context: &Context) -> Vec<OutsideData> {
 }
 
 /// `others` are all other checks of the run.
-pub(super) fn check(context: &Context, others: &[CountedCheck]) -> Option<CountedCheck> {
-    let is_violated = |check: &CountedCheck| check.outcome == Outcome::Violated;
-    let is_ineffective = |check: &CountedCheck| {
+pub(super) fn check(context: &Context, others: &[CheckResult]) -> Option<CheckResult> {
+    let is_violated = |check: &CheckResult| check.outcome == Outcome::Violated;
+    let is_ineffective = |check: &CheckResult| {
         check.property == "faults-bit" && check.outcome == Outcome::Inconclusive
     };
     let mut records = records(context);
@@ -56,14 +58,8 @@ pub(super) fn check(context: &Context, others: &[CountedCheck]) -> Option<Counte
             "store the data in {dir} or, for an image, in an unshared directory of `volumes`";
         sentences.push(advice.to_owned());
     }
-    let check = CheckResult {
-        property: STORAGE.to_owned(),
-        outcome,
-        evidence: sentences.join("; "),
-        violations: Vec::new(),
-        more_violations: 0,
-    };
-    Some(CountedCheck::new(check, records.len() as u64))
+    let check = CheckResult::new(STORAGE, outcome, sentences.join("; "));
+    Some(check.with_comparisons(records.len() as u64))
 }
 
 /// Adds to the rows of the faults, one for each firing, what happened outside the disks.

@@ -4,21 +4,21 @@
 use paxosctl_judge::OrderBy;
 use paxosctl_judge::txn::{self, AnomalyReport, Expected, Judgement, Level, Verdict};
 use paxosctl_judge::workloads::{Amount, NEVER, Operation};
+use paxosctl_text::{count, sanitize, timestamp};
 use serde_json::{Value as Json, json};
 
 use super::context::Context;
 use crate::check::Findings;
 use crate::report::timeline::OpDamage;
-use crate::report::{
-    CountedCheck, Violation, anomaly_amount, count, explain_example, sanitize, timestamp,
-};
+use crate::report::{anomaly_amount, explain_example};
+use crate::result::{CheckResult, Violation};
 use crate::system::Claim;
 use crate::workload::{Model, Outcome};
 
 /// Memory limit of the check.
 const MAX_BYTES: usize = 4 << 30;
 
-pub(crate) fn check(context: &Context) -> Vec<CountedCheck> {
+pub(crate) fn check(context: &Context) -> Vec<CheckResult> {
     let mut findings = Findings::new(context, "isolation");
     let model = match context.workload.model {
         Model::RwRegister => txn::Model::RwRegister,
@@ -101,7 +101,7 @@ fn report_mismatches(context: &Context, findings: &mut Findings) {
 }
 
 /// Checks that the anomalies found are exactly those in `expect: anomalies`.
-fn check_expected_anomalies(context: &Context, result: &Judgement) -> Option<CountedCheck> {
+fn check_expected_anomalies(context: &Context, result: &Judgement) -> Option<CheckResult> {
     let wanted = &context.plan.expect.anomalies;
     if wanted.is_empty() {
         return None;
@@ -235,7 +235,7 @@ mod tests {
 
     use crate::external::tests::{outcome, synthetic_run};
     use crate::history::Line;
-    use crate::report::Outcome;
+    use crate::result::Outcome;
     use crate::system::Claim;
     use crate::workload::{self, Model};
 

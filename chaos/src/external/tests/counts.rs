@@ -2,10 +2,11 @@
 
 use super::faults::{add_action, fault};
 use super::{SyntheticRun, outcome, synthetic_run};
-use crate::external::check::{Context, judge_counted};
+use crate::external::check::{Context, judge_context};
 use crate::fault::tests::parse_spec;
 use crate::history::{FaultStep, Line};
-use crate::report::{self, CountedResult, Outcome, RunResult, TerminalStyle, Verdict};
+use crate::report::{self, TerminalStyle};
+use crate::result::{Outcome, RunResult, Verdict};
 use crate::system::Claim;
 use crate::under_test::{Action, NodeChange};
 use crate::workload::{Model, Return};
@@ -13,8 +14,8 @@ use crate::workload::{Model, Return};
 const TWO_ADDS: &str = "ann 10..20 add 1\nann 30..40 add 2\nfinal 1000\n\
                         bob 1010..1020 read [1,2]\nbob 1030..1040 read [1,2]";
 
-fn counted(run: &SyntheticRun) -> CountedResult {
-    judge_counted(&Context::new(&run.parsed_history(), &run.plan))
+fn counted(run: &SyntheticRun) -> RunResult {
+    judge_context(&Context::new(&run.parsed_history(), &run.plan))
 }
 
 fn responses(run: &mut SyntheticRun) -> impl Iterator<Item = &mut Return> {
@@ -40,7 +41,7 @@ fn counts_are_in_the_json_and_in_the_verbose_table() {
     let json: serde_json::Value = serde_json::from_str(&result.json()).expect("JSON");
     assert_eq!(json["checks"][0]["property"], "lost");
     assert_eq!(json["checks"][0]["comparisons"], 2);
-    let read = CountedResult::from_json(&result.json()).expect("a result");
+    let read = RunResult::from_json(&result.json()).expect("a result");
     assert_eq!(read, result);
 
     let look = TerminalStyle {
@@ -57,7 +58,7 @@ fn counts_are_in_the_json_and_in_the_verbose_table() {
 #[test]
 fn a_result_without_counts_is_read_and_written_unchanged() {
     let old = report::json(&synthetic_run(Model::Set, Claim::Durable, TWO_ADDS).check());
-    let read = CountedResult::from_json(&old).expect("a result");
+    let read = RunResult::from_json(&old).expect("a result");
     assert_eq!(read.comparisons("lost"), None);
     assert_eq!(read.json(), old);
 }

@@ -4,10 +4,11 @@ use serde_json::json;
 
 use super::faults::add_action;
 use super::{SyntheticRun, synthetic_run};
-use crate::external::check::{Context, judge_counted};
+use crate::external::check::{Context, judge_context};
 use crate::external::timeline;
 use crate::history::{FaultStep, Line};
-use crate::report::{CountedResult, TerminalStyle};
+use crate::report::TerminalStyle;
+use crate::result::RunResult;
 use crate::system::Claim;
 use crate::under_test::{Action, NodeChange};
 use crate::workload::Model;
@@ -17,8 +18,8 @@ const STYLE: TerminalStyle = TerminalStyle {
     colour: false,
 };
 
-fn counted(run: &SyntheticRun) -> CountedResult {
-    judge_counted(&Context::new(&run.parsed_history(), &run.plan))
+fn counted(run: &SyntheticRun) -> RunResult {
+    judge_context(&Context::new(&run.parsed_history(), &run.plan))
 }
 
 /// Adds the fault `id`, which keeps s1 down for 20 ms.
@@ -90,7 +91,7 @@ fn every_format_states_the_count_and_the_fault_in_its_first_three_lines() {
             result.tables(STYLE),
             result.footer(None, STYLE),
             result.markdown(),
-            CountedResult::markdown_of_all(&series, usize::MAX),
+            RunResult::markdown_of_all(&series, usize::MAX),
         ] {
             let head = text.lines().take(3).collect::<Vec<&str>>().join("\n");
             assert!(
@@ -98,7 +99,7 @@ fn every_format_states_the_count_and_the_fault_in_its_first_three_lines() {
                 "{text}"
             );
         }
-        let xml = CountedResult::junit_of([("toy", &result)]);
+        let xml = RunResult::junit_of([("toy", &result)]);
         assert!(
             xml.contains(&format!("{LOST}, under f2 (kill s1)")),
             "{xml}"
@@ -110,7 +111,7 @@ fn every_format_states_the_count_and_the_fault_in_its_first_three_lines() {
         marks[0].contains(&format!("::{LOST}, under f2")),
         "{marks:?}"
     );
-    let saved = CountedResult::from_json(&result.json()).expect("a result");
+    let saved = RunResult::from_json(&result.json()).expect("a result");
     assert_eq!(saved.damage("lost"), result.damage("lost"));
 }
 

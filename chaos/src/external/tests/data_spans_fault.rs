@@ -6,7 +6,7 @@ use super::faults::{add_action, fault};
 use super::{SyntheticRun, outcome, synthetic_run, violated};
 use crate::fault::tests::parse_spec;
 use crate::history::{FaultStep, Line};
-use crate::report::{Outcome, Verdict};
+use crate::result::{Outcome, Verdict};
 use crate::system::Claim::{self, Durable, Linearizable};
 use crate::under_test::{Action, NodeChange};
 use crate::workload::Model::{self, Counter, ListAppend, Queue, Register, RwRegister, Set};

@@ -10,7 +10,6 @@ use crate::external::export::write;
 use crate::external::import;
 use crate::history::export::Format;
 use crate::plan::Plan;
-use crate::report;
 use crate::system::Claim;
 use crate::workload::Model;
 use crate::workload::Workload;
@@ -64,7 +63,10 @@ fn export_uses_jepsen_format() {
 }
 
 /// The outcome of each check when `check --model` is run on the export.
-fn recheck_export(synthetic: &SyntheticRun, format: Format) -> Vec<(String, report::Outcome)> {
+fn recheck_export(
+    synthetic: &SyntheticRun,
+    format: Format,
+) -> Vec<(String, crate::result::Outcome)> {
     let Plan {
         workload, claims, ..
     } = synthetic.plan;
@@ -158,7 +160,7 @@ proptest! {
             let history = history.map_err(|error| TestCaseError::fail(format!("{error}\n{text}")))?;
             let verdict = linearizability::judge(&history, &budget).verdict;
             let wanted = match outcome(&result, "linearizable") {
-                Some(report::Outcome::Violated) => Verdict::NotLinearizable,
+                Some(crate::result::Outcome::Violated) => Verdict::NotLinearizable,
                 _ => Verdict::Linearizable,
             };
             prop_assert_eq!(verdict, wanted);

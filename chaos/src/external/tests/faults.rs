@@ -10,7 +10,7 @@ use crate::fault::FaultSpec;
 use crate::fault::tests::parse_spec;
 use crate::history::{ActionLine, FaultStep, Line, Phase};
 use crate::plan::{Fault, Load, Traffic, TrafficAction};
-use crate::report::{Outcome, Verdict};
+use crate::result::{Outcome, Verdict};
 use crate::system::Claim;
 use crate::under_test::{Action, LinkHits, MessageCounts, NodeChange};
 use crate::workload::{self, Model, OpKind, Operation};
@@ -39,7 +39,7 @@ pub(super) fn fault(spec: FaultSpec) -> Fault {
         every: None,
         times: 1,
         lasts: Some(Duration::from_millis(200)),
-        verb: spec,
+        spec,
         drawn_by: None,
     }
 }

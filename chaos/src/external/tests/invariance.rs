@@ -19,7 +19,7 @@ use crate::external::{OpHistory, export, read};
 use crate::history::export::Format;
 use crate::history::{HistoryWriter, Line, Phase};
 use crate::plan::Plan;
-use crate::report::{self, RunResult, Verdict};
+use crate::result::{RunResult, Verdict};
 use crate::system::Claim;
 use crate::workload::{JepsenWorkload, Model, OpKind, Outcome, Return, Workload};
 
@@ -157,10 +157,10 @@ fn checked(text: &str, model: Model, claim: Claim) -> RunResult {
     };
     let checked = import::check(&mut text.as_bytes(), &Request::new(workload, claim));
     let checked = checked.unwrap_or_else(|error| panic!("{error}\n{text}"));
-    checked.result.into_result()
+    checked.result
 }
 
-fn outcomes(result: &RunResult) -> Vec<(&str, report::Outcome)> {
+fn outcomes(result: &RunResult) -> Vec<(&str, crate::result::Outcome)> {
     let checks = result.checks.iter();
     checks
         .map(|check| (&*check.property, check.outcome))
@@ -181,7 +181,7 @@ fn verdict_of_export(model: Model, claim: Claim, seed: u64) -> Verdict {
     assert_eq!(outcomes(&first), outcomes(&again), "{case}");
     for check in &again.checks {
         let is_inconclusive =
-            outcome(&whole, &check.property) == Some(report::Outcome::Inconclusive);
+            outcome(&whole, &check.property) == Some(crate::result::Outcome::Inconclusive);
         assert!(!is_inconclusive || again.verdict != Verdict::Pass, "{case}");
     }
     again.verdict

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::faults::kill;
 use super::{SyntheticRun, outcome, synthetic_run};
-use crate::report::{Outcome, Verdict};
+use crate::result::{Outcome, Verdict};
 use crate::system::{Claim, System};
 use crate::workload::Model;
 

@@ -3,11 +3,11 @@
 use paxosctl_judge::workloads::{self, FinalReads, Verdict as Found};
 
 use super::{SyntheticRun, outcome, synthetic_run, violated};
-use crate::external::check::{Context, judge_counted};
+use crate::external::check::{Context, judge_context};
 use crate::external::{export, import};
 use crate::history::Line;
 use crate::history::export::Format;
-use crate::report::{Outcome, RunResult, Verdict};
+use crate::result::{Outcome, RunResult, Verdict};
 use crate::system::Claim;
 use crate::workload::{Model, Workload};
 
@@ -35,7 +35,7 @@ fn evidence<'a>(result: &'a RunResult, property: &str) -> &'a str {
 fn losses_are_summed_over_keys() {
     let reads = "bob 110..111 read k0 []\nbob 112..113 read k1 [3]\nbob 114..115 read k2 []";
     let run = sets(reads, &[]);
-    let result = judge_counted(&Context::new(&run.parsed_history(), &run.plan));
+    let result = judge_context(&Context::new(&run.parsed_history(), &run.plan));
     assert_eq!(violated(&result), ["lost"]);
     let damage = serde_json::json!(result.damage("lost")).to_string();
     for part in ["3 of 4 acknowledged writes", "on 2 of 3 keys"] {

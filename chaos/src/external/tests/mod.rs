@@ -23,7 +23,7 @@ mod workloads;
 pub(crate) use script::{SyntheticRun, check_script, synthetic_run};
 pub(crate) use store::StoreBug;
 
-use crate::report::{Outcome, RunResult};
+use crate::result::{Outcome, RunResult};
 
 /// The names of the checks that are violated, in their order.
 pub(crate) fn violated(result: &RunResult) -> Vec<&str> {

@@ -7,7 +7,6 @@ use serde_json::{Value as Json, json};
 
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::external::OpHistory;
-use crate::report;
 use crate::system::Claim;
 use crate::workload::{Model, OpKind, Operation, Outcome};
 
@@ -67,8 +66,8 @@ fn build_run(model: Model, ops: &[RandomOp], unique: bool) -> SyntheticRun {
     run
 }
 
-fn is_violated(result: &report::RunResult, property: &str) -> bool {
-    outcome(result, property) == Some(report::Outcome::Violated)
+fn is_violated(result: &crate::result::RunResult, property: &str) -> bool {
+    outcome(result, property) == Some(crate::result::Outcome::Violated)
 }
 
 /// The elements that a read returned.

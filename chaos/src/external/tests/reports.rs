@@ -6,9 +6,8 @@ use serde_json::{Value as Json, json};
 use super::{SyntheticRun, synthetic_run, violated};
 use crate::external::{check, timeline};
 use crate::history::Line;
-use crate::report::{
-    RunResult, TerminalStyle, Timeline, html, json as as_json, junit, markdown, tables,
-};
+use crate::report::{TerminalStyle, Timeline, html, json as as_json, junit, markdown, tables};
+use crate::result::RunResult;
 use crate::system::Claim;
 use crate::under_test::LinkHits;
 use crate::workload::{Model, OpKind, Operation, Outcome};

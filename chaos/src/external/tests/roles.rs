@@ -68,8 +68,8 @@ fn reports_show_each_server_with_its_role() {
     let run = with_down(&[]);
     let history = run.parsed_history();
     let context = crate::external::check::Context::new(&history, &run.plan);
-    let result = crate::external::check::judge_counted(&context);
-    let saved = crate::report::CountedResult::from_json(&result.json()).expect("a result");
+    let result = crate::external::check::judge_context(&context);
+    let saved = crate::result::RunResult::from_json(&result.json()).expect("a result");
     assert!(
         saved.markdown().contains("| s7 | data.2 |"),
         "{}",

@@ -23,7 +23,7 @@ use serde_json::Value as Json;
 use crate::external::{OpHistory, check, read};
 use crate::history::{HistoryWriter, Line, OPERATIONS_VERSION, Phase, RunHeader};
 use crate::plan::{Cluster, Expect, Plan};
-use crate::report::RunResult;
+use crate::result::RunResult;
 use crate::system::{Claim, Command, Description, ServerSpec, System};
 use crate::workload::{Call, Model, OpKind, Operation, Outcome, Return};
 
@@ -208,7 +208,7 @@ impl SyntheticRun {
 
 fn plan(model: Model, claim: Claim) -> Plan {
     let description = Description {
-        beside: Default::default(),
+        sidecars: Default::default(),
         used: None,
         name: "toy".to_owned(),
         about: String::new(),

@@ -6,7 +6,6 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 
 use super::{SyntheticRun, outcome, synthetic_run, violated};
-use crate::report;
 use crate::system::Claim;
 use crate::workload::{Model, OpKind, Operation, Outcome};
 
@@ -284,7 +283,7 @@ proptest! {
                 reason.ends_with("tested: nothing was acknowledged")
                     || MODELS[index] == Model::Queue && reason.ends_with("had to be in a final read")
             });
-            prop_assert!(is_untested || lost != Some(report::Outcome::Inconclusive), "{:?}", result.reasons);
+            prop_assert!(is_untested || lost != Some(crate::result::Outcome::Inconclusive), "{:?}", result.reasons);
         }
     }
 }

@@ -4,7 +4,7 @@ use paxosctl_judge::txn::Level;
 
 use super::{outcome, synthetic_run, violated};
 use crate::history::Line;
-use crate::report::{Outcome, RunResult};
+use crate::result::{Outcome, RunResult};
 use crate::system::Claim;
 use crate::workload::Model;
 

@@ -6,7 +6,7 @@ use super::{SyntheticRun, synthetic_run};
 use crate::external::export;
 use crate::history::Line;
 use crate::history::export::Format;
-use crate::report::Outcome;
+use crate::result::Outcome;
 use crate::system::Claim::{self, AtLeastOnce, Durable, Fenced, Linearizable};
 use crate::workload::Model::{self, Bank, LongFork, Mutex, Queue, Set, UniqueIds};
 

@@ -52,7 +52,7 @@ fn ports_survive_saving_and_export() {
         ),
     ] {
         let plan = parse(fault);
-        let spec = &plan.faults[0].verb;
+        let spec = &plan.faults[0].spec;
         assert_eq!(spec.to_string(), description);
         assert!(!spec.is_partial(), "a cut port spends the fault budget");
         let saved = serde_json::to_string(spec).expect("JSON");
@@ -60,7 +60,7 @@ fn ports_survive_saving_and_export() {
             &serde_json::from_str::<FaultSpec>(&saved).expect(&saved),
             spec
         );
-        assert_eq!(&reparse(&plan).faults[0].verb, spec);
+        assert_eq!(&reparse(&plan).faults[0].spec, spec);
     }
 }
 
@@ -70,7 +70,7 @@ fn random_limits_its_link_faults_and_keeps_its_schedule() {
     let plan = reparse(&parse("random: {every: 1s, port: 2380}"));
     let limited = expand_random(&plan, 1);
     assert_eq!(limited.system, plain.system);
-    let specs = |plan: Plan| plan.faults.into_iter().map(|fault| fault.verb);
+    let specs = |plan: Plan| plan.faults.into_iter().map(|fault| fault.spec);
     let expected: Vec<FaultSpec> = specs(plain)
         .map(|spec| spec.with_ports(&[2380.into()]))
         .collect();

@@ -47,14 +47,14 @@ fn fault_map(fault: &Fault, name: Option<&str>) -> YamlMap {
     if fault.every.is_some() || fault.rearms() {
         map.put("times", fault.times.to_string());
     }
-    let key = match fault.verb.effect().heal_policy() {
+    let key = match fault.spec.effect().heal_policy() {
         HealPolicy::StartsAgain => "restart_after",
         _ => "for",
     };
     let lasts = fault.lasts.map(format_duration);
     map.put_some(key, lasts.as_deref().filter(|_| key == "for"));
     map.put_some("name", name.map(scalar));
-    map.put(fault.verb.kind.name, emit_spec(&fault.verb));
+    map.put(fault.spec.kind.name, emit_spec(&fault.spec));
     map.put_some(key, lasts.filter(|_| key != "for"));
     map
 }

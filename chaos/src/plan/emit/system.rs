@@ -108,7 +108,7 @@ fn emit_description(description: &Description) -> String {
         needs,
         servers,
         only,
-        beside: sidecars,
+        sidecars,
         lists,
         once_ready,
         leader,
@@ -149,7 +149,7 @@ fn emit_description(description: &Description) -> String {
     let only = only.map(|(server, overrides)| (server, overrides_map(overrides).flow()));
     put_map(&mut map, "only", only);
     let sidecars = sidecars.iter().map(|(name, service)| {
-        let mut map = overrides_map(&service.how);
+        let mut map = overrides_map(&service.settings);
         map.put_some(
             "runs",
             service
@@ -381,7 +381,7 @@ fn container_map(container: &Container) -> YamlMap {
         map.put_some(key, (!all.is_empty()).then(|| list(&Vec::from_iter(all))));
     }
     let mounts = mounts.iter().map(|(to, mount)| {
-        let ending = name_in(&MountMode::SUFFIXES, mount.how).unwrap_or_default();
+        let ending = name_in(&MountMode::SUFFIXES, mount.mode).unwrap_or_default();
         (to, quoted(&format!("{}{ending}", mount.from)))
     });
     put_map(&mut map, "mounts", mounts);

@@ -8,7 +8,7 @@ keys! {
         leader: "leader", position: "position", steps: "do", clients: "clients",
         workloads: "workloads", claims: "claims", crash: "crash", sessions: "sessions",
         compose: "compose", profiles: "profiles", without: "without", images: "images",
-        beside: "beside", survives: "survives", roles: "roles",
+        sidecars: "beside", survives: "survives", roles: "roles",
     }
 }
 

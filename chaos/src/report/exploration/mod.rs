@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::model::{SCHEMA_VERSION, Verdict};
 use super::text::{count, truncate};
+use crate::result::{SCHEMA_VERSION, Verdict};
 
 /// A pass needs this many faults that took effect.
 const MIN_EFFECTIVE_FAULTS: u64 = 10;

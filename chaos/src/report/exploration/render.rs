@@ -8,11 +8,10 @@ use super::{Exploration, Finding, KindStatus};
 use crate::report::html::{HtmlCell, HtmlTables};
 use crate::report::junit::{Suite, document};
 use crate::report::markdown::{code_block, escaped, mark};
-use crate::report::model::Verdict;
 use crate::report::table::{ReportTable, TableCell, Tone};
 use crate::report::terminal::{TerminalStyle, TerminalWriter};
 use crate::report::text::{count, grouped, sanitize, time};
-use crate::report::titles::titled;
+use crate::result::{Verdict, titled};
 
 /// Unreached assertions that are named.
 const MAX_ASSERTIONS_LISTED: usize = 10;

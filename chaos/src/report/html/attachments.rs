@@ -11,7 +11,7 @@ use crate::history::output_index::{IndexEntry, began_us, read_index, starts_stac
 use crate::name::server_of;
 use crate::passwords::Passwords;
 use crate::report::text::{sanitize, truncate};
-use crate::report::{RunResult, Violation};
+use crate::result::{RunResult, Violation};
 use crate::system::System;
 
 /// A server's output around the time of a violation.
@@ -206,7 +206,7 @@ fn text(line: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crate::report::{CheckResult, Outcome, ReplicaRow};
+    use crate::result::{CheckResult, Outcome, ReplicaRow};
 
     use super::*;
 
@@ -231,6 +231,9 @@ mod tests {
                 ..Violation::default()
             }],
             more_violations: 0,
+            comparisons: None,
+            title: None,
+            damage: None,
         }];
         result
     }

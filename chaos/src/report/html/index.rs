@@ -5,10 +5,10 @@ use std::path::Path;
 use paxosctl_judge::OrderBy;
 
 use super::tables::{HtmlCell, HtmlTables};
-use crate::report::model::{RunResult, Verdict};
 use crate::report::phrases;
 use crate::report::real_vs_sim::{COMPARISON_HEADER, compare_modes};
 use crate::report::text::count;
+use crate::result::{RunResult, Verdict};
 
 /// Renders one row per run, failures first, each with a link to its own page.
 pub fn html_index<'a>(runs: impl IntoIterator<Item = (&'a RunResult, &'a str)>) -> String {

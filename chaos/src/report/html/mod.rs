@@ -10,15 +10,13 @@ mod tables;
 use serde::Serialize;
 
 use super::ascii_timeline::render_timeline;
-use super::counted::CountedResult;
-use super::model::{CheckResult, Latency, RunResult, Verdict, Violation};
 use super::phrases;
 use super::table::{ReportTable, all_tables};
 use super::text::{grouped, sanitize};
 use super::timeline::Timeline;
-use super::titles::titled;
 use crate::fnv::fnv1a;
 use crate::name::server_of;
+use crate::result::{CheckResult, Latency, RunResult, Verdict, Violation, titled};
 use attachments::{OutputExcerpt, output_excerpts, saved_plan};
 
 pub use index::html_index;
@@ -56,19 +54,19 @@ const PAGE: &str = include_str!("page/page.html");
 /// Renders the page of one run. A run that never began has no timeline and gets no charts. `sequence` is markup to put
 /// below the violations: the sequence diagram of a traced run.
 ///
-/// A [`RunResult`] knows only the number of its violations; [`CountedResult::html`] states the damage.
+/// A [`RunResult`] knows only the number of its violations; [`RunResult::html`] states the damage.
 pub fn html(result: &RunResult, timeline: Option<&Timeline>, sequence: Option<&str>) -> String {
     page(&result.clone().into(), timeline, sequence)
 }
 
-impl CountedResult {
+impl RunResult {
     /// As [`html`], with the damage that each violated check found.
     pub fn html(&self, timeline: Option<&Timeline>, sequence: Option<&str>) -> String {
         page(self, timeline, sequence)
     }
 }
 
-fn page(result: &CountedResult, timeline: Option<&Timeline>, sequence: Option<&str>) -> String {
+fn page(result: &RunResult, timeline: Option<&Timeline>, sequence: Option<&str>) -> String {
     let data = PageData::new(result, timeline);
     let data = serde_json::to_string(&data)
         .expect("the data has string keys only, and no maps or floats")
@@ -194,7 +192,7 @@ struct ViolationView {
 }
 
 impl<'a> PageData<'a> {
-    fn new(result: &CountedResult, timeline: Option<&'a Timeline>) -> PageData<'a> {
+    fn new(result: &RunResult, timeline: Option<&'a Timeline>) -> PageData<'a> {
         let lines = |text: &str| text.lines().map(sanitize).collect();
         let traffic = &result.traffic;
         let violations: Vec<&Violation> = result.violations().collect();
@@ -265,7 +263,7 @@ impl<'a> PageData<'a> {
     }
 }
 
-fn damage_views(result: &CountedResult) -> Vec<DamageView> {
+fn damage_views(result: &RunResult) -> Vec<DamageView> {
     let view = |check: &CheckResult| {
         let earlier = result
             .checks

@@ -4,8 +4,8 @@ use std::fmt::Write;
 use std::path::Path;
 
 use super::{STYLE, escaped, fill};
-use crate::report::model::Verdict;
 use crate::report::text::sanitize;
+use crate::result::Verdict;
 
 const PAGE: &str = include_str!("page/index.html");
 

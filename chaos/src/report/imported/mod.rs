@@ -20,8 +20,8 @@ use paxosctl_judge::linearizability::{Judgement, Verdict};
 use serde::Serialize;
 
 use super::annotations::Annotation;
-use super::damage::Damage;
 use super::render::pretty_json;
+use crate::result::Damage;
 
 /// The result of a linearizability check, with its input and budget.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -11,10 +11,10 @@ use super::html::{HtmlPage, text};
 use super::junit::{Case, CaseResult, suite};
 use super::{Render, WithDamage};
 use crate::report::annotations::Annotation;
-use crate::report::damage::Damage;
 use crate::report::markdown::{code_block, escaped};
 use crate::report::render::pretty_json;
 use crate::report::text::{count, escape_ci_commands, grouped, lines, sanitize, time};
+use crate::result::Damage;
 
 /// The result of an isolation check, with its input.
 #[derive(Debug, Clone, Serialize)]

@@ -13,6 +13,7 @@ use crate::chat::check::support::*;
 use crate::fault::tests::parse_spec;
 use crate::fault::{FaultSpec, Partition};
 use crate::history::{FaultStep, Line};
+use crate::result::{ErrorRow, Outcome, RunResult, Verdict, WindowRow};
 use crate::under_test::{Action, NodeChange};
 
 const PLAIN: TerminalStyle = TerminalStyle {
@@ -270,7 +271,7 @@ fn the_chat_counts_its_damage_in_slots_and_messages() {
     let story = failing();
     let history = crate::chat::history::read(&story.bytes()[..]).expect("a history");
     let context = crate::chat::check::ChatContext::new(&history, &story.plan);
-    let result = crate::chat::check::check_counted(&context, &mut |_, _| {});
+    let result = crate::chat::check::check_timed(&context, &mut |_, _| {});
     let summary = |check| result.damage(check).map(|damage| damage.summary.as_str());
     assert_eq!(
         summary("agreement"),

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use paxosctl_tables::host::{HostFault, HostFaultRule};
 
 use super::{ActionOrigin, InjectionId, Run};
-use crate::fault::{Damage, FilePattern};
+use crate::fault::{DiskDamage, FilePattern};
 use crate::history::{FaultStep, micros};
 use crate::schedule::derive_seed;
 use crate::under_test::{Action, NodeChange};
@@ -62,7 +62,7 @@ impl Run<'_> {
         &mut self,
         injection: InjectionId,
         cause: &ActionOrigin,
-        damage: Damage,
+        damage: DiskDamage,
         files: Option<FilePattern>,
         nodes: Vec<String>,
     ) {
@@ -81,7 +81,12 @@ impl Run<'_> {
 
     /// Skips randomly generated damage during a membership change, when it is not yet known which votes a quorum can
     /// spare.
-    pub(super) fn skip_damage(&mut self, cause: &ActionOrigin, damage: Damage, nodes: Vec<String>) {
+    pub(super) fn skip_damage(
+        &mut self,
+        cause: &ActionOrigin,
+        damage: DiskDamage,
+        nodes: Vec<String>,
+    ) {
         let skipped = |node: &String| NodeChange::noop(node, "a membership change is in progress");
         let changes = nodes.iter().map(skipped).collect();
         let action = Action::Damage {

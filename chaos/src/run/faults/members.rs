@@ -52,7 +52,7 @@ impl Run<'_> {
     /// Whether the fault is a membership change that must wait, because members change one at a time. A randomly
     /// generated change does not wait, see [`Run::skip_reason`].
     pub(super) fn waits_for_turn(&self, fault: &Fault, late: Duration) -> bool {
-        fault.verb.effect().changes_members()
+        fault.spec.effect().changes_members()
             && fault.drawn_by.is_none()
             && self.is_changing_members()
             && late < TURN_TIMEOUT

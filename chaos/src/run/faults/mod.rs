@@ -74,12 +74,12 @@ impl Run<'_> {
         let mut view = self.tracker.view();
         let asked_at = self.backend.now();
         view.server_of.extend(self.trigger_target(injection));
-        if fault.verb.selects(&NodeSelector::Ahead) {
+        if fault.spec.selects(&NodeSelector::Ahead) {
             view.ahead = self.backend.ahead();
         }
         let mut locate = |query: &_| self.backend.locate(query);
         let resolved = resolve_in(
-            &fault.verb,
+            &fault.spec,
             &view,
             &self.plan.layout(),
             &mut locate,
@@ -91,20 +91,20 @@ impl Run<'_> {
             Ok(resolved) => resolved,
             Err(_) if late < RESOLVE_TIMEOUT => return None,
             Err(reason) => {
-                self.record_unresolved(&cause, &fault.verb, &reason);
+                self.record_unresolved(&cause, &fault.spec, &reason);
                 return Some(false);
             }
         };
         let nodes = match resolved {
             ResolvedTarget::Nodes(nodes) => nodes,
             resolved => {
-                let rules = rules(&fault.id, &fault.verb, &resolved);
+                let rules = rules(&fault.id, &fault.spec, &resolved);
                 self.faults.links.insert(injection, rules);
                 self.apply_links(&cause, resolved.names());
                 return Some(true);
             }
         };
-        match fault.verb.effect() {
+        match fault.spec.effect() {
             FaultEffect::Kill => {
                 let killed = nodes.clone();
                 self.act(&cause, Action::Kill { nodes: killed });
@@ -118,7 +118,7 @@ impl Run<'_> {
             FaultEffect::Upgrade(program) => self.act(&cause, Action::Upgrade { nodes, program }),
             FaultEffect::Step(step) => self.act(&cause, Action::Step { nodes, step }),
             FaultEffect::Machine(host_fault) => {
-                self.inject_host_fault(injection, &cause, host_fault, fault.verb.files(), nodes)
+                self.inject_host_fault(injection, &cause, host_fault, fault.spec.files(), nodes)
             }
             FaultEffect::Damage(damage) => {
                 let costs_votes = fault.drawn_by.is_some() && damage.is_permanent();
@@ -126,7 +126,7 @@ impl Run<'_> {
                     self.skip_damage(&cause, damage, nodes);
                     return Some(false);
                 }
-                self.damage(injection, &cause, damage, fault.verb.files(), nodes);
+                self.damage(injection, &cause, damage, fault.spec.files(), nodes);
             }
             FaultEffect::Members(change) => {
                 for server in nodes {
@@ -150,7 +150,7 @@ impl Run<'_> {
     /// Heals one injection, except on nodes that another fault still holds.
     pub(super) fn heal(&mut self, injection: InjectionId) {
         let cause = self.cause(injection, FaultStep::Heal);
-        match self.plan.faults[injection.fault].verb.effect() {
+        match self.plan.faults[injection.fault].spec.effect() {
             FaultEffect::Kill | FaultEffect::Stop | FaultEffect::Damage(_) => {
                 let released = self.faults.holds.release(injection);
                 let action = |nodes| Action::Start { nodes };
@@ -208,7 +208,7 @@ impl Run<'_> {
             fault: fault.id.clone(),
             injection: injection.number,
             step,
-            planned: fault.verb.to_string(),
+            planned: fault.spec.to_string(),
         }
     }
 
@@ -349,7 +349,7 @@ impl Run<'_> {
             let cause = self.cause(InjectionId { fault, number: 1 }, FaultStep::Break);
             let planned = &self.plan.faults[fault];
             let reason = self.missed(fault);
-            self.record_unresolved(&cause, &planned.verb, &ResolveError(reason));
+            self.record_unresolved(&cause, &planned.spec, &ResolveError(reason));
         }
     }
 

@@ -22,13 +22,13 @@ pub fn rules(fault: &str, spec: &FaultSpec, resolved: &ResolvedTarget) -> Vec<Ru
     let FaultEffect::Links(link_fault) = spec.effect() else {
         return Vec::new();
     };
-    let (kinds, types) = match spec.says.get("kinds") {
+    let (kinds, types) = match spec.params.get("kinds") {
         Some(ParamValue::Kinds(kinds)) => (kinds.clone(), Vec::new()),
         Some(ParamValue::Types(types)) => (Vec::new(), types.clone()),
         _ => (Vec::new(), Vec::new()),
     };
-    let probability = spec.says.share("probability");
-    let side: Option<Side> = spec.says.variant("side");
+    let probability = spec.params.share("probability");
+    let side: Option<Side> = spec.params.variant("side");
     let sides = match side {
         Some(side) => vec![side],
         None if link_fault == LinkFault::Drop && probability >= 1.0 => {

@@ -400,7 +400,7 @@ fn a_side_that_the_plan_names_is_the_only_one() {
             &format!("[{{at: 1s, for: 1s, drop: {{link: s1->s2{keys}}}}}]"),
         );
         let links = ResolvedTarget::Links(vec![("s1".to_owned(), "s2".to_owned())]);
-        let rules = crate::run::rules("f1", &plan.faults[0].verb, &links);
+        let rules = crate::run::rules("f1", &plan.faults[0].spec, &links);
         rules.iter().map(|rule| rule.on).collect::<Vec<_>>()
     };
     assert_eq!(sides(""), [Side::Send, Side::Receive]);

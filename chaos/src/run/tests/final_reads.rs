@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::external;
 use crate::history::HistoryWriter;
-use crate::report::Outcome as Judged;
+use crate::result::Outcome as Judged;
 use crate::under_test::{Effect, Readiness};
 use crate::workload::{Call, OpKind, Operation, Outcome, Return};
 

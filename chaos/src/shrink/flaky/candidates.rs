@@ -190,12 +190,12 @@ impl Generator<'_> {
             let is_minor = singles.len() > MAX_CHUNKS && gone.len() * 4 < singles.len();
             self.add_subset(&what, if is_minor { 0.6 } else { 1.5 }, &kept);
         }
-        let kinds: BTreeSet<&str> = singles.iter().map(|fault| fault.verb.kind.name).collect();
+        let kinds: BTreeSet<&str> = singles.iter().map(|fault| fault.spec.kind.name).collect();
         for kind in kinds
             .iter()
             .filter(|_| singles.len() > SMALL && kinds.len() > 1)
         {
-            let is_of_kind = |fault: &Fault| fault.verb.kind.name == *kind;
+            let is_of_kind = |fault: &Fault| fault.spec.kind.name == *kind;
             self.add_subset(&format!("without `{kind}`"), 1.6, &without(&is_of_kind));
             self.add_subset(
                 &format!("only `{kind}`"),
@@ -305,7 +305,7 @@ fn variations_of(fault: &Fault, previous: Option<Duration>) -> Vec<(String, Faul
         add(&format!("on {target}"), &|fault| {
             if let Selector::Nodes(on)
             | Selector::Partition(Partition::Shape(PartitionShape::Isolate(on))) =
-                &mut fault.verb.on
+                &mut fault.spec.on
                 && is_one_server(on)
             {
                 *on = target.clone();

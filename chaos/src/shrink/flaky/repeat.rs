@@ -53,7 +53,7 @@ pub(super) fn with_traffic_until(plan: &Plan, end: Duration) -> Plan {
 /// Whether a system that survives a fault once must survive it any number of times. Repeated corruption or data loss
 /// would exceed the fault budget, and cause a violation of its own.
 pub(super) fn is_repeatable(fault: &Fault) -> bool {
-    let effect = fault.verb.effect();
+    let effect = fault.spec.effect();
     !(effect.is_permanent()
         || effect.changes_members()
         || matches!(effect, FaultEffect::Step(_) | FaultEffect::Upgrade(_)))
@@ -92,7 +92,7 @@ pub(super) fn repeated(
     }
     // A fault that lasts for most of the run is a condition under which the others happen.
     let is_lasting = |fault: &Fault| {
-        let effect = fault.verb.effect();
+        let effect = fault.spec.effect();
         let is_long = |lasts: Duration| effect.has_rules() && lasts * 2 > traffic_end(plan);
         !effect.is_instantaneous() && fault.lasts.is_none_or(is_long)
     };

@@ -124,7 +124,7 @@ pub(super) fn retargeted(plan: &Plan, trace: &Trace, naming: Naming) -> Plan {
     let mut plan = plan.clone();
     let servers = plan.servers();
     for fault in &mut plan.faults {
-        let is_fixed = fault.verb.on.uses_trigger() || fault.verb.effect().changes_members();
+        let is_fixed = fault.spec.on.uses_trigger() || fault.spec.effect().changes_members();
         let Some(firing) = trace.firing(&fault.id).filter(|_| !is_fixed) else {
             continue;
         };
@@ -132,8 +132,8 @@ pub(super) fn retargeted(plan: &Plan, trace: &Trace, naming: Naming) -> Plan {
             Naming::Name => Some(NodeSelector::Named(nodes.to_vec())),
             Naming::Role => role(nodes, trace.leader_at(firing.at)?, &servers),
         };
-        if let Some(on) = selector(&fault.verb.on, firing, naming, &nodes) {
-            fault.verb.on = on;
+        if let Some(on) = selector(&fault.spec.on, firing, naming, &nodes) {
+            fault.spec.on = on;
         }
     }
     plan

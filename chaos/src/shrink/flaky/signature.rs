@@ -2,7 +2,7 @@
 
 use super::trace::Trace;
 use crate::history::output_index::starts_stack_trace;
-use crate::report::{RunResult, Violation};
+use crate::result::{RunResult, Violation};
 
 const NODES_ALIVE: &str = "nodes-alive";
 
@@ -106,7 +106,7 @@ fn constant_words(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::{CheckResult, Outcome};
+    use crate::result::{CheckResult, Outcome};
 
     fn result(violated: &[(&str, &str)]) -> RunResult {
         let check = |(check, message): &(&str, &str)| CheckResult {
@@ -118,6 +118,9 @@ mod tests {
                 ..Violation::default()
             }],
             more_violations: 0,
+            comparisons: None,
+            title: None,
+            damage: None,
         };
         RunResult {
             checks: violated.iter().map(check).collect(),

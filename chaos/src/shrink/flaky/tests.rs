@@ -92,7 +92,7 @@ fn simulate(plan: &Plan, bug: &Bug, rng: &mut ChaCha8Rng) -> Option<Trace> {
         let leader = trace.leader_at(at).expect("elected").to_owned();
         view.leader = Some(leader.clone());
         let mut draws = injection_rng(plan.seed.expect("seeded"), &fault.id, number);
-        let Ok(target) = resolve(&fault.verb, &view, &mut draws) else {
+        let Ok(target) = resolve(&fault.spec, &view, &mut draws) else {
             continue;
         };
         let hits_leader = match &target {
@@ -104,7 +104,7 @@ fn simulate(plan: &Plan, bug: &Bug, rng: &mut ChaCha8Rng) -> Option<Trace> {
         for (step, (kind, needs_leader)) in bug.steps.iter().enumerate().rev() {
             let follows =
                 step == 0 || reached[step - 1].is_some_and(|last| at <= last + bug.within);
-            if follows && fault.verb.kind.name == *kind && (hits_leader || !needs_leader) {
+            if follows && fault.spec.kind.name == *kind && (hits_leader || !needs_leader) {
                 reached[step] = Some(at);
                 if step + 1 == bug.steps.len() && rng.random_bool(bug.chance) {
                     failed_at.get_or_insert(at);
@@ -119,7 +119,7 @@ fn simulate(plan: &Plan, bug: &Bug, rng: &mut ChaCha8Rng) -> Option<Trace> {
             healed: fault.lasts.map(|lasts| at + lasts),
             ..Firing::default()
         });
-        if hits_leader && fault.verb.kind.name != "delay" {
+        if hits_leader && fault.spec.kind.name != "delay" {
             elect(at + Duration::from_micros(1), &mut trace, rng);
         }
     }
@@ -379,7 +379,7 @@ fn neither_data_loss_nor_a_violated_expectation_is_amplified() {
         };
         let found = candidates::candidates(&plan, &trace, TEN_MINUTES);
         let faults = || found.iter().flat_map(|it| &it.plan.faults);
-        let is_damage = |fault: &&Fault| matches!(fault.verb.effect(), FaultEffect::Damage(_));
+        let is_damage = |fault: &&Fault| matches!(fault.spec.effect(), FaultEffect::Damage(_));
         assert!(faults().filter(is_damage).map(|fault| fault.times).max() == Some(1));
         assert_eq!(faults().any(|fault| fault.times > 1), !is_expectation);
     }
@@ -424,9 +424,9 @@ fn faults_are_rewritten_by_role_and_event() {
         ]
     );
     let names = rewrite::retargeted(&parsed(&plan.source), &trace, rewrite::Naming::Name);
-    assert_eq!(names.faults[0].verb.to_string(), "partition s1 | s2,s3");
+    assert_eq!(names.faults[0].spec.to_string(), "partition s1 | s2,s3");
     assert_eq!(
-        names.faults[2].verb.nodes(),
+        names.faults[2].spec.nodes(),
         Some(&NodeSelector::Named(vec!["s1".into()]))
     );
 }

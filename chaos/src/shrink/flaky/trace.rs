@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::report::{RunResult, Violation};
+use crate::result::{RunResult, Violation};
 
 /// The course of a failing run.
 #[derive(Debug, Clone, Default)]

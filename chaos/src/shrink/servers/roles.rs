@@ -2,7 +2,6 @@
 
 use crate::name::looks_like_server;
 use crate::plan::Plan;
-use crate::report;
 use crate::shrink::Shrinker;
 use crate::shrink::nodes::rename_nodes;
 
@@ -23,7 +22,7 @@ impl Shrinker<'_> {
                 let plan = with_role_size(&self.best, &role.name, count);
                 let description = format!(
                     "with {} of {}",
-                    report::count(count.into(), "server"),
+                    paxosctl_text::count(count.into(), "server"),
                     role.name
                 );
                 if plan.is_some_and(|plan| self.attempt(&description, plan)) {

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_chaos::under_test::{BackendError, ExpectedExit, NodeAction, NodeChange};
+use paxosctl_engine::under_test::{BackendError, ExpectedExit, NodeAction, NodeChange};
 use paxosctl_tables::link::Rule;
 
 use super::ChatBackend;
 use super::fault_rules::RuleUpdate;
 use super::node::Node;
-use crate::clock::monotonic;
-use crate::process::wait::ProcessMonitor;
-use crate::process::{ProcessState, SIGNAL_TIMEOUT, STDERR_FILE, last_lines};
+use crate::program::clock::monotonic;
+use crate::program::process::wait::ProcessMonitor;
+use crate::program::process::{ProcessState, SIGNAL_TIMEOUT, STDERR_FILE, last_lines};
 
 /// Maximum time for a killed node to exit. It cannot exit while it waits for a stalled disk, and if the kill times out,
 /// nothing restarts it.

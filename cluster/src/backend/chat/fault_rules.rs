@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_chaos::under_test::{BackendError, NodeChange};
+use paxosctl_engine::under_test::{BackendError, NodeChange};
 
 use super::ChatBackend;
 use super::actions::timeout_message;
 use super::node::Node;
-use crate::clock::monotonic;
-use crate::process::wait::ProcessMonitor;
-use crate::process::{NodeSpec, RuntimeError};
+use crate::program::clock::monotonic;
+use crate::program::process::wait::ProcessMonitor;
+use crate::program::process::{NodeSpec, RuntimeError};
 
 /// Time allowed for a node to load its rules.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(5);

@@ -6,9 +6,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use paxosctl_chaos::chat::durable;
-use paxosctl_chaos::fault::{LogRegion, UnsyncedPolicy};
-use paxosctl_chaos::under_test::{
+use paxosctl_engine::chat::durable;
+use paxosctl_engine::fault::{LogRegion, UnsyncedPolicy};
+use paxosctl_engine::under_test::{
     BackendError, Flipped, LostData, NodeAction, NodeChange, ServerDisks, written_bytes,
 };
 use paxosctl_hosts::Disk;
@@ -19,8 +19,8 @@ use super::ChatBackend;
 use super::fault_rules::RuleUpdate;
 use super::log_snapshots::{lose_unsynced, roll_back};
 use super::node::Node;
-use crate::process::{MACHINE_FILE, NodeSpec, RuntimeError, replace_file};
-use crate::state::RunningCluster;
+use crate::program::process::{MACHINE_FILE, NodeSpec, RuntimeError, replace_file};
+use crate::program::state::RunningCluster;
 
 impl ChatBackend {
     /// Writes a server's disk and clock rules, if it ever had any.

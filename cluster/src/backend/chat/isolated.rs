@@ -1,12 +1,12 @@
 //! Link faults of an isolated cluster: the switch applies packet-level rules, and the nodes apply message-level rules
 //! as usual.
 
-use paxosctl_chaos::history::micros;
-use paxosctl_chaos::under_test::{Backend, BackendError, Observation};
+use paxosctl_engine::history::micros;
+use paxosctl_engine::under_test::{Backend, BackendError, Observation};
 use paxosctl_tables::link::{LinkRules, Rule};
 
 use super::ChatBackend;
-use crate::process::is_packet_rule;
+use crate::program::process::is_packet_rule;
 
 impl ChatBackend {
     /// Builds the next generation of the nodes' link rules. The switch, if any, applies its part at once.

@@ -7,8 +7,8 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::Duration;
 
-use paxosctl_chaos::fault::UnsyncedPolicy;
-use paxosctl_chaos::under_test::{BackendError, LostData, why_no_roll_back};
+use paxosctl_engine::fault::UnsyncedPolicy;
+use paxosctl_engine::under_test::{BackendError, LostData, why_no_roll_back};
 use paxosctl_node::io::{UNSYNCED_FILE, UnsyncedWrites};
 use paxosctl_tables::ServerId;
 use rand::{RngExt, SeedableRng};
@@ -16,8 +16,8 @@ use rand_chacha::ChaCha8Rng;
 
 use super::ChatBackend;
 use super::host_faults::segments;
-use crate::private_fs;
-use crate::process::{NodeSpec, RuntimeError};
+use crate::program::private_fs;
+use crate::program::process::{NodeSpec, RuntimeError};
 
 /// The snapshot's directory, next to the server's WAL.
 const SNAPSHOT_DIR: &str = "log.copy";

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use paxosctl_chaos::chat::check::DiskLog;
-use paxosctl_chaos::chat::read_disk;
-use paxosctl_chaos::under_test::{LogSource, Observation, ReplicaLog};
+use paxosctl_engine::chat::check::DiskLog;
+use paxosctl_engine::chat::read_disk;
+use paxosctl_engine::under_test::{LogSource, Observation, ReplicaLog};
 use paxosctl_node::ids::Slot;
 use paxosctl_node::io::RealDisk;
 
 use super::{ChatBackend, Incoming};
-use crate::status_client::StatusClient;
+use crate::program::status_client::StatusClient;
 
 /// Timeout for each page of a live server's log.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,11 +1,11 @@
 //! Adds, removes and replaces servers: their processes, disks and addresses. The servers agree on the membership change
-//! themselves, at the request of [`crate::membership`].
+//! themselves, at the request of [`crate::program::membership`].
 
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use paxosctl_chaos::under_test::{BackendError, ExpectedExit, NodeChange, Observation};
+use paxosctl_engine::under_test::{BackendError, ExpectedExit, NodeChange, Observation};
 use paxosctl_node::ids::Slot;
 use paxosctl_node::io;
 use paxosctl_node::wal::DiskError;
@@ -16,10 +16,10 @@ use rand_chacha::rand_core::SeedableRng;
 use super::ChatBackend;
 use super::host_faults::wal_bytes;
 use super::reconfig_retry::PendingReconfig;
-use crate::clock::monotonic;
-use crate::membership::{MembershipGoal, ServerEndpoints};
-use crate::process::wait::ProcessMonitor;
-use crate::randomness::random_u64;
+use crate::program::clock::monotonic;
+use crate::program::membership::{MembershipGoal, ServerEndpoints};
+use crate::program::process::wait::ProcessMonitor;
+use crate::program::randomness::random_u64;
 
 /// Prefix of a replaced WAL's directory, followed by a number.
 const REPLACED_PREFIX: &str = "log.replaced-";

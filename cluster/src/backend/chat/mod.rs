@@ -24,8 +24,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_chaos::plan::Load;
-use paxosctl_chaos::under_test::{
+use paxosctl_engine::plan::Load;
+use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Effect, ExecutionMode, ExpectedExit, HostFaultTables,
     Observation, Op, ServerDisks,
 };
@@ -35,13 +35,13 @@ use paxosctl_node::io::{ADDRESSES_FILE, ClientCommand, ServerAddresses, addresse
 use paxosctl_node::wire::ClusterKey;
 use paxosctl_tables::link::{LinkRules, Rule};
 
-use crate::clock::monotonic;
-use crate::interrupt::Interrupt;
-use crate::link_counters::LinkCounters;
-use crate::ports::Ports;
-use crate::private_fs;
-use crate::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor, not_started};
-use crate::process::{
+use crate::program::clock::monotonic;
+use crate::program::interrupt::Interrupt;
+use crate::program::link_counters::LinkCounters;
+use crate::program::ports::Ports;
+use crate::program::private_fs;
+use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor, not_started};
+use crate::program::process::{
     EVENTS_FILE, FileWatcher, LINKS_FILE, Leftover, NodeSpec, Process, RELEASED_FILE, Runtime,
     RuntimeError, STDERR_FILE, Tail, last_lines, replace_file, tear_down,
 };
@@ -476,7 +476,9 @@ impl Backend for ChatBackend {
                 break;
             }
         }
-        let ready_us = self.ready.map_or(u64::MAX, paxosctl_chaos::history::micros);
+        let ready_us = self
+            .ready
+            .map_or(u64::MAX, paxosctl_engine::history::micros);
         let mut observations = std::mem::take(&mut self.inbox);
         for observation in &mut observations {
             if let Observation::Node { event, .. } = observation {
@@ -505,7 +507,7 @@ impl Drop for ChatBackend {
         }
         if let Err(leftovers) = self.tear_down() {
             for leftover in leftovers {
-                crate::output::note(&format!("warning: {leftover}"));
+                crate::program::output::note(&format!("warning: {leftover}"));
             }
         }
     }

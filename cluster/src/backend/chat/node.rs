@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use paxosctl_chaos::under_test::{ExpectedExit, NodeState};
+use paxosctl_engine::under_test::{ExpectedExit, NodeState};
 use paxosctl_node::event::Event;
 use paxosctl_node::ids::Slot;
 
-use crate::process::{NodeSpec, Process, ProcessState};
+use crate::program::process::{NodeSpec, Process, ProcessState};
 
 #[derive(Debug)]
 pub(super) struct Node {

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use paxosctl_chaos::name::client_dir_name;
-use paxosctl_chaos::plan::{Cluster, Load};
+use paxosctl_engine::name::client_dir_name;
+use paxosctl_engine::plan::{Cluster, Load};
 use paxosctl_node::io::ServerAddresses;
 use paxosctl_tables::ServerId;
 
-use crate::ports::{FixedPorts, Ports};
-use crate::process::{DIE_WITH_PARENT, NodeSpec};
-use crate::state::{SECRET_FILE, SECRET_FLAG};
+use crate::program::ports::{FixedPorts, Ports};
+use crate::program::process::{DIE_WITH_PARENT, NodeSpec};
+use crate::program::state::{SECRET_FILE, SECRET_FLAG};
 
 /// The balancer's node name.
 pub const BALANCER: &str = "balancer";
@@ -148,10 +148,10 @@ mod tests {
     use std::time::Duration;
 
     use clap::Parser;
-    use paxosctl_chaos::plan::{Arrivals, Mix};
+    use paxosctl_engine::plan::{Arrivals, Mix};
 
     use super::*;
-    use crate::cli::{Cli, CliCommand, NodeCommand};
+    use crate::program::cli::{Cli, CliCommand, NodeCommand};
 
     fn spec() -> ClusterSpec {
         ClusterSpec {

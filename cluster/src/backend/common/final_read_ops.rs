@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use paxosctl_chaos::workload::{Model, OpKind, Operation};
+use paxosctl_engine::workload::{Model, OpKind, Operation};
 use paxosctl_judge::workloads::kafka;
 use serde_json::{Value as Json, json};
 

@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use paxosctl_chaos::plan::{Load, Plan, TrafficAction};
-use paxosctl_chaos::system::Description;
-use paxosctl_chaos::workload::{
+use paxosctl_engine::plan::{Load, Plan, TrafficAction};
+use paxosctl_engine::system::Description;
+use paxosctl_engine::workload::{
     KafkaGenerator, Model, OpGenerator, OpKind, OpMix, Operation, Outcome,
 };
 use paxosctl_judge::workloads::kafka;
@@ -13,7 +13,7 @@ use paxosctl_node::client::Pacer;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-use crate::clock::monotonic;
+use crate::program::clock::monotonic;
 
 /// Time for which a load's session holds a lock: long enough for others to contend for it.
 const LOCK_HOLD_TIME: Duration = Duration::from_millis(20);

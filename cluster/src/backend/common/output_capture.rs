@@ -19,11 +19,11 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::pipe2;
 
 use super::output_timestamps::TimestampIndex;
-use crate::clock::monotonic;
-use crate::private_fs;
-use crate::process;
-use crate::redact;
-use crate::sync_util::lock;
+use crate::program::clock::monotonic;
+use crate::program::private_fs;
+use crate::program::process;
+use crate::program::redact;
+use crate::program::sync_util::lock;
 use escapes::EscapeFilter;
 pub use escapes::without_escapes;
 

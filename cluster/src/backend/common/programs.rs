@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use paxosctl_chaos::system::{Description, RequiredProgram};
+use paxosctl_engine::system::{Description, RequiredProgram};
 
 use super::installations::Installation;
 

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_chaos::system::Command;
-use paxosctl_chaos::under_test::{
+use paxosctl_engine::system::Command;
+use paxosctl_engine::under_test::{
     Action, BackendError, NodeChange, Observation, Readiness, ServerDisks,
 };
 
@@ -15,9 +15,9 @@ use super::graceful_stop::{STILL_DYING, STILL_STOPPING};
 use super::node_map::NodeMap;
 use super::server::Server;
 use super::start::StartError;
-use crate::clock::monotonic;
-use crate::process::SIGNAL_TIMEOUT;
-use crate::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor, survived_kill};
+use crate::program::clock::monotonic;
+use crate::program::process::SIGNAL_TIMEOUT;
+use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor, survived_kill};
 
 /// Time allowed for a graceful stop, after which the server is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);

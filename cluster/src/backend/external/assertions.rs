@@ -14,18 +14,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use nix::libc;
-use paxosctl_chaos::external::{AssertionRecord, UnreadAssertions};
-use paxosctl_chaos::name::client_dir_name;
-use paxosctl_chaos::report::{AssertionKind, AssertionStatus};
-use paxosctl_chaos::under_test::{LinkHits, Observation};
+use paxosctl_engine::external::{AssertionRecord, UnreadAssertions};
+use paxosctl_engine::name::client_dir_name;
+use paxosctl_engine::result::{AssertionKind, AssertionStatus};
+use paxosctl_engine::under_test::{LinkHits, Observation};
 use paxosctl_hosts::{Access, HostSpec, Mount, RootFs, remove_all};
 use paxosctl_text::truncate;
 
 use super::ExternalBackend;
 use super::node_map::NodeMap;
 use super::start::StartError;
-use crate::clock::monotonic;
-use crate::private_fs;
+use crate::program::clock::monotonic;
+use crate::program::private_fs;
 
 const OUTPUT_ENV: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 /// The directory of the files, beside the nodes' directories. It is not a valid node name.

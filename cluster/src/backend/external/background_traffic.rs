@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use paxosctl_chaos::under_test::{Backend, Observation, ScheduledOp};
+use paxosctl_engine::under_test::{Backend, Observation, ScheduledOp};
 
 use super::ExternalBackend;
 

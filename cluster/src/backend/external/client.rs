@@ -14,8 +14,8 @@ use std::time::Duration;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::sys::signal::Signal;
 use nix::unistd::{Pid, pipe2};
-use paxosctl_chaos::system::Claim;
-use paxosctl_chaos::workload::Operation;
+use paxosctl_engine::system::Claim;
+use paxosctl_engine::workload::Operation;
 use paxosctl_hosts::{HostError, Network, Program};
 use paxosctl_text::message;
 
@@ -23,12 +23,12 @@ use super::diagnose::FLUSH_HINT;
 use super::node_map::{NodeMap, ProcessShare, READER};
 use super::sandbox::Sandbox;
 use super::start::{LAST_LINES, StartError};
-use crate::backend::common::load::CompletedOp;
-use crate::backend::common::output_capture::{OutputCapture, OutputLog, last_lines};
-use crate::clients::jsonl::{
+use crate::program::backend::common::load::CompletedOp;
+use crate::program::backend::common::output_capture::{OutputCapture, OutputLog, last_lines};
+use crate::program::clients::jsonl::{
     ClientLine, FINAL_READS_ENV, LOCAL_READS_ENV, Reader, SESSIONS_ENV, write_request,
 };
-use crate::clock::monotonic;
+use crate::program::clock::monotonic;
 use process::{ClientProcess, PendingOp};
 use session::SessionTracker;
 
@@ -216,7 +216,7 @@ impl Client {
             what: format!("the client {} is not ready", self.name),
             why: format!(
                 "`{}` did not print {{\"type\":\"ready\"}}{hint}",
-                message(&crate::redact::mask(&command.join(" ")))
+                message(&crate::program::redact::mask(&command.join(" ")))
             ),
             within: match self.gave_up() {
                 true => Duration::ZERO,

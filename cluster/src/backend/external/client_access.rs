@@ -3,15 +3,15 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use paxosctl_chaos::passwords::Passwords;
-use paxosctl_chaos::system::{ClientAccess, Command, Description, ProtocolSpec, ReadinessProbe};
-use paxosctl_chaos::under_test::Observation;
+use paxosctl_engine::passwords::Passwords;
+use paxosctl_engine::system::{ClientAccess, Command, Description, ProtocolSpec, ReadinessProbe};
+use paxosctl_engine::under_test::Observation;
 
 use super::node_map::{ExpandError, NodeMap, ProcessShare};
 use super::start::StartError;
-use crate::clients::login::{DATABASE_ENV, PASSWORD_ENV, USER_ENV, is_refusal};
-use crate::clients::tls::{CA_ENV, CERT_ENV, ENABLE_ENV, KEY_ENV, SERVER_NAME_ENV};
-use crate::redact;
+use crate::program::clients::login::{DATABASE_ENV, PASSWORD_ENV, USER_ENV, is_refusal};
+use crate::program::clients::tls::{CA_ENV, CERT_ENV, ENABLE_ENV, KEY_ENV, SERVER_NAME_ENV};
+use crate::program::redact;
 
 const HELP: &str = "\n  = help: set `user`, `password`, `database` and `tls` under `clients`, or beside `use` in a plan";
 
@@ -73,7 +73,7 @@ impl NodeMap {
         let protocols = [command, &system.client].map(ProtocolSpec::from_command);
         match protocols {
             [Some(probe), Some(client)] => probe == client,
-            _ if system.beside.contains_key(node) => false,
+            _ if system.sidecars.contains_key(node) => false,
             [Some(_), None] => true,
             [None, _] => {
                 let leader = system.leader.as_ref().map(|leader| &leader.run);

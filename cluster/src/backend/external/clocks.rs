@@ -1,15 +1,15 @@
 //! Clock skew of servers, set by the plan or by faults. A clock belongs to its server and keeps running while that is
 //! down.
 
-use paxosctl_chaos::external::ClockGaps;
-use paxosctl_chaos::under_test::{NodeChange, Observation};
+use paxosctl_engine::external::ClockGaps;
+use paxosctl_engine::under_test::{NodeChange, Observation};
 use paxosctl_hosts::{ClockSet, ClockSetting, Host, HostError};
 use paxosctl_node::host_faults::Clock;
 use paxosctl_tables::host::{HostFault, HostFaultRule};
 
 use super::ExternalBackend;
 use super::node_map::NodeMap;
-use crate::clock::monotonic;
+use crate::program::clock::monotonic;
 
 /// The skew of a server's virtual clock, if it has one.
 #[derive(Debug)]

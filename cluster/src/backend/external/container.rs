@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use paxosctl_chaos::name::client_dir_name;
-use paxosctl_chaos::system::{
+use paxosctl_engine::name::client_dir_name;
+use paxosctl_engine::system::{
     BuiltIn, Command, MountMode, ReadinessProbe, ServerSpec, StopSignal, UidMode, escape_braces,
 };
 use paxosctl_hosts::{Access, Mount, RootFs};
@@ -14,7 +14,7 @@ use paxosctl_hosts::{Access, Mount, RootFs};
 use super::health;
 use super::node_map::{NodeMap, ProcessShare};
 use super::start::StartError;
-use crate::private_fs;
+use crate::program::private_fs;
 
 /// The directory in which paxosctl keeps clusters and runs.
 const STATE_DIR: &str = ".paxosctl";
@@ -84,7 +84,7 @@ pub(super) fn rootfs(
             path = layer.join(format!("inline-{}", rootfs.mounts.len()));
             std::fs::write(&path, text).map_err(|error| StartError::File(path.clone(), error))?;
         }
-        let (from, access) = match mount.how {
+        let (from, access) = match mount.mode {
             MountMode::Copied => (path, Access::Copy),
             MountMode::ReadOnly => (path, Access::Read),
             MountMode::Shared => (shared_dir(&mount.from, to, &rootfs, map)?, Access::Write),

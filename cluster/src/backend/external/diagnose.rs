@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use paxosctl_chaos::system::ReadinessProbe;
+use paxosctl_engine::system::ReadinessProbe;
 
 /// The TCP addresses on which a host's programs listen.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

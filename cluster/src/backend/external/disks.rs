@@ -5,8 +5,8 @@ use std::panic::resume_unwind;
 use std::thread;
 
 use nix::sys::signal::Signal;
-use paxosctl_chaos::fault::{Damage, FilePattern, LogRegion, UnsyncedPolicy};
-use paxosctl_chaos::under_test::{
+use paxosctl_engine::fault::{DiskDamage, FilePattern, LogRegion, UnsyncedPolicy};
+use paxosctl_engine::under_test::{
     Flipped, LinkHits, LostData, NodeChange, Observation, ServerDisks, format_file_list,
 };
 use paxosctl_hosts::Disk;
@@ -14,7 +14,7 @@ use paxosctl_tables::host::{FaultHit, HostFaultRule, HostFaults};
 
 use super::ExternalBackend;
 use super::server::UnexpectedExit;
-use crate::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
+use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
 
 /// Reason that a fault cannot be injected into an ordinary directory.
 const NO_FAULT_DISK: &str = "it has no fault-injecting disk";
@@ -117,7 +117,7 @@ impl ExternalBackend {
         let fell = (self.host_faults).explain_exit(&server.name, &ended.status, &struck)?;
         server.signal(None, Signal::SIGKILL);
         // A restart must wait until they are gone.
-        server.sandbox.stop_by(crate::clock::monotonic());
+        server.sandbox.stop_by(crate::program::clock::monotonic());
         Some(fell)
     }
 
@@ -125,7 +125,7 @@ impl ExternalBackend {
     pub(super) fn damage_files(
         &mut self,
         names: &[String],
-        damage: Damage,
+        damage: DiskDamage,
         files: &FilePattern,
         seed: u64,
     ) -> Vec<NodeChange> {
@@ -183,25 +183,27 @@ impl ExternalBackend {
 fn damage_files(
     disk: &Disk,
     node: String,
-    damage: Damage,
+    damage: DiskDamage,
     pattern: &FilePattern,
     seed: u64,
 ) -> io::Result<Option<NodeChange>> {
     Ok(match damage {
-        Damage::FlipByte { place } => {
+        DiskDamage::FlipByte { place } => {
             let byte = disk.flip_files(pattern, place, seed)?;
             byte.map(|byte| NodeChange::flipped(node, byte))
         }
-        Damage::Wipe => {
+        DiskDamage::Wipe => {
             let removed = disk.remove_files(pattern)?.into_iter();
             let files: Vec<String> = removed.map(|(file, _)| file).collect();
             (!files.is_empty()).then_some(NodeChange::FilesRemoved { node, files })
         }
-        Damage::RollBack => {
+        DiskDamage::RollBack => {
             let files = disk.restore_files(pattern)?;
             (!files.is_empty()).then_some(NodeChange::FilesRestored { node, files })
         }
-        Damage::PowerLoss { .. } => Some(NodeChange::noop(&node, "a power loss affects all files")),
+        DiskDamage::PowerLoss { .. } => {
+            Some(NodeChange::noop(&node, "a power loss affects all files"))
+        }
     })
 }
 

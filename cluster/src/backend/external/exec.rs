@@ -10,8 +10,8 @@ use paxosctl_hosts::{HostError, Program};
 use paxosctl_text::message;
 
 use super::sandbox::Sandbox;
-use crate::clock::monotonic;
-use crate::redact;
+use crate::program::clock::monotonic;
+use crate::program::redact;
 
 /// Number of bytes kept from the end of the output.
 const OUTPUT_TAIL_BYTES: usize = 16 << 10;

@@ -114,7 +114,7 @@ fn name_pattern(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use paxosctl_chaos::fault::FilePattern;
+    use paxosctl_engine::fault::FilePattern;
 
     use super::*;
 

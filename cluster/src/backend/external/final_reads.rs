@@ -4,18 +4,18 @@
 use std::collections::{HashSet, VecDeque};
 use std::time::Duration;
 
-use paxosctl_chaos::under_test::Observation;
-use paxosctl_chaos::workload::{Model, OpKind, Operation};
+use paxosctl_engine::under_test::Observation;
+use paxosctl_engine::workload::{Model, OpKind, Operation};
 use paxosctl_tables::ServerId;
 
 use super::ExternalBackend;
 use super::node_map::{OWN_SERVER, READER};
 use super::start::CLIENT_TIMEOUT;
 use super::worker::Worker;
-use crate::backend::common::load::OpSource;
-use crate::backend::common::load::PendingReads;
-use crate::clock::monotonic;
-use crate::output::note;
+use crate::program::backend::common::load::OpSource;
+use crate::program::backend::common::load::PendingReads;
+use crate::program::clock::monotonic;
+use crate::program::output::note;
 
 /// Number of concurrent final reads.
 const READ_CONCURRENCY: u32 = 8;

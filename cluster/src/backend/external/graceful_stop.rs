@@ -1,11 +1,11 @@
 //! Graceful stops that take longer than a fault can wait, and finish in the background.
 
 use nix::sys::signal::Signal;
-use paxosctl_chaos::under_test::NodeChange;
+use paxosctl_engine::under_test::NodeChange;
 
 use super::ExternalBackend;
-use crate::clock::monotonic;
-use crate::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
+use crate::program::clock::monotonic;
+use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
 
 /// Exit status reported for a server that is still stopping.
 pub const STILL_STOPPING: &str = "still shutting down";

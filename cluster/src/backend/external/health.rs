@@ -11,11 +11,11 @@
 
 use std::time::Duration;
 
-use paxosctl_chaos::system::{NodeOptions, ServerSpec, StartCondition};
+use paxosctl_engine::system::{NodeOptions, ServerSpec, StartCondition};
 
 use super::node_map::NodeMap;
 use super::server::Server;
-use crate::clock::monotonic;
+use crate::program::clock::monotonic;
 
 /// Docker's defaults.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(30);

@@ -3,14 +3,14 @@
 use std::collections::VecDeque;
 use std::io::Write;
 
-use paxosctl_chaos::system::Hook;
+use paxosctl_engine::system::Hook;
 
 use super::container;
 use super::exec::{Exec, ExecResult};
 use super::node_map::{NodeMap, ProcessShare};
 use super::server::Server;
 use super::start::StartError;
-use crate::private_fs;
+use crate::program::private_fs;
 
 /// The file in a node's directory that collects the hooks' output.
 const LOG_FILE: &str = "post_start.log";

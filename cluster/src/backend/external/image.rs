@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::sanitize;
-use paxosctl_chaos::system::{Description, Mount, MountMode};
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::system::{Description, Mount, MountMode};
 use paxosctl_hosts::image::Image;
+use paxosctl_text::sanitize;
 
-use crate::exit::Failure;
-use crate::images::{local, services, without_digest};
+use crate::program::exit::Failure;
+use crate::program::images::{local, services, without_digest};
 
 /// Images by their name in the description.
 pub(super) type Images = BTreeMap<String, Image>;
@@ -93,18 +93,18 @@ pub(super) fn get(plan: &Plan, description: &Description) -> Result<Images, Fail
         };
         let is_own = |path: &&String| {
             let mount = container.mounts.get(path.trim_end_matches('/'));
-            mount.is_none_or(|mount| mount.how == MountMode::Copied)
+            mount.is_none_or(|mount| mount.mode == MountMode::Copied)
         };
         let mut volumes = images[name].config.volumes.iter().chain(&container.volumes);
         // The copy of a directory is a volume too.
         let is_copied_dir = |mount: &Mount| {
-            mount.how == MountMode::Copied && description.here.join(&mount.from).is_dir()
+            mount.mode == MountMode::Copied && description.here.join(&mount.from).is_dir()
         };
         if volumes.any(|path| is_own(&path)) || container.mounts.values().any(is_copied_dir) {
             continue;
         }
         let mut mounts = container.mounts.iter();
-        let advice = match mounts.find(|(_, mount)| mount.how == MountMode::Shared) {
+        let advice = match mounts.find(|(_, mount)| mount.mode == MountMode::Shared) {
             Some((path, _)) => format!(
                 "{path} is shared with other nodes, so it is on no node's disk. Give each service its own source, \
                  such as ./data/{server}:{path}, or mount it in only one service",

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use paxosctl_chaos::system::Command;
-use paxosctl_chaos::workload::Model;
+use paxosctl_engine::system::Command;
+use paxosctl_engine::workload::Model;
 use paxosctl_hosts::{Network, Program};
 
 use super::exec::Exec;
 use super::node_map::{NodeMap, OBSERVER};
 use super::sandbox::Sandbox;
 use super::start::StartError;
-use crate::clients::jsonl::LEADER_KEY_ENV;
-use crate::clock::monotonic;
+use crate::program::clients::jsonl::LEADER_KEY_ENV;
+use crate::program::clock::monotonic;
 
 /// Effectively no timeout: the command may keep running and print each change.
 const NO_TIMEOUT: Duration = Duration::from_secs(1 << 30);

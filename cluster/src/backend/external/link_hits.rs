@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::time::Duration;
 
-use paxosctl_chaos::name::parse_link;
-use paxosctl_chaos::under_test::{BackendError, LinkHits, NodeChange, Observation};
+use paxosctl_engine::name::parse_link;
+use paxosctl_engine::under_test::{BackendError, LinkHits, NodeChange, Observation};
 use paxosctl_tables::link::{LinkFault, LinkRules, Rule};
 
 use super::ExternalBackend;
-use crate::clock::monotonic;
-use crate::link_counters::LinkCounters;
+use crate::program::clock::monotonic;
+use crate::program::link_counters::LinkCounters;
 
 /// Interval at which the switch's counters are read.
 const COUNT_INTERVAL: Duration = Duration::from_millis(500);

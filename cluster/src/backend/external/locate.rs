@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_chaos::system::{Command, Group};
-use paxosctl_chaos::under_test::ServerQuery;
+use paxosctl_engine::system::{Command, Group};
+use paxosctl_engine::under_test::ServerQuery;
 use paxosctl_hosts::Program;
 
 use super::ExternalBackend;
@@ -15,8 +15,8 @@ use super::exec::Exec;
 use super::leader::with_key;
 use super::node_map::{NodeMap, PROBER};
 use super::sandbox::Sandbox;
-use crate::clock::monotonic;
-use crate::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
+use crate::program::clock::monotonic;
+use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
 
 /// Time allowed for one run of a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);

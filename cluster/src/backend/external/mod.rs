@@ -59,22 +59,22 @@ use std::os::fd::BorrowedFd;
 use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use paxosctl_chaos::history::micros;
-use paxosctl_chaos::plan::Watch;
-use paxosctl_chaos::under_test::{
+use paxosctl_engine::history::micros;
+use paxosctl_engine::plan::Watch;
+use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Effect, HostFaultTables, Observation, Op, Readiness,
     ScheduledOp, ServerQuery,
 };
-use paxosctl_chaos::workload::Model;
+use paxosctl_engine::workload::Model;
 use paxosctl_hosts::{Disk, Network, Recording};
 
 pub(crate) use super::common::final_read_ops::FinalReadOps;
 pub(crate) use super::common::load::{OpSource, RunningLoad, count as count_loads, one_more_write};
 use super::common::output_capture::last_lines;
 pub(crate) use super::common::output_capture::last_lines as last_words;
-use crate::clock::monotonic;
-use crate::interrupt::Interrupt;
-use crate::process::wait::{ProcessMonitor, not_started};
+use crate::program::clock::monotonic;
+use crate::program::interrupt::Interrupt;
+use crate::program::process::wait::{ProcessMonitor, not_started};
 use background_traffic::BackgroundTraffic;
 use final_reads::FinalReads;
 use leader::LeaderTracker;
@@ -268,7 +268,7 @@ impl ExternalBackend {
         }
     }
 
-    fn start_load(&mut self, name: &str, load: &paxosctl_chaos::plan::Load) {
+    fn start_load(&mut self, name: &str, load: &paxosctl_engine::plan::Load) {
         let index = name.trim_start_matches("load").parse::<u64>().unwrap_or(1) - 1;
         let keys = load.work.as_ref().map_or(10, |work| work.keys);
         if self.workload.has_keys() {

@@ -7,22 +7,22 @@ use std::ffi::OsString;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::name::client_dir_name;
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::schedule;
-use paxosctl_chaos::system::{
+use paxosctl_engine::name::client_dir_name;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::schedule;
+use paxosctl_engine::system::{
     Claim, Command, Description, Host as Place, Layout, Placeholders, ServerSpec,
 };
 
-use paxosctl_chaos::workload::Model;
+use paxosctl_engine::workload::Model;
 use paxosctl_hosts::{HostSpec, Program, remove_all, short_dir};
 use paxosctl_tables::ServerId;
 
 use super::client_access::tls_files;
 use super::image::Images;
-use crate::backend::common::programs::{program_paths, search_path};
-use crate::private_fs;
-use crate::process::nth_address;
+use crate::program::backend::common::programs::{program_paths, search_path};
+use crate::program::private_fs;
+use crate::program::process::nth_address;
 use bundled::BundledDir;
 
 /// Name of the client that does the final reads.
@@ -44,7 +44,7 @@ pub fn remove_data(plan: &Plan, nodes: &Path) -> std::io::Result<()> {
         .system
         .description()
         .into_iter()
-        .flat_map(|system| system.beside.keys());
+        .flat_map(|system| system.sidecars.keys());
     let all = plan.servers().into_iter().chain(services.cloned());
     let stored = all
         .flat_map(|node| [DATA, DISK_SCRATCH, LAYER].map(|stored| nodes.join(&node).join(stored)));
@@ -178,7 +178,7 @@ impl NodeMap {
         let servers = plan.servers().into_iter().enumerate();
         let clients = schedule::clients(plan).into_iter().enumerate();
         let mut others: Vec<Place> = clients.map(|(n, name)| entry(name, 1, n)).collect();
-        let services = description.beside.keys().enumerate();
+        let services = description.sidecars.keys().enumerate();
         others.extend(services.map(|(n, name)| entry(name.clone(), 97, n)));
         for (part, name) in [(98, READER), (99, OBSERVER), (96, PROBER)] {
             others.push(entry(name.to_owned(), part, 0));
@@ -186,7 +186,7 @@ impl NodeMap {
         let nodes = plan
             .servers()
             .into_iter()
-            .chain(description.beside.keys().cloned());
+            .chain(description.sidecars.keys().cloned());
         NodeMap {
             description: description.clone(),
             layout: description.layout(plan.cluster.servers),
@@ -349,7 +349,7 @@ impl NodeMap {
         Some(HostSpec {
             names,
             dirs: (self.servers.iter().map(|server| &server.name))
-                .chain(self.description.beside.keys())
+                .chain(self.description.sidecars.keys())
                 .map(|name| (name.clone(), self.data(name)))
                 .chain(bundled)
                 .collect(),
@@ -459,7 +459,7 @@ impl NodeMap {
 
 #[cfg(test)]
 mod tests {
-    use paxosctl_chaos::{plan, system::System};
+    use paxosctl_engine::{plan, system::System};
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4};
 
-use paxosctl_chaos::system::PublishedPort;
+use paxosctl_engine::system::PublishedPort;
 
 use super::ExternalBackend;
 

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddrV4, TcpStream};
 use std::time::Duration;
 
-use paxosctl_chaos::system::{Command, HttpProbe, ReadinessProbe};
+use paxosctl_engine::system::{Command, HttpProbe, ReadinessProbe};
 
 use super::diagnose::ListenAddrs;
 use super::exec::Exec;
@@ -13,8 +13,8 @@ use super::health::HealthGate;
 use super::node_map::{ALL_SERVERS, NodeMap, OWN_SERVER};
 use super::server::Server;
 use super::start::probe_interval;
-use crate::clients::login::is_refusal;
-use crate::clock::monotonic;
+use crate::program::clients::login::is_refusal;
+use crate::program::clock::monotonic;
 
 /// Timeout of a probe command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use paxosctl_chaos::system::RestartPolicy;
+use paxosctl_engine::system::RestartPolicy;
 
 /// Delay before the first restart, as in Docker. It doubles with each restart.
 const FIRST_DELAY: Duration = Duration::from_millis(100);

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use paxosctl_chaos::name::server_of;
-use paxosctl_chaos::under_test::{Observation, Readiness};
+use paxosctl_engine::name::server_of;
+use paxosctl_engine::under_test::{Observation, Readiness};
 
 use super::ExternalBackend;
 use super::readiness::Prober;
-use crate::clock::monotonic;
-use crate::process::wait::ProcessMonitor;
+use crate::program::clock::monotonic;
+use crate::program::process::wait::ProcessMonitor;
 
 /// Polling interval while a manual command waits for a server.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);

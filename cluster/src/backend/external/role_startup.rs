@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use paxosctl_chaos::system::Command;
+use paxosctl_engine::system::Command;
 
 use super::ExternalBackend;
 use super::exec::Exec;
@@ -10,8 +10,8 @@ use super::node_map::NodeMap;
 use super::server::Server;
 use super::start::{LEADER_TIMEOUT, StartError};
 use super::startup_progress::{NotReadyInfo, ProgressReporter};
-use crate::clock::monotonic;
-use crate::process::wait::ProcessMonitor;
+use crate::program::clock::monotonic;
+use crate::program::process::wait::ProcessMonitor;
 
 /// Pause before a command that failed is run again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

@@ -13,7 +13,7 @@ use paxosctl_hosts::{Disk, Host, HostError, Network, Program, RootFs};
 
 use super::node_map::NodeMap;
 use super::start::StartError;
-use crate::private_fs;
+use crate::program::private_fs;
 
 /// A node's host, initially without programs.
 #[derive(Debug)]

@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
-use paxosctl_chaos::system::{
+use paxosctl_engine::system::{
     Command, Description, FileTemplate, Process, ReadinessProbe, ServerSpec, StopSignal,
     UnmarkedProgram,
 };
-use paxosctl_chaos::under_test::ExpectedExit;
+use paxosctl_engine::under_test::ExpectedExit;
 use paxosctl_hosts::{Disk, Network, Program, RootFs};
 
 use super::clocks::ServerClock;
@@ -26,9 +26,9 @@ use super::node_map::{NodeMap, ProcessShare};
 use super::sandbox::Sandbox;
 use super::start::{LAST_LINES, StartError};
 use super::status::ProcessStatus;
-use crate::backend::common::output_capture::{OutputCapture, OutputLog, last_lines};
-use crate::clock::monotonic;
-use crate::private_fs;
+use crate::program::backend::common::output_capture::{OutputCapture, OutputLog, last_lines};
+use crate::program::clock::monotonic;
+use crate::program::private_fs;
 
 /// Time limit of each `prepare` command, unless `within` is longer.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(120);

@@ -5,8 +5,8 @@ use std::fs;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::system::{ReadinessProbe, SidecarLifetime};
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::system::{ReadinessProbe, SidecarLifetime};
 use paxosctl_hosts::Network;
 
 use super::node_map::NodeMap;
@@ -14,8 +14,8 @@ use super::readiness::Prober;
 use super::restart_policy::{Restarts, is_success};
 use super::server::{Server, UnexpectedExit};
 use super::start::StartError;
-use crate::clock::monotonic;
-use crate::output::note;
+use crate::program::clock::monotonic;
+use crate::program::output::note;
 
 /// Delay before a failed sidecar is restarted.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -70,9 +70,9 @@ pub(super) fn partition_warning(plan: &Plan, sidecars: &[Sidecar]) -> Option<Str
     let mut partitions = plan
         .faults
         .iter()
-        .filter(|fault| fault.verb.kind.name == "partition");
+        .filter(|fault| fault.spec.kind.name == "partition");
     let first = names.first()?;
-    partitions.find(|fault| !fault.verb.names_node(&|node| names.contains(&node)))?;
+    partitions.find(|fault| !fault.spec.names_node(&|node| names.contains(&node)))?;
     Some(format!(
         "warning: sidecars ({}) reach both sides of a partition that does not name them; put them into a group, as in \"s1 | rest,{first}\", or use `isolate`",
         names.join(", ")

@@ -6,10 +6,10 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use paxosctl_chaos::plan::{self, Cluster, Plan};
-use paxosctl_chaos::system::{Description, System};
-use paxosctl_chaos::under_test::{Action, Backend, NodeChange, Observation, Op};
-use paxosctl_chaos::workload::{Model, Operation, Outcome, Return};
+use paxosctl_engine::plan::{self, Cluster, Plan};
+use paxosctl_engine::system::{Description, System};
+use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation, Op};
+use paxosctl_engine::workload::{Model, Operation, Outcome, Return};
 use paxosctl_hosts::{DiskSnapshot, Recording, remove_all};
 use paxosctl_text::message;
 
@@ -18,8 +18,8 @@ use super::start::{CLIENT_TIMEOUT, StartError};
 use super::start_order::Policies;
 use super::startup_progress::{NotReadyInfo, ProgressReporter};
 use super::{ExternalBackend, monotonic};
-use crate::interrupt::Interrupt;
-use crate::private_fs;
+use crate::program::interrupt::Interrupt;
+use crate::program::private_fs;
 
 /// The node that does all operations.
 const CLIENT: &str = "ann";
@@ -221,7 +221,7 @@ impl SmokeCluster {
                 };
                 args.iter().map(quoted).collect::<Vec<_>>().join(" ")
             });
-        crate::redact::mask(&argv.unwrap_or_default())
+        crate::program::redact::mask(&argv.unwrap_or_default())
     }
 
     /// Starts all servers and runs `once_ready`. Reports progress after `report_after`, and then at growing intervals.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use paxosctl_chaos::fault::FaultEffect;
-use paxosctl_chaos::plan::{Plan, TrafficAction};
-use paxosctl_chaos::system::{Description, RequiredProgram};
-use paxosctl_chaos::under_test::HostFaultTables;
+use paxosctl_engine::fault::FaultEffect;
+use paxosctl_engine::plan::{Plan, TrafficAction};
+use paxosctl_engine::system::{Description, RequiredProgram};
+use paxosctl_engine::under_test::HostFaultTables;
 use paxosctl_hosts::{HostError, Network};
 
 use super::client_access::{RefusalWatch, refused_probe};
@@ -21,15 +21,15 @@ use super::start_order::Policies;
 use super::startup_progress::{NotReadyInfo, ProgressReporter, still_waiting};
 use super::worker::{IdCounters, Worker};
 use super::{ExternalBackend, image};
-use crate::backend::common::final_read_ops::FinalReadOps;
-use crate::backend::common::load::OpSource;
-use crate::backend::common::output_timestamps;
-use crate::backend::common::programs::{is_installed, missing_programs, missing_text};
-use crate::clients::login::is_refusal;
-use crate::clock::monotonic;
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::process::wait::ProcessMonitor;
+use crate::program::backend::common::final_read_ops::FinalReadOps;
+use crate::program::backend::common::load::OpSource;
+use crate::program::backend::common::output_timestamps;
+use crate::program::backend::common::programs::{is_installed, missing_programs, missing_text};
+use crate::program::clients::login::is_refusal;
+use crate::program::clock::monotonic;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::process::wait::ProcessMonitor;
 
 /// Time allowed for clients to become ready.
 pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -188,7 +188,7 @@ impl ExternalBackend {
         size.map_err(|error| StartError::Description(error.to_string()))?;
         let mut missing = missing_programs(description);
         for fault in &plan.faults {
-            if let FaultEffect::Upgrade(program) = fault.verb.effect()
+            if let FaultEffect::Upgrade(program) = fault.spec.effect()
                 && description.images().is_empty()
                 && !is_installed(&program)
             {
@@ -202,7 +202,7 @@ impl ExternalBackend {
             return Err(StartError::Missing(missing));
         }
         let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
-        crate::redact::register(description);
+        crate::program::redact::register(description);
         let mut map = NodeMap::new(plan, description, &dir, seed);
         map.images =
             image::get(plan, description).map_err(|failure| StartError::Image(failure.into()))?;
@@ -216,13 +216,13 @@ impl ExternalBackend {
         let servers = servers
             .map(|node| Server::new(&node.name, &map, &network))
             .collect::<Result<Vec<Server>, StartError>>()?;
-        let sidecars = description.beside.iter();
+        let sidecars = description.sidecars.iter();
         let sidecars = sidecars
             .map(|(name, service)| Sidecar::new(name, service.runs, &map, &network))
             .collect::<Result<Vec<Sidecar>, StartError>>()?;
         Ok(ExternalBackend {
             workload: plan.workload,
-            loads: crate::backend::common::load::count(plan),
+            loads: crate::program::backend::common::load::count(plan),
             map,
             network,
             interrupt,

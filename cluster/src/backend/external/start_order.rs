@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_chaos::system::{ServerSpec, StartCondition};
+use paxosctl_engine::system::{ServerSpec, StartCondition};
 
 use super::client_access::refused_probe;
 use super::readiness::Prober;
@@ -13,8 +13,8 @@ use super::server::{Server, UnexpectedExit};
 use super::start::{LAST_LINES, StartError, probe_interval};
 use super::startup_progress::ProgressReporter;
 use super::{ExternalBackend, container};
-use crate::backend::common::output_capture::last_lines;
-use crate::clock::monotonic;
+use crate::program::backend::common::output_capture::last_lines;
+use crate::program::clock::monotonic;
 
 /// Docker takes a moment to start each container, and Compose files with a plain `depends_on` rely on that.
 const HEAD_START: Duration = Duration::from_secs(1);

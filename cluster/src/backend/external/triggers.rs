@@ -12,8 +12,8 @@ use paxosctl_text::message;
 
 use super::ExternalBackend;
 use super::server::Server;
-use crate::backend::common::output_capture::without_escapes;
-use crate::clock::monotonic;
+use crate::program::backend::common::output_capture::without_escapes;
+use crate::program::clock::monotonic;
 
 /// A new leader is known only when the description's `leader` command next runs. Its output from this long before
 /// counts as the leader's, so that the line which announces its election does.

@@ -10,16 +10,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use paxosctl_chaos::plan::{Activity, Watch};
-use paxosctl_chaos::under_test::Observation;
+use paxosctl_engine::plan::{Activity, Watch};
+use paxosctl_engine::under_test::Observation;
 use paxosctl_hosts::{FileEvent, HeldOperation};
 use paxosctl_text::{count, message};
 
 use super::ExternalBackend;
 use super::file_operations::{OperationCounts, event_name};
 use super::triggers::DETECTION_LAG;
-use crate::clock::monotonic;
-use crate::sync_util::lock;
+use crate::program::clock::monotonic;
+use crate::program::sync_util::lock;
 
 /// Time for which a file operation is held after its fault was due.
 const HOLD_LIMIT: Duration = Duration::from_secs(5);

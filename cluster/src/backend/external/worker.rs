@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use paxosctl_chaos::history::micros;
-use paxosctl_chaos::under_test::Observation;
-use paxosctl_chaos::workload::{ACCOUNTS, Call, Model, OpKind, Outcome, Return};
+use paxosctl_engine::history::micros;
+use paxosctl_engine::under_test::Observation;
+use paxosctl_engine::workload::{ACCOUNTS, Call, Model, OpKind, Outcome, Return};
 use paxosctl_hosts::{Network, Pid};
 use paxosctl_judge::txn;
 use paxosctl_judge::workloads::kafka;
@@ -13,8 +13,8 @@ use serde_json::json;
 use super::client::Client;
 use super::node_map::NodeMap;
 use super::start::StartError;
-use crate::backend::common::load::CompletedOp;
-use crate::backend::common::load::OpSource;
+use crate::program::backend::common::load::CompletedOp;
+use crate::program::backend::common::load::OpSource;
 
 /// First ID of generated operations, which the plan does not list.
 const FIRST_ID: u64 = 1 << 32;
@@ -102,7 +102,7 @@ impl Worker {
     /// Collects responses and invokes the operations that are due. `since` is the time of [`monotonic`] at which the
     /// run began.
     ///
-    /// [`monotonic`]: crate::clock::monotonic
+    /// [`monotonic`]: crate::program::clock::monotonic
     pub fn pump(
         &mut self,
         since: Duration,
@@ -113,7 +113,7 @@ impl Worker {
         let mut returned = Vec::new();
         self.client.pump(map, &mut returned);
         self.record_completions(returned, since, inbox);
-        let now = crate::clock::monotonic();
+        let now = crate::program::clock::monotonic();
         let mut begun = false;
         while self.client.is_free()
             && let Some((session, id, operation)) = self
@@ -147,7 +147,7 @@ impl Worker {
         since: Duration,
         inbox: &mut Vec<Observation>,
     ) {
-        let at_us = micros(crate::clock::monotonic().saturating_sub(since));
+        let at_us = micros(crate::program::clock::monotonic().saturating_sub(since));
         for returned in returned.into_iter().map(|one| normalize(one, self.model)) {
             self.source.complete(&returned);
             if returned.outcome == Outcome::Unknown {

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_chaos::under_test::{
+use paxosctl_engine::under_test::{
     Action, BackendError, ExpectedExit, NodeAction, NodeChange, Observation,
 };
 use paxosctl_tables::link::{LinkRules, Rule};
 
 use super::MaelstromBackend;
-use crate::clock::monotonic;
-use crate::process::SIGNAL_TIMEOUT;
-use crate::process::wait::{ProcessMonitor, survived_kill};
+use crate::program::clock::monotonic;
+use crate::program::process::SIGNAL_TIMEOUT;
+use crate::program::process::wait::{ProcessMonitor, survived_kill};
 
 /// Time allowed for a node to stop gracefully.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);

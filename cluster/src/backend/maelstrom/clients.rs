@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::time::Duration;
 
-use paxosctl_chaos::history::micros;
-use paxosctl_chaos::system::{MaelstromConfig, MaelstromWorkload};
-use paxosctl_chaos::under_test::Observation;
-use paxosctl_chaos::workload::{Call, OpKind, Operation, Outcome, Return};
+use paxosctl_engine::history::micros;
+use paxosctl_engine::system::{MaelstromConfig, MaelstromWorkload};
+use paxosctl_engine::under_test::Observation;
+use paxosctl_engine::workload::{Call, OpKind, Operation, Outcome, Return};
 use serde_json::{Value as Json, json};
 
 use super::expected_state::ExpectedState;
@@ -15,7 +15,7 @@ use super::message::Message;
 use super::network::RoutedMessage;
 use super::protocol::{self, Completion};
 use super::task::Task;
-use crate::backend::common::load::{CompletedOp, OpSource};
+use crate::program::backend::common::load::{CompletedOp, OpSource};
 
 /// Time after which an operation without a response is indeterminate, as in Maelstrom. Clients of `lin-kv` instead wait
 /// for a multiple of the latency, with a minimum.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use paxosctl_chaos::workload::{Model, OpKind, Operation, Outcome};
+use paxosctl_engine::workload::{Model, OpKind, Operation, Outcome};
 use serde_json::Value as Json;
 
 use super::protocol::Completion;

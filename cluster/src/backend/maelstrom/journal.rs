@@ -5,12 +5,12 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::time::Duration;
 
-use paxosctl_chaos::chat::trace::{MessageOutcome, TraceEvent, TraceStep};
-use paxosctl_chaos::history::micros;
+use paxosctl_engine::chat::trace::{MessageOutcome, TraceEvent, TraceStep};
+use paxosctl_engine::history::micros;
 
 use super::message::Message;
 use super::network::RoutedMessage;
-use crate::private_fs;
+use crate::program::private_fs;
 
 /// For a longer message, only its type and length are recorded.
 const MAX_MESSAGE_BYTES: usize = 2048;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_chaos::report::{MALFORMED, RAISED};
-use paxosctl_chaos::under_test::Observation;
-use paxosctl_chaos::workload::Outcome;
+use paxosctl_engine::report::{MALFORMED, RAISED};
+use paxosctl_engine::under_test::Observation;
+use paxosctl_engine::workload::Outcome;
 
 use super::message::Message;
 
@@ -115,7 +115,7 @@ pub fn raised(lines: &[String]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use paxosctl_chaos::workload::Return;
+    use paxosctl_engine::workload::Return;
     use serde_json::json;
 
     use super::*;

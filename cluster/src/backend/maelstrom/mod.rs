@@ -27,20 +27,20 @@ use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::time::TimeSpec;
-use paxosctl_chaos::history::micros;
-use paxosctl_chaos::plan::Load;
-use paxosctl_chaos::system::{LogKind, MaelstromConfig};
-use paxosctl_chaos::under_test::{
+use paxosctl_engine::history::micros;
+use paxosctl_engine::plan::Load;
+use paxosctl_engine::system::{LogKind, MaelstromConfig};
+use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Effect, MessageCounts, Observation, Op,
 };
-use paxosctl_chaos::workload::{Model, OpGenerator, Operation};
+use paxosctl_engine::workload::{Model, OpGenerator, Operation};
 use paxosctl_text as text;
 
-use crate::backend::common::final_read_ops::FinalReadOps;
-use crate::backend::common::load::{OpSource, RunningLoad};
-use crate::interrupt::Interrupt;
-use crate::link_counters::LinkCounters;
-use crate::process::wait::ProcessMonitor;
+use crate::program::backend::common::final_read_ops::FinalReadOps;
+use crate::program::backend::common::load::{OpSource, RunningLoad};
+use crate::program::interrupt::Interrupt;
+use crate::program::link_counters::LinkCounters;
+use crate::program::process::wait::ProcessMonitor;
 use clients::Clients;
 use malformed::MalformedResponses;
 use message::Message;

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use paxosctl_chaos::chat::trace::MessageOutcome;
-use paxosctl_chaos::system::{LatencyDistribution, MaelstromConfig};
+use paxosctl_engine::chat::trace::MessageOutcome;
+use paxosctl_engine::system::{LatencyDistribution, MaelstromConfig};
 use paxosctl_tables::link::{DelayQueue, DirectedLink, Distribution, LinkHits, LinkRules, Side};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;

@@ -12,13 +12,13 @@ use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc;
 use nix::sys::signal::Signal;
-use paxosctl_chaos::under_test::{ExpectedExit, NodeState};
+use paxosctl_engine::under_test::{ExpectedExit, NodeState};
 
 use super::reaper::GuardedProcess;
 use super::time_skip::{IdleSnapshot, idle_snapshot};
-use crate::backend::common::output_capture::{OutputCapture, OutputLog};
-use crate::backend::external::{StartError, last_words};
-use crate::private_fs;
+use crate::program::backend::common::output_capture::{OutputCapture, OutputLog};
+use crate::program::backend::external::{StartError, last_words};
+use crate::program::private_fs;
 
 /// Bytes per read from a node.
 const CHUNK_BYTES: usize = 64 << 10;

@@ -3,8 +3,8 @@
 
 use std::collections::HashSet;
 
-use paxosctl_chaos::system::MaelstromWorkload;
-use paxosctl_chaos::workload::{OpKind, Operation, Outcome};
+use paxosctl_engine::system::MaelstromWorkload;
+use paxosctl_engine::workload::{OpKind, Operation, Outcome};
 use paxosctl_judge::txn;
 use serde_json::{Value as Json, json};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use paxosctl_chaos::under_test::{Backend, Observation};
-use paxosctl_chaos::workload::Model;
+use paxosctl_engine::under_test::{Backend, Observation};
+use paxosctl_engine::workload::Model;
 use serde_json::json;
 
 use super::MaelstromBackend;

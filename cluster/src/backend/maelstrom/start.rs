@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::schedule;
-use paxosctl_chaos::system::{MaelstromConfig, MaelstromWorkload};
-use paxosctl_chaos::under_test::MessageCounts;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::schedule;
+use paxosctl_engine::system::{MaelstromConfig, MaelstromWorkload};
+use paxosctl_engine::under_test::MessageCounts;
 use paxosctl_text as text;
 use serde_json::{Value as Json, json};
 
@@ -19,13 +19,13 @@ use super::node::Node;
 use super::program::argv;
 use super::services::Services;
 use super::{MaelstromBackend, POLL_INTERVAL};
-use crate::backend::common::final_read_ops::FinalReadOps;
-use crate::backend::external::{StartError, count_loads};
-use crate::clock::monotonic;
-use crate::interrupt::Interrupt;
-use crate::link_counters::LinkCounters;
-use crate::process::wait::ProcessMonitor;
-use crate::state::MESSAGES_FILE;
+use crate::program::backend::common::final_read_ops::FinalReadOps;
+use crate::program::backend::external::{StartError, count_loads};
+use crate::program::clock::monotonic;
+use crate::program::interrupt::Interrupt;
+use crate::program::link_counters::LinkCounters;
+use crate::program::process::wait::ProcessMonitor;
+use crate::program::state::MESSAGES_FILE;
 
 /// Time allowed for responding to `init` once the node has read it, as in Maelstrom.
 const INIT_TIMEOUT: Duration = Duration::from_secs(10);

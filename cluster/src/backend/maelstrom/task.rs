@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use paxosctl_chaos::workload::{Operation, Outcome};
+use paxosctl_engine::workload::{Operation, Outcome};
 
-use crate::backend::common::load::{CompletedOp, OpSource};
+use crate::program::backend::common::load::{CompletedOp, OpSource};
 
 /// Maximum number of attempts for a final read that gets no response.
 const MAX_READ_ATTEMPTS: u32 = 3;

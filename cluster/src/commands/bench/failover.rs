@@ -10,11 +10,11 @@ use super::cluster::{Cluster, System};
 use super::load::RunningLoad;
 use super::row::{self, LoadShape, format_time};
 use super::work_dir::WorkDir;
-use crate::cli::FailoverArgs;
-use crate::clock::monotonic;
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::output::{note, print, wide_columns};
+use crate::program::cli::FailoverArgs;
+use crate::program::clock::monotonic;
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::{note, print, wide_columns};
 
 /// Duration of fault-free load before each kill.
 const STEADY_PERIOD: Duration = Duration::from_secs(1);

@@ -6,18 +6,18 @@ use std::thread;
 use std::time::Duration;
 use std::{fmt, io};
 
-use paxosctl_chaos::bench::{BENCH_SIZES, ClaimRun, LinearizabilityRun, claims, linear};
-use paxosctl_chaos::bench::{TransactionsRun, transactions};
-use paxosctl_chaos::chat::bench;
+use paxosctl_engine::bench::{BENCH_SIZES, ClaimRun, LinearizabilityRun, claims, linear};
+use paxosctl_engine::bench::{TransactionsRun, transactions};
+use paxosctl_engine::chat::bench;
 use paxosctl_judge::txn::Model;
 use serde::Serialize;
 
 use super::row;
 use super::work_dir::WorkDir;
-use crate::cli::{BenchCheckArgs, BenchSimArgs};
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::output::{note, print};
+use crate::program::cli::{BenchCheckArgs, BenchSimArgs};
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::{note, print};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

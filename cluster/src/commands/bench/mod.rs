@@ -26,10 +26,10 @@ mod work_dir;
 
 pub use peer_server::serve_in_host;
 
-use crate::cli::{BenchArgs, BenchCommand};
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::output::note;
+use crate::program::cli::{BenchArgs, BenchCommand};
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::note;
 
 /// Runs the selected benchmark and prints the results.
 ///

@@ -7,10 +7,10 @@ use super::load_process::Rate;
 use super::placement::{Hosting, Placement};
 use super::row::{self, format_time};
 use super::work_dir::WorkDir;
-use crate::cli::BenchNetworkArgs;
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::output::{note, print, wide_columns};
+use crate::program::cli::BenchNetworkArgs;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::output::{note, print, wide_columns};
 
 /// One system on both networks, as medians over all rounds.
 #[derive(Debug, Clone, Serialize)]

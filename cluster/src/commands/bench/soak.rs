@@ -17,13 +17,13 @@ use super::load::RunningLoad;
 use super::nodes::{ChatCluster, Usage};
 use super::row::{self, LoadShape, format_time};
 use super::work_dir::WorkDir;
-use crate::cli::SoakArgs;
-use crate::clock::monotonic;
-use crate::commands::log_compare;
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::output::{note, print};
-use crate::randomness::random_u64;
+use crate::program::cli::SoakArgs;
+use crate::program::clock::monotonic;
+use crate::program::commands::log_compare;
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::{note, print};
+use crate::program::randomness::random_u64;
 
 /// Delay between the end of one fault and the next, in milliseconds.
 const FAULT_GAP_MS: std::ops::Range<u64> = 500..3000;

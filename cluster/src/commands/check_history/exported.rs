@@ -6,16 +6,16 @@
 
 use std::time::Instant;
 
-use paxosctl_chaos::system::Claim;
-use paxosctl_chaos::workload::{Model, Workload};
+use paxosctl_engine::system::Claim;
+use paxosctl_engine::workload::{Model, Workload};
 use paxosctl_judge::txn::Level;
 
 use super::OutputStyle;
 use super::input::Input;
 use super::operations::OperationsRequest;
-use crate::cli::{CheckArgs, HistoryModel};
-use crate::commands::check_run;
-use crate::exit::{Exit, Failure};
+use crate::program::cli::{CheckArgs, HistoryModel};
+use crate::program::commands::check_run;
+use crate::program::exit::{Exit, Failure};
 
 /// A run's checks, for a file that may be an export.
 #[derive(Debug)]

@@ -2,15 +2,15 @@
 
 use std::time::Instant;
 
-use paxosctl_chaos::report::HistoryReport;
+use paxosctl_engine::report::HistoryReport;
 use paxosctl_judge::linearizability::{self, Budget, Judgement, ModelOptions, Verdict};
 
 use super::exported::RunChecks;
 use super::input::{Input, Limits, ReadError};
 use super::reports::CountedReport;
 use super::{OutputStyle, reports};
-use crate::cli::{CheckArgs, HistoryModel, Report};
-use crate::exit::{Exit, Failure};
+use crate::program::cli::{CheckArgs, HistoryModel, Report};
+use crate::program::exit::{Exit, Failure};
 
 #[derive(Debug)]
 pub struct LinearRequest {

@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 
 use paxosctl_judge::txn;
 
-use crate::cli::{CheckArgs, HistoryModel, Output, Report, ReportKind};
-use crate::exit::{Exit, Failure};
+use crate::program::cli::{CheckArgs, HistoryModel, Output, Report, ReportKind};
+use crate::program::exit::{Exit, Failure};
 use input::Input;
 use linear::LinearRequest;
 use operations::OperationsRequest;

@@ -3,16 +3,18 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use paxosctl_chaos::report::{Damage, Render, escape_ci_commands, sanitize};
-use paxosctl_chaos::run::shell_quote;
+use paxosctl_engine::report::Render;
+use paxosctl_engine::result::Damage;
+use paxosctl_engine::run::shell_quote;
+use paxosctl_text::{escape_ci_commands, sanitize};
 use serde::Serialize;
 
 use super::OutputStyle;
-use crate::cli::{Report, ReportKind};
-use crate::commands::github::GitHub;
-use crate::commands::reporting::write;
-use crate::exit::{Exit, Failure};
-use crate::output::{note, show, width};
+use crate::program::cli::{Report, ReportKind};
+use crate::program::commands::github::GitHub;
+use crate::program::commands::reporting::write;
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::{note, show, width};
 
 /// Width of a table written to a file.
 const FILE_WIDTH: u16 = 120;

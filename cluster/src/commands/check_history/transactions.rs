@@ -3,16 +3,16 @@
 use std::fs;
 use std::time::Instant;
 
-use paxosctl_chaos::report::TransactionsReport;
+use paxosctl_engine::report::TransactionsReport;
 use paxosctl_judge::txn::{self, Expected, Model, Verdict};
 
 use super::exported::RunChecks;
 use super::input::{Input, Limits, ReadError};
 use super::reports::CountedReport;
 use super::{OutputStyle, reports};
-use crate::cli::{CheckArgs, HistoryModel, Report};
-use crate::exit::{Exit, Failure};
-use crate::output::note;
+use crate::program::cli::{CheckArgs, HistoryModel, Report};
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::note;
 
 #[derive(Debug)]
 pub struct TransactionsRequest {

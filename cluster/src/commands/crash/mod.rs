@@ -11,30 +11,31 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::{Verdict, sanitize};
-use paxosctl_chaos::run::{image_options, shell_quote};
-use paxosctl_chaos::system::Description;
-use paxosctl_chaos::workload::Model;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::result::Verdict;
+use paxosctl_engine::run::{image_options, shell_quote};
+use paxosctl_engine::system::Description;
+use paxosctl_engine::workload::Model;
+use paxosctl_text::sanitize;
 use serde_json::json;
 
 use self::record::{Recorder, Run};
 use super::check_run;
 use super::reporting::Reports;
 use super::run::save;
-use crate::backend::external::{SmokeCluster, check_pinned, pin_images};
-use crate::cli::CrashArgs;
-use crate::crash::{
+use crate::program::backend::external::{SmokeCluster, check_pinned, pin_images};
+use crate::program::cli::CrashArgs;
+use crate::program::crash::{
     AckedState, Cause, CrashContext, CrashFinding, Exploration, ExploreBudget, RecordedRun,
     ScratchDir, check_kills, explore_crash_states, recording_plan,
 };
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::output::note;
-use crate::private_fs;
-use crate::progress::ProgressBoard;
-use crate::randomness::random_u64;
-use crate::state::{RunDir, RunLocation, home};
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::note;
+use crate::program::private_fs;
+use crate::program::progress::ProgressBoard;
+use crate::program::randomness::random_u64;
+use crate::program::state::{RunDir, RunLocation, home};
 
 /// Interval between progress lines when there is no progress bar.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);

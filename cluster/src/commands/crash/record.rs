@@ -5,25 +5,26 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use paxosctl_chaos::checker;
-use paxosctl_chaos::history::{Line, Phase};
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::{Outcome, Verdict, sanitize};
-use paxosctl_chaos::run::{self as run_loop, RunOutcome};
-use paxosctl_chaos::system::Description;
+use paxosctl_engine::checker;
+use paxosctl_engine::history::{Line, Phase};
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::result::{Outcome, Verdict};
+use paxosctl_engine::run::{self as run_loop, RunOutcome};
+use paxosctl_engine::system::Description;
 use paxosctl_hosts::remove_all;
+use paxosctl_text::sanitize;
 
 use super::super::check_run;
 use super::super::event_format::count;
 use super::super::run::save;
 use super::service::Service;
-use crate::backend::external::{ExternalBackend, InitialData, SmokeCluster};
-use crate::clock::monotonic;
-use crate::crash::{RecordedRun, extend_loads};
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::progress::ProgressBoard;
-use crate::state::{RunDir, RunLocation};
+use crate::program::backend::external::{ExternalBackend, InitialData, SmokeCluster};
+use crate::program::clock::monotonic;
+use crate::program::crash::{RecordedRun, extend_loads};
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::progress::ProgressBoard;
+use crate::program::state::{RunDir, RunLocation};
 
 /// Time for which each repeated recording continues past the point at which the servers were ready in the previous one.
 /// The margins grow, because a server may be ready long before it acknowledges anything.
@@ -132,7 +133,7 @@ impl Recorder<'_> {
         )?;
         let failed = |error| Failure::file("record", &nodes, error);
         target.record().map_err(failed)?;
-        let ready = monotonic() - paxosctl_chaos::under_test::Backend::now(&target);
+        let ready = monotonic() - paxosctl_engine::under_test::Backend::now(&target);
         let (mut lines, mut shortfall) = (Vec::new(), None);
         let mut service = Service::default();
         let (outcome, cut) = save::record_history(self.dir, |sink, is_full| {

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_chaos::report::{CheckResult, CountedCheck, Damage, Outcome, Violation, sanitize};
+use paxosctl_engine::result::{CheckResult, Damage, Outcome, Violation};
 use paxosctl_hosts::Condition;
 use paxosctl_judge::workloads::Amount;
+use paxosctl_text::sanitize;
 
 use super::super::event_format::count;
-use crate::crash::{Cause, CrashFinding, Exploration};
+use crate::program::crash::{Cause, CrashFinding, Exploration};
 
 /// The check's name.
 const POWER_CUTS: &str = "power-cuts";
@@ -19,21 +20,15 @@ const MIN_CRASH_STATES: usize = 50;
 impl Exploration {
     /// The check of whether the system recovers from every crash state. `reproduce_command` maps an index into [`Exploration::findings`] to
     /// the command that starts the system on that state.
-    pub fn check(&self, reproduce_command: impl Fn(usize) -> String) -> CountedCheck {
+    pub fn check(&self, reproduce_command: impl Fn(usize) -> String) -> CheckResult {
         if let Some(file) = &self.unrecorded {
             let evidence = format!(
                 "a restart fails although the disk loses nothing, but the crash states lack {}, which a server wrote outside \
                  its breakable disk; put its directory into `volumes`",
                 sanitize(&file.display().to_string())
             );
-            let check = CheckResult {
-                property: POWER_CUTS.into(),
-                outcome: Outcome::Inconclusive,
-                evidence,
-                violations: Vec::new(),
-                more_violations: 0,
-            };
-            return CountedCheck::new(check, 0);
+            let check = CheckResult::new(POWER_CUTS, Outcome::Inconclusive, evidence);
+            return check.with_comparisons(0);
         }
         let found = self.findings.iter().enumerate();
         let (whole, torn): (Vec<_>, Vec<_>) =
@@ -78,9 +73,12 @@ impl Exploration {
                 .map(|(number, found)| found.violation(&reproduce_command(number)))
                 .collect(),
             more_violations: 0,
+            comparisons: None,
+            title: None,
+            damage: None,
         };
         // Each crash state counts as one comparison with the acknowledged operations.
-        CountedCheck::new(check, tried).with_damage(damage)
+        check.with_comparisons(tried).with_damage(damage)
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
-use paxosctl_chaos::history::Line;
-use paxosctl_chaos::workload::Outcome;
+use paxosctl_engine::history::Line;
+use paxosctl_engine::workload::Outcome;
 
 /// The operations since the last action of a fault.
 #[derive(Debug, Default)]

@@ -3,13 +3,13 @@
 use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
-use paxosctl_chaos::report::Origin;
-use paxosctl_chaos::shrink::FailureRate;
+use paxosctl_engine::report::Origin;
+use paxosctl_engine::shrink::FailureRate;
 
 use super::super::shrink::{MinimizeOptions, minimize_run, sample_rate};
 use super::session::Session;
-use crate::exit::Failure;
-use crate::state::RunDir;
+use crate::program::exit::Failure;
+use crate::program::state::RunDir;
 
 /// The share of the remaining time that a finding gets while others wait.
 const FIRST_SHARE: f64 = 0.8;

@@ -1,6 +1,6 @@
 //! `explore`: searches for violations with generated plans, and minimizes what it finds.
 //!
-//! [`paxosctl_chaos::explore`] writes the plans and judges the results. This module runs them.
+//! [`paxosctl_engine::explore`] writes the plans and judges the results. This module runs them.
 
 mod capacity;
 mod minimize;
@@ -12,21 +12,22 @@ mod storage;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use paxosctl_chaos::explore::{Explorer, Subject};
-use paxosctl_chaos::plan;
-use paxosctl_chaos::report::{Verdict, sanitize};
-use paxosctl_chaos::run::{image_options, shell_quote};
-use paxosctl_chaos::system::{BuiltIn, builtin};
+use paxosctl_engine::explore::{Explorer, Subject};
+use paxosctl_engine::plan;
+use paxosctl_engine::result::Verdict;
+use paxosctl_engine::run::{image_options, shell_quote};
+use paxosctl_engine::system::{BuiltIn, builtin};
+use paxosctl_text::sanitize;
 
 use super::run::shard::system_checksum;
 use super::up::source;
-use crate::backend::external::{check_pinned, pin_images};
-use crate::cli::ExploreArgs;
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::plans;
-use crate::randomness::random_u64;
-use crate::state::{RunDir, RunLocation, home};
+use crate::program::backend::external::{check_pinned, pin_images};
+use crate::program::cli::ExploreArgs;
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::plans;
+use crate::program::randomness::random_u64;
+use crate::program::state::{RunDir, RunLocation, home};
 use session::Session;
 
 /// Bound on the default of `--shrink-for`.
@@ -76,7 +77,7 @@ pub(crate) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     match done.and(shown) {
         // A finding keeps its exit code even if a later step failed, such as on a full disk.
         Err(failure) if report.verdict() == Verdict::Violated => {
-            crate::output::note(&format!("error: {failure}"));
+            crate::program::output::note(&format!("error: {failure}"));
         }
         Err(failure) => return Err(failure),
         Ok(()) => {}

@@ -3,13 +3,14 @@
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
-use paxosctl_chaos::report::{Exploration, Finding, sanitize};
+use paxosctl_engine::report::{Exploration, Finding};
+use paxosctl_text::sanitize;
 use serde_json::{Value, json};
 
 use super::super::event_format::count;
-use crate::cli::ProgressKind;
-use crate::output::note;
-use crate::progress::ProgressBoard;
+use crate::program::cli::ProgressKind;
+use crate::program::output::note;
+use crate::program::progress::ProgressBoard;
 
 /// Interval between progress lines when there is no progress bar.
 const REPORT_INTERVAL: Duration = Duration::from_secs(15);

@@ -6,14 +6,15 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::unistd::{AccessFlags, access, unlink};
-use paxosctl_chaos::report::{Ending, Exploration, TerminalStyle, Verdict};
+use paxosctl_engine::report::{Ending, Exploration, TerminalStyle};
+use paxosctl_engine::result::Verdict;
 
 use super::super::event_format::count;
 use super::super::reporting::write;
-use crate::cli::{Report, ReportKind};
-use crate::exit::{Exit, Failure};
-use crate::output::{self, Stream, width};
-use crate::private_fs;
+use crate::program::cli::{Report, ReportKind};
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::{self, Stream, width};
+use crate::program::private_fs;
 
 /// The JSON report in an exploration's directory.
 pub(super) const FILE: &str = "exploration.json";
@@ -71,7 +72,7 @@ pub(super) fn check_writable(requested: &[Report]) -> Result<(), Failure> {
 ///
 /// # Errors
 /// A file cannot be written.
-pub(in crate::commands) fn show(
+pub(in crate::program::commands) fn show(
     exploration: &Exploration,
     requested: &[Report],
 ) -> Result<(), Failure> {
@@ -119,7 +120,7 @@ pub(super) fn exit_status(exploration: &Exploration) -> Result<Exit, Failure> {
 ///
 /// # Errors
 /// Its report is unreadable.
-pub(in crate::commands) fn read(dir: &Path) -> Result<Option<Exploration>, Failure> {
+pub(in crate::program::commands) fn read(dir: &Path) -> Result<Option<Exploration>, Failure> {
     let path = dir.join(FILE);
     if !path.is_file() {
         return Ok(None);
@@ -156,7 +157,7 @@ fn read_below(dir: &Path, levels: u32) -> Result<Vec<Exploration>, Failure> {
 ///
 /// # Errors
 /// The directories hold different explorations or other results, or a report cannot be written.
-pub(in crate::commands) fn merge(
+pub(in crate::program::commands) fn merge(
     dirs: &[PathBuf],
     requested: &[Report],
     has_baseline: bool,

@@ -8,10 +8,10 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use paxosctl_chaos::explore::{Explorer, Trial, Vocabulary, measure_failover};
-use paxosctl_chaos::history::micros;
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::{Ending, Exploration};
+use paxosctl_engine::explore::{Explorer, Trial, Vocabulary, measure_failover};
+use paxosctl_engine::history::micros;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::report::{Ending, Exploration};
 
 use super::super::check_run::CheckedRun;
 use super::super::run::unattended;
@@ -19,10 +19,10 @@ use super::capacity::{self, Capacity};
 use super::progress::Progress;
 use super::report;
 use super::storage::{self, Storage};
-use crate::backend::external::file_operations;
-use crate::cli::ExploreArgs;
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
+use crate::program::backend::external::file_operations;
+use crate::program::cli::ExploreArgs;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
 
 /// Interval at which progress is updated and further runs may start.
 const TICK: Duration = Duration::from_millis(100);

@@ -9,18 +9,18 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::plan::Plan;
+use paxosctl_engine::plan::Plan;
 use paxosctl_hosts::remove_all;
 
 use super::super::check_run::CheckedRun;
 use super::super::run::save;
 use super::report;
-use crate::backend::external::remove_data;
-use crate::crash::ScratchDir;
-use crate::exit::Failure;
-use crate::output::note;
-use crate::private_fs;
-use crate::state::RunDir;
+use crate::program::backend::external::remove_data;
+use crate::program::crash::ScratchDir;
+use crate::program::exit::Failure;
+use crate::program::output::note;
+use crate::program::private_fs;
+use crate::program::state::RunDir;
 
 /// The subdirectory of the saved runs.
 pub(super) const RUNS: &str = "runs";

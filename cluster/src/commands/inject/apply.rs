@@ -3,14 +3,14 @@
 use std::thread;
 use std::time::Duration;
 
-use paxosctl_chaos::fault::{
+use paxosctl_engine::fault::{
     FaultEffect, FaultKind, FaultSpec, HealPolicy, NodeSelector, SelectorKind,
 };
-use paxosctl_chaos::name;
-use paxosctl_chaos::plan::Fault;
-use paxosctl_chaos::run::{rules, shell_quote};
-use paxosctl_chaos::schedule::{ClusterView, ResolvedTarget};
-use paxosctl_chaos::under_test::{Action, NodeChange};
+use paxosctl_engine::name;
+use paxosctl_engine::plan::Fault;
+use paxosctl_engine::run::{rules, shell_quote};
+use paxosctl_engine::schedule::{ClusterView, ResolvedTarget};
+use paxosctl_engine::under_test::{Action, NodeChange};
 use paxosctl_tables::ServerId;
 use paxosctl_tables::link::{Rule, Side};
 use paxosctl_text::message;
@@ -20,16 +20,16 @@ use super::handle::{ActionTimes, ClusterHandle};
 use super::heal::{heal_disks, heal_links};
 use super::timed;
 use super::{affected_nodes, exited, is_change, paused, unchanged};
-use crate::backend::external::is_installed;
-use crate::cli::quoting_hint;
-use crate::clock::monotonic;
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::output::note;
-use crate::process::Identity;
-use crate::progress::describe_step;
-use crate::randomness::random_u64;
-use crate::state::{ActiveLinkFault, Clusters, FaultRecord, RawFault};
+use crate::program::backend::external::is_installed;
+use crate::program::cli::quoting_hint;
+use crate::program::clock::monotonic;
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::note;
+use crate::program::process::Identity;
+use crate::program::progress::describe_step;
+use crate::program::randomness::random_u64;
+use crate::program::state::{ActiveLinkFault, Clusters, FaultRecord, RawFault};
 
 /// Time allowed for a selector to resolve, as in a run: a leader election may be in progress.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -101,24 +101,24 @@ fn inject_in_process(request: &InjectRequest) -> Result<Exit, Failure> {
     let description = session.beginning.system().description();
     // An image's programs are not on this machine, so they cannot be checked.
     if description.is_none_or(|known| known.images().is_empty()) {
-        require_program(&fault.verb)?;
+        require_program(&fault.spec)?;
     }
-    require_disk_support(&session, &fault.verb)?;
+    require_disk_support(&session, &fault.spec)?;
     let mut view = session.view_for(&fault, view)?;
     let resolved = match resolve_target(&mut session, &fault, &mut view, &interrupt)? {
         Ok(resolved) => resolved,
         Err(reason) => {
-            note(&format!("{}: nothing changed: {reason}", fault.verb));
+            note(&format!("{}: nothing changed: {reason}", fault.spec));
             return Ok(Exit::Inconclusive);
         }
     };
     let injected = apply_fault(&mut session, &request, &fault, &view, resolved)?;
-    require_restarted(&fault.verb, &injected.changes)?;
+    require_restarted(&fault.spec, &injected.changes)?;
     if !injected.changes.iter().any(is_change) {
         note("nothing changed");
         return Ok(Exit::Inconclusive);
     }
-    if let (FaultEffect::Machine(host_fault), None) = (fault.verb.effect(), fault.lasts)
+    if let (FaultEffect::Machine(host_fault), None) = (fault.spec.effect(), fault.lasts)
         && host_fault.is_fatal()
     {
         await_crashes(&mut session, &injected.fault, &injected.nodes, &interrupt)?;
@@ -141,7 +141,7 @@ fn inject_in_process(request: &InjectRequest) -> Result<Exit, Failure> {
             ClusterHandle::open(&request.clusters, Some(&name), &Interrupt::default())?;
         let healers = &mut session.in_force.healers;
         healers.retain(|healer| healer.pid != std::process::id());
-        heal_fault(&mut session, &fault.verb, &injected)?;
+        heal_fault(&mut session, &fault.spec, &injected)?;
         interrupt.check()?;
     }
     Ok(Exit::Success)
@@ -149,7 +149,7 @@ fn inject_in_process(request: &InjectRequest) -> Result<Exit, Failure> {
 
 /// Rejects a fault that starts nodes of a foreground cluster: its nodes exit with `up`, but one started here would not.
 fn refuse_in_foreground(session: &ClusterHandle, fault: &Fault) -> Result<(), Failure> {
-    let effect = fault.verb.effect();
+    let effect = fault.spec.effect();
     let starts = match effect.heal_policy() {
         HealPolicy::AtOnce => effect == FaultEffect::Restart,
         HealPolicy::StartsAgain | HealPolicy::HealedAndStartsAgain => fault.lasts.is_some(),
@@ -184,7 +184,7 @@ pub(super) fn resolve_target(
     let deadline = monotonic() + RESOLVE_TIMEOUT;
     loop {
         match session.resolve(fault, view, seed)? {
-            Ok(resolved) => return restrict_to_own_nodes(session, &fault.verb, resolved).map(Ok),
+            Ok(resolved) => return restrict_to_own_nodes(session, &fault.spec, resolved).map(Ok),
             Err(reason) if monotonic() >= deadline => return Ok(Err(reason.to_string())),
             Err(_) => {
                 interrupt.check()?;
@@ -237,11 +237,11 @@ fn apply_fault(
     resolved: ResolvedTarget,
 ) -> Result<InjectedFault, Failure> {
     let id = session.in_force.next_fault_id();
-    let label = fault.verb.to_string();
+    let label = fault.spec.to_string();
     let (names, (changes, times)) = match resolved {
         ResolvedTarget::Nodes(nodes) => {
-            let files = fault.verb.files();
-            let done = match fault.verb.effect() {
+            let files = fault.spec.files();
+            let done = match fault.spec.effect() {
                 FaultEffect::Machine(host_fault) => {
                     disks::add_host_fault(session, (&id, &label), host_fault, files, &nodes)
                 }
@@ -251,7 +251,7 @@ fn apply_fault(
             (nodes, done)
         }
         links => {
-            let rules = rules(&id, &fault.verb, &links);
+            let rules = rules(&id, &fault.spec, &links);
             // The switch of an external system enforces every rule.
             if session.supervisor().is_none() {
                 check_enforceable(session, &rules)?;

@@ -3,18 +3,18 @@
 use std::thread;
 use std::time::Duration;
 
-use paxosctl_chaos::fault::{Damage, FaultEffect, FaultSpec, FilePattern};
-use paxosctl_chaos::schedule::ClusterView;
-use paxosctl_chaos::under_test::{Action, NodeChange};
+use paxosctl_engine::fault::{DiskDamage, FaultEffect, FaultSpec, FilePattern};
+use paxosctl_engine::schedule::ClusterView;
+use paxosctl_engine::under_test::{Action, NodeChange};
 use paxosctl_tables::host::{HostFault, HostFaultRule};
 
 use super::handle::{ActionTimes, ClusterHandle};
-use crate::clock::monotonic;
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::output::note;
-use crate::randomness::random_u64;
-use crate::state::ActiveHostFault;
+use crate::program::clock::monotonic;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::output::note;
+use crate::program::randomness::random_u64;
+use crate::program::state::ActiveHostFault;
 
 /// Time to wait for a disk fault to crash a server. A server that does not write is unaffected.
 const CRASH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -52,7 +52,7 @@ pub(super) fn require_disk_support(
             DiskSupport::ChatWal {
                 can_roll_back: false,
             },
-            Some(Damage::PowerLoss { .. } | Damage::RollBack),
+            Some(DiskDamage::PowerLoss { .. } | DiskDamage::RollBack),
         ) => format!(
             "the cluster `{name}` does not track earlier disk states; run `paxosctl down {name}`, then \
              `paxosctl up … --disk breakable` (the chat's messages are kept)"
@@ -65,7 +65,7 @@ pub(super) fn require_disk_support(
             DiskSupport::Breakable {
                 has_snapshots: false,
             },
-            Some(Damage::RollBack),
+            Some(DiskDamage::RollBack),
         ) => format!(
             "the cluster `{name}` has no disk snapshots to roll back to; enable them in its plan: cluster: \
              {{disk: breakable}}"
@@ -102,7 +102,7 @@ pub(super) fn add_host_fault(
 /// Kills those of these servers that are running, then damages their disks.
 pub(super) fn damage(
     session: &mut ClusterHandle,
-    damage: Damage,
+    damage: DiskDamage,
     files: Option<FilePattern>,
     view: &ClusterView,
     nodes: &[String],

@@ -3,24 +3,26 @@
 mod chat;
 mod external;
 
-use paxosctl_chaos::fault::{NodeSelector, SelectorKind};
-use paxosctl_chaos::history::micros;
-use paxosctl_chaos::plan::{self, Fault};
-use paxosctl_chaos::run::shell_quote;
-use paxosctl_chaos::schedule::{
+use paxosctl_engine::fault::{NodeSelector, SelectorKind};
+use paxosctl_engine::history::micros;
+use paxosctl_engine::plan::{self, Fault};
+use paxosctl_engine::run::shell_quote;
+use paxosctl_engine::schedule::{
     ClusterView, ResolveError, ResolvedTarget, injection_rng, resolve_in,
 };
-use paxosctl_chaos::under_test::{Action, NodeChange, ServerQuery};
+use paxosctl_engine::under_test::{Action, NodeChange, ServerQuery};
 use paxosctl_tables::ServerId;
 
 use super::super::services::ServiceNames;
 use super::disks::DiskSupport;
-use crate::cli::quoting_hint;
-use crate::clock::monotonic;
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::process::Identity;
-use crate::state::{ActiveFaults, AnyCluster, Clusters, FaultRecord, Lock, RawFault, RecordHeader};
+use crate::program::cli::quoting_hint;
+use crate::program::clock::monotonic;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::process::Identity;
+use crate::program::state::{
+    ActiveFaults, AnyCluster, Clusters, FaultRecord, Lock, RawFault, RecordHeader,
+};
 pub(super) use chat::ChatControl;
 use external::ExternalControl;
 
@@ -226,7 +228,7 @@ impl<'a> ClusterHandle<'a> {
         mut view: ClusterView,
     ) -> Result<ClusterView, Failure> {
         if let ClusterControl::External(external) = &mut self.control
-            && fault.verb.selects(&NodeSelector::Ahead)
+            && fault.spec.selects(&NodeSelector::Ahead)
         {
             view.ahead = external.ahead()?;
         }
@@ -253,7 +255,7 @@ impl<'a> ClusterHandle<'a> {
             }),
         };
         let mut rng = injection_rng(seed, &fault.id, 1);
-        let resolved = resolve_in(&fault.verb, view, &layout, &mut locate, &mut rng);
+        let resolved = resolve_in(&fault.spec, view, &layout, &mut locate, &mut rng);
         failure.map_or(Ok(resolved), Err)
     }
 
@@ -424,7 +426,7 @@ fn record_header(
 }
 #[cfg(test)]
 mod tests {
-    use paxosctl_chaos::system::System;
+    use paxosctl_engine::system::System;
 
     use super::*;
 

@@ -2,20 +2,20 @@
 
 use std::collections::BTreeSet;
 
-use paxosctl_chaos::fault::{NodeSelector, RoleSelector};
-use paxosctl_chaos::name::server_of;
-use paxosctl_chaos::schedule::{ClusterView, ResolvedTarget};
-use paxosctl_chaos::under_test::{Action, NodeChange};
+use paxosctl_engine::fault::{NodeSelector, RoleSelector};
+use paxosctl_engine::name::server_of;
+use paxosctl_engine::schedule::{ClusterView, ResolvedTarget};
+use paxosctl_engine::under_test::{Action, NodeChange};
 
 use super::apply::restrict_to_own_nodes;
 use super::handle::ClusterHandle;
 use super::heal_targets::heal_rules;
 use super::{is_change, unchanged};
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::output::note;
-use crate::progress::describe_step;
-use crate::state::{
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::note;
+use crate::program::progress::describe_step;
+use crate::program::state::{
     ActiveFaults, ActiveHostFault, ActiveLinkFault, Clusters, FaultRecord, RawFault,
 };
 
@@ -31,12 +31,12 @@ pub fn resume(clusters: &Clusters, name: Option<&str>, on: &str) -> Result<Exit,
         options: None,
     };
     let fault = session.parse_fault(&raw, None, &view)?;
-    let Some(target) = fault.verb.nodes() else {
+    let Some(target) = fault.spec.nodes() else {
         return Err(Failure::Usage(format!("`{on}` does not select nodes")));
     };
     let label = format!("resume {target}");
     let resolved = match session.resolve(&fault, &view, 0)? {
-        Ok(resolved) => restrict_to_own_nodes(&session, &fault.verb, resolved)?,
+        Ok(resolved) => restrict_to_own_nodes(&session, &fault.spec, resolved)?,
         Err(reason) => {
             note(&format!("{label}: nothing changed: {reason}"));
             return Ok(Exit::Inconclusive);

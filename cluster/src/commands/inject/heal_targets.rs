@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use paxosctl_chaos::fault::SelectorKind;
-use paxosctl_chaos::name::parse_link;
-use paxosctl_chaos::under_test::{Action, NodeChange};
+use paxosctl_engine::fault::SelectorKind;
+use paxosctl_engine::name::parse_link;
+use paxosctl_engine::under_test::{Action, NodeChange};
 use paxosctl_tables::link::Rule;
 
 use super::handle::ClusterHandle;
 use super::heal::apply_and_record;
-use crate::exit::Failure;
-use crate::output::note;
-use crate::state::{FaultRecord, RawFault};
+use crate::program::exit::Failure;
+use crate::program::output::note;
+use crate::program::state::{FaultRecord, RawFault};
 
 /// Removes the rules that affect `nodes` from all link, disk and clock faults. `records` is the cluster's fault log.
 pub(super) fn heal_rules(

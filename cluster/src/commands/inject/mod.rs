@@ -14,7 +14,7 @@ pub use apply::{InjectRequest, inject_fault};
 pub use heal::{heal, resume};
 pub use members::members;
 
-use paxosctl_chaos::under_test::NodeChange;
+use paxosctl_engine::under_test::NodeChange;
 
 /// Whether an observation is an actual change.
 fn is_change(change: &NodeChange) -> bool {

@@ -9,9 +9,9 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, setsid};
 
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::state::Clusters;
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::state::Clusters;
 
 /// Environment variable that marks the child process.
 const CHILD_ENV_VAR: &str = "PAXOSCTL_LASTING_FAULT";

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use paxosctl_text::sanitize;
 
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::output::print;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::output::print;
 use paxosctl_tables::ServerId;
 
 /// Longer lines are truncated.

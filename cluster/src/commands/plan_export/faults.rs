@@ -1,12 +1,12 @@
 //! Converts the records of manual faults into plan faults, pairing each with its healing.
 
-use paxosctl_chaos::fault::{FaultEffect, HealPolicy, MembersChange, SelectorKind};
-use paxosctl_chaos::name;
-use paxosctl_chaos::under_test::NodeChange;
+use paxosctl_engine::fault::{FaultEffect, HealPolicy, MembersChange, SelectorKind};
+use paxosctl_engine::name;
+use paxosctl_engine::under_test::NodeChange;
 
 use super::names::ServerRenames;
-use crate::progress::merge_directions;
-use crate::state::{FaultRecord, RawFault};
+use crate::program::progress::merge_directions;
+use crate::program::state::{FaultRecord, RawFault};
 
 /// A fault in plan form, with its recorded times.
 #[derive(Debug, Clone, PartialEq, Eq)]

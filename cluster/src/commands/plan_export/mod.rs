@@ -11,13 +11,13 @@ use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use names::ServerRenames;
-use paxosctl_chaos::passwords::Passwords;
-use paxosctl_chaos::plan;
-use paxosctl_chaos::system::Description;
+use paxosctl_engine::passwords::Passwords;
+use paxosctl_engine::plan;
+use paxosctl_engine::system::Description;
 
-use crate::exit::{Exit, Failure};
-use crate::output::{note, print};
-use crate::state::Clusters;
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::{note, print};
+use crate::program::state::Clusters;
 
 /// Writes a plan of the faults injected since the cluster became ready. The cluster may be down by now.
 pub fn export(

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_chaos::name;
+use paxosctl_engine::name;
 use paxosctl_tables::ServerId;
 
-use crate::state::RecordHeader;
+use crate::program::state::RecordHeader;
 
 /// Current mapping from cluster names to plan names.
 #[derive(Debug, Clone)]

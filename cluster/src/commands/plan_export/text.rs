@@ -5,17 +5,17 @@ use std::iter;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use paxosctl_chaos::plan::emit::{self, PlanComments};
-use paxosctl_chaos::plan::{
+use paxosctl_engine::plan::emit::{self, PlanComments};
+use paxosctl_engine::plan::{
     self, Arrivals, Cluster, Expect, Fault, Load, Mix, Plan, PlanErrors, Traffic, TrafficAction,
 };
-use paxosctl_chaos::system::System;
-use paxosctl_chaos::workload::{Model, OpMix};
+use paxosctl_engine::system::System;
+use paxosctl_engine::workload::{Model, OpMix};
 
 use super::chat::ChatMessage;
 use super::faults::ExportedFault;
 use super::names::ServerRenames;
-use crate::state::{ExternalSystem, FaultRecord, RecordHeader};
+use crate::program::state::{ExternalSystem, FaultRecord, RecordHeader};
 
 /// Duration of traffic before the first fault and after the last one ends.
 const MARGIN_US: u64 = 3_000_000;
@@ -254,14 +254,14 @@ fn from_tenths(tenths: i64) -> Duration {
 mod tests {
     use std::path::Path;
 
-    use paxosctl_chaos::plan::{self as plans, Plan};
-    use paxosctl_chaos::schedule::timeline;
-    use paxosctl_chaos::under_test::NodeChange;
+    use paxosctl_engine::plan::{self as plans, Plan};
+    use paxosctl_engine::schedule::timeline;
+    use paxosctl_engine::under_test::NodeChange;
     use paxosctl_node::ids::Slot;
 
     use super::super::faults;
     use super::*;
-    use crate::state::RawFault;
+    use crate::program::state::RawFault;
 
     fn beginning() -> RecordHeader {
         RecordHeader {

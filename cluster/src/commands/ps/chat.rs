@@ -8,12 +8,12 @@ use paxosctl_node::wire::{ClusterKey, ServerStatus};
 
 use super::StatusReport;
 use super::json::{NodeJson, PaxosJson};
-use crate::backend::chat::BALANCER;
-use crate::exit::Failure;
-use crate::output::columns;
-use crate::process::{STDERR_FILE, last_lines};
-use crate::state::{Clusters, RunningCluster, RunningNode};
-use crate::status_client::{ObserverError, StatusClient};
+use crate::program::backend::chat::BALANCER;
+use crate::program::exit::Failure;
+use crate::program::output::columns;
+use crate::program::process::{STDERR_FILE, last_lines};
+use crate::program::state::{Clusters, RunningCluster, RunningNode};
+use crate::program::status_client::{ObserverError, StatusClient};
 
 const STATUS_TIMEOUT: Duration = Duration::from_millis(1000);
 
@@ -238,8 +238,8 @@ mod tests {
 
     use super::super::link_fault_table;
     use super::*;
-    use crate::process::Identity;
-    use crate::state::{ActiveFaults, ActiveLinkFault};
+    use crate::program::process::Identity;
+    use crate::program::state::{ActiveFaults, ActiveLinkFault};
 
     fn node(name: &str) -> RunningNode {
         RunningNode {

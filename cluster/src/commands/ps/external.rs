@@ -1,19 +1,18 @@
 //! `ps` for an external system: queries its supervisor.
 
-use paxosctl_chaos::report::sanitize;
-use paxosctl_chaos::under_test::clock_offset;
-use paxosctl_text::message;
+use paxosctl_engine::under_test::clock_offset;
+use paxosctl_text::{message, sanitize};
 
 use super::super::services::ServiceNames;
 use super::StatusReport;
 use super::json::NodeJson;
-use crate::backend::external::{NodeSummary, ServerStatus, SystemStatus};
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::output::{columns, note, wide_columns};
-use crate::process::last_lines;
-use crate::state::{Clusters, SupervisedCluster};
-use crate::supervisor::{Connection, killed_message};
+use crate::program::backend::external::{NodeSummary, ServerStatus, SystemStatus};
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::output::{columns, note, wide_columns};
+use crate::program::process::last_lines;
+use crate::program::state::{Clusters, SupervisedCluster};
+use crate::program::supervisor::{Connection, killed_message};
 
 /// Smaller clock skew is not reported.
 const MIN_SKEW_US: i64 = 1000;
@@ -202,7 +201,7 @@ fn format_uptime(seconds: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backend::external::ProcessStatus;
+    use crate::program::backend::external::ProcessStatus;
 
     fn server(name: &str, ended: &[Option<&str>]) -> ServerStatus {
         let processes = ended.iter().zip(70..).map(|(ended, pid)| ProcessStatus {

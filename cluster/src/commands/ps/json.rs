@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::StatusReport;
-use crate::supervisor::PortMapping;
+use crate::program::supervisor::PortMapping;
 
 #[derive(Debug, Default, Serialize)]
 pub(super) struct ClusterJson {

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::sanitize;
-use paxosctl_chaos::schedule;
-use paxosctl_chaos::under_test::ExecutionMode;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::schedule;
+use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_text::sanitize;
 
-use crate::cli::Shard;
+use crate::program::cli::Shard;
 
 /// One entry of the run matrix.
 #[derive(Debug, Clone)]
@@ -154,7 +154,7 @@ impl RunMatrix {
 mod tests {
     use std::path::Path;
 
-    use paxosctl_chaos::plan;
+    use paxosctl_engine::plan;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! The damage of a merged series as text, and its JUnit and Markdown reports.
 
-use paxosctl_chaos::report::{SeriesReport, wrap_text};
+use paxosctl_engine::report::{SeriesReport, wrap_text};
 
 use super::overview::RateChange;
 use super::pass_counts::PassCounts;

@@ -22,11 +22,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use paxosctl_chaos::chat::sim::PlantedBug;
-use paxosctl_chaos::chat::trace::text;
-use paxosctl_chaos::plan::{self, Plan, PlanErrors};
-use paxosctl_chaos::report::{FailureGroups, RunResult, Verdict, mode_name, sanitize};
-use paxosctl_chaos::under_test::ExecutionMode;
+use paxosctl_engine::chat::sim::PlantedBug;
+use paxosctl_engine::chat::trace::text;
+use paxosctl_engine::plan::{self, Plan, PlanErrors};
+use paxosctl_engine::report::FailureGroups;
+use paxosctl_engine::result::{RunResult, Verdict, mode_name};
+use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_text::sanitize;
 
 use super::check_run::{self, CheckedRun};
 use super::reporting::Reports;
@@ -34,16 +36,16 @@ use super::shrink;
 use super::timeline;
 use super::up::refuse_if_up;
 use super::watch::Dashboard;
-use crate::backend::external::{check_pinned, pin_images};
-use crate::cli::{ProgressKind, RunArgs, ShardArg};
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::output::{note, print, width};
-use crate::plans;
-use crate::progress::ProgressBoard;
-use crate::randomness::random_u64;
-use crate::state::{Clusters, RunDir, RunLocation, home};
-use crate::supervisor::{SupervisorSlot, run_detached};
+use crate::program::backend::external::{check_pinned, pin_images};
+use crate::program::cli::{ProgressKind, RunArgs, ShardArg};
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::{note, print, width};
+use crate::program::plans;
+use crate::program::progress::ProgressBoard;
+use crate::program::randomness::random_u64;
+use crate::program::state::{Clusters, RunDir, RunLocation, home};
+use crate::program::supervisor::{SupervisorSlot, run_detached};
 use matrix::{PlannedRun, RunMatrix, run_name};
 use pass_counts::PassCounts;
 use series_progress::{SeriesProgress, TimeBudget};
@@ -485,8 +487,8 @@ fn execute(request: &RunRequest, handoff: Option<&SupervisorSlot>) -> Result<Exi
             };
             notes.push(run_note);
             results.push(match is_quiet || is_repeated {
-                true => checked.result.into_result().without_details(),
-                false => checked.result.into_result(),
+                true => checked.result.without_details(),
+                false => checked.result,
             });
             kept.and(reported)
         },

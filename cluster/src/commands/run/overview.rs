@@ -6,9 +6,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::report::{HtmlCell, HtmlTables, Verdict, sanitize};
-use paxosctl_chaos::wilson;
+use paxosctl_engine::report::{HtmlCell, HtmlTables};
+use paxosctl_engine::result::Verdict;
+use paxosctl_engine::wilson;
 use paxosctl_judge::OrderBy;
+use paxosctl_text::sanitize;
 use serde::Serialize;
 
 use super::pass_counts::{FailedRun, PassCounts, passed};
@@ -104,7 +106,7 @@ pub fn changes_text(changes: &[RateChange]) -> String {
     let rows = changes.iter().map(RateChange::cells);
     format!(
         "\n{}",
-        crate::output::columns(&["CHANGE", "PLAN", "FAILURE", "NOW", "BEFORE"], rows)
+        crate::program::output::columns(&["CHANGE", "PLAN", "FAILURE", "NOW", "BEFORE"], rows)
     )
 }
 

@@ -1,8 +1,10 @@
 //! Pass counts and failed runs per plan.
 
-use paxosctl_chaos::report::{RunResult, Verdict, describe_repeats, sanitize};
-use paxosctl_chaos::under_test::ExecutionMode;
-use paxosctl_chaos::wilson;
+use paxosctl_engine::report::describe_repeats;
+use paxosctl_engine::result::{RunResult, Verdict};
+use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_engine::wilson;
+use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
 use unicode_width::UnicodeWidthStr;
 
@@ -215,7 +217,7 @@ fn rate(counts: &PassCounts, columns: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use paxosctl_chaos::report::FailureGroups;
+    use paxosctl_engine::report::FailureGroups;
 
     use super::*;
 

@@ -6,17 +6,17 @@ use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 
 use nix::fcntl::posix_fallocate;
-use paxosctl_chaos::history::{HistoryWriter, Line};
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::Verdict;
+use paxosctl_engine::history::{HistoryWriter, Line};
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::result::Verdict;
 
 use super::super::check_run::CheckedRun;
 use super::super::reporting::page;
 use super::super::timeline;
-use crate::exit::Failure;
-use crate::output::note;
-use crate::private_fs;
-use crate::state::{ChecksummedFile, RunDir, RunLocation};
+use crate::program::exit::Failure;
+use crate::program::output::note;
+use crate::program::private_fs;
+use crate::program::state::{ChecksummedFile, RunDir, RunLocation};
 
 /// Preallocated file that reserves disk space for the result during a run.
 const RESERVE_FILE: &str = "reserve";
@@ -28,7 +28,7 @@ const MIN_FREE_BYTES: usize = 256 << 10;
 ///
 /// # Errors
 /// The files cannot be written.
-pub(in crate::commands) fn create_run_dir(
+pub(in crate::program::commands) fn create_run_dir(
     location: &RunLocation,
     plan: &Plan,
     seed: u64,
@@ -49,7 +49,7 @@ pub(in crate::commands) fn create_run_dir(
 ///
 /// # Errors
 /// The history file cannot be created.
-pub(in crate::commands) fn record_history<T>(
+pub(in crate::program::commands) fn record_history<T>(
     dir: &RunDir,
     run: impl FnOnce(&mut dyn FnMut(&Line), &dyn Fn() -> bool) -> T,
 ) -> Result<(T, Option<String>), Failure> {
@@ -150,7 +150,7 @@ fn reserve_space(dir: &RunDir) {
 ///
 /// # Errors
 /// The files cannot be written. A full disk only causes a warning, and the verdict still counts.
-pub(in crate::commands) fn finish(
+pub(in crate::program::commands) fn finish(
     dir: &RunDir,
     mut checked: CheckedRun,
     truncated: Option<String>,
@@ -191,7 +191,7 @@ pub(in crate::commands) fn finish(
 
 #[cfg(test)]
 mod tests {
-    use paxosctl_chaos::history::Phase;
+    use paxosctl_engine::history::Phase;
 
     use super::*;
 

@@ -4,11 +4,11 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
-use paxosctl_chaos::under_test::ExecutionMode;
+use paxosctl_engine::under_test::ExecutionMode;
 use serde_json::json;
 
 use super::super::check_run::CheckedRun;
-use crate::progress::ProgressBoard;
+use crate::program::progress::ProgressBoard;
 
 /// Minimum interval between progress lines when there is no progress bar. Lines are printed only when a run ends.
 const REPORT_INTERVAL: Duration = Duration::from_secs(20);

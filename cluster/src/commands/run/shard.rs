@@ -5,10 +5,11 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::{Verdict, mode_name, sanitize};
-use paxosctl_chaos::run::image_options;
-use paxosctl_chaos::under_test::ExecutionMode;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::result::{Verdict, mode_name};
+use paxosctl_engine::run::image_options;
+use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -17,11 +18,11 @@ use super::super::reporting::write;
 use super::pass_counts::{self, PassCounts};
 use super::summary::worst_exit;
 use super::{RunRequest, merged_reports, overview};
-use crate::cli::{Report, ReportKind, Shard};
-use crate::exit::{Exit, Failure};
-use crate::output::{note, print, width};
-use crate::private_fs;
-use crate::state::RunLocation;
+use crate::program::cli::{Report, ReportKind, Shard};
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::{note, print, width};
+use crate::program::private_fs;
+use crate::program::state::RunLocation;
 
 /// Written next to the saved runs.
 const SUMMARY_FILE: &str = "series.json";
@@ -71,7 +72,7 @@ struct PlanFingerprint {
 }
 
 /// The checksum of the plan's system description, without the directories that differ between checkouts.
-pub(in crate::commands) fn system_checksum(plan: &Plan) -> Option<u32> {
+pub(in crate::program::commands) fn system_checksum(plan: &Plan) -> Option<u32> {
     let description = plan.system.description()?;
     let mut text = serde_json::to_string(description).ok()?;
     let current = std::env::current_dir().ok();
@@ -238,7 +239,7 @@ pub(super) fn supersede(dir: &Path) {
 }
 
 /// Finds the summary files in these directories or below them: CI systems collect all jobs' artifacts in one directory.
-pub(in crate::commands) fn files(dirs: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
+pub(in crate::program::commands) fn files(dirs: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
     let mut files = Vec::new();
     for dir in dirs {
         let mut below = files_in(dir, 2).map_err(|error| Failure::file("read", dir, error))?;

@@ -3,20 +3,20 @@
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
-use paxosctl_chaos::chat::sim::{self, PlantedBug, SimOptions, SimulatedRun};
-use paxosctl_chaos::chat::trace::sequence;
-use paxosctl_chaos::history::Line;
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::Verdict;
-use paxosctl_chaos::run::{self as run_loop, RunOutcome};
-use paxosctl_chaos::under_test::ExecutionMode;
+use paxosctl_engine::chat::sim::{self, PlantedBug, SimOptions, SimulatedRun};
+use paxosctl_engine::chat::trace::sequence;
+use paxosctl_engine::history::Line;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::result::Verdict;
+use paxosctl_engine::run::{self as run_loop, RunOutcome};
+use paxosctl_engine::under_test::ExecutionMode;
 
 use super::super::check_run::{self, CheckedRun};
 use super::save;
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::private_fs;
-use crate::state::{RunDir, RunLocation};
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::private_fs;
+use crate::program::state::{RunDir, RunLocation};
 
 /// Maximum number of non-passing runs that a series saves without being asked to.
 const MAX_SAVED_FAILURES: usize = 20;
@@ -72,7 +72,7 @@ fn simulate_and_check(
         return simulate_and_save(plan, seed, policy, interrupt);
     }
     let checked = match simulate(plan, seed, policy.setting(false), interrupt, &mut |_| {}) {
-        Ok(simulated) => simulated.check_counted(plan).into(),
+        Ok(simulated) => simulated.check(plan).into(),
         Err(error) => could_not_run(plan, seed, error),
     };
     let should_save = checked.result.verdict != Verdict::Pass

@@ -4,16 +4,17 @@ use std::cell::Cell;
 use std::fs;
 use std::sync::atomic::AtomicBool;
 
-use paxosctl_chaos::checker;
-use paxosctl_chaos::history::Line;
-use paxosctl_chaos::name::runs_dir_name;
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::{Verdict, sanitize};
-use paxosctl_chaos::run::{self as run_loop, RunOutcome};
-use paxosctl_chaos::schedule::all_servers;
-use paxosctl_chaos::system::{Description, MaelstromConfig};
-use paxosctl_chaos::under_test::{Backend, ExecutionMode, Observation, clock_offset};
+use paxosctl_engine::checker;
+use paxosctl_engine::history::Line;
+use paxosctl_engine::name::runs_dir_name;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::result::Verdict;
+use paxosctl_engine::run::{self as run_loop, RunOutcome};
+use paxosctl_engine::schedule::all_servers;
+use paxosctl_engine::system::{Description, MaelstromConfig};
+use paxosctl_engine::under_test::{Backend, ExecutionMode, Observation, clock_offset};
 use paxosctl_hosts::Network;
+use paxosctl_text::sanitize;
 
 use super::super::check_run::{self, CheckedRun};
 use super::super::event_format::count;
@@ -21,18 +22,18 @@ use super::super::up::external::supervise;
 use super::super::up::{refuse_if_up, register, release};
 use super::super::watch::Dashboard;
 use super::{Keep, claim, run_name, save};
-use crate::backend::chat::{ChatBackend, ClusterSpec};
-use crate::backend::external;
-use crate::backend::external::{ExternalBackend, InitialData};
-use crate::backend::maelstrom::MaelstromBackend;
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::private_fs;
-use crate::process::{NodeHosts, Runtime};
-use crate::progress::RunProgress;
-use crate::randomness::random_u64;
-use crate::state::{Clusters, RunDir, RunLocation};
-use crate::supervisor::SupervisorSlot;
+use crate::program::backend::chat::{ChatBackend, ClusterSpec};
+use crate::program::backend::external;
+use crate::program::backend::external::{ExternalBackend, InitialData};
+use crate::program::backend::maelstrom::MaelstromBackend;
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::private_fs;
+use crate::program::process::{NodeHosts, Runtime};
+use crate::program::progress::RunProgress;
+use crate::program::randomness::random_u64;
+use crate::program::state::{Clusters, RunDir, RunLocation};
+use crate::program::supervisor::SupervisorSlot;
 
 /// Parameters and context of one run.
 pub(super) struct SingleRun<'a> {
@@ -170,7 +171,7 @@ impl SingleRun<'_> {
             count(plan.cluster.servers.into(), "server"),
             sanitize(&description.name),
         ));
-        for lint in paxosctl_chaos::plan::lints(plan) {
+        for lint in paxosctl_engine::plan::lints(plan) {
             display.message(&format!("warning: {}; {}", lint.message, lint.help));
         }
         if let Some(summary) = plan.layout().summary() {

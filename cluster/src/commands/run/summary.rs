@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
-use paxosctl_chaos::report::{
-    self, CountedResult, Damage, FailureGroups, RunResult, Verdict, fit, sanitize, wrap_text,
-};
-use paxosctl_chaos::under_test::ExecutionMode;
+use paxosctl_engine::report::{self, FailureGroups, fit, wrap_text};
+use paxosctl_engine::result::{Damage, Outcome, RunResult, Verdict, mode_name};
+use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
 use unicode_width::UnicodeWidthStr;
 
 use super::super::event_format::count;
-use crate::exit::{Exit, Failure};
-use crate::output::{columns, wide_columns};
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::{columns, wide_columns};
 
 /// A larger series lists only its non-passing runs, and at most this many.
 const MAX_LISTED_RUNS: usize = 40;
@@ -48,7 +48,7 @@ impl CheckDamage {
 }
 
 impl FailureNote {
-    pub fn new(result: &CountedResult, groups: &mut FailureGroups) -> FailureNote {
+    pub fn new(result: &RunResult, groups: &mut FailureGroups) -> FailureNote {
         let damages = result
             .damages()
             .into_iter()
@@ -86,7 +86,7 @@ pub(super) fn table(results: &[RunResult], notes: &[FailureNote], columns: usize
         .iter()
         .map(|(result, _)| {
             let mut row = vec![sanitize(&result.plan), result.seed.to_string()];
-            row.extend(has_modes.then(|| report::mode_name(result.world).to_owned()));
+            row.extend(has_modes.then(|| mode_name(result.world).to_owned()));
             row.push(result.verdict_label().to_owned());
             row.push(format!("{:.1} s", result.duration_us as f64 / 1e6));
             row.push(format!("{}/{}", result.traffic.acked, result.traffic.sent));
@@ -205,8 +205,8 @@ fn reason(result: &RunResult) -> String {
     let checks = match result.effective_verdict() {
         // An interrupted run has no reason to show.
         Verdict::Pass | Verdict::Interrupted => return "-".to_owned(),
-        Verdict::Violated => named(report::Outcome::Violated),
-        Verdict::Inconclusive => named(report::Outcome::Inconclusive),
+        Verdict::Violated => named(Outcome::Violated),
+        Verdict::Inconclusive => named(Outcome::Inconclusive),
         Verdict::CouldNotRun => String::new(),
     };
     if checks.is_empty() {

@@ -4,23 +4,23 @@ use std::cell::Cell;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::under_test::ExecutionMode;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::under_test::ExecutionMode;
 
 use super::super::check_run::CheckedRun;
 use super::Keep;
 use super::single::SingleRun;
-use crate::cli::ProgressKind;
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::progress::ProgressBoard;
-use crate::state::{Clusters, RunLocation, home};
+use crate::program::cli::ProgressKind;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::progress::ProgressBoard;
+use crate::program::state::{Clusters, RunLocation, home};
 
 /// Runs the plan with its own seed on real processes, and saves the run in `dir`.
 ///
 /// # Errors
 /// The run could not be saved.
-pub(in crate::commands) fn run(
+pub(in crate::program::commands) fn run(
     plan: &Plan,
     dir: &Path,
     interrupt: &Interrupt,

@@ -7,14 +7,14 @@ use std::convert::Infallible;
 use std::thread;
 use std::time::Instant;
 
-use paxosctl_chaos::chat::selftest::{self, SeedSearch, Trial, trials};
-use paxosctl_chaos::chat::sim::PlantedBug;
+use paxosctl_engine::chat::selftest::{self, SeedSearch, Trial, trials};
+use paxosctl_engine::chat::sim::PlantedBug;
 
 use super::run::job_pool::run_in_order;
-use crate::cli::SelftestArgs;
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::output::{note, print};
+use crate::program::cli::SelftestArgs;
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::{note, print};
 
 /// Distance between the first seeds of two searches for the same bug.
 const SEED_STRIDE: u64 = 100_000;

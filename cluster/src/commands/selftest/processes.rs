@@ -1,15 +1,15 @@
 //! The selftest on real processes: runs paxosctl as a subprocess, with a bug planted in its nodes.
 
-use paxosctl_chaos::chat::selftest::{self, PLANS, SeedSearch, Trial};
-use paxosctl_chaos::chat::sim::PlantedBug;
-use paxosctl_chaos::report::RunResult;
-use paxosctl_chaos::under_test::ExecutionMode;
+use paxosctl_engine::chat::selftest::{self, PLANS, SeedSearch, Trial};
+use paxosctl_engine::chat::sim::PlantedBug;
+use paxosctl_engine::result::RunResult;
+use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_node::planted::Bug;
 
 use super::super::subprocess_run::SubprocessRun;
 use super::{Baseline, SelftestRequest};
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
 
 /// Environment variable that the nodes read at startup.
 const PLANTED_BUG_VAR: &str = "PAXOSCTL_PLANTED_BUG";

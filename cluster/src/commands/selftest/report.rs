@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_chaos::chat::selftest::Trial;
-use paxosctl_chaos::chat::sim::PlantedBug;
+use paxosctl_engine::chat::selftest::Trial;
+use paxosctl_engine::chat::sim::PlantedBug;
 use paxosctl_node::planted;
 use serde_json::json;
 
 use super::{Baseline, BugResult};
-use crate::output::wide_columns;
+use crate::program::output::wide_columns;
 
 /// Maximum number of checks listed per bug.
 const MAX_CHECKS: usize = 3;

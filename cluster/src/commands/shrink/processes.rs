@@ -6,16 +6,16 @@ use std::path::PathBuf;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
-use paxosctl_chaos::shrink::flaky::{self, Limits, Runner, Signature, Trial};
-use paxosctl_chaos::shrink::{FailureRate, StopReason};
-use paxosctl_chaos::under_test::ExecutionMode;
+use paxosctl_engine::shrink::flaky::{self, Limits, Runner, Signature, Trial};
+use paxosctl_engine::shrink::{FailureRate, StopReason};
+use paxosctl_engine::under_test::ExecutionMode;
 
 use super::runner::{SubprocessRunner, trace};
 use super::{SHRUNK_FILE, describe_plan, saved_result};
-use crate::commands::check_run;
-use crate::commands::event_format::count;
-use crate::exit::Failure;
-use crate::state::RunDir;
+use crate::program::commands::check_run;
+use crate::program::commands::event_format::count;
+use crate::program::exit::Failure;
+use crate::program::state::RunDir;
 
 const DEFAULT_TIME: Duration = Duration::from_secs(600);
 /// A run mostly waits, so there are two per core by default.
@@ -24,7 +24,7 @@ const MAX_DEFAULT_JOBS: usize = 8;
 
 /// Limits of a minimization, and the violation to keep.
 #[derive(Debug, Clone)]
-pub(in crate::commands) struct MinimizeOptions {
+pub(in crate::program::commands) struct MinimizeOptions {
     pub time: Duration,
     /// The time after which a small plan that fails in most runs is good enough.
     pub soft_time: Option<Duration>,
@@ -56,7 +56,7 @@ impl Default for MinimizeOptions {
 
 /// The outcome of [`minimize_run`].
 #[derive(Debug)]
-pub(in crate::commands) struct Minimized {
+pub(in crate::program::commands) struct Minimized {
     /// The saved plan. `None` if the violation did not repeat.
     pub path: Option<PathBuf>,
     /// The plan's failures in fresh runs. Without a plan, the counts of all runs.
@@ -75,7 +75,7 @@ pub(in crate::commands) struct Minimized {
 ///
 /// # Errors
 /// The run is not saved.
-pub(in crate::commands) fn sample_rate(
+pub(in crate::program::commands) fn sample_rate(
     dir: &RunDir,
     options: &MinimizeOptions,
     stop: &(dyn Fn() -> bool + Sync),
@@ -102,7 +102,7 @@ pub(in crate::commands) fn sample_rate(
 ///
 /// # Errors
 /// The run is not saved or not violated, no candidate could be run, or the plan cannot be saved.
-pub(in crate::commands) fn minimize_run(
+pub(in crate::program::commands) fn minimize_run(
     dir: &RunDir,
     options: &MinimizeOptions,
     stop: &(dyn Fn() -> bool + Sync),

@@ -9,15 +9,15 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use paxosctl_chaos::history::Line;
-use paxosctl_chaos::plan::Plan;
-use paxosctl_chaos::report::{RunResult, Verdict};
-use paxosctl_chaos::shrink::flaky::{Runner, Signature, Trace, Trial};
-use paxosctl_chaos::under_test::ExecutionMode;
+use paxosctl_engine::history::Line;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::result::{RunResult, Verdict};
+use paxosctl_engine::shrink::flaky::{Runner, Signature, Trace, Trial};
+use paxosctl_engine::under_test::ExecutionMode;
 
-use crate::commands::subprocess_run::SubprocessRun;
-use crate::exit::Failure;
-use crate::state::RunDir;
+use crate::program::commands::subprocess_run::SubprocessRun;
+use crate::program::exit::Failure;
+use crate::program::state::RunDir;
 
 /// Interval at which runs and the stop flag are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

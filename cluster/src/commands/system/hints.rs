@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use paxosctl_chaos::system::{Command, Description, MountMode};
+use paxosctl_engine::system::{Command, Description, MountMode};
 
-use crate::backend::external::OWN_SERVER;
+use crate::program::backend::external::OWN_SERVER;
 
 /// Common error messages, and their likely cause in an isolated host.
 const KNOWN_ERRORS: [(&str, &str); 5] = [
@@ -89,7 +89,7 @@ pub fn missing_files(description: &Description) -> BTreeSet<PathBuf> {
     let mounts = description
         .server_specs()
         .flat_map(|spec| spec.container.mounts.into_values());
-    let mounts = mounts.filter(|mount| mount.how != MountMode::Shared && !mount.is_tmpfs());
+    let mounts = mounts.filter(|mount| mount.mode != MountMode::Shared && !mount.is_tmpfs());
     let mounts = mounts.filter(|mount| mount.inline_text().is_none());
     let mounts = mounts.map(|mount| {
         description

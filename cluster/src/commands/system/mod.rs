@@ -10,13 +10,13 @@ mod version;
 
 use std::path::Path;
 
-use paxosctl_chaos::plan::PlanErrors;
-use paxosctl_chaos::report::sanitize;
-use paxosctl_chaos::system::{self, BuiltIn, Description, builtins};
+use paxosctl_engine::plan::PlanErrors;
+use paxosctl_engine::system::{self, BuiltIn, Description, builtins};
+use paxosctl_text::sanitize;
 
-use crate::cli::{Added, ComposeOptions, SystemCommand};
-use crate::exit::{Exit, Failure};
-use crate::output::print;
+use crate::program::cli::{Added, ComposeOptions, SystemCommand};
+use crate::program::exit::{Exit, Failure};
+use crate::program::output::print;
 
 /// Dispatches the subcommands of `system`.
 pub(super) fn system(args: SystemCommand, added: &Added) -> Result<Exit, Failure> {
@@ -78,6 +78,6 @@ fn load(path: &Path) -> Result<Description, PlanErrors> {
     let known = path.to_str().and_then(system::builtin);
     match known.filter(|_| !path.exists()) {
         Some(known) => known.description(),
-        None => paxosctl_chaos::plan::load_description(path),
+        None => paxosctl_engine::plan::load_description(path),
     }
 }

@@ -3,13 +3,13 @@
 use std::io::Write;
 use std::path::Path;
 
-use paxosctl_chaos::plan::ComposeProject;
-use paxosctl_chaos::report::sanitize;
-use paxosctl_chaos::system::EXAMPLE;
+use paxosctl_engine::plan::ComposeProject;
+use paxosctl_engine::system::EXAMPLE;
+use paxosctl_text::sanitize;
 
-use crate::exit::{Exit, Failure};
-use crate::images::services::print_note;
-use crate::output::{note, print};
+use crate::program::exit::{Exit, Failure};
+use crate::program::images::services::print_note;
+use crate::program::output::{note, print};
 
 macro_rules! own {
     ($($name:literal)+) => {
@@ -110,7 +110,7 @@ fn write_all(files: &[(&str, &str)]) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use paxosctl_chaos::plan::parse_description;
+    use paxosctl_engine::plan::parse_description;
 
     #[test]
     fn new_description_is_valid_and_has_its_name() {

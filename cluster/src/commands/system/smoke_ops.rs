@@ -1,6 +1,6 @@
 //! The operations of the smoke test, and their expected responses.
 
-use paxosctl_chaos::workload::{ACCOUNTS, Model, OpKind, Operation, Outcome, Return};
+use paxosctl_engine::workload::{ACCOUNTS, Model, OpKind, Operation, Outcome, Return};
 use serde_json::{Value as Json, json};
 
 /// The key that the `kafka` workload is tested with.

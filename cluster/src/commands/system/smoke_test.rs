@@ -4,19 +4,20 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use paxosctl_chaos::name::server_of;
-use paxosctl_chaos::report::sanitize;
-use paxosctl_chaos::system::Description;
-use paxosctl_chaos::workload::{Model, OpKind, Outcome};
-use paxosctl_text::{count, message};
+use paxosctl_engine::name::server_of;
+use paxosctl_engine::system::Description;
+use paxosctl_engine::workload::{Model, OpKind, Outcome};
+use paxosctl_text::{count, message, sanitize};
 
 use super::hints::hint;
 use super::smoke_ops::{Problem, SmokeOp, final_op, reconnect_probe, smoke_ops};
-use crate::backend::external::{MALFORMED_PREFIX, SmokeCluster, StartError, still_waiting};
-use crate::clients::login;
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::output::print;
+use crate::program::backend::external::{
+    MALFORMED_PREFIX, SmokeCluster, StartError, still_waiting,
+};
+use crate::program::clients::login;
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::print;
 
 /// Servers that are not ready after this time are reported, but may take longer.
 const SLOW_START_NOTICE: Duration = Duration::from_secs(5);

@@ -2,23 +2,23 @@
 
 use std::path::Path;
 
-use paxosctl_chaos::plan::{DiskKind, Plan};
-use paxosctl_chaos::report::sanitize;
-use paxosctl_chaos::system::Description;
-use paxosctl_chaos::under_test::{Observation, Readiness};
+use paxosctl_engine::plan::{DiskKind, Plan};
+use paxosctl_engine::system::Description;
+use paxosctl_engine::under_test::{Observation, Readiness};
+use paxosctl_text::sanitize;
 
 use super::super::event_format::count;
 use super::{UpRequest, clear_cluster_dir, refuse_if_up, report_ready};
-use crate::backend::external::{
+use crate::program::backend::external::{
     ExternalBackend, InitialData, StartError, missing_programs, restore_data,
 };
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::output::note;
-use crate::plans;
-use crate::randomness::random_u64;
-use crate::state::{self, Clusters, RecordHeader, SupervisedCluster};
-use crate::supervisor::{Publisher, Supervised, Supervisor, run_detached};
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::note;
+use crate::program::plans;
+use crate::program::randomness::random_u64;
+use crate::program::state::{self, Clusters, RecordHeader, SupervisedCluster};
+use crate::program::supervisor::{Publisher, Supervised, Supervisor, run_detached};
 
 /// Starts the servers. In the foreground, prints leader changes and exits until Ctrl-C or `down`; detached, returns
 /// once they are ready.
@@ -132,7 +132,7 @@ fn start(
 ///
 /// # Errors
 /// The state files cannot be written. The cluster was terminated.
-pub(in crate::commands) fn supervise(
+pub(in crate::program::commands) fn supervise(
     cluster: ExternalBackend,
     publisher: Option<Publisher>,
     plan: &Plan,
@@ -237,11 +237,11 @@ fn show(observation: &Observation) {
 /// The built-in plan text is invalid, which a test rules out.
 pub(super) fn default_plan(description: Description, path: &Path) -> Result<Plan, Failure> {
     const TEXT: &str = "version: 1\nname: system\ncluster: {servers: 3}\n";
-    let mut plan = paxosctl_chaos::plan::parse(path, TEXT)
+    let mut plan = paxosctl_engine::plan::parse(path, TEXT)
         .map_err(|errors| Failure::Usage(errors.to_string()))?;
     plan.name.clone_from(&description.name);
     plan.cluster.servers = description.default_size();
     plan.workload = description.workloads.first().copied().unwrap_or_default();
-    plan.system = paxosctl_chaos::system::System::Described(Box::new(description));
+    plan.system = paxosctl_engine::system::System::Described(Box::new(description));
     Ok(plan)
 }

@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
-use paxosctl_chaos::plan::{self, ComposeProject, Plan};
-use paxosctl_chaos::report::sanitize;
-use paxosctl_chaos::system::{self, Overrides, builtin, builtins};
+use paxosctl_engine::plan::{self, ComposeProject, Plan};
+use paxosctl_engine::system::{self, Overrides, builtin, builtins};
+use paxosctl_text::sanitize;
 
 use super::external::default_plan;
-use crate::cli::{UpArgs, UpOptions};
-use crate::exit::Failure;
-use crate::images::{local, services};
-use crate::output::note;
-use crate::plans::{self, BuiltIn};
+use crate::program::cli::{UpArgs, UpOptions};
+use crate::program::exit::Failure;
+use crate::program::images::{local, services};
+use crate::program::output::note;
+use crate::program::plans::{self, BuiltIn};
 
 const MAX_CHAT_SERVERS: u16 = 9;
 
@@ -65,8 +65,8 @@ fn from_compose(project: &ComposeProject) -> Result<Plan, Failure> {
     };
     let servers: Vec<String> = description.only.iter().filter_map(mapping).collect();
     let mut line = servers.join(", ");
-    if !description.beside.is_empty() {
-        let sidecars: Vec<&str> = description.beside.keys().map(String::as_str).collect();
+    if !description.sidecars.is_empty() {
+        let sidecars: Vec<&str> = description.sidecars.keys().map(String::as_str).collect();
         line += &format!("; sidecars: {}", sidecars.join(", "));
     }
     note(&sanitize(&line));
@@ -77,7 +77,7 @@ fn from_compose(project: &ComposeProject) -> Result<Plan, Failure> {
 ///
 /// # Errors
 /// The plan's system cannot run with that many.
-pub(in crate::commands) fn check_size(plan: &Plan, servers: u16) -> Result<(), Failure> {
+pub(in crate::program::commands) fn check_size(plan: &Plan, servers: u16) -> Result<(), Failure> {
     match plan.system.description() {
         Some(description) => description
             .check_size(servers)
@@ -98,7 +98,7 @@ fn usage(errors: plan::PlanErrors) -> Failure {
 ///
 /// # Errors
 /// Nothing has that name, or the file has errors, all of which are reported.
-pub(in crate::commands) fn load(source: &Path) -> Result<Plan, Failure> {
+pub(in crate::program::commands) fn load(source: &Path) -> Result<Plan, Failure> {
     if let Some(file) = plans::file(source) {
         if is_description(&file) {
             return default_plan(plan::load_description(&file).map_err(usage)?, &file);
@@ -126,7 +126,7 @@ pub(in crate::commands) fn load(source: &Path) -> Result<Plan, Failure> {
 ///
 /// # Errors
 /// Those of [`load`].
-pub(in crate::commands) fn load_as_external(source: &Path) -> Result<Plan, Failure> {
+pub(in crate::program::commands) fn load_as_external(source: &Path) -> Result<Plan, Failure> {
     let plan = load(source)?;
     if plan.system.description().is_some() {
         return Ok(plan);

@@ -3,13 +3,13 @@
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
-use paxosctl_chaos::fault::{FaultKind, KINDS, SelectorKind};
-use paxosctl_chaos::run::shell_quote;
-use paxosctl_chaos::system::System;
+use paxosctl_engine::fault::{FaultKind, KINDS, SelectorKind};
+use paxosctl_engine::run::shell_quote;
+use paxosctl_engine::system::System;
 use paxosctl_tables::ServerId;
 use serde::Serialize;
 
-use crate::backend::chat::BALANCER;
+use crate::program::backend::chat::BALANCER;
 
 /// The most common actions: scope, label and command. `{a}` and `{b}` are placeholders for nodes.
 const PRIMARY_ITEMS: [(MenuScope, &str, &[&str]); 13] = [
@@ -166,7 +166,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::cli::Cli;
+    use crate::program::cli::Cli;
 
     #[test]
     fn every_item_is_a_command_and_takes_nothing_but_nodes() {

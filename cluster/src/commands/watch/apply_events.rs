@@ -1,20 +1,20 @@
 //! Applies history lines, node events and trace steps to the view model.
 
-use paxosctl_chaos::chat::trace::{MessageOutcome, TraceEvent, TraceStep};
-use paxosctl_chaos::history::{ActionLine, FaultStep, HEAL, Line, Phase};
-use paxosctl_chaos::name::parse_link;
-use paxosctl_chaos::report::truncate;
-use paxosctl_chaos::under_test::{Action, NodeChange, clock_offset};
-use paxosctl_chaos::workload::{Call, Outcome, Return};
+use paxosctl_engine::chat::trace::{MessageOutcome, TraceEvent, TraceStep};
+use paxosctl_engine::history::{ActionLine, FaultStep, HEAL, Line, Phase};
+use paxosctl_engine::name::parse_link;
+use paxosctl_engine::under_test::{Action, NodeChange, clock_offset};
+use paxosctl_engine::workload::{Call, Outcome, Return};
 use paxosctl_node::event::{Acceptance, Event};
 use paxosctl_node::ids::{Ballot, Slot};
 use paxosctl_tables::host::{ClockRate, HostFault, HostFaultRule};
+use paxosctl_text::truncate;
 
 use super::super::event_format::describe;
 use super::frame::{LogEntryKind, NodeView, Role};
 use super::view_model::ViewModel;
-use crate::backend::chat::BALANCER;
-use crate::progress::describe_action;
+use crate::program::backend::chat::BALANCER;
+use crate::program::progress::describe_action;
 
 /// Number of acceptances shown per server.
 const MAX_ACCEPTED: usize = 8;

@@ -2,8 +2,10 @@
 //!
 //! Times are microseconds since the dashboard's time origin. Any text may be untrusted.
 
-use paxosctl_chaos::report::{CountedResult, OperationRow, Verdict, explain_violation, sanitize};
-use paxosctl_chaos::workload::Outcome;
+use paxosctl_engine::report::explain_violation;
+use paxosctl_engine::result::{OperationRow, RunResult, Verdict};
+use paxosctl_engine::workload::Outcome;
+use paxosctl_text::sanitize;
 use serde::Serialize;
 
 use super::actions::MenuItem;
@@ -53,7 +55,7 @@ pub struct Violation {
 
 impl PageInfo {
     /// Adds a run's verdict and violations.
-    pub fn set_result(&mut self, result: &CountedResult) {
+    pub fn set_result(&mut self, result: &RunResult) {
         const MAX_OPERATIONS: usize = 6;
         self.verdict = Some((result.verdict_label(), result.effective_verdict()));
         let violations = result.violations().map(|violation| {

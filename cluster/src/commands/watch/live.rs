@@ -9,21 +9,21 @@ use std::sync::mpsc::{Sender, channel};
 use std::thread;
 use std::time::Duration;
 
-use paxosctl_chaos::report::sanitize;
-use paxosctl_chaos::system::System;
-use paxosctl_chaos::under_test::NodeChange;
+use paxosctl_engine::system::System;
+use paxosctl_engine::under_test::NodeChange;
 use paxosctl_node::value::Command;
+use paxosctl_text::sanitize;
 use serde::Deserialize;
 
 use super::actions::{self, MenuItem};
 use super::frame::{LogEntryKind, Role};
 use super::{DashboardState, FRAME_INTERVAL};
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::output::note;
-use crate::progress::describe_step;
-use crate::state::{ActiveFaults, AnyCluster, Clusters, FaultRecord};
-use crate::sync_util::lock;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::output::note;
+use crate::program::progress::describe_step;
+use crate::program::state::{ActiveFaults, AnyCluster, Clusters, FaultRecord};
+use crate::program::sync_util::lock;
 
 /// A request from a page.
 #[derive(Debug, Deserialize)]

@@ -4,19 +4,20 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use paxosctl_chaos::chat::sim::{self, SimOptions};
-use paxosctl_chaos::chat::trace::{TraceEvent, TraceStep};
-use paxosctl_chaos::history::{Line, RunHeader};
-use paxosctl_chaos::report::{CountedResult, sanitize};
-use paxosctl_chaos::under_test::ExecutionMode;
+use paxosctl_engine::chat::sim::{self, SimOptions};
+use paxosctl_engine::chat::trace::{TraceEvent, TraceStep};
+use paxosctl_engine::history::{Line, RunHeader};
+use paxosctl_engine::result::RunResult;
+use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_text::sanitize;
 
 use super::super::check_run::saved_plan;
 use super::apply_events::timestamp_us;
 use super::frame_buffer::FrameBuffer;
 use super::view_model::ViewModel;
-use crate::exit::Failure;
-use crate::process::last_lines;
-use crate::state::RunDir;
+use crate::program::exit::Failure;
+use crate::program::process::last_lines;
+use crate::program::state::RunDir;
 
 /// Maximum number of frames per run, and minimum duration of a frame in microseconds.
 const MAX_FRAMES: u64 = 4_000;
@@ -172,8 +173,8 @@ impl Playback {
 }
 
 /// The result that a run saved, if it is readable.
-pub fn saved_result(dir: &RunDir) -> Option<CountedResult> {
-    CountedResult::from_json(&fs::read_to_string(dir.result()).ok()?).ok()
+pub fn saved_result(dir: &RunDir) -> Option<RunResult> {
+    RunResult::from_json(&fs::read_to_string(dir.result()).ok()?).ok()
 }
 
 fn event(line: Line) -> Option<PlaybackEvent> {

@@ -5,22 +5,23 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::{Builder, JoinHandle};
 
-use paxosctl_chaos::history::Line;
-use paxosctl_chaos::report::{RunResult, sanitize};
+use paxosctl_engine::history::Line;
+use paxosctl_engine::result::RunResult;
 use paxosctl_hosts::Network;
+use paxosctl_text::sanitize;
 
 use super::apply_events::timestamp_us;
 use super::frame_buffer::FrameBuffer;
 use super::live::LiveCluster;
 use super::playback::{Playback, saved_result};
 use super::{Dashboard, DashboardState, FRAME_INTERVAL};
-use crate::cli::WatchArgs;
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::output::note;
-use crate::state::{Clusters, RunDir};
-use crate::supervisor::DashboardData;
-use crate::sync_util::lock;
+use crate::program::cli::WatchArgs;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::output::note;
+use crate::program::state::{Clusters, RunDir};
+use crate::program::supervisor::DashboardData;
+use crate::program::sync_util::lock;
 
 /// Receives a run's history lines, and emits frames on a background thread until dropped.
 pub struct RunFeed {

@@ -15,13 +15,13 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use paxosctl_chaos::report::{DRAWING, STYLE};
+use paxosctl_engine::report::{DRAWING, STYLE};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::spawn_blocking;
 
 use super::DashboardState;
 use super::auth::is_local;
-use crate::sync_util::lock;
+use crate::program::sync_util::lock;
 
 /// Script sources, concatenated in this order into one scope.
 const SCRIPT: [&str; 11] = [

@@ -4,11 +4,10 @@
 
 use std::collections::HashMap;
 
-use paxosctl_chaos::name::server_of;
-use paxosctl_chaos::report::{sanitize, truncate};
-use paxosctl_chaos::workload::Outcome;
+use paxosctl_engine::name::server_of;
+use paxosctl_engine::workload::Outcome;
 use paxosctl_tables::link::Rule;
-use paxosctl_text::{message, time};
+use paxosctl_text::{message, sanitize, time, truncate};
 
 use super::frame::{
     Frame, FrameActivity, LinkTraffic, LogEntry, LogEntryKind, NodeView, OperationView, Role,

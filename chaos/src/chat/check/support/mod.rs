@@ -16,7 +16,7 @@ use paxosctl_tables::link::{LinkFault, Rule, Side};
 use crate::fault::{FaultKind, FaultSpec, NodeSelector, Selector};
 use crate::history::{self, ActionLine, FaultStep, Line, Phase, RunHeader};
 use crate::plan::{Cluster, Expect, Fault, Load, Plan, Traffic, TrafficAction};
-use crate::report::RunResult;
+use crate::result::RunResult;
 use crate::under_test::{Action, LogSource, NodeChange};
 
 pub(crate) use expect::*;
@@ -308,7 +308,7 @@ impl TestHistory {
             every: None,
             times: 1,
             lasts: None,
-            verb: spec,
+            spec,
             drawn_by: None,
         });
         id

@@ -7,7 +7,7 @@ use paxosctl_node::value::{NOOP_DIGEST, Value};
 use paxosctl_tables::ServerId;
 
 use crate::chat::check::support::*;
-use crate::fault::Damage;
+use crate::fault::DiskDamage;
 use crate::history::{FaultStep, Line};
 use crate::under_test::{Action, NodeChange};
 
@@ -342,7 +342,7 @@ fn votes_with(incarnation: u64, formed: bool, barred: bool) -> TestHistory {
     if incarnation != 3 {
         let wipe = Action::Damage {
             nodes: vec!["s3".to_owned()],
-            damage: Damage::Wipe,
+            damage: DiskDamage::Wipe,
             seed: 1,
         };
         let wiped = NodeChange::Wiped {

@@ -224,7 +224,7 @@ fn expectation_on_an_unsent_message_is_inconclusive() {
     };
     let result = story.finish().check();
     // The message that ann did send is not in the plan, either.
-    assert!(properties_with(&result, crate::report::Outcome::Inconclusive).contains(&"seen-by"));
+    assert!(properties_with(&result, crate::result::Outcome::Inconclusive).contains(&"seen-by"));
 }
 
 fn read(story: &mut TestHistory, requested_us: u64, done_us: u64, length: u64) {

@@ -7,7 +7,7 @@ use crate::fault::tests::parse_spec;
 use crate::fault::{FaultKind, FaultSpec, Partition};
 use crate::history::{ActionLine, FaultStep, Line, Phase};
 use crate::plan::RandomFaults;
-use crate::report::{Outcome, Verdict};
+use crate::result::{Outcome, Verdict};
 use crate::under_test::{Action, NodeChange};
 
 /// s3 is killed and started again, with a message before, during and after.

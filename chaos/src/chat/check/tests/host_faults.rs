@@ -5,9 +5,9 @@ use paxosctl_node::ids::{Ballot, Slot};
 
 use crate::chat::check::support::*;
 use crate::fault::tests::parse_spec;
-use crate::fault::{Damage, FaultEffect, LogRegion};
+use crate::fault::{DiskDamage, FaultEffect, LogRegion};
 use crate::history::FaultStep;
-use crate::report::{Outcome, RunResult, Verdict};
+use crate::result::{Outcome, RunResult, Verdict};
 use crate::under_test::{Action, NodeChange};
 
 fn owned(names: &[&str]) -> Vec<String> {
@@ -247,7 +247,7 @@ fn damaged(names: &[&str]) -> TestHistory {
     let changes = flipped.collect();
     let damage = Action::Damage {
         nodes,
-        damage: Damage::FlipByte {
+        damage: DiskDamage::FlipByte {
             place: LogRegion::End,
         },
         seed: 1,

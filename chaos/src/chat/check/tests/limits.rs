@@ -7,7 +7,7 @@ use paxosctl_tables::ServerId;
 
 use crate::chat::check::support::*;
 use crate::fault::{FaultSpec, Partition};
-use crate::report::RunResult;
+use crate::result::RunResult;
 
 fn acked_at(story: &mut TestHistory, wanted: u64, at: u64) {
     story.edit(|_, at_us, event| {

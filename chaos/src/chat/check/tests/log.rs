@@ -8,7 +8,7 @@ use paxosctl_tables::ServerId;
 use crate::chat::check::support::*;
 use crate::history::Line;
 use crate::plan::TrafficAction;
-use crate::report::Outcome;
+use crate::result::Outcome;
 use crate::under_test::LogSource;
 
 fn chat() -> TestHistory {

@@ -7,9 +7,9 @@ use paxosctl_node::ids::{Ballot, Slot};
 use paxosctl_tables::ServerId;
 
 use crate::chat::check::support::*;
-use crate::fault::Damage;
+use crate::fault::DiskDamage;
 use crate::history::{FaultStep, Line};
-use crate::report::{Outcome, RunResult};
+use crate::result::{Outcome, RunResult};
 use crate::under_test::{Action, NodeChange};
 
 /// s3 knows only the first message when it is killed. Two more are acknowledged, delivered, read and paged. Then the
@@ -57,7 +57,7 @@ fn wiped(names: &[&str]) -> TestHistory {
     let changes = emptied.collect();
     let wipe = Action::Damage {
         nodes,
-        damage: Damage::Wipe,
+        damage: DiskDamage::Wipe,
         seed: 1,
     };
     story.act(&fault, FaultStep::Break, "wipe", names, wipe, changes);
@@ -213,7 +213,7 @@ fn rolled_back(votes: bool) -> TestHistory {
     let node_name = "s3".to_owned();
     let roll_back = Action::Damage {
         nodes: vec![node_name.clone()],
-        damage: Damage::RollBack,
+        damage: DiskDamage::RollBack,
         seed: 1,
     };
     let changes = vec![NodeChange::RolledBack { node: node_name }];

@@ -6,9 +6,9 @@ use paxosctl_tables::ServerId;
 
 use crate::chat::check::support::*;
 use crate::chat::check::{DiskLog, check_run, disks};
-use crate::check::add;
 use crate::history::{Line, Phase};
-use crate::report::{Outcome, TerminalStyle, Verdict, tables};
+use crate::report::{TerminalStyle, tables};
+use crate::result::{Outcome, Verdict};
 use crate::under_test::{LogSource, ReplicaLog};
 
 fn chat() -> TestHistory {
@@ -270,7 +270,7 @@ fn disks_are_compared_with_the_history() {
     );
     let mut result = story.check();
     assert_eq!(result.verdict, Verdict::Pass);
-    add(&mut result, check, &history.course, &story.plan);
+    result.add(check, &history.course, &story.plan);
     assert_eq!(result.verdict, Verdict::Violated);
     assert_eq!(result.exit_code, 1);
 }

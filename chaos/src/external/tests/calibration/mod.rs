@@ -21,8 +21,8 @@ use paxosctl_judge::workloads::{Guarantee, SessionOrder};
 
 use super::SyntheticRun;
 use crate::external::check::claimed::deciding_checks;
-use crate::external::check::{Context, judge_counted};
-use crate::report::{CountedResult, Outcome, Verdict};
+use crate::external::check::{Context, judge_context};
+use crate::result::{Outcome, RunResult, Verdict};
 use crate::system::Claim;
 use crate::workload::Model;
 use bugs::{bugs, misplaced_write};
@@ -35,7 +35,7 @@ use store::StoreKind;
 struct MatrixErrors(Vec<String>);
 
 impl MatrixErrors {
-    fn add(&mut self, case: &str, claim: Claim, problem: &str, result: &CountedResult) {
+    fn add(&mut self, case: &str, claim: Claim, problem: &str, result: &RunResult) {
         let (claim, reasons) = (claim.as_str(), &result.reasons);
         self.0
             .push(format!("{case}, {claim}: {problem}: {reasons:?}"));
@@ -52,13 +52,13 @@ impl MatrixErrors {
         case: &str,
         run: &SyntheticRun,
         claims: &[Claim],
-    ) -> Vec<(Claim, CountedResult)> {
+    ) -> Vec<(Claim, RunResult)> {
         let (history, mut plan) = (run.parsed_history(), run.plan.clone());
         let model = plan.workload;
         let mut results = Vec::new();
         for &claim in claims {
             plan.claims = Some(claim);
-            results.push((claim, judge_counted(&Context::new(&history, &plan))));
+            results.push((claim, judge_context(&Context::new(&history, &plan))));
         }
         for (claim, result) in &results {
             let has_compared = |name: &str| result.comparisons(name).is_some_and(|n| n > 0);

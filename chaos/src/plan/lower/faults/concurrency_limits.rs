@@ -37,7 +37,7 @@ impl Lowering {
             from: fault.at,
             until: until.unwrap_or(Duration::MAX),
             faults: 1,
-            rules: self.rule_count(&fault.verb),
+            rules: self.rule_count(&fault.spec),
         }
     }
 

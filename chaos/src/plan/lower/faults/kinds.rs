@@ -64,11 +64,7 @@ impl Lowering {
             }
         };
         let (on, params) = (on?, params?);
-        Some(FaultSpec {
-            kind,
-            on,
-            says: params,
-        })
+        Some(FaultSpec { kind, on, params })
     }
 
     /// Reads the entries of a fault that is written as a map.
@@ -116,7 +112,7 @@ impl Lowering {
         key_map: Option<&KeyMap>,
         params: Params,
     ) -> Option<Params> {
-        let param_errors = (kind.mistakes)(&params);
+        let param_errors = (kind.validate)(&params);
         let given = |key: &str| key_map.and_then(|key_map| key_map.get(key));
         for error in &param_errors {
             let span = match error.at {
@@ -132,7 +128,7 @@ impl Lowering {
                 .error_with_help(span, &error.message, &error.help);
         }
         if let (FaultEffect::Upgrade(program), Some(entry)) =
-            ((kind.does)(&params), given("program"))
+            ((kind.effect)(&params), given("program"))
         {
             self.check_replaceable(entry, given("node"), &program);
         }

@@ -62,15 +62,15 @@ impl Lowering {
         let changes: Vec<(&Fault, MembersChange, &str)> = faults
             .iter()
             .filter(|(_, fault)| fault.when.is_none())
-            .filter_map(|(_, fault)| match fault.verb.effect() {
+            .filter_map(|(_, fault)| match fault.spec.effect() {
                 FaultEffect::Members(change) => {
-                    Some((fault, change, first_name(fault.verb.nodes()?)?))
+                    Some((fault, change, first_name(fault.spec.nodes()?)?))
                 }
                 _ => None,
             })
             .collect();
         for (span, fault) in faults.iter().filter(|(_, fault)| fault.when.is_none()) {
-            let Some(NodeSelector::Named(names)) = fault.verb.nodes() else {
+            let Some(NodeSelector::Named(names)) = fault.spec.nodes() else {
                 continue;
             };
             let absent = changes.iter().find(|(other, change, server)| {

@@ -101,7 +101,7 @@ impl Lowering {
             every,
             times,
             lasts,
-            verb: spec?,
+            spec: spec?,
             drawn_by: None,
         };
         self.check_repetition(raw, &fault);

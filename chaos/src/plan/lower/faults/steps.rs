@@ -65,7 +65,8 @@ impl Lowering {
             self.errors.error_with_help(on.key.span, message, help);
         }
         let mut spec = FaultSpec::new(kind, Selector::Nodes(self.nodes(on)?));
-        spec.says.set("step", ParamValue::Text((*step).to_owned()));
+        spec.params
+            .set("step", ParamValue::Text((*step).to_owned()));
         Some(spec)
     }
 }

@@ -102,8 +102,8 @@ impl Lowering {
         if fault.times < 2 {
             return;
         }
-        let effect = fault.verb.effect();
-        let is_fixed = fault.verb.nodes().is_some_and(is_fixed);
+        let effect = fault.spec.effect();
+        let is_fixed = fault.spec.nodes().is_some_and(is_fixed);
         let (span, message, help) = match (fault.lasts, effect.heal_policy()) {
             (Some(lasts), _) if every <= lasts => (
                 entry.value.span,

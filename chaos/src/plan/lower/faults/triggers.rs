@@ -161,7 +161,7 @@ impl Lowering {
         if raw.when.is_some() && fault.when.is_none() {
             return;
         }
-        let uses_trigger = fault.verb.on.uses_trigger();
+        let uses_trigger = fault.spec.on.uses_trigger();
         let mut when = fault.condition();
         if let Some(Condition { event, .. }) = &mut when
             && let Event::Plain(Trigger::Prints { server, text }) = event
@@ -190,7 +190,7 @@ impl Lowering {
             let help = "set the interval between firings: every: 5s";
             self.errors
                 .error_with_help(times.key.span, "`times` needs `every`", help);
-        } else if fault.rearms() && fault.lasts.is_none() && !fault.verb.effect().is_instantaneous()
+        } else if fault.rearms() && fault.lasts.is_none() && !fault.spec.effect().is_instantaneous()
         {
             self.errors.error_with_help(
                 times.key.span,
@@ -244,7 +244,7 @@ impl Lowering {
             self.errors.error_with_help(entry.value.span, message, help);
             return None;
         };
-        if fault.lasts.is_none() && !fault.verb.effect().is_instantaneous() {
+        if fault.lasts.is_none() && !fault.spec.effect().is_instantaneous() {
             self.errors.error_with_help(
                 entry.value.span,
                 format!("{name} is not healed until the traffic ends"),

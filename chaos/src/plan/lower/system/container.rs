@@ -93,7 +93,7 @@ impl Lowering {
                     .only
                     .keys()
                     .filter(|name| description.role(name).is_none());
-                let nodes = listed.chain(description.beside.keys());
+                let nodes = listed.chain(description.sidecars.keys());
                 nodes
                     .map(|node| description.server_spec(node))
                     .collect::<Vec<_>>()
@@ -144,9 +144,9 @@ impl Lowering {
         for (_, raw_entry) in self.optional_pairs(raw_entry, "mounts: {/etc/kv.conf: ./kv.conf}") {
             let (to, from) = (self.path_in_image(raw_entry.key), self.text(raw_entry));
             let mut endings = MountMode::SUFFIXES.into_iter();
-            let mount = endings.find_map(|(ending, how)| {
+            let mount = endings.find_map(|(ending, mode)| {
                 let from = from?.trim().strip_suffix(ending)?.to_owned();
-                Some(Mount { from, how })
+                Some(Mount { from, mode })
             });
             mounts.extend(to.zip(mount));
         }
@@ -243,9 +243,9 @@ impl Lowering {
             });
             let changes = self.overrides(&RawOverrides::of(key_map), known);
             let service = all.entry(name.to_owned()).or_default();
-            service.how.merge(changes);
+            service.settings.merge(changes);
             service.runs = runs.or(service.runs);
-            if service.how.start.is_none() && service.how.container.image.is_none() {
+            if service.settings.start.is_none() && service.settings.container.image.is_none() {
                 let message = format!("`{name}` has neither `image` nor `start`");
                 self.errors.error_with_help(
                     raw_entry.key.span,

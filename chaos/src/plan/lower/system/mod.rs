@@ -81,7 +81,7 @@ impl Lowering {
             servers: mut only,
             mut sidecars,
         } = composed.unwrap_or_default();
-        let mut services = map_keys(raw.beside);
+        let mut services = map_keys(raw.sidecars);
         services.extend(sidecars.keys().cloned());
         let declared = self.declare_roles(&raw);
         let placeholders = PlaceholderScope {
@@ -146,7 +146,7 @@ impl Lowering {
         let roles = self.roles(&declared, &placeholders, &mut only);
         // If the Compose file has errors, its services are unknown.
         self.services(
-            raw.beside.filter(|_| is_composed),
+            raw.sidecars.filter(|_| is_composed),
             &placeholders,
             &mut sidecars,
         );
@@ -191,7 +191,7 @@ impl Lowering {
             needs: Vec::new(),
             servers: servers?,
             only,
-            beside: sidecars,
+            sidecars,
             lists,
             once_ready,
             leader: leader.map(|run| LeaderProbe { run }),
@@ -406,7 +406,7 @@ impl Lowering {
                 .find(node)
                 .map_or(vec![node.clone()], |role| role.servers.clone())
         };
-        let nodes = all.clone().chain(description.beside.keys().cloned());
+        let nodes = all.clone().chain(description.sidecars.keys().cloned());
         let dependencies: BTreeMap<String, Vec<String>> = nodes
             .map(|node| {
                 let spec = description.server_spec(&node);
@@ -426,7 +426,7 @@ impl Lowering {
             awaited.contains(first)
         };
         let first = all
-            .chain(description.beside.keys().cloned())
+            .chain(description.sidecars.keys().cloned())
             .find(waits_for_itself);
         if let (Some(server), Some(raw_entry)) = (first, raw_entry) {
             self.errors.error_with_help(

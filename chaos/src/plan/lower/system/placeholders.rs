@@ -70,7 +70,7 @@ impl PlaceholderScope {
     pub fn from_description(description: &Description, servers: u16) -> PlaceholderScope {
         PlaceholderScope {
             lists: description.lists.keys().cloned().collect(),
-            services: description.beside.keys().cloned().collect(),
+            services: description.sidecars.keys().cloned().collect(),
             servers,
             roles: description
                 .roles()

@@ -94,7 +94,7 @@ impl Lowering {
             || Pick::parse(name).is_some()
             || ["of", "ahead", "shard", "program", "bundled"].contains(&name)
             || !is_free_list_name(&name.replace('-', "_"));
-        let mut sidecars = raw.beside.into_iter().flat_map(|all| entries(all.value));
+        let mut sidecars = raw.sidecars.into_iter().flat_map(|all| entries(all.value));
         let help = if !is_free_name(name) || !name.starts_with(|ch: char| ch.is_ascii_alphabetic())
         {
             "begin with a letter, use letters, digits, `-` and `_`, and do not use the name of a server or a target"

@@ -6,14 +6,14 @@ use std::io::{ErrorKind, Read, Write};
 use std::time::Duration;
 
 use nix::unistd::Pid;
-use paxosctl_chaos::workload::{Operation, Outcome};
+use paxosctl_engine::workload::{Operation, Outcome};
 
 use super::session::SessionTracker;
 use super::{MALFORMED_PREFIX, OP_TIMEOUT};
-use crate::backend::common::load::CompletedOp;
-use crate::backend::common::output_capture::{OutputCapture, OutputLog};
-use crate::backend::external::node_map::NodeMap;
-use crate::clients::jsonl::{self, ClientLine, Reader};
+use crate::program::backend::common::load::CompletedOp;
+use crate::program::backend::common::output_capture::{OutputCapture, OutputLog};
+use crate::program::backend::external::node_map::NodeMap;
+use crate::program::clients::jsonl::{self, ClientLine, Reader};
 
 /// Bytes per read from a client.
 const CHUNK_BYTES: usize = 64 << 10;

@@ -1,6 +1,6 @@
 //! Groups the responses of a client process into sessions.
 
-use paxosctl_chaos::system::SessionScope;
+use paxosctl_engine::system::SessionScope;
 use serde_json::Value as Json;
 
 /// Tracks the session of a process that runs one operation at a time.

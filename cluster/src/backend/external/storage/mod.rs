@@ -20,8 +20,8 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
-use paxosctl_chaos::external::{Fate, OutsideData};
-use paxosctl_chaos::under_test::{Backend, Observation};
+use paxosctl_engine::external::{Fate, OutsideData};
+use paxosctl_engine::under_test::{Backend, Observation};
 use paxosctl_hosts::{Access, Tmpfs};
 
 use super::ExternalBackend;

@@ -11,9 +11,9 @@ use tokio::task::JoinSet;
 
 use super::errors::Rejections;
 use super::grpc::{self, CallError, Channel};
-use crate::commands::bench::load::LoadHooks;
-use crate::commands::bench::row::LoadShape;
-use crate::sync_util::lock;
+use crate::program::commands::bench::load::LoadHooks;
+use crate::program::commands::bench::row::LoadShape;
+use crate::program::sync_util::lock;
 
 /// Timeout of a call. Longer than etcd's own request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

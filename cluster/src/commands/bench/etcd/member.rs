@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use paxosctl_chaos::system::{Host, Placeholders, ReadinessProbe, builtin};
-use paxosctl_chaos::workload::Model;
+use paxosctl_engine::system::{Host, Placeholders, ReadinessProbe, builtin};
+use paxosctl_engine::workload::Model;
 use serde::{Deserialize, Serialize};
 
 use super::Program;
-use crate::process::{DIE_WITH_PARENT, NodeSpec};
+use crate::program::process::{DIE_WITH_PARENT, NodeSpec};
 
 /// Members log only errors, so that logging does not affect the measurement.
 const QUIET: &str = "--logger zap --log-level error --log-outputs stderr";

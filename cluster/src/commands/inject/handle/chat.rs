@@ -4,9 +4,9 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
-use paxosctl_chaos::name;
-use paxosctl_chaos::schedule::ClusterView;
-use paxosctl_chaos::under_test::{Action, Backend, Effect};
+use paxosctl_engine::name;
+use paxosctl_engine::schedule::ClusterView;
+use paxosctl_engine::under_test::{Action, Backend, Effect};
 use paxosctl_judge::OrderBy;
 use paxosctl_node::ids::Slot;
 use paxosctl_node::io::RealDisk;
@@ -14,12 +14,12 @@ use paxosctl_node::wal::Log;
 use paxosctl_tables::ServerId;
 use paxosctl_tables::link::LinkRules;
 
-use crate::backend::chat::{BALANCER, ChatBackend, has_copy, notes_unsynced};
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::membership::{MembershipGoal, ServerEndpoints};
-use crate::process::{LINKS_FILE, runs_this_program};
-use crate::state::{ActiveFaults, Clusters, RunningCluster, RunningNode};
+use crate::program::backend::chat::{BALANCER, ChatBackend, has_copy, notes_unsynced};
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::membership::{MembershipGoal, ServerEndpoints};
+use crate::program::process::{LINKS_FILE, runs_this_program};
+use crate::program::state::{ActiveFaults, Clusters, RunningCluster, RunningNode};
 
 pub struct ChatControl {
     cluster: RunningCluster,

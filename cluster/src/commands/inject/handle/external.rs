@@ -1,17 +1,17 @@
 //! Controls the nodes of an external system through its supervisor.
 
-use paxosctl_chaos::schedule::ClusterView;
-use paxosctl_chaos::under_test::{Action, Effect, ServerQuery};
+use paxosctl_engine::schedule::ClusterView;
+use paxosctl_engine::under_test::{Action, Effect, ServerQuery};
 use paxosctl_text::message;
 
 use super::super::disks::DiskSupport;
-use crate::backend::external::SystemStatus;
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::output::note;
-use crate::process::Identity;
-use crate::state::{ActiveFaults, Clusters, SupervisedCluster};
-use crate::supervisor::{Connection, PUBLISHED_CLIENT, Request, Response};
+use crate::program::backend::external::SystemStatus;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::output::note;
+use crate::program::process::Identity;
+use crate::program::state::{ActiveFaults, Clusters, SupervisedCluster};
+use crate::program::supervisor::{Connection, PUBLISHED_CLIENT, Request, Response};
 
 pub(super) struct ExternalControl {
     connection: Connection,
@@ -145,7 +145,7 @@ fn view(status: &SystemStatus) -> ClusterView {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backend::external::{ProcessStatus, ServerStatus};
+    use crate::program::backend::external::{ProcessStatus, ServerStatus};
 
     fn server(name: &str, processes: &[(&str, bool)]) -> ServerStatus {
         let processes = processes.iter().map(|(process, is_up)| ProcessStatus {

@@ -6,21 +6,21 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use paxosctl_chaos::fault::MembersChange;
-use paxosctl_chaos::schedule::ClusterView;
-use paxosctl_chaos::under_test::NodeChange;
+use paxosctl_engine::fault::MembersChange;
+use paxosctl_engine::schedule::ClusterView;
+use paxosctl_engine::under_test::NodeChange;
 use paxosctl_node::ids::{Slot, format_servers};
 use paxosctl_tables::ServerId;
 
 use super::super::apply::resolve_target;
 use super::super::handle::{ChatControl, ClusterHandle};
 use super::query_membership;
-use crate::clock::monotonic;
-use crate::exit::{Exit, Failure};
-use crate::interrupt::Interrupt;
-use crate::membership::MembershipGoal;
-use crate::output::note;
-use crate::state::{Clusters, FaultRecord, RawFault};
+use crate::program::clock::monotonic;
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::membership::MembershipGoal;
+use crate::program::output::note;
+use crate::program::state::{Clusters, FaultRecord, RawFault};
 
 /// Interval between progress messages.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -111,7 +111,7 @@ fn resolve_server(
     interrupt: &Interrupt,
 ) -> Result<Option<ServerId>, Failure> {
     let fault = session.parse_fault(raw, None, &view)?;
-    let spec = &fault.verb;
+    let spec = &fault.spec;
     let nodes = match resolve_target(session, &fault, &mut view, interrupt)? {
         Ok(resolved) => resolved.names(),
         Err(reason) => {

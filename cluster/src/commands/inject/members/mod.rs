@@ -3,14 +3,14 @@
 mod change;
 mod show;
 
-use paxosctl_chaos::fault::MembersChange;
+use paxosctl_engine::fault::MembersChange;
 use paxosctl_node::ids::format_servers;
 use paxosctl_node::members::Members;
 
-use crate::cli::MembersCommand;
-use crate::exit::{Exit, Failure};
-use crate::membership::{MembershipView, ServerEndpoints};
-use crate::state::Clusters;
+use crate::program::cli::MembersCommand;
+use crate::program::exit::{Exit, Failure};
+use crate::program::membership::{MembershipView, ServerEndpoints};
+use crate::program::state::Clusters;
 
 /// Shows or changes the membership.
 pub fn members(clusters: &Clusters, args: MembersCommand) -> Result<Exit, Failure> {

@@ -6,10 +6,10 @@ use paxosctl_tables::ServerId;
 use serde::Serialize;
 
 use super::query_membership;
-use crate::exit::{Exit, Failure};
-use crate::membership::{MembershipView, ServerEndpoints};
-use crate::output::{columns, note, print};
-use crate::state::Clusters;
+use crate::program::exit::{Exit, Failure};
+use crate::program::membership::{MembershipView, ServerEndpoints};
+use crate::program::output::{columns, note, print};
+use crate::program::state::Clusters;
 
 /// One server in the listing.
 #[derive(Debug, PartialEq, Eq, Serialize)]

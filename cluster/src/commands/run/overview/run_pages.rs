@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-use paxosctl_chaos::under_test::ExecutionMode;
+use paxosctl_engine::under_test::ExecutionMode;
 use serde::Deserialize;
 
 use super::PassCounts;
-use crate::state::RunDir;
+use crate::program::state::RunDir;
 
 /// Depth of a run directory below a directory of artifacts: job, shard, run.
 const MAX_DEPTH: u32 = 3;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use paxosctl_chaos::name;
-use paxosctl_chaos::workload::Outcome;
+use paxosctl_engine::name;
+use paxosctl_engine::workload::Outcome;
 use paxosctl_node::client::{ClientRequest, EventRecorder, RecorderOutput};
 use paxosctl_node::event::NodeEvent;
 use paxosctl_node::ids::{ClientId, Slot};
@@ -18,13 +18,13 @@ use super::super::DashboardState;
 use super::super::apply_events::describe_stored;
 use super::super::frame::Role;
 use super::{ClusterSource, PageRequest};
-use crate::backend::chat::BALANCER;
-use crate::clock::monotonic;
-use crate::exit::Failure;
-use crate::process::{EVENTS_FILE, Tail};
-use crate::state::{ActiveFaults, Clusters, RunningCluster, RunningNode};
-use crate::status_client::{ObserverError, StatusClient};
-use crate::sync_util::lock;
+use crate::program::backend::chat::BALANCER;
+use crate::program::clock::monotonic;
+use crate::program::exit::Failure;
+use crate::program::process::{EVENTS_FILE, Tail};
+use crate::program::state::{ActiveFaults, Clusters, RunningCluster, RunningNode};
+use crate::program::status_client::{ObserverError, StatusClient};
+use crate::program::sync_util::lock;
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 /// If more messages than this arrive in one frame, only the last slot is read.

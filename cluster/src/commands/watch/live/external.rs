@@ -3,17 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use paxosctl_chaos::history::Line;
+use paxosctl_engine::history::Line;
 
 use super::super::DashboardState;
 use super::super::apply_events::timestamp_us;
 use super::super::frame::{LogEntryKind, Role};
 use super::{ClusterSource, PageRequest};
-use crate::exit::Failure;
-use crate::interrupt::Interrupt;
-use crate::state::{ActiveFaults, Clusters, SupervisedCluster};
-use crate::supervisor::{Connection, DashboardData, Request, Response};
-use crate::sync_util::lock;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::state::{ActiveFaults, Clusters, SupervisedCluster};
+use crate::program::supervisor::{Connection, DashboardData, Request, Response};
+use crate::program::sync_util::lock;
 
 /// Name of the supervisor's client on the dashboard.
 const CLIENT: &str = "client";

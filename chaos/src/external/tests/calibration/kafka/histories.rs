@@ -4,7 +4,7 @@ use serde_json::{Value as Json, json};
 
 use super::evidence;
 use crate::external::import::{self, Request};
-use crate::report::{CountedResult, Verdict};
+use crate::result::{RunResult, Verdict};
 use crate::system::Claim;
 use crate::workload::{Model, Workload};
 
@@ -61,7 +61,7 @@ impl Script {
         self.read("s1", records.collect(), end, end)
     }
 
-    fn check(self) -> CountedResult {
+    fn check(self) -> RunResult {
         let text: String = self
             .events
             .iter()
@@ -73,7 +73,7 @@ impl Script {
     }
 
     #[track_caller]
-    fn assert_violates(self, wanted: &[&str]) -> CountedResult {
+    fn assert_violates(self, wanted: &[&str]) -> RunResult {
         let result = self.check();
         assert_eq!(result.violated().collect::<Vec<_>>(), wanted);
         assert_eq!(result.verdict == Verdict::Pass, wanted.is_empty());

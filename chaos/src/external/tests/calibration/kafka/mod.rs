@@ -9,12 +9,12 @@ use std::ops::Range;
 
 use super::MatrixErrors;
 use super::claims::claims;
-use crate::external::check::{Context, judge_counted};
+use crate::external::check::{Context, judge_context};
 use crate::external::export;
 use crate::external::import::{self, Request};
 use crate::external::tests::{SyntheticRun, outcome};
 use crate::history::export::Format;
-use crate::report::{Outcome, RunResult, Verdict};
+use crate::result::{Outcome, RunResult, Verdict};
 use crate::system::Claim;
 use crate::workload::{Model, Workload};
 use simulation::simulate;
@@ -218,7 +218,7 @@ fn an_incomplete_final_read_is_neither_a_loss_nor_a_pass() {
 #[test]
 fn a_loss_is_counted() {
     let run = simulate(Setup::for_seed(7), Some(Bug::LosesAcked), 1);
-    let result = judge_counted(&Context::new(&run.parsed_history(), &run.plan));
+    let result = judge_context(&Context::new(&run.parsed_history(), &run.plan));
     assert_eq!(
         result.damage_lines("lost")[0],
         "lost: 1 of 75 acknowledged records is missing from the final read"

@@ -190,7 +190,10 @@ impl Lowering {
                 if servers.contains(&name) {
                     composed.servers.insert(node.clone(), config);
                 } else {
-                    let sidecar = Sidecar { how: config, runs };
+                    let sidecar = Sidecar {
+                        settings: config,
+                        runs,
+                    };
                     composed.sidecars.insert(node.clone(), sidecar);
                 }
             }

@@ -107,7 +107,7 @@ fn several_files_merge_by_dockers_rules() {
     assert_eq!(Vec::from_iter(kv.waits_for.keys()), ["cache", "db"]);
     assert!(format!("{:?}", kv.ready).contains(r#"["exec", "new"]"#));
     assert_eq!(kv.options().health.interval, Some(Duration::from_secs(3)));
-    assert_eq!(Vec::from_iter(system.beside.keys()), ["cache", "db"]);
+    assert_eq!(Vec::from_iter(system.sidecars.keys()), ["cache", "db"]);
 }
 
 #[test]
@@ -253,7 +253,7 @@ fn sidecar_that_cannot_run_is_skipped_unless_a_server_needs_it() {
   debug: {image: debug, profiles: [debug]}
   cache: {image: cache}";
     let (system, notes) = import_kv(compose, "").unwrap();
-    assert_eq!(Vec::from_iter(system.beside.keys()), ["cache"]);
+    assert_eq!(Vec::from_iter(system.sidecars.keys()), ["cache"]);
     for part in [
         "`proxy` is skipped: it mounts /var/run/docker.sock",
         "`app` is skipped: it depends on `proxy`",
@@ -267,7 +267,7 @@ fn sidecar_that_cannot_run_is_skipped_unless_a_server_needs_it() {
     }
     assert!(notes.contains("`mem_limit` (kv)"), "{notes}");
     let (system, _) = import_kv(compose, "without: cache\nprofiles: debug").unwrap();
-    assert_eq!(Vec::from_iter(system.beside.keys()), ["debug"]);
+    assert_eq!(Vec::from_iter(system.sidecars.keys()), ["debug"]);
 
     let needed = compose.replace("mem_limit: 1g", "depends_on: [app]");
     assert!(
@@ -276,7 +276,7 @@ fn sidecar_that_cannot_run_is_skipped_unless_a_server_needs_it() {
             .contains("--without proxy")
     );
     let (system, notes) = import_kv(&needed, "without: [proxy]").unwrap();
-    assert_eq!(Vec::from_iter(system.beside.keys()), ["app", "cache"]);
+    assert_eq!(Vec::from_iter(system.sidecars.keys()), ["app", "cache"]);
     assert!(notes.contains("`app` starts without `proxy`"), "{notes}");
     for (keys, message) in [
         ("without: cahce", "did you mean `cache`?"),

@@ -113,7 +113,7 @@ fn services_become_servers_with_all_their_settings() {
         (
             &**to,
             from.strip_prefix(dir.path()).unwrap_or(from).to_str(),
-            mount.how,
+            mount.mode,
         )
     });
     let expected = [
@@ -171,7 +171,7 @@ fn services_become_servers_with_all_their_settings() {
     );
 
     let sidecars = system
-        .beside
+        .sidecars
         .iter()
         .map(|(name, service)| (&**name, service.runs));
     assert_eq!(
@@ -195,7 +195,7 @@ fn description_overrides_compose_file_and_round_trips() {
         (&*s2.env["LEVEL"], s2.ready_within.as_secs(), s2.ready),
         ("x", 9, vec![ReadinessProbe::Tcp(1)])
     );
-    assert_eq!(system.beside["kv2"].runs, Some(SidecarLifetime::Once));
+    assert_eq!(system.sidecars["kv2"].runs, Some(SidecarLifetime::Once));
 
     let text = format!("version: 1\ncompose: compose.yml\nclients: {{speaks: redis}}\n{more}");
     fs::write(dir.path().join("kv.yaml"), text).expect("a file");
@@ -229,7 +229,7 @@ fn replicas_are_servers_of_their_own_with_one_name_in_common() {
         (vec![&"/data".to_owned()], 0)
     );
     assert_eq!(
-        Vec::from_iter(system.beside.keys()),
+        Vec::from_iter(system.sidecars.keys()),
         ["service-s1-1", "service-s1-2"]
     );
     let input = "p-kv-2->kv | (p-kv-1), s1 kvs";

@@ -43,7 +43,7 @@ fn mentions(text: &str, hosts: &BTreeSet<String>) -> bool {
 impl ComposeNodes {
     fn sidecar_settings(&self) -> impl Iterator<Item = (&Overrides, Vec<String>)> {
         let sidecars = self.sidecars.values();
-        sidecars.map(|it| (&it.how, ServerSettings::new(&it.how).texts()))
+        sidecars.map(|it| (&it.settings, ServerSettings::new(&it.settings).texts()))
     }
 
     /// Whether the servers are a primary and its replicas, so that only one of them accepts writes.

@@ -100,7 +100,7 @@ impl Volume {
             false => MountMode::Copied,
         };
         let has_files = |dir: &Path| fs::read_dir(dir).is_ok_and(|mut all| all.next().is_some());
-        let mount = |from: String, how| Mount { from, how };
+        let mount = |from: String, mode| Mount { from, mode };
         let mount = match &self.from {
             Source::Tmpfs => Mount::tmpfs(),
             Source::Inline(content) => Mount::inline(content),

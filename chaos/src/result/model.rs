@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::{AssertionRow, Damage};
 use crate::under_test::ExecutionMode;
 
 /// Schema version of `result.json`. It increases when a field is removed or changes its meaning.
@@ -51,6 +52,9 @@ pub struct RunResult {
     pub servers: usize,
     pub checks: Vec<CheckResult>,
     pub replicas: Vec<ReplicaRow>,
+    /// The roles and shards. Absent if all servers are alike.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<GroupRow>,
     /// Every injection of every fault, in time order.
     pub faults: Vec<FaultRow>,
     pub traffic: TrafficSummary,
@@ -73,6 +77,18 @@ pub struct RunResult {
     /// The bug that was injected into the simulated cluster.
     #[serde(default)]
     pub planted: Option<String>,
+    /// Present if the system reported assertions through Antithesis's SDKs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assertions: Vec<AssertionRow>,
+}
+
+/// The servers of one role or shard.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct GroupRow {
+    /// A role such as `brokers`, or a shard such as `data.2`.
+    pub name: String,
+    pub servers: Vec<String>,
 }
 
 /// The overall outcome of a run.
@@ -106,6 +122,15 @@ pub struct CheckResult {
     pub violations: Vec<Violation>,
     /// The number of further violations, which are not listed.
     pub more_violations: u64,
+    /// How many comparisons the check made that could have failed. A check that holds made at least one. Absent in results of releases that did not count.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comparisons: Option<u64>,
+    /// The property in words, such as `faults took effect` for `faults-bit`. It may change between releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
+    /// Present if the check is violated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub damage: Option<Damage>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -438,6 +463,7 @@ impl RunResult {
     /// Drops the large parts of the result, keeping its verdict, reasons and counts.
     pub fn without_details(mut self) -> RunResult {
         self.replicas.clear();
+        self.groups.clear();
         self.faults.clear();
         self.windows.clear();
         self.clients.clear();
@@ -475,6 +501,8 @@ impl RunResult {
             command: command.to_string(),
             world: ExecutionMode::default(),
             planted: None,
+            groups: Vec::new(),
+            assertions: Vec::new(),
         }
     }
 

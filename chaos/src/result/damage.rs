@@ -2,11 +2,10 @@
 
 use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::Amount;
+use paxosctl_text::{lines, sanitize, timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::counted::CountedResult;
-use super::model::{CheckResult, Outcome};
-use super::text::{lines, sanitize, timestamp};
+use super::model::{CheckResult, Outcome, RunResult};
 use super::titles::check_title;
 
 /// Number of faults or servers that a line names; the JSON has all.
@@ -88,7 +87,7 @@ impl Damage {
 
     /// The damage of a check that did not measure it, as in a result of an earlier release: the number of violations.
     /// Times, servers and faults are given only if all violations are listed.
-    pub(super) fn of_violations(check: &CheckResult) -> Damage {
+    pub(crate) fn of_violations(check: &CheckResult) -> Damage {
         let number = check.violations.len() as u64 + check.more_violations;
         let mut damage = Damage::new(&Amount::new(number.max(1), "violation", ""));
         for violation in check
@@ -112,8 +111,8 @@ impl Damage {
         }
     }
 
-    /// The lines of [`CountedResult::damage_lines`]. `without_faults` stands in if no fault is known.
-    pub(super) fn lines(&self, check: &str, without_faults: Option<&str>) -> Vec<String> {
+    /// The lines of [`RunResult::damage_lines`]. `without_faults` stands in if no fault is known.
+    pub(crate) fn lines(&self, check: &str, without_faults: Option<&str>) -> Vec<String> {
         // A bare number of violations does not say of what.
         let counts = match check_title(check).filter(|_| self.unit == "violations") {
             Some(title) => format!("{check}: {} ({title})", self.summary),
@@ -145,7 +144,7 @@ impl Damage {
     }
 
     /// The numbers with their unit: `40 of 79 acknowledged writes`.
-    pub(super) fn counts(&self) -> &str {
+    pub(crate) fn counts(&self) -> &str {
         let singular = self.unit.strip_suffix('s').unwrap_or(&self.unit);
         let mut units = [self.unit.as_str(), singular].into_iter();
         let end = units.find_map(|unit| Some(self.summary.find(unit)? + unit.len()));
@@ -200,7 +199,7 @@ fn list(names: &[String], max: usize) -> String {
     }
 }
 
-impl CountedResult {
+impl RunResult {
     /// The violated checks with their damage. Lost data comes first; otherwise the order is that of the checks, in which
     /// safety precedes liveness.
     pub fn damages(&self) -> Vec<(&CheckResult, &Damage)> {
@@ -242,7 +241,7 @@ impl CountedResult {
 
     /// A check's damage for formats that show the first line on its own: the counts with the faults, then the time span
     /// with the servers. Each line ends with a line feed.
-    pub(super) fn brief_damage(&self, check: &str) -> String {
+    pub(crate) fn brief_damage(&self, check: &str) -> String {
         let Some(damage) = self.damage(check) else {
             return String::new();
         };

@@ -1,0 +1,75 @@
+//! The paxosctl command line, and the backends that run clusters of real processes.
+
+pub mod backend;
+pub mod chat_ui;
+pub mod cli;
+pub mod clients;
+mod clock;
+pub mod commands;
+mod crash;
+pub mod exit;
+pub mod images;
+pub mod interrupt;
+mod link_counters;
+pub mod membership;
+pub mod output;
+pub mod plans;
+pub mod ports;
+mod private_fs;
+pub mod process;
+mod progress;
+mod randomness;
+mod redact;
+pub mod state;
+pub mod status_client;
+mod supervisor;
+mod sync_util;
+
+use std::process::ExitCode;
+
+use cli::Invocation;
+use exit::{Exit, Failure};
+
+/// Entry point: parses the command line, executes it, and returns the exit code.
+pub fn main() -> ExitCode {
+    if let Some(code) = backend::maelstrom::guard_node().or_else(commands::serve_in_host) {
+        return code;
+    }
+    let arguments: Vec<_> = std::env::args_os().collect();
+    match cli::parse(&arguments) {
+        Ok(Invocation::Released(args, added)) => exit_code(commands::execute_with(*args, &added)),
+        Ok(Invocation::Explore(args)) => exit_code(commands::explore(&args)),
+        Err(error) => {
+            // Help and version go to stdout; anything else is a usage error, exit 2.
+            let _ = error.print();
+            if error.use_stderr() {
+                commands::supersede_part(&arguments);
+            }
+            ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
+        }
+    }
+}
+
+/// Prints a failure to stderr and converts the result to an exit code. After Ctrl-C, re-raises SIGINT instead.
+fn exit_code(result: Result<Exit, Failure>) -> ExitCode {
+    match result {
+        Ok(outcome) => ExitCode::from(outcome.code()),
+        Err(failure) => {
+            match &failure {
+                Failure::OutputClosed | Failure::Told { .. } => {}
+                // Plan errors begin with their own `error:` lines.
+                Failure::Usage(text) if text.starts_with("error") => {
+                    output::note(text.trim_end());
+                }
+                Failure::Interrupted { .. } | Failure::Unfinished => {
+                    output::note(&failure.to_string());
+                }
+                other => output::note(&format!("error: {other}")),
+            }
+            if matches!(failure, Failure::Interrupted { signal } if signal == nix::libc::SIGINT) {
+                interrupt::die_of_ctrl_c();
+            }
+            ExitCode::from(failure.code())
+        }
+    }
+}
