@@ -314,7 +314,7 @@ fn an_exploration_is_reported_and_merged_as_before() {
 
 #[apply(fast!)]
 fn unsynced_formatter_keeps_its_signature() {
-    let text = paxosctl_engine::under_test::describe_unsynced(120, &["log".to_owned()], 20);
+    let text = paxosctl_chaos::under_test::describe_unsynced(120, &["log".to_owned()], 20);
     assert_eq!(
         text,
         "120 unsynced bytes of log (20 of them older than 35 s)"

@@ -232,7 +232,7 @@ fn every_end_to_end_test_is_registered() {
 }
 
 /// The modules of `chaos` in layer order: each may use only earlier modules.
-const MODULES: [&str; 23] = [
+const MODULES: [&str; 24] = [
     "rss",
     "wilson",
     "units",
@@ -242,6 +242,7 @@ const MODULES: [&str; 23] = [
     "system",
     "passwords",
     "plan",
+    "record",
     "under_test",
     "history",
     "result",
@@ -264,10 +265,12 @@ fn module_rank(module: &str) -> usize {
     rank.unwrap_or_else(|| panic!("{module} has no place in the order of modules"))
 }
 
-/// The sources below a directory, without tests and without the aliases for earlier releases.
+/// The sources below a directory, without tests, the facade and the codecs. A codec and its type refer to each other.
 fn without_tests(dir: &str) -> Vec<(String, String)> {
     let mut files = sources(dir);
-    files.retain(|(path, _)| !path.contains("tests") && !path.contains("/src/compat"));
+    files.retain(|(path, _)| {
+        !path.contains("tests") && !path.contains("/src/compat") && !path.contains("/src/stored")
+    });
     // Cut off the inline test module, which comes last.
     for (_, text) in &mut files {
         text.truncate(text.find("#[cfg(test)]\nmod ").unwrap_or(text.len()));

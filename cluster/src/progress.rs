@@ -8,7 +8,7 @@ use paxosctl_engine::history::{ActionLine, FaultStep, Phase};
 use paxosctl_engine::name;
 use paxosctl_engine::run::Progress;
 use paxosctl_engine::under_test::{
-    NodeChange, describe_clock_change, describe_unsynced_with_failed, format_file_list,
+    NodeChange, describe_clock_change, describe_unsynced, format_file_list,
 };
 use serde_json::{Value, json};
 
@@ -368,7 +368,7 @@ fn describe_changes(changes: &[NodeChange]) -> String {
                 node,
                 format!(
                     "{} lost",
-                    describe_unsynced_with_failed(*bytes, files, *old_bytes, *failed_bytes)
+                    describe_unsynced(*bytes, files, *old_bytes, *failed_bytes)
                 ),
             ),
             NodeChange::Joined { node, from } => (node, format!("votes from slot {from}")),

@@ -59,7 +59,7 @@ impl ValueId {
 }
 
 /// The interner that owns the values.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Values {
     /// A string is stored unescaped after a quote; any other non-list value as canonical JSON.
     texts: SlicePool<u8>,
@@ -263,7 +263,7 @@ impl ValueRemapper {
 }
 
 /// Interns slices in one arena, with an open-addressing hash table.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct SlicePool<T> {
     items: Vec<T>,
     /// Offset and length of each slice.

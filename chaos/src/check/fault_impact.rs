@@ -8,8 +8,7 @@ use crate::history::{ActionLine, Injection};
 use crate::name::server_of;
 use crate::result::{FaultRow, LinkRow};
 use crate::under_test::{
-    Action, LinkHits, NodeChange, describe_clock_change, describe_unsynced_with_failed,
-    format_file_list,
+    Action, LinkHits, NodeChange, describe_clock_change, describe_unsynced, format_file_list,
 };
 
 /// System-specific evidence of the impact of faults, beyond the actions that were executed.
@@ -433,7 +432,7 @@ fn describe_effect(base: &CheckBase, injection: &Injection, impact: &dyn FaultIm
                 failed_bytes,
             } => format!(
                 "{node} lost {}",
-                describe_unsynced_with_failed(*bytes, files, *old_bytes, *failed_bytes)
+                describe_unsynced(*bytes, files, *old_bytes, *failed_bytes)
             ),
             NodeChange::Links { generation, .. } | NodeChange::LinksLater { generation, .. } => {
                 match enforced.iter_mut().find(|(known, _)| known == generation) {

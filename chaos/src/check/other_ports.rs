@@ -1,17 +1,28 @@
 //! The traffic that passed a port fault because it used other ports. It explains a fault that matched no packet.
 
+use std::collections::BTreeMap;
+
 use paxosctl_text::{count, sanitize};
 
-use crate::under_test::LinkHits;
-
-use super::packets_hit;
+use crate::record::{Fact, Record};
 
 /// Number of ports that an explanation lists.
 const MAX_LISTED: usize = 6;
 
 /// Lists the ports that carried traffic on a fault's links in the generations `from..to`, busiest first.
-pub(crate) fn describe(hits: &[LinkHits], fault: &str, (from, to): (u64, u64)) -> String {
-    let mut ports = packets_hit(hits, &LinkHits::other_ports_rule(fault), from, to);
+pub(crate) fn describe(records: &[Record], fault: &str, (from, to): (u64, u64)) -> String {
+    let mut by_port: BTreeMap<&str, u64> = BTreeMap::new();
+    for record in records {
+        if let Fact::OtherPorts(other) = &record.fact
+            && other.fault == fault
+            && (from..to).contains(&other.generation)
+        {
+            for (port, packets) in &other.packets {
+                *by_port.entry(port).or_default() += packets;
+            }
+        }
+    }
+    let mut ports = Vec::from_iter(by_port);
     if ports.is_empty() {
         return "its links carried no TCP or UDP traffic".to_owned();
     }
@@ -25,12 +36,4 @@ pub(crate) fn describe(hits: &[LinkHits], fault: &str, (from, to): (u64, u64)) -
         text += &format!(" and {}", count(more, "other port"));
     }
     format!("its links carried traffic on {text}")
-}
-
-impl LinkHits {
-    /// The `rule` of the lines that count, by port instead of by link, the packets that this port fault did not select.
-    /// It is no fault's id, so earlier releases ignore these lines.
-    pub fn other_ports_rule(fault: &str) -> String {
-        format!("other ports: {fault}")
-    }
 }

@@ -7,6 +7,7 @@ use paxosctl_judge::workloads::{FinalReads, History, NEVER, Operation};
 
 use crate::check::OpenRequest;
 use crate::history::{Connectivity, HistoryEnding, Phase, ProcessState, RunRecord, VoterSet};
+use crate::record::Record;
 use crate::system::Layout;
 use crate::under_test::{LinkHits, MessageCounts};
 
@@ -21,6 +22,7 @@ pub struct OpHistory {
     /// Leader changes with their times; `None` if no leader is known.
     pub leaders: Vec<(u64, Option<String>)>,
     pub hits: Vec<LinkHits>,
+    pub records: Vec<Record>,
     pub messages: Option<MessageCounts>,
 }
 
@@ -42,6 +44,7 @@ impl OpHistory {
             planned: BTreeMap::new(),
             leaders: Vec::new(),
             hits: Vec::new(),
+            records: Vec::new(),
             messages: None,
         }
     }

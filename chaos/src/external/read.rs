@@ -210,6 +210,10 @@ impl HistoryBuilder {
                 history.course.extend_to(hits.at_us);
                 history.hits.push(hits);
             }
+            Some(Line::Record(record)) => {
+                history.course.extend_to(record.at_us);
+                history.records.push(record);
+            }
             Some(Line::Messages(messages)) => {
                 history.course.extend_to(messages.at_us);
                 history.messages = Some(messages);

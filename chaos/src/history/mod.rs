@@ -38,15 +38,17 @@ use paxosctl_node::value::Value;
 use paxosctl_tables::ServerId;
 use serde::{Deserialize, Serialize};
 
+use crate::record::Record;
 use crate::under_test::{
     Action, ExecutionMode, LinkHits, LogSource, MessageCounts, NodeChange, Readiness,
 };
 pub use crate::units::micros;
 use crate::workload::{Call, Return};
 
-/// One line of `history.jsonl`. Times are microseconds since the cluster was ready.
+/// One line of `history.jsonl`. Times are microseconds since the cluster was ready. [`crate::stored::history`]
+/// completes its serialization.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "type", rename_all = "snake_case")]
+#[serde(remote = "Self", tag = "type", rename_all = "snake_case")]
 pub enum Line {
     /// The first line.
     Run(RunHeader),
@@ -101,6 +103,8 @@ pub enum Line {
     Readiness(Readiness),
     /// Packet counters of link faults in an external system.
     Hits(LinkHits),
+    #[serde(skip)]
+    Record(Record),
     /// Messages sent in the network of Maelstrom nodes.
     Messages(MessageCounts),
     /// The last line; without it the history is truncated.

@@ -4,7 +4,7 @@ use super::{ActionLine, Death, HistoryEnding, Injection, Line, Phase, RunHeader,
 use crate::under_test::Readiness;
 
 /// System-independent record of a run. Times are microseconds since the cluster was ready.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct RunRecord {
     pub header: RunHeader,
     pub ending: HistoryEnding,

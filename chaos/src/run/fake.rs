@@ -438,7 +438,7 @@ impl Backend for FakeBackend {
         } else if self.leader.is_none() {
             self.elect(self.now + Duration::from_millis(300));
         }
-        Ok(Effect { changes })
+        Ok(Effect::new(changes))
     }
 
     fn submit(&mut self, op: Op) {

@@ -61,6 +61,7 @@ impl Run<'_> {
                 (self.sink)(Line::Readiness(readiness));
             }
             Observation::Hits(hits) => (self.sink)(Line::Hits(hits)),
+            Observation::Record(record) => (self.sink)(Line::Record(record)),
             Observation::Messages(messages) => (self.sink)(Line::Messages(messages)),
             Observation::Logged(line) => {
                 let at = self.backend.now();

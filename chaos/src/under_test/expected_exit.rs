@@ -10,14 +10,3 @@ pub enum ExpectedExit {
     /// The process was killed or stopped: no exit is reported.
     Asked,
 }
-
-impl ExpectedExit {
-    /// Whether an exit with this status is expected.
-    pub fn expects(self, status: &str) -> bool {
-        match self {
-            ExpectedExit::Asked => true,
-            ExpectedExit::InOrder => status == "exit 0",
-            ExpectedExit::Unasked => false,
-        }
-    }
-}

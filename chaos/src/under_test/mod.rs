@@ -4,8 +4,10 @@
 //! observations. Only observed changes count as evidence that a fault took effect.
 
 mod damage;
+mod exit_status;
 mod expected_exit;
 mod host_fault_rules;
+mod observation;
 mod preconditions;
 mod query;
 
@@ -13,13 +15,9 @@ mod clock;
 
 pub use clock::{clock_offset, describe_clock_change};
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use paxosctl_node::event::NodeEvent;
 use paxosctl_node::ids::Slot;
-use paxosctl_node::value::Value;
-use paxosctl_tables::ServerId;
 use paxosctl_tables::host::HostFaultRule;
 use paxosctl_tables::link::Rule;
 use serde::{Deserialize, Serialize};
@@ -27,10 +25,14 @@ use serde::{Deserialize, Serialize};
 use crate::fault::DiskDamage;
 use crate::fault::FilePattern;
 use crate::plan::{Load, Watch};
-use crate::workload::{Call, Operation, Return};
+use crate::record::ClockGaps;
+use crate::stored::history::StoredEffect;
+use crate::workload::Operation;
 pub use damage::{ServerDisks, format_file_list, why_no_roll_back};
+pub use exit_status::ExitStatus;
 pub use expected_exit::ExpectedExit;
 pub use host_fault_rules::HostFaultTables;
+pub use observation::{LinkHits, LogSource, MessageCounts, Observation, Readiness, ReplicaLog};
 pub use paxosctl_tables::host::{Flipped, LostData, MAX_WRITEBACK_DELAY, flip, written_bytes};
 use paxosctl_text::{count, sanitize};
 pub use preconditions::{NodeAction, NodeState};
@@ -262,8 +264,21 @@ impl Action {
 
 /// The changes observed after an action.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredEffect", into = "StoredEffect")]
 pub struct Effect {
     pub changes: Vec<NodeChange>,
+    /// The programs that a change of a clock did not reach.
+    pub clock_gaps: Vec<ClockGaps>,
+}
+
+impl Effect {
+    pub fn new(changes: Vec<NodeChange>) -> Effect {
+        let clock_gaps = Vec::new();
+        Effect {
+            changes,
+            clock_gaps,
+        }
+    }
 }
 
 /// One observed change of one node.
@@ -331,8 +346,7 @@ pub enum NodeChange {
     Joined { node: String, from: Slot },
     /// The server is not a member from this slot on, and the change is complete.
     Left { node: String, from: Slot },
-    /// The step was taken, and exited 0; the last line that it printed. Behind a [`NodeChange::Clock`]: a program that keeps
-    /// the true time.
+    /// The step was taken, and exited 0; the last line that it printed.
     Stepped { node: String, printed: String },
     /// No change was observed, for this reason.
     Nothing { node: String, reason: String },
@@ -358,12 +372,7 @@ fn is_zero(bytes: &u64) -> bool {
 }
 
 /// Describes the data lost in a power loss: `120 unsynced bytes in 2 files (20 of them older than 35 s)`.
-pub fn describe_unsynced(bytes: u64, files: &[String], old_bytes: u64) -> String {
-    describe_unsynced_with_failed(bytes, files, old_bytes, 0)
-}
-
-/// Like [`describe_unsynced`], and also reports how many of the bytes a sync had failed to write.
-pub fn describe_unsynced_with_failed(
+pub fn describe_unsynced(
     bytes: u64,
     files: &[String],
     old_bytes: u64,
@@ -443,132 +452,6 @@ pub struct ScheduledOp {
     /// Id of an operation whose response must also arrive first.
     pub after: Option<u64>,
     pub op: Op,
-}
-
-/// An event that the backend observed.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Observation {
-    /// An event that a node logged. `event.at_us` is already relative to the start of the run, and saturates at 0 for
-    /// earlier events.
-    Node {
-        node: String,
-        event: NodeEvent,
-    },
-    /// A process exited unexpectedly.
-    Died {
-        node: String,
-        status: String,
-        last_lines: Vec<String>,
-    },
-    /// A server crashed after it reported a hit of the disk or clock rule with the id `rule`.
-    Fell {
-        node: String,
-        status: String,
-        rule: String,
-    },
-    /// A pending [`Action::Add`], [`Action::Remove`] or [`Action::Replace`] completed. The changes end with
-    /// [`NodeChange::Joined`], or with [`NodeChange::Left`] and, if the process ran, its exit.
-    MembersChanged {
-        server: String,
-        changes: Vec<NodeChange>,
-    },
-    /// One server's response to [`Op::ReadLogs`].
-    Log {
-        server: ServerId,
-        log: ReplicaLog,
-    },
-    /// A client invoked an operation. Times are relative to the start of the run.
-    Call(Call),
-    Return(Return),
-    /// The operation could not be submitted because its client is down.
-    Refused {
-        id: u64,
-    },
-    /// The leader changed, or is now unknown.
-    Leader {
-        at_us: u64,
-        server: Option<String>,
-    },
-    /// A server of an external system was restarted, or is ready again.
-    Readiness(Readiness),
-    /// Packets affected by link rules since the last report.
-    Hits(LinkHits),
-    /// Message counts of the Maelstrom network, reported once before the final reads.
-    Messages(MessageCounts),
-    /// A line to display during the run: node output or a message.
-    Logged(String),
-    /// A load starts no more operations.
-    LoadDone {
-        name: String,
-    },
-    Settled,
-    AllRead,
-}
-
-/// Whether a restarted server is serving yet. All servers are ready at the start of a run.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Readiness {
-    pub at_us: u64,
-    pub server: String,
-    /// Result of the readiness probe; `false` when the server's programs were just started.
-    pub is_ready: bool,
-}
-
-/// Number of packets that a link rule affected, by directed link.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LinkHits {
-    pub at_us: u64,
-    /// Generation of the link rules.
-    pub generation: u64,
-    pub rule: String,
-    pub links: Vec<(String, u64)>,
-}
-
-/// Numbers of messages sent, including lost messages and excluding node initialization.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MessageCounts {
-    pub at_us: u64,
-    pub all: u64,
-    /// Messages that are neither from nor to a client.
-    pub between_servers: u64,
-    /// Messages from one server to another, excluding traffic with services. Absent in older histories.
-    #[serde(default)]
-    pub from_server_to_server: Option<u64>,
-    /// Counts of all messages by type.
-    pub types: BTreeMap<String, u64>,
-}
-
-impl MessageCounts {
-    /// Counts one sent message.
-    pub fn count(&mut self, kind: &str, involves_client: bool) {
-        self.all += 1;
-        self.between_servers += u64::from(!involves_client);
-        match self.types.get_mut(kind) {
-            Some(count) => *count += 1,
-            None => drop(self.types.insert(kind.to_owned(), 1)),
-        }
-    }
-}
-
-/// The chosen prefix of one replica's log.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct ReplicaLog {
-    pub source: LogSource,
-    /// Slots 1, 2, …, up to the replica's chosen index.
-    pub values: Vec<Value>,
-    pub chosen: Slot,
-}
-
-/// The source from which a replica's log was read.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum LogSource {
-    /// The live server served it.
-    Served,
-    /// The server is down; read from its disk.
-    Disk,
-    /// The log could not be read.
-    Unreadable { reason: String },
 }
 
 /// An infrastructure error of the backend, not a finding. From [`Backend::apply`] it concerns only that action, and the

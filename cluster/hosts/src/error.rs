@@ -31,6 +31,16 @@ pub enum HostError {
     Other(String),
 }
 
+/// The start of the error for a program that an image lacks.
+const NO_PROGRAM_IN_IMAGE: &str = "the image has no program";
+
+impl HostError {
+    /// Whether a program could not be started because its image does not contain it.
+    pub fn is_program_missing_in_image(&self) -> bool {
+        matches!(self, HostError::Other(text) if text.starts_with(NO_PROGRAM_IN_IMAGE))
+    }
+}
+
 fn no_program(program: &str) -> String {
     match program.contains('/') {
         true => format!("there is no program {program}"),
@@ -97,10 +107,9 @@ impl SetupFailure {
             SetupStep::Program if errno == Errno::ENOENT => HostError::NoProgram {
                 program: sanitize(&self.about),
             },
-            SetupStep::ProgramOfImage => HostError::Other(format!(
-                "the image has no program `{}`",
-                sanitize(&self.about)
-            )),
+            SetupStep::ProgramOfImage => {
+                HostError::Other(format!("{NO_PROGRAM_IN_IMAGE} `{}`", sanitize(&self.about)))
+            }
             SetupStep::Namespaces if errno == Errno::ENOSPC => {
                 let name = &machine.exhausted;
                 with_help(

@@ -28,7 +28,7 @@ mod nats_client;
 mod operation;
 mod postgres;
 mod postgres_client;
-mod probes;
+pub(crate) mod probes;
 mod protocol;
 mod rabbitmq;
 mod redis;

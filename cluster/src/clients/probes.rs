@@ -102,6 +102,17 @@ async fn run_probe<T>(
 }
 
 fn report_failure(reason: &str) -> Failure {
-    note(&format!("no: {}", paxosctl_text::message(reason)));
+    note(&format!(
+        "{NEGATIVE_ANSWER}{}",
+        paxosctl_text::message(reason)
+    ));
     Failure::Told { code: 1 }
+}
+
+/// Precedes the reason in the line that a probe prints when its answer is no.
+const NEGATIVE_ANSWER: &str = "no: ";
+
+/// The reason that a built-in probe gave in its output, if its answer was no.
+pub(crate) fn negative_answer(output: &str) -> Option<&str> {
+    output.split_once(NEGATIVE_ANSWER).map(|(_, reason)| reason)
 }

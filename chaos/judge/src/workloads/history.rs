@@ -13,7 +13,7 @@ pub const NEVER: u64 = u64::MAX;
 pub const NO_SERVER: u16 = u16::MAX;
 
 /// The clients' operations and their outcomes. Times are microseconds since an arbitrary earlier instant.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct History {
     /// In call order.
     pub operations: Vec<Operation>,
@@ -33,7 +33,7 @@ pub struct History {
 }
 
 /// The location of an imported history's operations in its file.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Origin {
     /// For each operation, the lines of its call and of its last event.
     pub lines: Vec<(u32, u32)>,

@@ -94,7 +94,7 @@ impl HistoryBuilder {
                 history.extend_to(hits.at_us);
                 history.packets_hit.push(hits);
             }
-            Line::Call(_) | Line::Return(_) | Line::Leader { .. } => {
+            Line::Call(_) | Line::Return(_) | Line::Leader { .. } | Line::Record(_) => {
                 return Err("this line type is not valid in a chat history".to_string());
             }
             _ => unreachable!("handled above"),

@@ -61,7 +61,7 @@ impl Simulation {
                 return Err(unsupported_action());
             }
         };
-        Ok(Effect { changes })
+        Ok(Effect::new(changes))
     }
 
     pub(super) fn kill(&mut self, names: &[String]) -> Vec<NodeChange> {

@@ -19,7 +19,7 @@ use super::queue::{EventQueue, NodeIndex, ProcessRun, RuleSet, SimEvent};
 use super::step::{StepLog, server_at};
 use super::trace::Trace;
 use super::{PlantedBug, SimOptions, Tamper};
-use crate::under_test::{HostFaultTables, Observation};
+use crate::under_test::{ExitStatus, HostFaultTables, Observation};
 
 pub(super) struct Simulation {
     pub plant: Option<PlantedBug>,
@@ -388,7 +388,7 @@ impl Simulation {
         if node.runs != run.number || node.is_down() {
             return;
         }
-        let expected = node.ending.expects(status);
+        let expected = ExitStatus::parse(status).is_expected(node.ending);
         node.state = ProcessState::Down {
             status: status.to_owned(),
         };

@@ -9,13 +9,15 @@ use paxosctl_text::{count, sanitize};
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::external::{AssertionRecord, UnreadAssertions};
+use crate::record::{AssertionRecord, Fact, UnreadAssertions};
 use crate::result::{AssertionKind, AssertionRow, AssertionStatus, CheckResult};
 
 /// Each record with the time at which it was read.
 fn records<'a>(context: &'a Context) -> impl Iterator<Item = (u64, AssertionRecord)> + 'a {
-    let hits = context.history.hits.iter();
-    hits.filter_map(|hits| Some((hits.at_us, AssertionRecord::from_hits(hits)?)))
+    (context.history.records.iter()).filter_map(|record| match &record.fact {
+        Fact::Assertion(assertion) => Some((record.at_us, assertion.clone())),
+        _ => None,
+    })
 }
 
 /// One row per assertion, sorted by kind and id.
@@ -38,8 +40,11 @@ pub(super) fn rows(context: &Context) -> Vec<AssertionRow> {
 
 /// `rows` are those of [`rows`].
 pub(super) fn check(context: &Context, rows: &[AssertionRow]) -> Option<CheckResult> {
-    let hits = context.history.hits.iter();
-    let unread: Vec<_> = hits.filter_map(UnreadAssertions::from_hits).collect();
+    let unread = (context.history.records.iter()).filter_map(|record| match &record.fact {
+        Fact::UnreadAssertions(unread) => Some(unread),
+        _ => None,
+    });
+    let unread: Vec<_> = unread.collect();
     if rows.is_empty() && unread.is_empty() {
         return None;
     }

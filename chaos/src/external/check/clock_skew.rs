@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use paxosctl_text::sanitize;
 
 use super::context::Context;
-use crate::external::ClockGaps;
 use crate::history::Injection;
+use crate::record::{ClockGaps, Fact};
 use crate::result::{CheckResult, FaultRow, Outcome};
 use crate::under_test::NodeChange;
 
@@ -19,8 +19,10 @@ const PLAIN_DISK: &str = "file timestamps keep the true time on a plain disk; wi
 
 /// Each record with its time.
 fn records<'a>(context: &'a Context) -> impl Iterator<Item = (u64, ClockGaps)> + 'a {
-    let hits = context.history.hits.iter();
-    hits.filter_map(|hits| Some((hits.at_us, ClockGaps::from_hits(hits)?)))
+    (context.history.records.iter()).filter_map(|record| match &record.fact {
+        Fact::ClockGaps(gaps) => Some((record.at_us, gaps.clone())),
+        _ => None,
+    })
 }
 
 /// Whether a firing set the clock of a server that `is_wanted`.

@@ -37,7 +37,7 @@ impl FaultImpact for Context<'_> {
     }
 
     fn other_ports(&self, fault: &str, tables: (u64, u64)) -> String {
-        other_ports::describe(&self.history.hits, fault, tables)
+        other_ports::describe(&self.history.records, fault, tables)
     }
 
     fn has_silent_servers(&self) -> bool {

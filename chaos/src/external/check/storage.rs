@@ -10,9 +10,9 @@ use paxosctl_text::sanitize;
 
 use super::context::Context;
 use crate::check::STORAGE;
-use crate::external::{Fate, OutsideData};
 use crate::history::Injection;
 use crate::name::server_of;
+use crate::record::{Fact, Fate, OutsideData};
 use crate::result::{CheckResult, FaultRow, Outcome};
 use crate::under_test::{Action, format_file_list};
 
@@ -20,8 +20,11 @@ use crate::under_test::{Action, format_file_list};
 const MAX_DIRECTORIES: usize = 3;
 
 fn records(context: &Context) -> Vec<OutsideData> {
-    let hits = context.history.hits.iter();
-    hits.filter_map(OutsideData::from_hits).collect()
+    let records = (context.history.records.iter()).filter_map(|record| match &record.fact {
+        Fact::OutsideData(data) => Some(data.clone()),
+        _ => None,
+    });
+    records.collect()
 }
 
 /// `others` are all other checks of the run.

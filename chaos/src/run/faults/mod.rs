@@ -302,7 +302,7 @@ impl Run<'_> {
         match self.backend.apply(action) {
             Ok(effect) => {
                 self.apply_changes(&effect.changes);
-                (effect.changes, None)
+                (crate::stored::history::encode_effect(effect), None)
             }
             Err(error) => (Vec::new(), Some(error.to_string())),
         }

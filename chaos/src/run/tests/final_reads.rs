@@ -60,9 +60,7 @@ impl<F: FnMut(u64, &str) -> Value> Backend for ScriptedStore<F> {
     }
 
     fn apply(&mut self, _: &Action) -> Result<Effect, BackendError> {
-        Ok(Effect {
-            changes: Vec::new(),
-        })
+        Ok(Effect::new(Vec::new()))
     }
 
     fn submit(&mut self, op: Op) {

@@ -94,6 +94,7 @@ fn history(lines: &[Line]) -> Vec<String> {
             | Line::Leader { .. }
             | Line::Readiness(_)
             | Line::Hits(_)
+            | Line::Record(_)
             | Line::Messages(_) => {
                 format!("{line:?}")
             }

@@ -26,8 +26,8 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use paxosctl_engine::plan::Load;
 use paxosctl_engine::under_test::{
-    Action, Backend, BackendError, Effect, ExecutionMode, ExpectedExit, HostFaultTables,
-    Observation, Op, ServerDisks,
+    Action, Backend, BackendError, Effect, ExecutionMode, ExitStatus, ExpectedExit,
+    HostFaultTables, Observation, Op, ServerDisks,
 };
 use paxosctl_node::event::{Event, NodeEvent};
 use paxosctl_node::ids::Slot;
@@ -306,7 +306,7 @@ impl ChatBackend {
             node.exit_handled = true;
             if let Some(fell) = fell {
                 self.inbox.push(fell);
-            } else if !node.ending.expects(&status) {
+            } else if !ExitStatus::parse(&status).is_expected(node.ending) {
                 self.inbox.push(Observation::Died {
                     node: node.name().to_owned(),
                     status,
@@ -442,7 +442,7 @@ impl Backend for ChatBackend {
                 Err(BackendError("the chat does not support this action".into()))
             }
         }?;
-        Ok(Effect { changes })
+        Ok(Effect::new(changes))
     }
 
     fn submit(&mut self, op: Op) {

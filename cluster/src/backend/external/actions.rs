@@ -6,12 +6,12 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use paxosctl_engine::system::Command;
 use paxosctl_engine::under_test::{
-    Action, BackendError, NodeChange, Observation, Readiness, ServerDisks,
+    Action, BackendError, ExitStatus, NodeChange, Observation, Readiness, ServerDisks,
 };
 
 use super::ExternalBackend;
 use super::exec::{Exec, ExecResult};
-use super::graceful_stop::{STILL_DYING, STILL_STOPPING};
+use super::graceful_stop::STILL_DYING;
 use super::node_map::NodeMap;
 use super::server::Server;
 use super::start::StartError;
@@ -127,12 +127,12 @@ impl ExternalBackend {
                 status,
             };
             if let Some(status) = server.exit_status(process) {
-                return Some(exited(status));
+                return Some(exited(status.to_string()));
             }
             let now = monotonic();
             if mode == StopMode::Background && process.is_none() && now >= begun + STOP_BLOCK_TIME {
                 server.sandbox.stop_by(killed_at);
-                return Some(exited(STILL_STOPPING.into()));
+                return Some(exited(ExitStatus::Stopping.to_string()));
             }
             if now >= killed_at {
                 // Repeat the signal: a killed process may have just started waiting for an fsync.

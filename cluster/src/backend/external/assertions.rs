@@ -14,10 +14,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use nix::libc;
-use paxosctl_engine::external::{AssertionRecord, UnreadAssertions};
 use paxosctl_engine::name::client_dir_name;
+use paxosctl_engine::record::{AssertionRecord, Fact, UnreadAssertions};
 use paxosctl_engine::result::{AssertionKind, AssertionStatus};
-use paxosctl_engine::under_test::{LinkHits, Observation};
 use paxosctl_hosts::{Access, HostSpec, Mount, RootFs, remove_all};
 use paxosctl_text::truncate;
 
@@ -118,8 +117,8 @@ impl Assertions {
         }
     }
 
-    /// The results that no earlier call returned, as lines of the history at `at_us`.
-    fn read(&mut self, at_us: u64) -> Vec<LinkHits> {
+    /// The results that no earlier call returned.
+    fn read(&mut self) -> Vec<Fact> {
         let mut records = Vec::new();
         for entry in fs::read_dir(&self.dir).into_iter().flatten().flatten() {
             let tail = self.files.entry(entry.file_name()).or_default();
@@ -139,7 +138,7 @@ impl Assertions {
                 let violator = (record.status() == AssertionStatus::Violated).then(node);
                 let result = (record.kind, record.id.clone(), record.condition, violator);
                 if self.reported.insert(result) {
-                    records.push(record.into_hits(at_us));
+                    records.push(Fact::Assertion(record));
                 }
             });
             // An SDK may replace its file.
@@ -149,7 +148,10 @@ impl Assertions {
             if let Some(reason) = error.map(|error| error.to_string()).or(malformed)
                 && self.unread.insert(node())
             {
-                records.push(UnreadAssertions::new(node(), reason).into_hits(at_us));
+                records.push(Fact::UnreadAssertions(UnreadAssertions::new(
+                    node(),
+                    reason,
+                )));
             }
         }
         records
@@ -233,8 +235,8 @@ impl ExternalBackend {
     /// Reports the new results of assertions.
     pub(super) fn read_assertions(&mut self) {
         self.assertions.read_at = monotonic();
-        for hits in self.assertions.read(self.now_us()) {
-            self.inbox.push(Observation::Hits(hits));
+        for fact in self.assertions.read() {
+            self.report_fact(fact);
         }
     }
 }

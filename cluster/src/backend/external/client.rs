@@ -316,7 +316,7 @@ impl Client {
             self.early_exits += u32::from(child.concurrency == 0);
             self.respawn_at = now + RESPAWN_DELAY;
             self.sandbox.host.signal(child.pid, Signal::SIGKILL);
-            let status = status.unwrap_or_else(|| "its output was closed".into());
+            let status = status.map_or("its output was closed".into(), |it| it.to_string());
             self.handle_exit(child, status, map, returned);
         }
         // The concurrency that the first process reports determines how many are needed.

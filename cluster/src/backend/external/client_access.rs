@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use crate::program::clients::probes::negative_answer;
 use paxosctl_engine::passwords::Passwords;
 use paxosctl_engine::system::{ClientAccess, Command, Description, ProtocolSpec, ReadinessProbe};
 use paxosctl_engine::under_test::Observation;
@@ -95,9 +96,7 @@ impl NodeMap {
 
 /// The error for a probe whose login was refused.
 pub(super) fn refused_probe(probe: &str, reason: &str) -> StartError {
-    let reason = reason
-        .split_once("no: ")
-        .map_or(reason, |(_, reason)| reason);
+    let reason = negative_answer(reason).unwrap_or(reason);
     StartError::Description(format!("{probe} cannot connect: {reason}{HELP}"))
 }
 

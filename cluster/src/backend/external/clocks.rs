@@ -1,8 +1,8 @@
 //! Clock skew of servers, set by the plan or by faults. A clock belongs to its server and keeps running while that is
 //! down.
 
-use paxosctl_engine::external::ClockGaps;
-use paxosctl_engine::under_test::{NodeChange, Observation};
+use paxosctl_engine::record::{ClockGaps, Fact};
+use paxosctl_engine::under_test::NodeChange;
 use paxosctl_hosts::{ClockSet, ClockSetting, Host, HostError};
 use paxosctl_node::host_faults::Clock;
 use paxosctl_tables::host::{HostFault, HostFaultRule};
@@ -110,32 +110,29 @@ impl ClockUpdate {
 }
 
 impl ExternalBackend {
-    /// Records which programs of a server keep the true time, and returns them as remarks on the change of its clock.
-    fn survey_clock(&mut self, place: usize) -> Vec<NodeChange> {
+    /// Records and returns the programs of a server that keep the true time, if there are any.
+    fn survey_clock(&mut self, place: usize) -> Option<ClockGaps> {
         let server = &mut self.servers[place];
         let coverage = server.sandbox.host.clock_coverage();
-        let remarks = coverage.gaps.iter().map(|gap| NodeChange::Stepped {
-            node: server.name.clone(),
-            printed: gap.clone(),
-        });
-        let remarks: Vec<NodeChange> = remarks.collect();
-        if !remarks.is_empty() {
-            let gaps = ClockGaps::new(&server.name, coverage.gaps, coverage.misses_server);
-            let hits = gaps.into_hits(self.now_us());
-            self.inbox.push(Observation::Hits(hits));
+        if coverage.gaps.is_empty() {
+            return None;
         }
-        remarks
+        let gaps = ClockGaps::new(&server.name, coverage.gaps, coverage.misses_server);
+        self.report_fact(Fact::ClockGaps(gaps.clone()));
+        Some(gaps)
     }
 
-    /// Surveys the clocks that `changes` set, and appends the remarks.
-    pub(super) fn survey_changed_clocks(&mut self, changes: &mut Vec<NodeChange>) {
+    /// Surveys the clocks that `changes` set.
+    pub(super) fn survey_changed_clocks(&mut self, changes: &[NodeChange]) -> Vec<ClockGaps> {
+        let mut gaps = Vec::new();
         for place in 0..self.servers.len() {
             let name = &self.servers[place].name;
             let is_set = |change: &NodeChange| matches!(change, NodeChange::Clock { node, .. } if node == name);
             if changes.iter().any(is_set) {
-                changes.extend(self.survey_clock(place));
+                gaps.extend(self.survey_clock(place));
             }
         }
+        gaps
     }
 
     /// Surveys the clocks that the plan skews for the whole run.

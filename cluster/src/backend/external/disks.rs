@@ -56,7 +56,6 @@ impl ExternalBackend {
                 changes.push(NodeChange::Machine { node, generation });
             }
         }
-        self.survey_changed_clocks(&mut changes);
         changes
     }
 
@@ -114,7 +113,8 @@ impl ExternalBackend {
     ) -> Option<Observation> {
         let server = &mut self.servers[index];
         let struck: Vec<String> = server.fault_hits.keys().cloned().collect();
-        let fell = (self.host_faults).explain_exit(&server.name, &ended.status, &struck)?;
+        let fell =
+            (self.host_faults).explain_exit(&server.name, &ended.status.to_string(), &struck)?;
         server.signal(None, Signal::SIGKILL);
         // A restart must wait until they are gone.
         server.sandbox.stop_by(crate::program::clock::monotonic());

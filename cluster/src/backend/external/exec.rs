@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use nix::fcntl::OFlag;
 use nix::unistd::{Pid, pipe2};
+use paxosctl_engine::under_test::ExitStatus;
 use paxosctl_hosts::{HostError, Program};
 use paxosctl_text::message;
 
@@ -27,22 +28,21 @@ pub struct Exec {
     pid: Pid,
     output: std::fs::File,
     printed: Vec<u8>,
-    ended: Option<String>,
+    ended: Option<ExitStatus>,
     deadline: Duration,
 }
 
 /// Exit status and output of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExecResult {
-    /// `exit 0`, `signal 9`, or a timeout message.
-    pub status: String,
+    pub status: ExitStatus,
     /// The tail of its stdout and stderr.
     pub printed: String,
 }
 
 impl ExecResult {
     pub fn is_well(&self) -> bool {
-        self.status == "exit 0"
+        self.status.is_success()
     }
 
     /// The last line of output, or the reason for the failure.
@@ -114,11 +114,11 @@ impl Exec {
             sandbox
                 .host
                 .signal(self.pid, nix::sys::signal::Signal::SIGKILL);
-            self.ended = Some("timed out".into());
+            self.ended = Some(ExitStatus::TimedOut);
         }
         let status = self.ended.clone()?;
         // The output of a successful command may be parsed, and is masked only where it is shown.
-        if status != "exit 0" {
+        if !status.is_success() {
             redact::mask_bytes(&mut self.printed);
         }
         Some(ExecResult {

@@ -1,14 +1,12 @@
 //! Graceful stops that take longer than a fault can wait, and finish in the background.
 
 use nix::sys::signal::Signal;
-use paxosctl_engine::under_test::NodeChange;
+use paxosctl_engine::under_test::{ExitStatus, NodeChange};
 
 use super::ExternalBackend;
 use crate::program::clock::monotonic;
 use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
 
-/// Exit status reported for a server that is still stopping.
-pub const STILL_STOPPING: &str = "still shutting down";
 /// The status of a server that has not exited yet, long after SIGKILL.
 pub const STILL_DYING: &str = "signal 9, still exiting";
 
@@ -42,12 +40,12 @@ impl ExternalBackend {
             let NodeChange::Exited { node, status } = change else {
                 continue;
             };
-            if status == STILL_STOPPING
+            if ExitStatus::parse(status) == ExitStatus::Stopping
                 && let Ok(index) = self.server_index(node)
             {
                 self.await_stopped(index);
                 if let Some(ended) = self.servers[index].exit_status(None) {
-                    *status = ended;
+                    *status = ended.to_string();
                 }
             }
         }

@@ -62,10 +62,9 @@ impl HealthGate {
         })
     }
 
-    /// Whether to drop a check that failed like this: it can never pass, since the image lacks its program.
-    pub fn drops_check(&self, failure: &str) -> bool {
-        let is_from_shell = failure.contains("sh: ") && failure.ends_with(" not found");
-        self.is_optional && (is_from_shell || failure.contains("the image has no program"))
+    /// Whether to drop a check that can never pass, since the image lacks its program.
+    pub fn drops_impossible_check(&self) -> bool {
+        self.is_optional
     }
 
     /// Whether a sidecar has failed its check for so long that the startup goes on without it.

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::io::Write;
 
 use paxosctl_engine::system::Hook;
+use paxosctl_engine::under_test::ExitStatus;
 
 use super::container;
 use super::exec::{Exec, ExecResult};
@@ -59,7 +60,10 @@ impl Server {
         match self.start_hook(&hook, map) {
             Ok(exec) => self.hooks.running = Some(exec),
             Err(error) => {
-                let (status, printed) = ("not started".to_owned(), format!("{error}\n"));
+                let (status, printed) = (
+                    ExitStatus::Other("not started".to_owned()),
+                    format!("{error}\n"),
+                );
                 self.finish_hook(ExecResult { status, printed }, map);
             }
         }

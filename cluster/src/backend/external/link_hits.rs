@@ -5,7 +5,8 @@ use std::fs;
 use std::time::Duration;
 
 use paxosctl_engine::name::parse_link;
-use paxosctl_engine::under_test::{BackendError, LinkHits, NodeChange, Observation};
+use paxosctl_engine::record::{Fact, OtherPorts};
+use paxosctl_engine::under_test::{BackendError, NodeChange, Observation};
 use paxosctl_tables::link::{LinkFault, LinkRules, Rule};
 
 use super::ExternalBackend;
@@ -97,12 +98,11 @@ impl ExternalBackend {
             let ports = by_rule.entry(traffic.rule).or_default();
             *(ports.entry(format!("{}/{protocol}", traffic.port))).or_default() += traffic.packets;
         }
-        for (rule, ports) in by_rule {
-            self.inbox.push(Observation::Hits(LinkHits {
-                at_us: self.now_us(),
+        for (fault, ports) in by_rule {
+            self.report_fact(Fact::OtherPorts(OtherPorts {
+                fault,
                 generation: self.links.generation,
-                rule: LinkHits::other_ports_rule(&rule),
-                links: ports.into_iter().collect(),
+                packets: ports.into_iter().collect(),
             }));
         }
     }

@@ -61,6 +61,7 @@ use std::time::Duration;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::Watch;
+use paxosctl_engine::record::{Fact, Record};
 use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Effect, HostFaultTables, Observation, Op, Readiness,
     ScheduledOp, ServerQuery,
@@ -179,6 +180,12 @@ impl ExternalBackend {
         micros(self.now())
     }
 
+    /// Reports a fact that was observed just now.
+    fn report_fact(&mut self, fact: Fact) {
+        let at_us = self.now_us();
+        self.inbox.push(Observation::Record(Record { at_us, fact }));
+    }
+
     /// Collects all pending events and advances the clients.
     fn pump(&mut self) {
         self.poll_disks();
@@ -194,7 +201,7 @@ impl ExternalBackend {
                 self.inbox.push(Observation::Died {
                     last_lines: last_lines(&ended.log, LAST_LINES),
                     node: ended.node,
-                    status: ended.status,
+                    status: ended.status.to_string(),
                 });
             }
         }
@@ -329,7 +336,12 @@ impl Backend for ExternalBackend {
 
     fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
         self.refusals.note_fault();
-        self.execute(action).map(|changes| Effect { changes })
+        let changes = self.execute(action)?;
+        let clock_gaps = self.survey_changed_clocks(&changes);
+        Ok(Effect {
+            changes,
+            clock_gaps,
+        })
     }
 
     fn failure(&self) -> Option<BackendError> {

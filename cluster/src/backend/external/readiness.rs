@@ -12,6 +12,7 @@ use super::exec::Exec;
 use super::health::HealthGate;
 use super::node_map::{ALL_SERVERS, NodeMap, OWN_SERVER};
 use super::server::Server;
+use super::start::StartError;
 use super::start::probe_interval;
 use crate::program::clients::login::is_refusal;
 use crate::program::clock::monotonic;
@@ -47,6 +48,8 @@ pub struct Prober {
     begun: Option<Duration>,
     probed_at: Duration,
     retry_at: Duration,
+    /// Whether the last probe could not start, because the image lacks its program.
+    lacks_program: bool,
     listens_since: Option<Duration>,
     refused_since: Option<Duration>,
     /// Reason that the last probe failed.
@@ -123,7 +126,8 @@ impl Prober {
                 Ok(true) => drop(self.open.pop_front()),
                 Ok(false) => return false,
                 Err(reason)
-                    if self.gate.is_some_and(|gate| gate.drops_check(&reason))
+                    if (self.lacks_program || is_not_found_by_shell(&reason))
+                        && self.gate.is_some_and(|gate| gate.drops_impossible_check())
                         && is_health_check(&ready) =>
                 {
                     self.replace_health_check(&ready, &reason, server);
@@ -155,6 +159,7 @@ impl Prober {
         server: &mut Server,
         map: &NodeMap,
     ) -> Result<bool, String> {
+        self.lacks_program = false;
         match self.pending.take() {
             Some(PendingProbe::Command(exec)) => {
                 let has_passed = self.poll_command(exec, server);
@@ -182,6 +187,7 @@ impl Prober {
                 ReadinessProbe::Run(command) => {
                     let timeout = server.spec.options().health.timeout.unwrap_or_default();
                     let exec = server.exec(command, map, timeout.max(COMMAND_TIMEOUT));
+                    self.lacks_program = matches!(&exec, Err(StartError::Refused(error)) if error.is_program_missing_in_image());
                     let exec = exec.map_err(|error| error.to_string())?;
                     self.pending = Some(PendingProbe::Command(exec));
                     Ok(false)
@@ -360,6 +366,11 @@ fn address(server: &Server, map: &NodeMap, port: u16) -> Result<SocketAddrV4, St
     let node = map.node(&server.name).ok_or("it has no address")?;
     let ip = node.ip.parse().map_err(|_| "it has no address")?;
     Ok(SocketAddrV4::new(ip, port))
+}
+
+/// Whether a failure ends with a shell's complaint about a missing command.
+fn is_not_found_by_shell(failure: &str) -> bool {
+    failure.contains("sh: ") && failure.ends_with(" not found")
 }
 
 fn is_health_check(probe: &ReadinessProbe) -> bool {

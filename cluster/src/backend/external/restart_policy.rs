@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use paxosctl_engine::system::RestartPolicy;
+use paxosctl_engine::under_test::ExitStatus;
 
 /// Delay before the first restart, as in Docker. It doubles with each restart.
 const FIRST_DELAY: Duration = Duration::from_millis(100);
@@ -35,11 +36,11 @@ impl Restarts {
     /// Records an exit. Returns the time at which to start the node again, unless it is given up.
     pub fn after_exit(
         &mut self,
-        status: &str,
+        status: &ExitStatus,
         now: Duration,
         others_progress: bool,
     ) -> Option<Duration> {
-        let has_failed = !is_success(status);
+        let has_failed = !status.is_success();
         self.policy
             .filter(|policy| policy.allows(has_failed, self.count))?;
         self.stuck_since = (!others_progress).then(|| self.stuck_since.unwrap_or(now));
@@ -51,14 +52,9 @@ impl Restarts {
         }
         let delay = FIRST_DELAY * 2u32.pow(self.count.min(8));
         self.count += 1;
-        status.clone_into(&mut self.last_status);
+        self.last_status = status.to_string();
         Some(now + delay.min(MAX_DELAY))
     }
-}
-
-/// Whether an exit status is a success. `gone` is one: the command exited with 0 and left a daemon, which has ended.
-pub fn is_success(status: &str) -> bool {
-    ["exit 0", "gone"].contains(&status)
 }
 
 #[cfg(test)]
@@ -70,7 +66,7 @@ mod tests {
         let mut restarts = Restarts::new(RestartPolicy::parse(policy));
         let exits = (0..60).map(Duration::from_secs);
         exits
-            .map_while(|now| restarts.after_exit(status, now, others_progress))
+            .map_while(|now| restarts.after_exit(&ExitStatus::parse(status), now, others_progress))
             .count()
     }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use nix::unistd::Pid;
+use paxosctl_engine::under_test::ExitStatus;
 use paxosctl_hosts::{Disk, Host, HostError, Network, Program, RootFs};
 
 use super::node_map::NodeMap;
@@ -100,9 +101,9 @@ impl Sandbox {
     }
 
     /// Takes the program's exit status, if it has exited.
-    pub fn take_exit(&mut self, pid: Pid) -> Option<String> {
+    pub fn take_exit(&mut self, pid: Pid) -> Option<ExitStatus> {
         self.collect_ends();
-        self.exits.remove(&pid)
+        self.exits.remove(&pid).as_deref().map(ExitStatus::parse)
     }
 
     /// Drains [`Sandbox::fd`].

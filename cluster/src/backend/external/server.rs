@@ -15,7 +15,7 @@ use paxosctl_engine::system::{
     Command, Description, FileTemplate, Process, ReadinessProbe, ServerSpec, StopSignal,
     UnmarkedProgram,
 };
-use paxosctl_engine::under_test::ExpectedExit;
+use paxosctl_engine::under_test::{ExitStatus, ExpectedExit};
 use paxosctl_hosts::{Disk, Network, Program, RootFs};
 
 use super::clocks::ServerClock;
@@ -77,7 +77,7 @@ struct ServerProcess {
     pid: Pid,
     output: OutputCapture,
     ending: ExpectedExit,
-    ended: Option<String>,
+    ended: Option<ExitStatus>,
     /// Whether the command exited with 0 and left other processes, which then stand for it.
     is_daemon: bool,
 }
@@ -94,7 +94,7 @@ impl ServerProcess {
 pub struct UnexpectedExit {
     /// `s1`, or `s1/redis` for a server with several processes.
     pub node: String,
-    pub status: String,
+    pub status: ExitStatus,
     pub log: PathBuf,
 }
 
@@ -415,7 +415,7 @@ impl Server {
                 continue;
             };
             // A command that exits with 0 may have left a daemon, as many servers do.
-            let is_daemon = status == "exit 0"
+            let is_daemon = status.is_success()
                 && running.ending == ExpectedExit::Unasked
                 && !self.sandbox.host.alive().is_empty();
             let running = &mut self.programs[index];
@@ -424,7 +424,7 @@ impl Server {
                 continue;
             }
             running.ended = Some(status.clone());
-            if !running.ending.expects(&status) {
+            if !status.is_expected(running.ending) {
                 unexpected.push(self.exit_record(index, status, map));
             }
         }
@@ -433,16 +433,16 @@ impl Server {
             && self.sandbox.host.alive().is_empty()
         {
             let running = &mut self.programs[index];
-            running.ended = Some("gone".into());
+            running.ended = Some(ExitStatus::DaemonGone);
             if running.ending == ExpectedExit::Unasked {
-                unexpected.push(self.exit_record(index, "gone".into(), map));
+                unexpected.push(self.exit_record(index, ExitStatus::DaemonGone, map));
             }
         }
         self.advance_hooks(map);
         unexpected
     }
 
-    fn exit_record(&self, index: usize, status: String, map: &NodeMap) -> UnexpectedExit {
+    fn exit_record(&self, index: usize, status: ExitStatus, map: &NodeMap) -> UnexpectedExit {
         let running = &self.programs[index];
         running.output.drain();
         UnexpectedExit {
@@ -512,8 +512,8 @@ impl Server {
     }
 
     /// The exit status, once all processes of the host, or the named one, have exited.
-    pub fn exit_status(&mut self, process: Option<&str>) -> Option<String> {
-        let statuses: Option<Vec<String>> = (self.programs.iter())
+    pub fn exit_status(&mut self, process: Option<&str>) -> Option<ExitStatus> {
+        let statuses: Option<Vec<ExitStatus>> = (self.programs.iter())
             .filter(|running| running.matches(process))
             .map(|running| running.ended.clone())
             .collect();
@@ -521,7 +521,12 @@ impl Server {
         if process.is_none() && !self.sandbox.host.alive().is_empty() {
             return None;
         }
-        Some(statuses.into_iter().next().unwrap_or_else(|| "gone".into()))
+        Some(
+            statuses
+                .into_iter()
+                .next()
+                .unwrap_or(ExitStatus::DaemonGone),
+        )
     }
 
     /// Status of the server's processes, in start order.
@@ -532,7 +537,7 @@ impl Server {
                 name: self.node_name(&running.name),
                 // For a daemon, only its launcher's PID is known.
                 pid: (!running.is_daemon).then_some(running.pid.as_raw() as u32),
-                ended: running.ended.clone(),
+                ended: running.ended.as_ref().map(ExitStatus::to_string),
             })
             .collect()
     }

@@ -11,7 +11,7 @@ use paxosctl_hosts::Network;
 
 use super::node_map::NodeMap;
 use super::readiness::Prober;
-use super::restart_policy::{Restarts, is_success};
+use super::restart_policy::Restarts;
 use super::server::{Server, UnexpectedExit};
 use super::start::StartError;
 use crate::program::clock::monotonic;
@@ -247,7 +247,7 @@ impl Sidecar {
     /// exit.
     fn step(&mut self, map: &NodeMap) -> Result<Option<UnexpectedExit>, StartError> {
         if let Some(ended) = self.server.pump(map).pop() {
-            if is_success(&ended.status) {
+            if ended.status.is_success() {
                 let done = map.dir(&self.server.name).join(DONE_FILE);
                 self.state = SidecarState::Done;
                 return fs::write(&done, "")

@@ -358,7 +358,7 @@ fn early_exit_error(ended: UnexpectedExit, server: &Server) -> StartError {
     let last_lines = last_lines(&ended.log, LAST_LINES);
     StartError::Ended {
         node: ended.node,
-        status: ended.status,
+        status: ended.status.to_string(),
         help: container::help(server.rootfs.as_ref(), &last_lines),
         last_lines,
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use paxosctl_engine::under_test::{
-    Action, BackendError, ExpectedExit, NodeAction, NodeChange, Observation,
+    Action, BackendError, ExitStatus, ExpectedExit, NodeAction, NodeChange, Observation,
 };
 use paxosctl_tables::link::{LinkRules, Rule};
 
@@ -101,7 +101,7 @@ impl MaelstromBackend {
         let Some(status) = node.take_exit() else {
             return;
         };
-        let is_unexpected = was_ready && !node.ending.expects(&status);
+        let is_unexpected = was_ready && !ExitStatus::parse(&status).is_expected(node.ending);
         self.last_exits[index] = Some(status.clone());
         // Responses sent before the exit still count.
         self.deliver();

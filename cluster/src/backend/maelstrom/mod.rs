@@ -382,7 +382,7 @@ impl Backend for MaelstromBackend {
     }
 
     fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
-        self.execute(action).map(|changes| Effect { changes })
+        self.execute(action).map(Effect::new)
     }
 
     fn submit(&mut self, op: Op) {

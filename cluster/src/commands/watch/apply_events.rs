@@ -37,6 +37,7 @@ pub fn timestamp_us(line: &Line) -> Option<u64> {
         | Line::End { at_us, .. } => *at_us,
         Line::Readiness(readiness) => readiness.at_us,
         Line::Hits(hits) => hits.at_us,
+        Line::Record(record) => record.at_us,
         Line::Log { .. } | Line::Slot { .. } | Line::SameSlots { .. } | Line::Messages(_) => {
             return None;
         }

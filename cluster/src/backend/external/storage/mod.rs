@@ -20,8 +20,8 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
-use paxosctl_engine::external::{Fate, OutsideData};
-use paxosctl_engine::under_test::{Backend, Observation};
+use paxosctl_engine::record::{Fact, Fate, OutsideData};
+use paxosctl_engine::under_test::Backend;
 use paxosctl_hosts::{Access, Tmpfs};
 
 use super::ExternalBackend;
@@ -241,8 +241,7 @@ impl ExternalBackend {
         let files = files.iter().take(MAX_RECORDED);
         let files = files.map(|file| (file.path.display().to_string(), file.bytes));
         let data = OutsideData::new(&self.servers[index].name, fate, fault_us, files.collect());
-        let hits = data.into_hits(self.now_us());
-        self.inbox.push(Observation::Hits(hits));
+        self.report_fact(Fact::OutsideData(data));
     }
 
     /// Scans while clients go on: a layer may be a copy of the whole image.

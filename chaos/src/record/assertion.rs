@@ -7,15 +7,7 @@ use paxosctl_text::truncate;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::lenient_json;
-use crate::result::{AssertionKind, AssertionStatus};
-use crate::under_test::LinkHits;
-
-/// Prefix of the rule, followed by the record as JSON.
-const RULE: &str = "assertion: ";
-
-/// Prefix of the rule that reports [`UnreadAssertions`].
-const UNREAD_RULE: &str = "unread assertions: ";
+use super::{AssertionKind, AssertionStatus, lenient_json};
 
 /// The Go SDK reports this as false in every program that is built without cgo. It concerns Antithesis's own
 /// instrumentation, not the system.
@@ -28,8 +20,6 @@ const MAX_RECORDS_PER_LINE: usize = 16;
 const MAX_DETAILS: usize = 2000;
 
 /// A declaration or an evaluation of one assertion by one node.
-///
-/// The history stores this as a `hits` line whose rule is no fault's id, which earlier releases read and ignore.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct AssertionRecord {
@@ -101,48 +91,18 @@ impl AssertionRecord {
     pub fn status(&self) -> AssertionStatus {
         self.kind.status(self.condition)
     }
-
-    /// The line of the history, written at `at_us`.
-    pub fn into_hits(self, at_us: u64) -> LinkHits {
-        hits(RULE, &self, at_us)
-    }
-
-    /// `None` for other hits.
-    pub(super) fn from_hits(hits: &LinkHits) -> Option<AssertionRecord> {
-        serde_json::from_str(hits.rule.strip_prefix(RULE)?).ok()
-    }
 }
 
 /// A node wrote assertions that could not be read, and any of them may be a violation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnreadAssertions {
-    pub(super) node: String,
-    pub(super) reason: String,
+    pub(crate) node: String,
+    pub(crate) reason: String,
 }
 
 impl UnreadAssertions {
     pub fn new(node: String, reason: String) -> UnreadAssertions {
         UnreadAssertions { node, reason }
-    }
-
-    /// The line of the history, written at `at_us`.
-    pub fn into_hits(self, at_us: u64) -> LinkHits {
-        hits(UNREAD_RULE, &self, at_us)
-    }
-
-    /// `None` for other hits.
-    pub(super) fn from_hits(hits: &LinkHits) -> Option<UnreadAssertions> {
-        serde_json::from_str(hits.rule.strip_prefix(UNREAD_RULE)?).ok()
-    }
-}
-
-fn hits(prefix: &str, record: &impl Serialize, at_us: u64) -> LinkHits {
-    let json = serde_json::to_string(record).expect("all keys are strings");
-    LinkHits {
-        at_us,
-        generation: 0,
-        rule: format!("{prefix}{json}"),
-        links: Vec::new(),
     }
 }
 
@@ -234,10 +194,7 @@ mod tests {
                     (name.into(), status)
                 );
                 assert_eq!(parse(&named).as_ref(), Some(&record));
-                assert_eq!(
-                    AssertionRecord::from_hits(&record.clone().into_hits(1)),
-                    Some(record)
-                );
+                assert_eq!(serde_json::from_value(json!(record)).ok(), Some(record));
             }
         }
     }

@@ -1,0 +1,39 @@
+//! Facts that a backend reports about an external system, besides operations and the effects of faults.
+
+mod assertion;
+mod assertion_kind;
+mod clock_gaps;
+mod lenient_json;
+mod outside;
+
+pub use assertion::{AssertionRecord, UnreadAssertions};
+pub use assertion_kind::{AssertionKind, AssertionStatus};
+pub use clock_gaps::ClockGaps;
+pub use outside::{Fate, OutsideData};
+
+/// A fact with the time at which it was observed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Record {
+    pub at_us: u64,
+    pub fact: Fact,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Fact {
+    Assertion(AssertionRecord),
+    UnreadAssertions(UnreadAssertions),
+    ClockGaps(ClockGaps),
+    OutsideData(OutsideData),
+    OtherPorts(OtherPorts),
+}
+
+/// The packets that passed a port fault since the last report, because they used other ports.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OtherPorts {
+    /// The id of the fault.
+    pub fault: String,
+    /// Generation of the link rules.
+    pub generation: u64,
+    /// Packet counts by port, such as `2380/tcp`.
+    pub packets: Vec<(String, u64)>,
+}

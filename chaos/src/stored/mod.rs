@@ -1,0 +1,7 @@
+//! Codecs of stored files, where a file's form differs from that of the working type.
+//!
+//! Earlier releases encoded some data in unrelated fields, or stored it only as text. Files keep that form, so that every
+//! release reads them. Only these modules know it.
+
+mod exit_status;
+pub mod history;
