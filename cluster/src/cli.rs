@@ -1,8 +1,8 @@
 //! Command-line arguments, parsed with clap. [`crate::program::commands::execute`] runs the command.
 
-mod added;
 mod bench;
 mod check;
+mod cluster;
 mod compose;
 mod examples;
 mod explore;
@@ -21,14 +21,14 @@ mod system;
 mod transactions;
 mod watch;
 
-pub(crate) use added::{Added, HealOptions, LogsOptions, PsOptions, UpOptions};
 pub use bench::{
     Baseline, BenchArgs, BenchCheckArgs, BenchCommand, BenchDiskArgs, BenchNetworkArgs,
     BenchSimArgs, CompareArgs, FailoverArgs, HistoryArgs, SoakArgs, StartupArgs, ThroughputArgs,
 };
-pub use check::{CheckArgs, HistoryModel};
-pub(crate) use compose::ComposeOptions;
-pub(crate) use explore::ExploreArgs;
+pub use check::{CheckArgs, FailedCasArg, HistoryModel, JepsenArgs, NilReadArg};
+pub use cluster::{ChatArgs, DiskArg, ExecArgs, LogsArgs, PsArgs, UpArgs};
+pub use compose::ComposeOptions;
+pub use explore::ExploreArgs;
 pub use image::ImageCommand;
 pub(crate) use inject::quoting_hint;
 pub use inject::{ClusterArg, FaultCommand, MembersCommand};
@@ -36,8 +36,10 @@ pub use maelstrom::{LatencyDist, MaelstromArgs, MaelstromCommand};
 pub use node::{
     BalancerArgs, ClientArgs, CompanionArgs, NodeArgs, NodeCommand, OnDamageArg, ServerArgs,
 };
+pub(crate) use plan::PlanParser;
 pub use plan::{ExampleFor, PlanCommand};
-pub use report::{Report, ReportKind};
+pub(crate) use report::ReportParser;
+pub use report::{Report, ReportArgs, ReportCommand, ReportKind};
 pub use runs::{CrashArgs, RunArgs, SelftestArgs, SeriesArgs, ShrinkArgs};
 pub use shard::{Shard, ShardArg};
 pub use system::SystemCommand;
@@ -47,10 +49,8 @@ pub use watch::WatchArgs;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
-use plan::PlanParser;
-use report::ReportParser;
 
 use crate::program::clients::{ServeArgs, SpeakCommand};
 
@@ -67,8 +67,7 @@ const VERSION: &str = if cfg!(debug_assertions) {
     version = VERSION,
     max_term_width = 100,
     help_template = groups::template(),
-    subcommands = [explore::command()],
-    mut_subcommands = |command| examples::attach(added::extend(command)),
+    mut_subcommands = examples::attach,
     after_help = "Exit codes: 0 pass, 1 violated, 2 usage error, 3 could not run, 4 inconclusive"
 )]
 pub struct Cli {
@@ -76,30 +75,18 @@ pub struct Cli {
     pub command: CliCommand,
 }
 
-/// A parsed command line.
-pub(crate) enum Invocation {
-    Released(Box<Cli>, Added),
-    Explore(ExploreArgs),
-}
-
 /// Parses a command line, which starts with the program's name.
 ///
 /// # Errors
 /// A usage error, or a request for help or the version.
-pub(crate) fn parse(arguments: &[OsString]) -> Result<Invocation, clap::Error> {
-    let matches = Cli::command().try_get_matches_from(arguments);
-    let matches = matches.map_err(|error| {
+pub(crate) fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
+    Cli::try_parse_from(arguments).map_err(|error| {
         suggestions::improve(
             error,
             &Cli::command(),
             arguments.get(1..).unwrap_or_default(),
         )
-    })?;
-    if let Some(matches) = matches.subcommand_matches(explore::NAME) {
-        return ExploreArgs::from_arg_matches(matches).map(Invocation::Explore);
-    }
-    let cli = Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut Cli::command()))?;
-    Ok(Invocation::Released(Box::new(cli), Added::new(&matches)))
+    })
 }
 
 #[derive(Debug, Subcommand)]
@@ -115,28 +102,32 @@ pub enum CliCommand {
         /// Stop every cluster that was started from this directory
         #[arg(long, conflicts_with = "cluster")]
         all: bool,
+        /// The cluster's name, as an option
+        #[arg(long = "cluster", value_name = "NAME", conflicts_with_all = ["cluster", "all"])]
+        cluster_flag: Option<String>,
     },
     #[command(flatten)]
-    Break(FaultCommand),
+    Fault(FaultCommand),
     /// Resume paused nodes (SIGCONT)
     Resume {
         /// The nodes: s1, leader, followers, balancer, all, a Compose service name, …
-        target: String,
+        #[arg(id = "target", value_name = "TARGET", required = true)]
+        targets: Vec<String>,
         #[command(flatten)]
         on: ClusterArg,
     },
     /// Heal manually injected faults, and restart killed or stopped nodes
     Heal {
+        /// Heal only these nodes: s1, leader, a Compose service name, … [default: everything]
+        #[arg(value_name = "TARGET")]
+        targets: Vec<String>,
         #[command(flatten)]
         on: ClusterArg,
     },
     #[command(flatten)]
     Members(MembersCommand),
     /// Show a running cluster's nodes and active faults
-    Ps {
-        /// The cluster's name; required if several are running
-        cluster: Option<String>,
-    },
+    Ps(PsArgs),
     /// Open a live dashboard of a cluster, or replay a saved run
     Watch(WatchArgs),
     /// Run a command inside a node of a running cluster
@@ -205,92 +196,8 @@ pub enum CliCommand {
     /// Run one node of the Paxos chat in the foreground (used by other commands)
     #[command(subcommand)]
     Node(NodeCommand),
-}
-
-#[derive(Debug, Args)]
-pub struct UpArgs {
-    /// A plan (file or built-in name; its traffic and faults are ignored), a built-in system such as etcd, a system
-    /// description, or a Compose file
-    #[arg(value_parser = PlanParser, hide_possible_values = true)]
-    pub plan: PathBuf,
-    /// Number of servers [default: the plan's, or 3]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(paxosctl_engine::system::MAX_SERVERS)))]
-    pub servers: Option<u16>,
-    /// Run in the background: return as soon as the cluster is ready
-    #[arg(short = 'd', long)]
-    pub detach: bool,
-    /// Also open the live dashboard, like `paxosctl watch`
-    #[arg(long)]
-    pub watch: bool,
-    /// The Compose services that are the servers, such as kv1,kv2,kv3; the others run as sidecars
-    #[arg(
-        long,
-        value_name = "NAMES",
-        value_delimiter = ',',
-        conflicts_with = "servers"
-    )]
-    pub services: Vec<String>,
-    /// The cluster's name, to run several side by side [default: the plan's name]
-    #[arg(long)]
-    pub name: Option<String>,
-    /// Delete the data left by an earlier `up` of this cluster
-    #[arg(long)]
-    pub fresh: bool,
-    /// Kind of storage for the servers' data; overrides the plan
-    #[arg(long, value_enum, value_name = "KIND")]
-    pub disk: Option<DiskArg>,
-    /// Start the servers on copies of DIR/s1, DIR/s2, …, such as a crash state saved by `crash`
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["fresh", "restored"])]
-    pub on: Option<PathBuf>,
-    /// Paxos chat only: the servers' directories were restored from backups of different times; continue from their
-    /// combined contents
-    #[arg(long, conflicts_with = "fresh")]
-    pub restored: bool,
-}
-
-#[derive(Debug, Clone, Copy, ValueEnum)]
-pub enum DiskArg {
-    /// An ordinary directory; no disk faults
-    Plain,
-    /// A file system that supports disk faults and power loss
-    Breakable,
-}
-
-#[derive(Debug, Args)]
-pub struct ExecArgs {
-    /// The node: a server such as s1, or a Compose service name
-    pub node: String,
-    /// The command and its arguments, such as `-- etcdctl get x`
-    #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
-    pub command: Vec<OsString>,
-    /// For a node that runs from an image: take the program from this machine, not from the image
-    #[arg(long)]
-    pub host: bool,
-    /// The cluster's name; required if several are running
-    #[arg(long, value_name = "NAME")]
-    pub cluster: Option<String>,
-}
-
-#[derive(Debug, Args)]
-pub struct LogsArgs {
-    /// Show only these nodes: servers such as s1, or Compose service names [default: all]
-    pub node: Option<String>,
-    /// Keep printing new lines, until Ctrl-C
-    #[arg(short, long)]
-    pub follow: bool,
-    /// The cluster's name; required if several are running
-    #[arg(long, value_name = "NAME")]
-    pub cluster: Option<String>,
-}
-
-#[derive(Debug, Args)]
-pub struct ChatArgs {
-    /// Your name in the chat [default: your user name]
-    #[arg(long)]
-    pub name: Option<String>,
-    /// The cluster's name; required if several are running
-    #[arg(long, value_name = "NAME")]
-    pub cluster: Option<String>,
+    /// Search for bugs without a plan: generate faults, minimize findings
+    Explore(ExploreArgs),
 }
 
 #[derive(Debug, Args)]
@@ -311,41 +218,6 @@ pub enum ExportFormat {
     Edn,
     /// One JSON object per line
     Jsonl,
-}
-
-#[derive(Debug, Subcommand)]
-pub enum ReportCommand {
-    /// Merge the shards of a series (`run --shard`) into one verdict
-    Merge {
-        /// The --out directories of the shards
-        #[arg(value_name = "DIR")]
-        dirs: Vec<PathBuf>,
-        /// Print JSON instead of text
-        #[arg(long)]
-        json: bool,
-        /// Also write an HTML report of the series, such as html=night.html
-        #[arg(long = "report", value_name = "html=FILE", value_parser = report::parse_html_report)]
-        page: Option<PathBuf>,
-        /// Compare with an earlier series, whose shards are in this directory
-        #[arg(long, value_name = "DIR")]
-        against: Option<PathBuf>,
-    },
-}
-
-#[derive(Debug, Args)]
-#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
-pub struct ReportArgs {
-    #[command(subcommand)]
-    pub other: Option<ReportCommand>,
-    /// The directory of a saved run (it contains `result.json`)
-    #[arg(required = true)]
-    pub run_dir: Option<PathBuf>,
-    /// Show the evidence of every check, and all violations
-    #[arg(long)]
-    pub verbose: bool,
-    /// Report format, and optionally the file to write it to; repeatable [default: table]
-    #[arg(long = "report", value_name = "KIND[=PATH]", value_parser = ReportParser)]
-    pub reports: Vec<Report>,
 }
 
 /// The available JSON schemas.

@@ -27,7 +27,6 @@ mod sync_util;
 
 use std::process::ExitCode;
 
-use cli::Invocation;
 use exit::{Exit, Failure};
 
 /// Entry point: parses the command line, executes it, and returns the exit code.
@@ -37,8 +36,7 @@ pub fn main() -> ExitCode {
     }
     let arguments: Vec<_> = std::env::args_os().collect();
     match cli::parse(&arguments) {
-        Ok(Invocation::Released(args, added)) => exit_code(commands::execute_with(*args, &added)),
-        Ok(Invocation::Explore(args)) => exit_code(commands::explore(&args)),
+        Ok(args) => exit_code(commands::execute(args)),
         Err(error) => {
             // Help and version go to stdout; anything else is a usage error, exit 2.
             let _ = error.print();

@@ -19,7 +19,7 @@ pub struct BenchArgs {
     #[command(flatten)]
     pub throughput: ThroughputArgs,
     #[command(subcommand)]
-    pub what: Option<BenchCommand>,
+    pub command: Option<BenchCommand>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -44,8 +44,8 @@ pub enum BenchCommand {
     #[command(hide = true)]
     Syncs,
     /// Generate load (used by other benchmarks)
-    #[command(hide = true)]
-    Talk,
+    #[command(name = "talk", hide = true)]
+    Load,
 }
 
 #[derive(Debug, Args)]

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::builder::BoolishValueParser;
-use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use paxosctl_engine::system::Claim;
 use paxosctl_engine::workload::{JepsenWorkload, Model, Workload};
@@ -25,7 +25,7 @@ pub struct CheckArgs {
     #[arg(long)]
     pub verbose: bool,
     /// Check history files (EDN, JSON or Jepsen log lines) against this model
-    #[arg(short, long, value_parser = models())]
+    #[arg(short, long, value_enum)]
     pub model: Option<HistoryModel>,
     #[command(flatten)]
     pub transactions: TransactionArgs,
@@ -33,15 +33,13 @@ pub struct CheckArgs {
     #[arg(long, value_name = "WHAT", value_parser = claims(), requires = "model")]
     pub claims: Option<Claim>,
     #[command(flatten)]
-    pub foreign: JepsenArgs,
+    pub jepsen: JepsenArgs,
     /// Initial value, in EDN or JSON, such as 0 or '"x"' [default: nil]
     #[arg(
         long,
         value_name = "VALUE",
         requires = "model",
-        allow_negative_numbers = true,
-        default_value_if("model", REENTRANT_FENCED, NO_TOKEN_YET),
-        default_value_if("model", KAFKA, NO_PARTITIONS)
+        allow_negative_numbers = true
     )]
     pub initial: Option<String>,
     /// Meaning of a read that returned nil
@@ -136,54 +134,27 @@ pub enum HistoryModel {
     ReentrantMutex,
     /// Like owner-mutex; every acquire returns a fencing token higher than all earlier ones
     FencedMutex,
+    /// Like fenced-mutex, but the holder may acquire again, and gets the same token
+    ReentrantFencedMutex,
     /// Elle's list-append: transactions of append and r (the whole list)
     #[value(alias = "elle-list-append")]
     ListAppend,
     /// Elle's rw-register: transactions of w and r; every value is written once
     #[value(alias = "elle-rw-register")]
     RwRegister,
+    /// send, poll, txn, read: an exported run of the kafka workload
+    Kafka,
 }
 
 impl HistoryModel {
     /// Whether stdout gets a table for a single file. Other models print only the verdict, as elle-cli does.
     pub fn has_table(self) -> bool {
-        use HistoryModel::{CasRegister, Counter, Kv, Log, Queue, Register, Set};
+        use HistoryModel::{CasRegister, Counter, Kafka, Kv, Log, Queue, Register, Set};
         matches!(
             self,
-            Register | CasRegister | Kv | Log | Set | Queue | Counter
+            Register | CasRegister | Kv | Log | Set | Queue | Counter | Kafka
         )
     }
-}
-
-/// The model of a lock that is reentrant and fenced. [`HistoryModel`] is released and exhaustive, so this name stands
-/// for [`HistoryModel::ReentrantMutex`] with the initial state [`NO_TOKEN_YET`].
-const REENTRANT_FENCED: &str = "reentrant-fenced-mutex";
-
-/// The initial state of a lock that keeps a fencing token.
-const NO_TOKEN_YET: &str = "{:token nil}";
-
-/// The model of the `kafka` workload. It likewise stands for [`HistoryModel::Log`] with the initial state
-/// [`NO_PARTITIONS`].
-const KAFKA: &str = "kafka";
-const NO_PARTITIONS: &str = "{:partitions nil}";
-
-fn models() -> impl TypedValueParser<Value = HistoryModel> {
-    let mut names = Vec::new();
-    for model in HistoryModel::value_variants() {
-        names.extend(model.to_possible_value());
-        if *model == HistoryModel::FencedMutex {
-            let help =
-                "Like fenced-mutex, but the holder may acquire again, and gets the same token";
-            names.push(PossibleValue::new(REENTRANT_FENCED).help(help));
-        }
-    }
-    let help = "send, poll, txn, read: an exported run of the kafka workload";
-    names.push(PossibleValue::new(KAFKA).help(help));
-    PossibleValuesParser::new(names).try_map(|name| match name.as_str() {
-        KAFKA => Ok(HistoryModel::Log),
-        REENTRANT_FENCED => Ok(HistoryModel::ReentrantMutex),
-        name => HistoryModel::from_str(name, false),
-    })
 }
 
 /// Parser for `--claims`. Isolation levels have their own option.
@@ -224,12 +195,12 @@ impl CheckArgs {
             HistoryModel::FifoQueue => Some(JepsenWorkload::FifoQueue),
             HistoryModel::SetFull => Some(JepsenWorkload::SetFull),
             HistoryModel::Bank => Some(JepsenWorkload::Bank {
-                total: self.foreign.total_amount,
-                allows_negative: self.foreign.allow_negative_balances,
+                total: self.jepsen.total_amount,
+                allows_negative: self.jepsen.allow_negative_balances,
             }),
             // elle-cli uses 0 for "not given".
             HistoryModel::LongFork => Some(JepsenWorkload::LongFork {
-                group: self.foreign.group_size.filter(|size| *size > 0),
+                group: self.jepsen.group_size.filter(|size| *size > 0),
             }),
             HistoryModel::Sequential => Some(JepsenWorkload::Sequential),
             HistoryModel::Comments => Some(JepsenWorkload::Comments),
@@ -246,11 +217,12 @@ impl CheckArgs {
             | HistoryModel::OwnerMutex
             | HistoryModel::ReentrantMutex
             | HistoryModel::FencedMutex
+            | HistoryModel::ReentrantFencedMutex
                 if self.claims == Some(Claim::Fenced) =>
             {
                 Model::Mutex
             }
-            HistoryModel::Log if self.is_kafka() => Model::Stream,
+            HistoryModel::Kafka => Model::Stream,
             HistoryModel::Log if is_durable => Model::Log,
             HistoryModel::Register | HistoryModel::CasRegister if is_durable => Model::Register,
             HistoryModel::Kv if is_durable => {
@@ -278,17 +250,6 @@ impl CheckArgs {
         }
     }
 
-    /// Whether the model is `reentrant-fenced-mutex`.
-    pub(crate) fn is_reentrant_fenced(&self) -> bool {
-        self.model == Some(HistoryModel::ReentrantMutex)
-            && self.initial.as_deref() == Some(NO_TOKEN_YET)
-    }
-
-    /// Whether the model is `kafka`.
-    fn is_kafka(&self) -> bool {
-        self.model == Some(HistoryModel::Log) && self.initial.as_deref() == Some(NO_PARTITIONS)
-    }
-
     /// The system's consistency claim. As in Jepsen, stale reads in `set-full` are violations only if requested.
     pub fn claim_for(&self, workload: &Workload) -> Claim {
         match (self.claims, workload) {
@@ -301,7 +262,7 @@ impl CheckArgs {
     /// # Errors
     /// An option was given that only applies to the linearizability search on registers, kv and logs.
     pub fn reject_model_options(&self) -> Result<(), String> {
-        let given = (self.initial.is_some() && !self.is_reentrant_fenced() && !self.is_kafka())
+        let given = self.initial.is_some()
             || self.nil_read != NilReadArg::Absent
             || self.failed_cas != FailedCasArg::Nothing;
         match given {
@@ -325,7 +286,9 @@ impl CheckArgs {
             HistoryModel::Kv => ModelKind::KeyValue,
             HistoryModel::Mutex => ModelKind::Mutex(Lock::Plain),
             HistoryModel::OwnerMutex => ModelKind::Mutex(Lock::Owned),
-            HistoryModel::ReentrantMutex => ModelKind::Mutex(Lock::Reentrant),
+            HistoryModel::ReentrantMutex | HistoryModel::ReentrantFencedMutex => {
+                ModelKind::Mutex(Lock::Reentrant)
+            }
             HistoryModel::FencedMutex => ModelKind::Mutex(Lock::Fenced),
             _ => ModelKind::Log,
         };
@@ -344,11 +307,7 @@ impl CheckArgs {
             keys_in_values: self.keys_in_values,
             ..model.into()
         };
-        if let Some(initial) = self
-            .initial
-            .as_ref()
-            .filter(|_| !self.is_reentrant_fenced())
-        {
+        if let Some(initial) = &self.initial {
             options.initial = linearizability::initial(model, initial)
                 .map_err(|reason| format!("--initial {initial}: {reason}"))?;
         }

@@ -6,7 +6,7 @@ use clap::Args;
 use paxosctl_engine::plan::ComposeProject;
 
 #[derive(Debug, Default, Args)]
-pub(crate) struct ComposeOptions {
+pub struct ComposeOptions {
     /// Enable a Compose profile; may be repeated [default: COMPOSE_PROFILES]
     #[arg(long = "profile", value_name = "NAME", value_delimiter = ',')]
     profiles: Vec<String>,

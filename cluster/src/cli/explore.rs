@@ -1,23 +1,17 @@
 //! The arguments of `explore`.
-//!
-//! [`CliCommand`](super::CliCommand) is public and exhaustive, so it cannot gain a variant. This command is attached to
-//! the command line beside it, and [`super::parse`] returns it separately.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Command};
+use clap::Args;
 use paxosctl_engine::plan::parse_duration;
 
 use super::plan::PlanParser;
 use super::report::ReportParser;
 use super::{ProgressKind, Report, ShardArg};
 
-pub(super) const NAME: &str = "explore";
-pub(super) const ABOUT: &str = "Search for bugs without a plan: generate faults, minimize findings";
-
 #[derive(Debug, Args)]
-pub(crate) struct ExploreArgs {
+pub struct ExploreArgs {
     /// A system description, a built-in system, `chat`, or a plan (for its settings, workload, loads and faults)
     #[arg(value_parser = PlanParser, hide_possible_values = true)]
     pub system: PathBuf,
@@ -66,10 +60,6 @@ pub(crate) struct ExploreArgs {
     /// Format of the progress output on standard error
     #[arg(long, value_name = "HOW", value_enum, default_value_t = ProgressKind::Auto)]
     pub progress: ProgressKind,
-}
-
-pub(super) fn command() -> Command {
-    ExploreArgs::augment_args(Command::new(NAME)).about(ABOUT)
 }
 
 fn parse_positive(text: &str) -> Result<Duration, String> {

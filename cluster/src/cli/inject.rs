@@ -19,12 +19,12 @@ pub struct ClusterArg {
 pub struct FaultCommand {
     pub kind: &'static FaultKind,
     /// The selector: nodes, a link, or partition groups.
-    pub on: String,
+    pub selector: String,
     /// The other parameters, by their plan keys.
-    pub says: Vec<(&'static str, String)>,
+    pub parameters: Vec<(&'static str, String)>,
     /// The plan key for the duration, and its value.
-    pub lasts: Option<(&'static str, String)>,
-    pub on_cluster: ClusterArg,
+    pub duration: Option<(&'static str, String)>,
+    pub on: ClusterArg,
 }
 
 /// The fault kinds that have a command.
@@ -38,7 +38,7 @@ pub fn command_name(kind: &FaultKind) -> String {
 }
 
 /// The plan key for a fault's duration, and the help text of its option.
-fn lasts(kind: &FaultKind) -> Option<(&'static str, &'static str)> {
+fn duration_option(kind: &FaultKind) -> Option<(&'static str, &'static str)> {
     match kind.default_effect().heal_policy() {
         HealPolicy::Healed | HealPolicy::HealedAndStartsAgain => Some((
             "for",
@@ -108,7 +108,7 @@ fn command(kind: &'static FaultKind) -> Command {
             argument.allow_hyphen_values(matches!(key.takes, ParamType::Jump | ParamType::Rate)),
         );
     }
-    if let Some((key, help)) = lasts(kind) {
+    if let Some((key, help)) = duration_option(kind) {
         let long = key.replace('_', "-");
         let argument = Arg::new(key).long(long).value_name("TIME").help(help);
         arguments.push(argument.visible_aliases((key != "for").then_some("for")));
@@ -175,15 +175,15 @@ impl FromArgMatches for FaultCommand {
             let values = matches.get_many::<String>(key)?;
             Some(values.cloned().collect::<Vec<_>>().join(","))
         };
-        let says = kind.keys.iter();
+        let keys = kind.keys.iter();
         Ok(FaultCommand {
             kind,
-            on: text("on").unwrap_or_default(),
-            says: says
+            selector: text("on").unwrap_or_default(),
+            parameters: keys
                 .filter_map(|key| Some((key.name, text(key.name)?)))
                 .collect(),
-            lasts: lasts(kind).and_then(|(key, _)| Some((key, text(key)?))),
-            on_cluster: ClusterArg::from_arg_matches(matches)?,
+            duration: duration_option(kind).and_then(|(key, _)| Some((key, text(key)?))),
+            on: ClusterArg::from_arg_matches(matches)?,
         })
     }
 

@@ -31,6 +31,9 @@ pub enum PlanCommand {
         /// Output file [default: standard output]
         #[arg(short, long, value_name = "FILE")]
         output: Option<PathBuf>,
+        /// The cluster's name, as an option
+        #[arg(long = "cluster", value_name = "NAME", conflicts_with = "cluster")]
+        cluster_flag: Option<String>,
     },
 }
 
@@ -42,7 +45,7 @@ pub enum ExampleFor {
 
 /// Accepts any path, and offers the names of the built-in plans for shell completion.
 #[derive(Debug, Clone)]
-pub(super) struct PlanParser;
+pub(crate) struct PlanParser;
 
 impl TypedValueParser for PlanParser {
     type Value = PathBuf;

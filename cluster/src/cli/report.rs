@@ -1,9 +1,44 @@
-//! `--report`, which several commands take.
+//! The arguments of `report`, and the option `--report`, which several commands take.
 
 use std::path::PathBuf;
 
 use clap::builder::{PossibleValuesParser, StringValueParser, TypedValueParser};
-use clap::{Arg, ValueEnum};
+use clap::{Arg, Args, Subcommand, ValueEnum};
+
+#[derive(Debug, Subcommand)]
+pub enum ReportCommand {
+    /// Merge the shards of a series (`run --shard`) into one verdict
+    Merge {
+        /// The --out directories of the shards
+        #[arg(value_name = "DIR")]
+        dirs: Vec<PathBuf>,
+        /// Print JSON instead of text
+        #[arg(long)]
+        json: bool,
+        /// Write a report of the series, such as junit=night.xml; can be repeated
+        #[arg(long = "report", value_name = "FORMAT[=FILE]", value_parser = ReportParser)]
+        reports: Vec<Report>,
+        /// Compare with an earlier series, whose shards are in this directory
+        #[arg(long, value_name = "DIR")]
+        against: Option<PathBuf>,
+    },
+}
+
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub struct ReportArgs {
+    #[command(subcommand)]
+    pub command: Option<ReportCommand>,
+    /// The directory of a saved run (it contains `result.json`)
+    #[arg(required = true)]
+    pub run_dir: Option<PathBuf>,
+    /// Show the evidence of every check, and all violations
+    #[arg(long)]
+    pub verbose: bool,
+    /// Report format, and optionally the file to write it to; repeatable [default: table]
+    #[arg(long = "report", value_name = "KIND[=PATH]", value_parser = ReportParser)]
+    pub reports: Vec<Report>,
+}
 
 /// A requested report: its format and output file, or stdout if there is none.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +63,7 @@ pub enum ReportKind {
 
 /// Parses `KIND` or `KIND=PATH`. The kind goes through clap's parser of fixed values, so that an error lists them.
 #[derive(Debug, Clone)]
-pub(super) struct ReportParser;
+pub(crate) struct ReportParser;
 
 impl TypedValueParser for ReportParser {
     type Value = Report;
@@ -66,26 +101,6 @@ impl TypedValueParser for ReportParser {
                 .filter_map(ValueEnum::to_possible_value),
         ))
     }
-}
-
-impl Report {
-    /// Parses a value that [`ReportParser`] has accepted.
-    pub(super) fn from_valid(value: &std::ffi::OsStr) -> Report {
-        let parsed = ReportParser.parse_ref(&clap::Command::default(), None, value);
-        parsed.expect("clap validated it")
-    }
-
-    /// The file of an HTML report; empty for any other.
-    pub(super) fn into_page(self) -> PathBuf {
-        let page = self.path.filter(|_| self.kind == ReportKind::Html);
-        page.unwrap_or_default()
-    }
-}
-
-/// Parses `html=FILE`, the only value that the field `page` of `report merge` can hold.
-pub(super) fn parse_html_report(text: &str) -> Result<PathBuf, &'static str> {
-    let file = text.strip_prefix("html=").filter(|file| !file.is_empty());
-    file.map(PathBuf::from).ok_or("expected html=FILE")
 }
 
 #[cfg(test)]

@@ -137,15 +137,21 @@ pub struct SeriesArgs {
 pub struct ShrinkArgs {
     /// The directory of a saved run
     pub run_dir: PathBuf,
-    /// Maximum number of runs [default: 3000 simulated, or 60 with real processes]
+    /// Maximum number of runs of the search [default: 3000 simulated; with real processes, as many as fit in the time]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub runs: Option<u32>,
-    /// With real processes: attempts per candidate plan; one failed attempt counts as a reproduction
-    #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..))]
-    pub tries: u32,
+    /// With real processes: runs after which a candidate that never failed is given up [default: from the failure rate]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub tries: Option<u32>,
     /// Inject this bug into the simulated runs [default: the bug of the saved run]
     #[arg(long, value_name = "BUG")]
     pub plant: Option<String>,
+    /// With real processes: the time limit, including the final measurement [default: 10m]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_time_limit)]
+    pub time_limit: Option<Duration>,
+    /// With real processes: number of runs in parallel [default: two per CPU core, at most 8]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub jobs: Option<u16>,
 }
 
 #[derive(Debug, Args)]
@@ -171,6 +177,13 @@ pub struct SelftestArgs {
     /// Print JSON instead of a table
     #[arg(long)]
     pub json: bool,
+}
+
+fn parse_time_limit(text: &str) -> Result<Duration, String> {
+    match parse_duration(text)? {
+        Duration::ZERO => Err("it must be longer than 0".to_owned()),
+        limit => Ok(limit),
+    }
 }
 
 fn parse_time_scale(text: &str) -> Result<f64, String> {

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 
+use super::ComposeOptions;
+
 #[derive(Debug, Subcommand)]
 pub enum SystemCommand {
     /// List the built-in systems, and which of them are installed
@@ -20,15 +22,16 @@ pub enum SystemCommand {
         file: PathBuf,
         /// Also run a smoke test: start the system, run every operation once, kill and restart a server
         #[arg(long = "try")]
-        tried: bool,
+        smoke_test: bool,
     },
     /// Generate a commented system description for your own system
+    #[command(mut_group("ComposeOptions", |group| group.requires("from")))]
     New {
         /// The system's name; writes NAME.yaml unless it exists [default: kv, or the Compose project]
         name: Option<String>,
         /// Generate the description and a starter plan from this Compose file; repeat it to merge several
         #[arg(long, value_name = "FILE", conflicts_with_all = ["example", "store"])]
-        from: Option<PathBuf>,
+        from: Vec<PathBuf>,
         /// The Compose services that are the servers, such as kv1,kv2,kv3 [default: detected from the file]
         #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "from")]
         services: Vec<String>,
@@ -39,5 +42,7 @@ pub enum SystemCommand {
         /// Generate a Python wrapper for an embedded database library, and its system description
         #[arg(long, conflicts_with_all = ["name", "example"])]
         store: bool,
+        #[command(flatten)]
+        compose: ComposeOptions,
     },
 }

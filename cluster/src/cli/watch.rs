@@ -15,4 +15,7 @@ pub struct WatchArgs {
     /// Print the URL instead of opening a browser (the default without a display)
     #[arg(long)]
     pub no_open: bool,
+    /// The cluster's name, as an option
+    #[arg(long = "cluster", value_name = "NAME", conflicts_with = "what")]
+    pub cluster_flag: Option<String>,
 }

@@ -15,7 +15,7 @@ use paxosctl_node::event::NodeEvent;
 
 use super::event_format::describe;
 use super::services::ServiceNames;
-use crate::program::cli::{LogsArgs, LogsOptions};
+use crate::program::cli::LogsArgs;
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::print;
@@ -31,19 +31,14 @@ enum Source {
 
 /// Prints the nodes' events in time order, then each node's stderr, which has no timestamps. With `--follow`, new lines
 /// are printed as they arrive.
-pub fn logs(
-    clusters: &Clusters,
-    args: &LogsArgs,
-    names: &[String],
-    options: &LogsOptions,
-) -> Result<Exit, Failure> {
-    let names: Vec<&str> = names.iter().flat_map(|list| list.split(',')).collect();
+pub fn logs(clusters: &Clusters, args: &LogsArgs) -> Result<Exit, Failure> {
+    let names: Vec<&str> = args.nodes.iter().flat_map(|list| list.split(',')).collect();
     let nodes = match sources(clusters, args, &names)? {
         LogSources::Chat(nodes) => wanted(nodes, &names, &ServiceNames::default())?,
         LogSources::OutputFiles(cluster, files) => {
             // The logs are still useful if the cluster's record is unreadable.
             let services = ServiceNames::load(clusters, &cluster).unwrap_or_default();
-            external::show(wanted(files, &names, &services)?, args.follow, options.tail)?;
+            external::show(wanted(files, &names, &services)?, args.follow, args.tail)?;
             return Ok(Exit::Success);
         }
     };
@@ -75,7 +70,7 @@ pub fn logs(
         .filter_map(|(name, event)| Some((*name, event_line(name, event, start_us)?)))
         .collect();
     lines.extend(stderr_lines);
-    print(&last_per_node(lines, options.tail.unwrap_or(usize::MAX)))?;
+    print(&last_per_node(lines, args.tail.unwrap_or(usize::MAX)))?;
     if args.follow {
         follow(tails, start_us)?;
     }

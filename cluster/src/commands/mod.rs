@@ -41,35 +41,23 @@ pub use bench::serve_in_host;
 
 use paxosctl_engine::plan;
 
-use crate::program::cli::{
-    Added, Cli, CliCommand, ExampleFor, HealOptions, LogCommand, MaelstromCommand, PlanCommand,
-};
+use crate::program::cli::{Cli, CliCommand, ExampleFor, LogCommand, MaelstromCommand, PlanCommand};
 use crate::program::clients::{serve, speak};
 use crate::program::exit::{Exit, Failure};
 use crate::program::output::print;
 use crate::program::state::{Clusters, home};
-pub(crate) use explore::explore;
 use inject::InjectRequest;
-#[doc(hidden)]
 pub use run::RunRequest;
 pub(crate) use run::supersede_part;
-#[doc(hidden)]
 pub use selftest::SelftestRequest;
-#[doc(hidden)]
 pub use shrink::ShrinkRequest;
-#[doc(hidden)]
 pub use up::UpRequest;
 
-/// Executes the parsed command. Errors in the arguments and plans are reported before anything starts. Arguments for
-/// which [`Cli`] has no field, such as `ps --json`, take effect only through [`crate::program::main`].
+/// Executes the parsed command. Errors in the arguments and plans are reported before anything starts.
 ///
 /// # Errors
 /// A failure, which determines the exit code.
 pub fn execute(args: Cli) -> Result<Exit, Failure> {
-    execute_with(args, &Added::default())
-}
-
-pub(crate) fn execute_with(args: Cli, added: &Added) -> Result<Exit, Failure> {
     let clusters = Clusters::new(&home());
     match args.command {
         CliCommand::Run(run) => run::run(&RunRequest::new(run, clusters)?),
@@ -77,41 +65,36 @@ pub(crate) fn execute_with(args: Cli, added: &Added) -> Result<Exit, Failure> {
         CliCommand::Maelstrom(MaelstromCommand::Other(argv)) => {
             Err(maelstrom::unsupported_command(&argv))
         }
-        CliCommand::Report(report) => report::report(report, added),
+        CliCommand::Report(report) => report::report(report),
         CliCommand::Schema { of } => schema::schema(of),
         CliCommand::Check(check) => match check.model {
             Some(model) => check_history::check_histories(check, model),
             None => check::check(check),
         },
         CliCommand::Export(export) => export::export(&export),
-        CliCommand::Up(up) => up::up(&UpRequest::new(up, &added.get(), clusters)?),
-        CliCommand::Down { cluster, all } => {
-            down::down(&clusters, added.cluster(cluster).as_deref(), all)
-        }
-        CliCommand::Break(args) => inject::inject_fault(&InjectRequest::new(args, clusters)),
-        CliCommand::Resume { target, on } => {
-            let targets = added.all("target", Some(target));
+        CliCommand::Up(up) => up::up(&UpRequest::new(up, clusters)?),
+        CliCommand::Down {
+            cluster,
+            all,
+            cluster_flag,
+        } => down::down(&clusters, cluster.or(cluster_flag).as_deref(), all),
+        CliCommand::Fault(args) => inject::inject_fault(&InjectRequest::new(args, clusters)),
+        CliCommand::Resume { targets, on } => {
             inject::resume(&clusters, on.cluster.as_deref(), &targets.join(","))
         }
-        CliCommand::Heal { on } => {
-            let HealOptions { targets } = added.get();
+        CliCommand::Heal { targets, on } => {
             inject::heal(&clusters, on.cluster.as_deref(), &targets.join(","))
         }
         CliCommand::Members(args) => inject::members(&clusters, args),
-        CliCommand::Ps { cluster } => {
-            ps::ps(&clusters, added.cluster(cluster).as_deref(), &added.get())
-        }
+        CliCommand::Ps(args) => ps::ps(&clusters, &args),
         CliCommand::Watch(mut args) => {
-            if let Some(name) = added.cluster(None) {
-                args.what = Some(clusters.resolve_name(&name).into());
+            if let Some(name) = &args.cluster_flag {
+                args.what = Some(clusters.resolve_name(name).into());
             }
             watch::watch(clusters, args)
         }
         CliCommand::Exec(exec) => exec::exec(&clusters, exec),
-        CliCommand::Logs(logs) => {
-            let nodes = added.all("node", logs.node.clone());
-            logs::logs(&clusters, &logs, &nodes, &added.get())
-        }
+        CliCommand::Logs(logs) => logs::logs(&clusters, &logs),
         CliCommand::Chat(chat) => chat::chat(chat, clusters),
         CliCommand::Validate { plans } => validate::validate(&plans),
         CliCommand::Plan(PlanCommand::List) => plans::list(),
@@ -123,18 +106,23 @@ pub(crate) fn execute_with(args: Cli, added: &Added) -> Result<Exit, Failure> {
             })?;
             Ok(Exit::Success)
         }
-        CliCommand::Plan(PlanCommand::Export { cluster, output }) => {
-            let cluster = added
-                .cluster(cluster)
+        CliCommand::Plan(PlanCommand::Export {
+            cluster,
+            output,
+            cluster_flag,
+        }) => {
+            let cluster = cluster
+                .or(cluster_flag)
                 .map(|name| clusters.resolve_name(&name));
             plan_export::export(&clusters, cluster, output.as_deref())
         }
-        CliCommand::System(args) => system::system(args, added),
+        CliCommand::System(args) => system::system(args),
         CliCommand::Image(args) => image::image(args),
         CliCommand::Log(LogCommand::Compare { dirs }) => log_compare::log_compare(&dirs),
         CliCommand::Log(LogCommand::Dump { node_dir }) => log_dump::log_dump(&node_dir),
         CliCommand::Crash(args) => crash::crash(args),
-        CliCommand::Shrink(args) => shrink::run(&ShrinkRequest::new(args, added)?),
+        CliCommand::Explore(args) => explore::explore(&args),
+        CliCommand::Shrink(args) => shrink::run(&ShrinkRequest::new(args)?),
         CliCommand::Selftest(args) => selftest::selftest(&SelftestRequest::new(args)?),
         CliCommand::Bench(args) => bench::bench(args),
         CliCommand::Completions { shell } => completions::completions(shell),

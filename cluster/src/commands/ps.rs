@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use paxosctl_text::sanitize;
 
-use crate::program::cli::PsOptions;
+use crate::program::cli::PsArgs;
 use crate::program::exit::{Exit, Failure};
 use crate::program::output::{columns, note, print};
 use crate::program::state::{ActiveFaults, AnyCluster, Clusters};
@@ -29,9 +29,10 @@ struct StatusReport {
     notes: Vec<String>,
 }
 
-pub fn ps(clusters: &Clusters, name: Option<&str>, options: &PsOptions) -> Result<Exit, Failure> {
+pub fn ps(clusters: &Clusters, args: &PsArgs) -> Result<Exit, Failure> {
+    let name = args.cluster.as_deref().or(args.cluster_flag.as_deref());
     let nothing_running = || {
-        if options.json {
+        if args.json {
             print(&ClusterJson::default().render())?;
         }
         Ok(Exit::Success)
@@ -47,7 +48,7 @@ pub fn ps(clusters: &Clusters, name: Option<&str>, options: &PsOptions) -> Resul
             None => return nothing_running(),
         },
     };
-    if options.json {
+    if args.json {
         let plan = plan.display().to_string();
         print(&ClusterJson::new(cluster.name(), plan, report).render())?;
         return Ok(Exit::Success);

@@ -7,20 +7,19 @@ use paxosctl_engine::result::{RunResult, SCHEMA_VERSION};
 use super::reporting::Reports;
 use super::run::shard::merge;
 use super::{check_run, explore};
-use crate::program::cli::{Added, Report, ReportArgs, ReportCommand, ReportKind};
+use crate::program::cli::{Report, ReportArgs, ReportCommand, ReportKind};
 use crate::program::exit::{Exit, Failure};
 use crate::program::state::RunDir;
 
 /// For a single run, succeeds once the reports are written, whatever the verdict: the run already gave that.
-pub fn report(args: ReportArgs, added: &Added) -> Result<Exit, Failure> {
-    let dir = match args.other {
+pub fn report(args: ReportArgs) -> Result<Exit, Failure> {
+    let dir = match args.command {
         Some(ReportCommand::Merge {
             dirs,
             json,
-            page,
+            reports: mut requested,
             against,
         }) if !dirs.is_empty() => {
-            let mut requested = added.merge_reports(page);
             requested.extend(json.then_some(Report {
                 kind: ReportKind::Json,
                 path: None,

@@ -13,7 +13,7 @@ use paxosctl_engine::under_test::ExecutionMode;
 
 use super::check_run;
 use super::event_format::count;
-use crate::program::cli::{Added, ShrinkArgs};
+use crate::program::cli::ShrinkArgs;
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::{note, print};
@@ -39,7 +39,7 @@ pub struct ShrinkRequest {
 impl ShrinkRequest {
     /// # Errors
     /// The directory is not a saved run, or the run has no violation.
-    pub(super) fn new(args: ShrinkArgs, added: &Added) -> Result<ShrinkRequest, Failure> {
+    pub(super) fn new(args: ShrinkArgs) -> Result<ShrinkRequest, Failure> {
         let dir = RunDir::open(&args.run_dir)?;
         let plan = check_run::saved_plan(&dir)?;
         let result = saved_result(&dir)?;
@@ -54,12 +54,10 @@ impl ShrinkRequest {
         let plant = plant.map(|name| name.parse()).transpose()?;
         let defaults = MinimizeOptions::default();
         let options = MinimizeOptions {
-            time: added.given("for").unwrap_or(defaults.time),
-            jobs: added
-                .given::<u16>("jobs")
-                .map_or(defaults.jobs, usize::from),
+            time: args.time_limit.unwrap_or(defaults.time),
+            jobs: args.jobs.map_or(defaults.jobs, usize::from),
             runs: args.runs,
-            tries: added.given("tries"),
+            tries: args.tries,
             ..defaults
         };
         Ok(ShrinkRequest {

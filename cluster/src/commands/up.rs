@@ -21,7 +21,7 @@ use super::event_format::{count, describe};
 use super::{down, watch};
 use crate::program::backend::chat::{ChatBackend, ClusterSpec};
 use crate::program::backend::external::PublishRequest;
-use crate::program::cli::{DiskArg, UpArgs, UpOptions, WatchArgs};
+use crate::program::cli::{DiskArg, UpArgs, WatchArgs};
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::note;
@@ -64,12 +64,8 @@ pub enum AfterWatch {
 }
 
 impl UpRequest {
-    pub(super) fn new(
-        args: UpArgs,
-        options: &UpOptions,
-        clusters: Clusters,
-    ) -> Result<UpRequest, Failure> {
-        let mut plan = source::from_args(&args, options)?;
+    pub(super) fn new(args: UpArgs, clusters: Clusters) -> Result<UpRequest, Failure> {
+        let mut plan = source::from_args(&args)?;
         if plan.system.maelstrom().is_some() {
             return Err(Failure::Usage(format!(
                 "`up` does not support Maelstrom nodes, which exist only during a run; use `paxosctl run {}`",
@@ -107,7 +103,7 @@ impl UpRequest {
             fresh: args.fresh,
             on: args.on,
             restored: args.restored,
-            publish: options.publish.clone(),
+            publish: args.publish,
             clusters,
         })
     }

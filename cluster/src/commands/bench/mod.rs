@@ -36,7 +36,7 @@ use crate::program::output::note;
 /// # Errors
 /// The arguments conflict, the baseline is not installed, or the cluster failed to run or lost acknowledged writes.
 pub fn bench(args: BenchArgs) -> Result<Exit, Failure> {
-    match args.what {
+    match args.command {
         None => throughput::measure(&args.throughput),
         Some(BenchCommand::Failover(args)) => failover::measure(&args),
         Some(BenchCommand::Startup(args)) => startup::measure(&args),
@@ -47,7 +47,7 @@ pub fn bench(args: BenchArgs) -> Result<Exit, Failure> {
         Some(BenchCommand::Network(args)) => network::measure(&args),
         Some(BenchCommand::Disk(args)) => fuse_disk::measure(&args),
         Some(BenchCommand::Syncs) => fuse_disk::syncs(),
-        Some(BenchCommand::Talk) => load_process::run_load(),
+        Some(BenchCommand::Load) => load_process::run_load(),
     }
 }
 

@@ -44,7 +44,8 @@ impl RunChecks {
             HistoryModel::Mutex
             | HistoryModel::OwnerMutex
             | HistoryModel::ReentrantMutex
-            | HistoryModel::FencedMutex => (Model::Mutex, Claim::Linearizable),
+            | HistoryModel::FencedMutex
+            | HistoryModel::ReentrantFencedMutex => (Model::Mutex, Claim::Linearizable),
             HistoryModel::ListAppend => (Model::ListAppend, isolation()?),
             HistoryModel::RwRegister => (Model::RwRegister, isolation()?),
             _ => return None,

@@ -32,7 +32,7 @@ impl LinearRequest {
         Ok(LinearRequest {
             file: file.clone(),
             options,
-            is_reentrant_fenced: args.is_reentrant_fenced(),
+            is_reentrant_fenced: model == HistoryModel::ReentrantFencedMutex,
             limits: Limits::from_args(&args),
             run_checks: RunChecks::for_file(&args, model, file),
             reports: args.reports,

@@ -33,7 +33,7 @@ use session::Session;
 /// Bound on the default of `--shrink-for`.
 const MAX_DEFAULT_SHRINK_TIME: Duration = Duration::from_secs(600);
 
-pub(crate) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
+pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     let subject = subject(args)?;
     let seed = match args.seed {
         Some(seed) => seed,

@@ -11,7 +11,7 @@ impl InjectRequest {
     ) -> InjectRequest {
         let is_program = |key: &str| key == "program";
         let options = args
-            .says
+            .parameters
             .into_iter()
             .map(|(key, value)| match is_program(key) {
                 true => (key.to_owned(), absolute_program(value)),
@@ -20,11 +20,11 @@ impl InjectRequest {
         InjectRequest {
             fault: RawFault {
                 verb: args.kind.name.to_owned(),
-                on: args.on,
+                on: args.selector,
                 options: Some(options.collect()).filter(|options: &Vec<_>| !options.is_empty()),
             },
-            duration: args.lasts,
-            cluster: args.on_cluster.cluster,
+            duration: args.duration,
+            cluster: args.on.cluster,
             clusters,
         }
     }

@@ -14,12 +14,12 @@ use paxosctl_engine::plan::PlanErrors;
 use paxosctl_engine::system::{self, BuiltIn, Description, builtins};
 use paxosctl_text::sanitize;
 
-use crate::program::cli::{Added, ComposeOptions, SystemCommand};
+use crate::program::cli::SystemCommand;
 use crate::program::exit::{Exit, Failure};
 use crate::program::output::print;
 
 /// Dispatches the subcommands of `system`.
-pub(super) fn system(args: SystemCommand, added: &Added) -> Result<Exit, Failure> {
+pub(super) fn system(args: SystemCommand) -> Result<Exit, Failure> {
     match args {
         SystemCommand::List => list::list(),
         SystemCommand::Show { name } => show(&name),
@@ -27,16 +27,15 @@ pub(super) fn system(args: SystemCommand, added: &Added) -> Result<Exit, Failure
         SystemCommand::New { store: true, .. } => new::store_example(),
         SystemCommand::New {
             name,
-            from: Some(file),
+            from,
             services,
+            compose,
             ..
-        } => {
-            let files = added.all("from", Some(file));
-            let project = added.get::<ComposeOptions>().project(files, &services);
-            new::from_compose(&project, name.as_deref())
+        } if !from.is_empty() => {
+            new::from_compose(&compose.project(from, &services), name.as_deref())
         }
         SystemCommand::New { name, .. } => new::new(name.as_deref().unwrap_or("kv")),
-        SystemCommand::Check { file, tried } => check::check(&file, tried),
+        SystemCommand::Check { file, smoke_test } => check::check(&file, smoke_test),
     }
 }
 

@@ -7,7 +7,7 @@ use paxosctl_engine::system::{self, Overrides, builtin, builtins};
 use paxosctl_text::sanitize;
 
 use super::external::default_plan;
-use crate::program::cli::{UpArgs, UpOptions};
+use crate::program::cli::UpArgs;
 use crate::program::exit::Failure;
 use crate::program::images::{local, services};
 use crate::program::output::note;
@@ -19,9 +19,9 @@ const MAX_CHAT_SERVERS: u16 = 9;
 ///
 /// # Errors
 /// Those of [`load`].
-pub(super) fn from_args(args: &UpArgs, options: &UpOptions) -> Result<Plan, Failure> {
-    let files = [&args.plan].into_iter().chain(&options.more_files);
-    let project = options
+pub(super) fn from_args(args: &UpArgs) -> Result<Plan, Failure> {
+    let files = [&args.plan].into_iter().chain(&args.more_files);
+    let project = args
         .compose
         .project(files.cloned().collect(), &args.services);
     let is_project = project.files.len() > 1 || !project.profiles.is_empty();

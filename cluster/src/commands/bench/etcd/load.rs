@@ -31,28 +31,28 @@ pub struct LoadConfig {
 type AckCallback = Arc<Mutex<Box<dyn FnMut(AckSample) + Send>>>;
 
 /// Issues puts until stopped. Returns the number of unacknowledged puts.
-pub fn talk(talk: &LoadConfig, hooks: LoadHooks) -> Result<u64, String> {
+pub fn run(config: &LoadConfig, hooks: LoadHooks) -> Result<u64, String> {
     let on_ack: AckCallback = Arc::new(Mutex::new(hooks.on_ack));
     runtime()?.block_on(async {
         let mut clients = JoinSet::new();
         // Connections are assigned round-robin, `connections` per member.
-        let count = talk
+        let count = config
             .shape
             .connections
-            .saturating_mul(talk.shape.servers.into());
-        let count = count.min(talk.shape.clients);
+            .saturating_mul(config.shape.servers.into());
+        let count = count.min(config.shape.clients);
         let connections: Vec<Connection> = (0..count as usize)
-            .map(|number| Connection::new(&talk.members, number))
+            .map(|number| Connection::new(&config.members, number))
             .collect();
-        for client in 0..talk.shape.clients {
+        for client in 0..config.shape.clients {
             let connection = &connections[(client % count) as usize];
-            for lane in 0..talk.shape.in_flight {
+            for lane in 0..config.shape.in_flight {
                 let client = Client {
                     number: client,
                     lane,
                     connection: connection.clone(),
-                    value: vec![b'v'; talk.shape.bytes as usize],
-                    refusals: talk.refusals.clone(),
+                    value: vec![b'v'; config.shape.bytes as usize],
+                    refusals: config.refusals.clone(),
                 };
                 clients.spawn(client.put_loop(hooks.stop.clone(), on_ack.clone()));
             }
@@ -262,7 +262,7 @@ mod tests {
                 counted.fetch_add(1, Ordering::Relaxed);
             }),
         };
-        let error = talk(&one, hooks).expect_err("no space is left");
+        let error = run(&one, hooks).expect_err("no space is left");
         assert!(
             error.starts_with("etcd has exceeded its space quota (etcdserver: "),
             "{error}"

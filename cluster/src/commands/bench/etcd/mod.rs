@@ -270,7 +270,7 @@ pub fn start_load_on(
         shape,
         refusals,
     };
-    RunningLoad::start(shape.clients, move |hooks| load::talk(&config, hooks))
+    RunningLoad::start(shape.clients, move |hooks| load::run(&config, hooks))
 }
 
 /// Waits until every member is ready. After each failed probe, `on_poll` receives the member's index and whether the
