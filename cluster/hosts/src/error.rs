@@ -67,7 +67,8 @@ pub(super) enum SetupStep {
     Interpreter,
     /// Setting up the host's virtual clock.
     Clock,
-    Talk,
+    /// Communicating with the sandbox.
+    Channel,
 }
 
 impl SetupFailure {
@@ -180,7 +181,7 @@ impl std::fmt::Display for SetupFailure {
             SetupStep::Directory => "start a program in",
             SetupStep::Interpreter => "find the interpreter of",
             SetupStep::Clock => "set up clock skew:",
-            SetupStep::Talk => "communicate with the sandbox",
+            SetupStep::Channel => "communicate with the sandbox",
         };
         f.write_str(doing)?;
         if !self.about.is_empty() {

@@ -114,7 +114,7 @@ pub(crate) fn run_helper(arguments: Vec<OsString>, is_in_image: bool) -> i32 {
 }
 
 fn join_and_run(arguments: Vec<OsString>, is_in_image: bool) -> Result<ExitStatus, SetupFailure> {
-    let to_failure = |errno| SetupFailure::new(SetupStep::Talk, "", errno);
+    let to_failure = |errno| SetupFailure::new(SetupStep::Channel, "", errno);
     let mut arguments = arguments.into_iter();
     let init = arguments
         .next()
@@ -133,8 +133,9 @@ fn join_and_run(arguments: Vec<OsString>, is_in_image: bool) -> Result<ExitStatu
     // The user namespace comes first, as it grants the right to join the others. The mount namespace comes last, as it
     // replaces /proc.
     let kinds = ["user", "ipc", "pid", "net", "uts", "mnt"].map(|kind| namespace(init, kind));
-    let open =
-        |path: &String| File::open(path).map_err(|e| SetupFailure::io(SetupStep::Talk, path, &e));
+    let open = |path: &String| {
+        File::open(path).map_err(|e| SetupFailure::io(SetupStep::Channel, path, &e))
+    };
     let files = kinds
         .iter()
         .map(open)

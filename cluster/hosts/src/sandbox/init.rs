@@ -81,7 +81,7 @@ impl Init<'_> {
         root: bool,
         mut tracer: Option<TracerHandle>,
     ) -> Result<Init<'a>, SetupFailure> {
-        let to_failure = |errno| SetupFailure::new(SetupStep::Talk, "", errno);
+        let to_failure = |errno| SetupFailure::new(SetupStep::Channel, "", errno);
         let exit_pipe = files.into_iter().next().ok_or(to_failure(Errno::EBADF))?;
         let image = setup.image.as_ref();
         let name = image.and_then(|image| image.hostname.as_ref());
@@ -89,7 +89,7 @@ impl Init<'_> {
         sethostname(name).map_err(|errno| SetupFailure::new(SetupStep::Network, name, errno))?;
         let covered = filesystem::make(setup, |fuse| {
             let sent = channel.send(&Reply::Mounted, &[fuse.as_fd()]);
-            sent.map_err(|error| SetupFailure::io(SetupStep::Talk, "", &error))
+            sent.map_err(|error| SetupFailure::io(SetupStep::Channel, "", &error))
         })?;
         let others = setup.names.iter().map(|(_, address)| *address);
         let device = tun::make(&Subnet::new(setup.address, others))?;
@@ -113,7 +113,7 @@ impl Init<'_> {
         let flags = SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK;
         let signals = SignalFd::with_flags(&children, flags).map_err(to_failure)?;
         let sent = channel.send(&Reply::Lives, &[device.as_fd()]);
-        sent.map_err(|error| SetupFailure::io(SetupStep::Talk, "", &error))?;
+        sent.map_err(|error| SetupFailure::io(SetupStep::Channel, "", &error))?;
         Ok(Init {
             channel,
             covered,
@@ -195,7 +195,7 @@ impl Init<'_> {
         // Errors of `kill` are ignored: the processes have already exited.
         match request {
             Request::Live(_) => {
-                return Err(SetupFailure::new(SetupStep::Talk, "", Errno::EINVAL).into());
+                return Err(SetupFailure::new(SetupStep::Channel, "", Errno::EINVAL).into());
             }
             Request::Start(start) => return self.start(&start, files),
             Request::Alive => return self.list_processes(),
@@ -215,7 +215,7 @@ impl Init<'_> {
             }
             Request::Signal { pid, signal } => {
                 let signal = Signal::try_from(signal)
-                    .map_err(|errno| SetupFailure::new(SetupStep::Talk, "", errno))?;
+                    .map_err(|errno| SetupFailure::new(SetupStep::Channel, "", errno))?;
                 let _ = kill(Pid::from_raw(pid), signal);
             }
             Request::Pause => {
@@ -232,7 +232,7 @@ impl Init<'_> {
 
     fn start(&mut self, start: &ProgramSpec, files: Vec<OwnedFd>) -> Result<(), RequestError> {
         let [input, output, errors] = <[OwnedFd; 3]>::try_from(files)
-            .map_err(|_| SetupFailure::new(SetupStep::Talk, "", Errno::EBADF))?;
+            .map_err(|_| SetupFailure::new(SetupStep::Channel, "", Errno::EBADF))?;
         let args = start.argv.iter().enumerate();
         for (index, arg) in args.filter(|_| !start.is_in_image()) {
             let arg = Path::new(arg);
