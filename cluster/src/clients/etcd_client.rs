@@ -13,6 +13,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
+use super::http_status;
 use super::http1::{HttpConnection, HttpResponse};
 use super::login::{Login, refused};
 use super::stream::{OpError, protocol_error};
@@ -159,7 +160,7 @@ pub fn classify_error(response: &HttpResponse) -> OpError {
         (0, "") if response.body.starts_with(b"CommonName of client") => refused(
             "with authentication enabled, etcd's gateway accepts only client certificates without a CommonName",
         ),
-        (0, "") => OpError::Indeterminate(format!("HTTP status {}", response.status)),
+        (0, "") => OpError::Indeterminate(http_status::encode(response.status, "")),
         _ => OpError::Indeterminate(message),
     }
 }

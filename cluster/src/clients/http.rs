@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use super::address::Address;
 use super::args::ApiArgs;
+use super::http_status;
 use super::http1::{HttpConnection, HttpResponse};
 use super::login::{Login, refused};
 use super::operation::{Action, Model, Operation};
@@ -148,7 +149,7 @@ impl HttpApi {
                 "" => String::new(),
                 body => format!(": {body}"),
             };
-            format!("HTTP status {status}{describe}{body}")
+            http_status::encode(*status, &format!("{describe}{body}"))
         };
         let reads = action.is_read_only() || matches!(action, Action::Dequeue);
         if let Some(Ok(())) = check_match(failed) {

@@ -16,6 +16,7 @@ mod etcd;
 mod etcd_client;
 mod http;
 mod http1;
+pub(crate) mod http_status;
 mod input;
 pub mod jsonl;
 mod leaders;

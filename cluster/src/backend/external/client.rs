@@ -40,8 +40,6 @@ const RESPAWN_DELAY: Duration = Duration::from_millis(100);
 const EXIT_STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 /// Number of exits before becoming ready at which a client program is given up.
 const MAX_EARLY_EXITS: u32 = 3;
-/// Prefix of the entry written to the client's stderr log for each malformed output line.
-pub const MALFORMED_PREFIX: &str = "paxosctl: not a valid response";
 
 /// A client node.
 #[derive(Debug)]

@@ -20,6 +20,7 @@ mod image;
 mod leader;
 mod link_hits;
 mod locate;
+pub(crate) mod malformed_log;
 mod node_map;
 mod published_ports;
 mod readiness;
@@ -42,9 +43,9 @@ mod worker;
 pub use super::common::programs::{
     find_program, is_installed, is_program, missing_programs, search_path,
 };
-pub use client::MALFORMED_PREFIX;
 pub(crate) use file_operations::file_operations;
 pub use image::{check_pinned, pin_images};
+pub use malformed_log::MALFORMED_PREFIX;
 pub(crate) use node_map::OWN_SERVER;
 pub use node_map::{remove_data, restore_data};
 pub(crate) use published_ports::{PublishRequest, PublishTarget};

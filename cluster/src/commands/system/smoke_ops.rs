@@ -3,6 +3,8 @@
 use paxosctl_engine::workload::{ACCOUNTS, Model, OpKind, Operation, Outcome, Return};
 use serde_json::{Value as Json, json};
 
+use crate::program::clients::http_status;
+
 /// The key that the `kafka` workload is tested with.
 const PARTITION: &str = "k0";
 
@@ -233,8 +235,8 @@ impl SmokeOp {
 
 /// A hint for a 2xx or 3xx status whose meaning the description does not define.
 fn http_hint(error: &str) -> Option<String> {
-    let status = error.strip_prefix("HTTP status ")?.get(..3)?;
-    status.starts_with(['2', '3']).then(|| {
+    let status = http_status::decode(error)?;
+    (200..400).contains(&status).then(|| {
         format!(
             "define the meaning of this status in `clients`: ok: {{status: {status}}}, or failed: \
              {{has: /error}}"

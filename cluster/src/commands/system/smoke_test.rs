@@ -11,9 +11,7 @@ use paxosctl_text::{count, message, sanitize};
 
 use super::hints::hint;
 use super::smoke_ops::{Problem, SmokeOp, final_op, reconnect_probe, smoke_ops};
-use crate::program::backend::external::{
-    MALFORMED_PREFIX, SmokeCluster, StartError, still_waiting,
-};
+use crate::program::backend::external::{SmokeCluster, StartError, malformed_log, still_waiting};
 use crate::program::clients::login;
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
@@ -276,7 +274,7 @@ impl SmokeTest<'_> {
     /// Whether the client printed something that is not a valid response.
     fn is_malformed(&self) -> bool {
         let stderr = self.trial.client_stderr();
-        stderr.iter().any(|line| line.starts_with(MALFORMED_PREFIX))
+        stderr.iter().any(|line| malformed_log::is_entry(line))
     }
 
     /// Adds the operation and the client's stderr to a problem.

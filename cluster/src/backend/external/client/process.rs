@@ -8,10 +8,11 @@ use std::time::Duration;
 use nix::unistd::Pid;
 use paxosctl_engine::workload::{Operation, Outcome};
 
+use super::OP_TIMEOUT;
 use super::session::SessionTracker;
-use super::{MALFORMED_PREFIX, OP_TIMEOUT};
 use crate::program::backend::common::load::CompletedOp;
 use crate::program::backend::common::output_capture::{OutputCapture, OutputLog};
+use crate::program::backend::external::malformed_log;
 use crate::program::backend::external::node_map::NodeMap;
 use crate::program::clients::jsonl::{self, ClientLine, Reader};
 
@@ -122,8 +123,7 @@ impl ClientProcess {
                 if self.malformed > MAX_MALFORMED {
                     return None;
                 }
-                let text = format!("{MALFORMED_PREFIX} ({why}): {line}\n");
-                log.write(text.as_bytes());
+                log.write(malformed_log::entry(&line, &why).as_bytes());
                 return None;
             }
             ClientLine::Answer(response) => response,
