@@ -1,6 +1,7 @@
 //! Exit codes of commands, on which scripts and CI systems rely.
 
 use paxosctl_engine::chat::sim::PlantError;
+use paxosctl_engine::plan::{self, PlanErrors};
 use paxosctl_engine::under_test::BackendError;
 use paxosctl_hosts::HostError;
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,7 @@ pub enum Exit {
 #[derive(Debug, thiserror::Error, Serialize, Deserialize)]
 pub enum Failure {
     /// Exit 2: the command line or the plan is invalid. Plan errors are already rendered, with their source locations.
+    /// Like every other message, the text lacks the leading `error: `.
     #[error("{0}")]
     Usage(String),
     /// Exit 3: the cluster could not be run.
@@ -56,6 +58,42 @@ impl Failure {
     /// An I/O error on a file or directory.
     pub fn file(action: &str, path: &std::path::Path, error: std::io::Error) -> Failure {
         Failure::Cluster(format!("cannot {action} {}: {error}", path.display()))
+    }
+
+    /// The errors of a plan or a system description.
+    pub(crate) fn invalid_plan(errors: PlanErrors) -> Failure {
+        Failure::Usage(plan::error_message(&errors).trim_end().to_owned())
+    }
+}
+
+/// Collects the errors of several plans into one usage error.
+#[derive(Debug, Default)]
+pub(crate) struct PlanProblems(Vec<String>);
+
+impl PlanProblems {
+    pub fn push(&mut self, message: String) {
+        self.0.push(message);
+    }
+
+    pub fn push_errors(&mut self, errors: &PlanErrors) {
+        // The first `error: ` label is printed with the failure.
+        self.0.push(match self.is_empty() {
+            true => plan::error_message(errors),
+            false => errors.to_string(),
+        });
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// # Errors
+    /// There is a problem.
+    pub fn into_result(self) -> Result<(), Failure> {
+        match self.is_empty() {
+            true => Ok(()),
+            false => Err(Failure::Usage(self.0.join("\n").trim_end().to_owned())),
+        }
     }
 }
 
@@ -101,6 +139,20 @@ mod tests {
         assert_eq!(Failure::Interrupted { signal: 1 }.code(), 129);
         assert_eq!(Failure::Interrupted { signal: 2 }.code(), 130);
         assert_eq!(Failure::Interrupted { signal: 15 }.code(), 143);
+    }
+
+    #[test]
+    fn plan_errors_get_one_label_each() {
+        let errors = plan::parse(std::path::Path::new("p.yaml"), "version: 1\nbogus: 1");
+        let errors = errors.expect_err("an unknown key");
+        let single = Failure::invalid_plan(errors.clone());
+        assert_eq!(format!("error: {single}\n"), errors.to_string());
+
+        let mut problems = PlanProblems::default();
+        problems.push_errors(&errors);
+        problems.push_errors(&errors);
+        let both = problems.into_result().expect_err("two problems");
+        assert_eq!(format!("error: {both}\n"), format!("{errors}\n{errors}"));
     }
 
     #[test]

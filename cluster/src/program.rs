@@ -55,10 +55,6 @@ fn exit_code(result: Result<Exit, Failure>) -> ExitCode {
         Err(failure) => {
             match &failure {
                 Failure::OutputClosed | Failure::Told { .. } => {}
-                // Plan errors begin with their own `error:` lines.
-                Failure::Usage(text) if text.starts_with("error") => {
-                    output::note(text.trim_end());
-                }
                 Failure::Interrupted { .. } | Failure::Unfinished => {
                     output::note(&failure.to_string());
                 }

@@ -48,13 +48,29 @@ pub struct PlanError {
 impl std::error::Error for PlanErrors {}
 impl std::error::Error for PlanError {}
 
+/// Precedes the message of each error.
+const LABEL: &str = "error: ";
+
+/// Formats the errors like `Display`, but without the first `error: `, for a caller that prints this label itself.
+pub fn error_message(errors: &PlanErrors) -> String {
+    let mut text = String::new();
+    let _ = errors.write(&mut text, "");
+    text
+}
+
 impl fmt::Display for PlanErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write(f, LABEL)
+    }
+}
+
+impl PlanErrors {
+    fn write(&self, f: &mut dyn fmt::Write, first_label: &str) -> fmt::Result {
         for (index, error) in self.errors.iter().enumerate() {
             if index > 0 {
                 writeln!(f)?;
             }
-            write!(f, "{error}")?;
+            error.write(f, if index == 0 { first_label } else { LABEL })?;
         }
         match self.more {
             0 => Ok(()),
@@ -66,7 +82,13 @@ impl fmt::Display for PlanErrors {
 
 impl fmt::Display for PlanError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "error: {}", self.message)?;
+        self.write(f, LABEL)
+    }
+}
+
+impl PlanError {
+    fn write(&self, f: &mut dyn fmt::Write, label: &str) -> fmt::Result {
+        writeln!(f, "{label}{}", self.message)?;
         let file = sanitize(&self.file.display().to_string());
         if self.line == 0 {
             writeln!(f, " --> {file}")?;

@@ -48,7 +48,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use error::{Diagnostics, FileId};
-pub use error::{PlanError, PlanErrors};
+pub use error::{PlanError, PlanErrors, error_message};
 pub use expect::{AckLatency, Expect, MinTraffic};
 pub use http_matchers::parse_http_matchers;
 pub use lints::{Lint, lints};

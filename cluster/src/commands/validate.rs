@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use paxosctl_engine::plan;
 use paxosctl_text::sanitize;
 
-use crate::program::exit::{Exit, Failure};
+use crate::program::exit::{Exit, Failure, PlanProblems};
 use crate::program::output::{note, print};
 use crate::program::plans;
 
 /// Loads every plan before failing, so that the errors of all plans are reported together.
 pub fn validate(paths: &[PathBuf]) -> Result<Exit, Failure> {
-    let mut problems = Vec::new();
+    let mut problems = PlanProblems::default();
     for path in paths {
         let display_path = sanitize(&path.display().to_string());
         match plans::load(path) {
@@ -24,12 +24,8 @@ pub fn validate(paths: &[PathBuf]) -> Result<Exit, Failure> {
                 }
                 print(&format!("{display_path}: plan `{}` is valid\n", plan.name))?;
             }
-            Err(errors) => problems.push(errors.to_string()),
+            Err(errors) => problems.push_errors(&errors),
         }
     }
-    if problems.is_empty() {
-        Ok(Exit::Success)
-    } else {
-        Err(Failure::Usage(problems.join("\n")))
-    }
+    problems.into_result().map(|()| Exit::Success)
 }

@@ -133,7 +133,7 @@ impl Limits {
                 } else {
                     format!("\n  = help: {help}")
                 };
-                let text = format!("error: {reason}\n --> {location}{help}");
+                let text = format!("{reason}\n --> {location}{help}");
                 ReadError::Failure(Failure::Usage(text))
             }
         }

@@ -46,7 +46,7 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     let mut explorer = Explorer::new(subject, seed, args.failover);
     let baseline = explorer.baseline();
     let checked = explorer.plan(&baseline, Path::new("generated.yaml"));
-    checked.map_err(|errors| Failure::Usage(errors.to_string()))?;
+    checked.map_err(Failure::invalid_plan)?;
 
     report::check_writable(&args.reports)?;
     let dir = output_dir(args, &explorer.report().system, seed)?;

@@ -14,7 +14,7 @@ use crate::program::output::{note, print};
 
 /// Reports every error with its location, and anything missing on this machine. With `--try`, runs the smoke test.
 pub fn check(file: &Path, smoke_test: bool) -> Result<Exit, Failure> {
-    let mut description = load(file).map_err(|errors| Failure::Usage(errors.to_string()))?;
+    let mut description = load(file).map_err(Failure::invalid_plan)?;
     services::print_file_notes(&description, file);
     if let Some(reason) = single_server_warning(&description) {
         note(&format!("warning: in the command of a server, {reason}"));

@@ -50,7 +50,7 @@ pub fn new(name: &str) -> Result<Exit, Failure> {
 pub fn from_compose(project: &ComposeProject, name: Option<&str>) -> Result<Exit, Failure> {
     name.map(check_name).transpose()?;
     let scaffold = project.scaffold(name);
-    let (scaffold, notes) = scaffold.map_err(|errors| Failure::Usage(errors.to_string()))?;
+    let (scaffold, notes) = scaffold.map_err(Failure::invalid_plan)?;
     notes.iter().for_each(|text| print_note(text));
     let (file, plan) = (
         format!("{}.yaml", scaffold.name),

@@ -237,8 +237,7 @@ fn show(observation: &Observation) {
 /// The built-in plan text is invalid, which a test rules out.
 pub(super) fn default_plan(description: Description, path: &Path) -> Result<Plan, Failure> {
     const TEXT: &str = "version: 1\nname: system\ncluster: {servers: 3}\n";
-    let mut plan = paxosctl_engine::plan::parse(path, TEXT)
-        .map_err(|errors| Failure::Usage(errors.to_string()))?;
+    let mut plan = paxosctl_engine::plan::parse(path, TEXT).map_err(Failure::invalid_plan)?;
     plan.name.clone_from(&description.name);
     plan.cluster.servers = description.default_size();
     plan.workload = description.workloads.first().copied().unwrap_or_default();

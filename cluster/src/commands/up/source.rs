@@ -49,12 +49,13 @@ pub(super) fn from_args(args: &UpArgs) -> Result<Plan, Failure> {
 
 /// A minimal plan for a Compose project. Prints the notes on it, and the names of its nodes.
 fn from_compose(project: &ComposeProject) -> Result<Plan, Failure> {
-    let (scaffold, notes) = project.scaffold(None).map_err(usage)?;
+    let (scaffold, notes) = project.scaffold(None).map_err(Failure::invalid_plan)?;
     notes.iter().for_each(|text| services::print_note(text));
     let file = &project.files[0];
     // The description's paths are relative to the working directory.
     let path = Path::new(file.file_name().unwrap_or_default());
-    let mut description = plan::parse_description(path, &scaffold.description).map_err(usage)?;
+    let mut description =
+        plan::parse_description(path, &scaffold.description).map_err(Failure::invalid_plan)?;
     local::pin(&mut description)?;
     let mapping = |(server, overrides): (&String, &Overrides)| {
         let hostname = overrides.container.hostname.clone();
@@ -89,10 +90,6 @@ pub(in crate::program::commands) fn check_size(plan: &Plan, servers: u16) -> Res
     }
 }
 
-fn usage(errors: plan::PlanErrors) -> Failure {
-    Failure::Usage(errors.to_string())
-}
-
 /// Loads a plan. A system name or description file gives a plan with as many servers as the description states, or
 /// else three.
 ///
@@ -101,14 +98,18 @@ fn usage(errors: plan::PlanErrors) -> Failure {
 pub(in crate::program::commands) fn load(source: &Path) -> Result<Plan, Failure> {
     if let Some(file) = plans::file(source) {
         if is_description(&file) {
-            return default_plan(plan::load_description(&file).map_err(usage)?, &file);
+            return default_plan(
+                plan::load_description(&file).map_err(Failure::invalid_plan)?,
+                &file,
+            );
         }
     } else if source == Path::new(system::BuiltIn::CHAT.name) {
-        return plan::parse(source, "version: 1\ncluster: {servers: 3}").map_err(usage);
+        return plan::parse(source, "version: 1\ncluster: {servers: 3}")
+            .map_err(Failure::invalid_plan);
     } else if BuiltIn::find(source).is_none()
         && let Some(system) = source.to_str().and_then(builtin)
     {
-        return default_plan(system.description().map_err(usage)?, source);
+        return default_plan(system.description().map_err(Failure::invalid_plan)?, source);
     }
     plans::load(source).map_err(|mut errors| {
         if !source.exists() {
@@ -117,7 +118,7 @@ pub(in crate::program::commands) fn load(source: &Path) -> Result<Plan, Failure>
             let systems = systems.join(", ");
             errors.errors[0].help = Some(format!("{help}; known systems: {systems}"));
         }
-        usage(errors)
+        Failure::invalid_plan(errors)
     })
 }
 

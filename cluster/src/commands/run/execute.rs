@@ -1,0 +1,330 @@
+//! Executes the runs of a request, reports each as it ends, and determines the exit code.
+
+use std::cell::Cell;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::time::Instant;
+
+use paxosctl_engine::chat::trace::text;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::report::FailureGroups;
+use paxosctl_engine::result::{RunResult, Verdict};
+use paxosctl_engine::under_test::ExecutionMode;
+
+use super::matrix::PlannedRun;
+use super::pass_counts::{self, PassCounts};
+use super::series_progress::{SeriesProgress, TimeBudget};
+use super::simulated::{self, SavePolicy};
+use super::single::SingleRun;
+use super::summary::{self, FailureNote};
+use super::{Keep, RunRequest, job_pool, shard};
+use crate::program::cli::ProgressKind;
+use crate::program::commands::check_run::{self, CheckedRun};
+use crate::program::commands::up::refuse_if_up;
+use crate::program::commands::watch::Dashboard;
+use crate::program::commands::{shrink, timeline};
+use crate::program::exit::{Exit, Failure};
+use crate::program::interrupt::Interrupt;
+use crate::program::output::{note, print, width};
+use crate::program::progress::ProgressBoard;
+use crate::program::state::{RunDir, RunLocation};
+use crate::program::supervisor::SupervisorSlot;
+
+/// Maximum number of non-passing simulated runs that a series reports in full.
+const MAX_DETAILED_RUNS: usize = 5;
+
+/// Keeps the summary table readable wherever it is pasted.
+const MAX_TABLE_WIDTH: u16 = 80;
+
+/// `handoff` receives the supervisor of an external system that is left running.
+pub(super) fn execute(
+    request: &RunRequest,
+    handoff: Option<&SupervisorSlot>,
+) -> Result<Exit, Failure> {
+    if request.dry_run {
+        for planned in request.runs.iter() {
+            print(&timeline::render(&planned.resolved_plan(), planned.seed))?;
+        }
+        return Ok(Exit::Success);
+    }
+    let runs = &request.runs;
+    let is_series = runs.is_series();
+    if request.keep != Keep::Never {
+        for planned in &runs.firsts {
+            refuse_if_up(&request.clusters, &planned.written.name)?;
+        }
+    }
+    // If this process is killed, the result of an earlier attempt in the same directory must not count.
+    shard::save(request, Vec::new())?;
+    let interrupt = Interrupt::install()?;
+    let dashboard = request.watch.then(Dashboard::for_run).transpose()?;
+    let budget = request.lasts.map(TimeBudget::new);
+    let board = ProgressBoard::new(request.progress, runs.max_name_len());
+    let series_progress = SeriesProgress::new(&board, runs.counts_by_mode(), request.jobs, budget);
+    let saves = SavePolicy {
+        place: &request.index,
+        all: !is_series
+            || matches!(request.index, RunLocation::Below(_)) && runs.shard.is_none()
+            || request.reports.wants_html(),
+        trace: request.trace,
+        plant: request.plant,
+        failed: AtomicUsize::new(0),
+        took_us: AtomicU64::new(0),
+    };
+    let runner = Runner {
+        request,
+        handoff,
+        dashboard: dashboard.as_ref(),
+        interrupt: &interrupt,
+        board: &board,
+        saves: &saves,
+        may_keep: AtomicBool::new(request.keep == Keep::OnFail),
+    };
+    let mut reporter = Reporter::new(request, &board, &interrupt);
+    let done = job_pool::run_in_order(
+        runs.count(),
+        request.jobs,
+        |index| {
+            let planned = runs.get(index);
+            let plan = planned.resolved_plan();
+            let begun = Instant::now();
+            let done = runner.execute(&planned, &plan);
+            series_progress.record_run(planned.mode, begun.elapsed(), done.as_ref().ok());
+            (planned, plan, done)
+        },
+        |(_, _, done)| {
+            let failed = match done {
+                Ok(checked) => match budget {
+                    Some(budget) => budget.is_over() || ends_search(&checked.result),
+                    None => request.fail_fast && !checked.result.passed(),
+                },
+                Err(_) => true,
+            };
+            !failed && !interrupt.is_set()
+        },
+        |(planned, plan, done)| reporter.report_run(&planned, &plan, done?),
+    );
+    series_progress.finish();
+    let finished = request.reports.finish();
+    let results = &reporter.results;
+    let not_run = match budget {
+        Some(_) => 0,
+        None => runs.count() - results.len(),
+    };
+    if is_series {
+        reporter.report_series(not_run, saves.took_us.load(Ordering::Relaxed))?;
+    }
+    if let Some(signal) = interrupt.signal().filter(|_| reporter.shrink_interrupted) {
+        return Err(Failure::Interrupted { signal });
+    }
+    let ending = match results.as_slice() {
+        [only] if !is_series => single_run_exit(only, &interrupt),
+        all => summary::series_exit(all, not_run, interrupt.signal()),
+    };
+    match (done.and(finished), &ending) {
+        // A violation keeps its exit code even if a later run or a report failed, such as on a full disk.
+        (Err(failure), Ok(Exit::Violated)) => note(&format!("error: {failure}")),
+        (Err(failure), _) => return Err(failure),
+        (Ok(()), _) => {}
+    }
+    if let (Some(dashboard), [result]) = (dashboard, results.as_slice()) {
+        let kept = (request.keep != Keep::Never).then_some(&request.clusters);
+        dashboard.serve_after_run(result, kept, &interrupt);
+    }
+    ending
+}
+
+/// The state that concurrent runs share.
+struct Runner<'a> {
+    request: &'a RunRequest,
+    handoff: Option<&'a SupervisorSlot>,
+    dashboard: Option<&'a Dashboard>,
+    interrupt: &'a Interrupt,
+    board: &'a ProgressBoard,
+    saves: &'a SavePolicy<'a>,
+    /// Whether `--keep-on-fail` may still keep a cluster.
+    may_keep: AtomicBool,
+}
+
+impl Runner<'_> {
+    fn execute(&self, planned: &PlannedRun, plan: &Plan) -> Result<CheckedRun, Failure> {
+        if planned.mode == ExecutionMode::Simulation {
+            return simulated::execute(plan, planned.seed, self.saves, self.interrupt);
+        }
+        let request = self.request;
+        let mut display = self.board.run((request.jobs > 1).then(|| planned.name()));
+        let run = SingleRun {
+            plan,
+            seed: planned.seed,
+            place: &request.index,
+            clusters: &request.clusters,
+            mode: planned.mode,
+            keep: request.keep,
+            may_keep: &self.may_keep,
+            handoff: self.handoff,
+            dashboard: self.dashboard,
+            interrupt: self.interrupt,
+            truncated: Cell::new(None),
+        };
+        let done = run.execute(&mut display);
+        display.finish();
+        done
+    }
+}
+
+/// Reports the runs in order, and collects their results for the summary.
+struct Reporter<'a> {
+    request: &'a RunRequest,
+    board: &'a ProgressBoard,
+    interrupt: &'a Interrupt,
+    results: Vec<RunResult>,
+    notes: Vec<FailureNote>,
+    groups: FailureGroups,
+    /// Number of simulated runs that were reported in full.
+    detailed: usize,
+    /// Only the first simulated run with a violation is shrunk.
+    may_shrink: bool,
+    shrink_interrupted: bool,
+}
+
+impl<'a> Reporter<'a> {
+    fn new(request: &'a RunRequest, board: &'a ProgressBoard, interrupt: &'a Interrupt) -> Self {
+        Reporter {
+            request,
+            board,
+            interrupt,
+            results: Vec::new(),
+            notes: Vec::new(),
+            groups: FailureGroups::default(),
+            detailed: 0,
+            may_shrink: request.shrink,
+            shrink_interrupted: false,
+        }
+    }
+
+    fn report_run(
+        &mut self,
+        planned: &PlannedRun,
+        plan: &Plan,
+        checked: CheckedRun,
+    ) -> Result<(), Failure> {
+        let reports = &self.request.reports;
+        let is_series = self.request.runs.is_series();
+        let is_simulated = planned.mode == ExecutionMode::Simulation;
+        reports.report_to_ci(&checked.result, plan);
+        // An interrupted run has nothing to show, unless a check had already failed.
+        let is_uneventful = match checked.result.effective_verdict() {
+            Verdict::Pass => true,
+            Verdict::Interrupted => checked.result.violated().next().is_none(),
+            _ => false,
+        };
+        let run_note = FailureNote::new(&checked.result, &mut self.groups);
+        // There may be thousands of simulated runs.
+        let is_quiet =
+            is_series && is_simulated && (is_uneventful || self.detailed == MAX_DETAILED_RUNS);
+        // A failure that an earlier run showed in full is not repeated, unless the output is verbose.
+        let is_repeated = is_series && run_note.earlier.is_some() && !reports.verbose();
+        let kept = reports.collect_as(&checked, &planned.title());
+        let reported = if is_quiet || is_repeated {
+            Ok(())
+        } else if is_series && is_uneventful {
+            self.board.suspend(|| reports.show_verdict(&checked))
+        } else {
+            self.show_in_full(plan, &checked, is_simulated)
+        };
+        self.notes.push(run_note);
+        self.results.push(match is_quiet || is_repeated {
+            true => checked.result.without_details(),
+            false => checked.result,
+        });
+        kept.and(reported)
+    }
+
+    fn show_in_full(
+        &mut self,
+        plan: &Plan,
+        checked: &CheckedRun,
+        is_simulated: bool,
+    ) -> Result<(), Failure> {
+        let reports = &self.request.reports;
+        self.detailed += usize::from(is_simulated);
+        let shrinks =
+            self.may_shrink && is_simulated && checked.result.verdict == Verdict::Violated;
+        self.may_shrink &= !shrinks;
+        self.board.suspend(|| reports.show_details(checked))?;
+        let was_set = self.interrupt.is_set();
+        let explanation = self.explain_failure(plan, checked, shrinks)?;
+        self.shrink_interrupted |= shrinks && !was_set && self.interrupt.is_set();
+        self.board
+            .suspend(|| reports.show_footer(checked, &explanation))
+    }
+
+    /// Explains a simulated run that did not pass: the preceding events if they were traced, and, if `shrinks`, the
+    /// minimal plan that still fails.
+    fn explain_failure(
+        &self,
+        plan: &Plan,
+        checked: &CheckedRun,
+        shrinks: bool,
+    ) -> Result<String, Failure> {
+        let mut explanation = match &checked.sequence {
+            Some(sequence) => format!("\n{}", text(sequence)),
+            None => String::new(),
+        };
+        let result = &checked.result;
+        if shrinks && let Some(dir) = &result.run_dir {
+            if matches!(
+                self.request.progress,
+                ProgressKind::Auto | ProgressKind::Plain
+            ) {
+                note("violated: shrinking the plan; Ctrl-C stops the search");
+            }
+            let dir = RunDir::open(Path::new(dir))?;
+            let runs = shrink::MAX_SIMULATED_RUNS;
+            let shrunk =
+                shrink::simulated(&dir, plan, result, self.request.plant, runs, self.interrupt)?;
+            explanation += &shrunk.text;
+        }
+        Ok(explanation)
+    }
+
+    /// Prints the summary of a series, and saves the result of a shard. `simulated_us` is the real time that the
+    /// simulated runs took.
+    fn report_series(&self, not_run: usize, simulated_us: u64) -> Result<(), Failure> {
+        let (request, results, notes) = (self.request, &self.results, &self.notes);
+        let columns = usize::from(width().min(MAX_TABLE_WIDTH));
+        let mut lines = summary::table(results, notes, columns);
+        lines += &summary::damage(results, notes, columns);
+        if results
+            .iter()
+            .any(|run| run.world == ExecutionMode::Simulation)
+        {
+            lines += &summary::real_vs_sim(results);
+            lines += &summary::simulation_speed(results, simulated_us);
+        }
+        lines += &summary::saved_location(results);
+        let tallies = PassCounts::from_results(results, notes);
+        lines += &pass_counts::format_rates(&tallies, usize::from(width()));
+        request.reports.show_summary(&lines);
+        if not_run > 0 {
+            let planned = results.len() + not_run;
+            note(&format!("{not_run} of {planned} runs were not started"));
+        }
+        shard::save(request, tallies)
+    }
+}
+
+/// Whether this run ends the search for a violation. A run that could not start would only fail again.
+fn ends_search(result: &RunResult) -> bool {
+    matches!(
+        result.effective_verdict(),
+        Verdict::Violated | Verdict::CouldNotRun
+    )
+}
+
+fn single_run_exit(result: &RunResult, interrupt: &Interrupt) -> Result<Exit, Failure> {
+    match (result.verdict, interrupt.signal()) {
+        (Verdict::Interrupted, Some(signal)) => Err(Failure::Interrupted { signal }),
+        _ => check_run::exit_status(result),
+    }
+}

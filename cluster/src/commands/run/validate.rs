@@ -1,0 +1,250 @@
+//! Validates the arguments of `run`, and loads its plans.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread;
+
+use paxosctl_engine::plan::{self, Plan, PlanErrors};
+use paxosctl_engine::result::mode_name;
+use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_text::sanitize;
+
+use super::matrix::{self, PlannedRun, RunMatrix};
+use super::{Keep, RunRequest, series_dir, shard};
+use crate::program::backend::external::{check_pinned, pin_images};
+use crate::program::cli::RunArgs;
+use crate::program::commands::reporting::Reports;
+use crate::program::exit::{Failure, PlanProblems};
+use crate::program::output::note;
+use crate::program::plans;
+use crate::program::randomness::random_u64;
+use crate::program::state::{Clusters, RunLocation, home};
+
+impl RunRequest {
+    /// Loads all plans before anything starts, and reports all their errors together.
+    pub(in crate::program::commands) fn new(
+        args: RunArgs,
+        clusters: Clusters,
+    ) -> Result<RunRequest, Failure> {
+        let shard = args.series.shard.filter(|_| !args.dry_run);
+        let part = args.out.clone().zip(shard);
+        RunRequest::validate(args, clusters).inspect_err(|_| {
+            if let Some((out, shard)) = part {
+                shard::supersede(&series_dir(out, Some(shard)));
+            }
+        })
+    }
+
+    fn validate(args: RunArgs, clusters: Clusters) -> Result<RunRequest, Failure> {
+        let plant = args.plant.as_deref().map(str::parse).transpose()?;
+        let runs = run_matrix(&args)?;
+        refuse_conflicts(&args, &runs)?;
+        let (series, several) = (args.series, runs.is_series());
+        let jobs = match args.jobs {
+            Some(jobs) => jobs as usize,
+            None if args.sim => thread::available_parallelism().map_or(1, |cores| cores.get()),
+            None => 1,
+        };
+        let jobs = jobs.min(runs.count());
+        if jobs > 1 && !args.sim && !args.isolated {
+            refuse_shared_ports(&runs)?;
+        }
+        let index = match args.out {
+            None => RunLocation::Home(home()),
+            Some(dir) if several => RunLocation::Below(series_dir(dir, series.shard)),
+            Some(dir) => RunLocation::Out(dir),
+        };
+        Ok(RunRequest {
+            runs,
+            lasts: series.lasts,
+            index,
+            jobs,
+            fail_fast: args.fail_fast,
+            keep: match (args.keep, args.keep_on_fail) {
+                (true, _) => Keep::Always,
+                (false, true) => Keep::OnFail,
+                (false, false) => Keep::Never,
+            },
+            watch: args.watch,
+            dry_run: args.dry_run,
+            reports: Reports::new(args.reports, several)?.with_verbose(args.verbose),
+            progress: args.progress,
+            trace: args.trace,
+            shrink: !args.no_shrink,
+            plant,
+            clusters,
+        })
+    }
+}
+
+/// Numbers and labels the runs of all plans.
+fn run_matrix(args: &RunArgs) -> Result<RunMatrix, Failure> {
+    let mut firsts = first_runs(args)?;
+    let plans: Vec<Arc<Plan>> = firsts.iter().map(|first| first.written.clone()).collect();
+    check_pinned(plans.iter().map(|plan| &**plan), &args.images)?;
+    let mut runs_before: BTreeMap<(Arc<str>, &str), u64> = BTreeMap::new();
+    for (first, label) in firsts.iter_mut().zip(matrix::plan_labels(&plans)) {
+        // A plan may be listed twice.
+        let mode = mode_name(first.mode);
+        let before = runs_before.entry((label.clone(), mode)).or_default();
+        first.number = *before + 1;
+        *before += u64::from(args.runs);
+        first.label = label;
+    }
+    Ok(RunMatrix {
+        firsts,
+        runs_per_plan: args.series.lasts.is_none().then_some(u64::from(args.runs)),
+        shard: args.series.shard.map(|arg| arg.shard),
+    })
+}
+
+/// The first run of each plan in each execution mode.
+fn first_runs(args: &RunArgs) -> Result<Vec<PlannedRun>, Failure> {
+    let processes = match args.isolated {
+        true => ExecutionMode::Isolated,
+        false => ExecutionMode::Processes,
+    };
+    let modes: &[ExecutionMode] = match (args.sim, args.both) {
+        (true, _) => &[ExecutionMode::Simulation],
+        (_, true) => &[ExecutionMode::Simulation, processes],
+        (false, false) => &[processes],
+    };
+    let mut firsts = Vec::new();
+    let mut problems = PlanProblems::default();
+    for (path, loaded) in load_plans(&args.plans) {
+        match loaded {
+            Ok(plan_as_written)
+                if !plan_as_written.system.can_be_simulated() && (args.sim || args.both) =>
+            {
+                let name = sanitize(plan_as_written.system.name());
+                problems.push(format!(
+                    "{}: only the chat can be simulated, but this plan is for {name}: omit {}",
+                    sanitize(&path.display().to_string()),
+                    if args.sim { "--sim" } else { "--both" }
+                ));
+            }
+            Ok(mut plan_as_written) => {
+                if !args.dry_run && problems.is_empty() {
+                    pin_images(&mut plan_as_written, &args.images)?;
+                }
+                let plan_as_written = Arc::new(plan_as_written.scaled(args.time_scale));
+                // A search for new violations ignores the plan's own seed, whose result is already known.
+                let own = plan_as_written.seed.filter(|_| args.series.lasts.is_none());
+                let seed = match args.seed.or(own) {
+                    Some(seed) => seed,
+                    // Short enough to retype.
+                    None => random_u64()? % 1_000_000,
+                };
+                for &mode in modes {
+                    let mode = match mode {
+                        // Power loss needs FUSE disks, which only isolated hosts have.
+                        ExecutionMode::Processes if plan_as_written.needs_disks() => {
+                            ExecutionMode::Isolated
+                        }
+                        mode => mode,
+                    };
+                    firsts.push(PlannedRun {
+                        written: plan_as_written.clone(),
+                        seed,
+                        mode,
+                        number: 1,
+                        label: plan_as_written.name.as_str().into(),
+                    });
+                }
+            }
+            Err(errors) => problems.push_errors(&errors),
+        }
+    }
+    problems.into_result().map(|()| firsts)
+}
+
+/// Loads the plans, and skips the system descriptions and Compose files that a pattern such as `plans/*.yaml` matches
+/// too. If nothing else is named, they remain as errors.
+fn load_plans(paths: &[PathBuf]) -> Vec<(&PathBuf, Result<Plan, PlanErrors>)> {
+    let loaded = paths.iter().map(|path| (path, plans::load(path)));
+    let (skipped, rest): (Vec<_>, Vec<_>) = loaded.partition(|(path, loaded)| {
+        loaded.is_err() && path.is_file() && plan::describes_system(path)
+    });
+    if rest.is_empty() {
+        return skipped;
+    }
+    for (path, _) in skipped {
+        let path = sanitize(&path.display().to_string());
+        note(&format!(
+            "skipping {path}: it is a system description, not a plan"
+        ));
+    }
+    rest
+}
+
+/// # Errors
+/// An option does not apply to these runs.
+fn refuse_conflicts(args: &RunArgs, runs: &RunMatrix) -> Result<(), Failure> {
+    let several = runs.is_series();
+    if several && args.keep {
+        return Err(Failure::Usage(
+            "--keep leaves one cluster running, but this is a series of runs; --keep-on-fail keeps the cluster of the first run that fails"
+                .into(),
+        ));
+    }
+    if several && args.watch {
+        return Err(Failure::Usage(
+            "--watch shows one run, but this is a series; `paxosctl watch RUN_DIR` plays any of them back"
+                .into(),
+        ));
+    }
+    if args.trace && !args.sim && !args.both {
+        return Err(Failure::Usage(
+            "--trace needs a simulated run: add --sim".into(),
+        ));
+    }
+    if args.sim && (args.keep || args.keep_on_fail) {
+        return Err(Failure::Usage(
+            "a simulated cluster exists only during its run and cannot be kept; its run directory \
+             holds the history and every server's log"
+                .into(),
+        ));
+    }
+    let is_isolated = |run: &PlannedRun| {
+        !run.written.system.needs_supervisor() && run.mode == ExecutionMode::Isolated
+    };
+    if runs.firsts.iter().any(is_isolated) && (args.keep || args.keep_on_fail) {
+        return Err(Failure::Usage(
+            "isolated hosts, which `power_off` needs, exit with the command that created them, so their \
+             cluster cannot be kept; the run directory holds the history and each node's output"
+                .into(),
+        ));
+    }
+    let is_of_maelstrom = |run: &PlannedRun| run.written.system.maelstrom().is_some();
+    if runs.firsts.iter().any(is_of_maelstrom) && (args.keep || args.keep_on_fail) {
+        return Err(Failure::Usage(
+            "`--keep` does not support Maelstrom nodes, which exist only during a run; the run directory holds the history, their files and their output"
+                .into(),
+        ));
+    }
+    Ok(())
+}
+
+/// # Errors
+/// Two runs that may be concurrent use the same port.
+fn refuse_shared_ports(runs: &RunMatrix) -> Result<(), Failure> {
+    let mut named: BTreeMap<u16, PlannedRun> = BTreeMap::new();
+    for run in runs.first_two_per_plan() {
+        let cluster = &run.written.cluster;
+        let servers = cluster
+            .server_port
+            .into_iter()
+            .flat_map(|first| (0..cluster.servers).map(move |index| first.saturating_add(index)));
+        for port in cluster.balancer_port.into_iter().chain(servers) {
+            if let Some(other) = named.insert(port, run.clone()) {
+                return Err(Failure::Usage(format!(
+                    "{} and {} both name port {port}, so they cannot run at the same time; omit --jobs, or remove `ports` from the plan",
+                    other.name(),
+                    run.name()
+                )));
+            }
+        }
+    }
+    Ok(())
+}
