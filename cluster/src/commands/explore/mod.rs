@@ -33,7 +33,7 @@ use session::Session;
 /// Bound on the default of `--shrink-for`.
 const MAX_DEFAULT_SHRINK_TIME: Duration = Duration::from_secs(600);
 
-pub(crate) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
+pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     let subject = subject(args)?;
     let seed = match args.seed {
         Some(seed) => seed,
@@ -46,7 +46,7 @@ pub(crate) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     let mut explorer = Explorer::new(subject, seed, args.failover);
     let baseline = explorer.baseline();
     let checked = explorer.plan(&baseline, Path::new("generated.yaml"));
-    checked.map_err(|errors| Failure::Usage(errors.to_string()))?;
+    checked.map_err(Failure::invalid_plan)?;
 
     report::check_writable(&args.reports)?;
     let dir = output_dir(args, &explorer.report().system, seed)?;
