@@ -1,10 +1,15 @@
-//! The public Rust paths of earlier releases still compile. The lists are in `tests/released/`.
+//! The public Rust paths, types and signatures of earlier releases still compile. The lists are in `tests/released/`.
 
 #![allow(unused_imports)]
 
 include!("released/rust-paths-aa5e9132.txt");
 // Only the paths that aa5e9132 lacked. docs/upgrading.md lists those that could not be restored.
 include!("released/rust-paths-8537ffb.txt");
+include!("released/rust-paths-819984cc.txt");
+
+#[rustfmt::skip]
+#[path = "released/api-819984cc.rs"]
+mod api_819984cc;
 
 #[apply(fast!)]
 fn an_alias_is_the_same_item_under_its_old_name() {
