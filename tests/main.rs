@@ -56,6 +56,7 @@ mod permissions;
 mod plans;
 mod planted_store;
 mod processes;
+mod public_api;
 mod published_ports;
 mod released_paths;
 mod report_html;
