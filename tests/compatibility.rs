@@ -1,6 +1,9 @@
 //! Backward compatibility: data stored by earlier releases still opens completely. `tests/released/README.md` lists the
 //! fixtures.
 
+mod release_819984cc;
+mod round_trip;
+
 use std::fs;
 use std::io::Write;
 use std::path::Path;
@@ -125,6 +128,14 @@ fn cluster_of_the_third_release_resumes_its_chat() {
 /// The directory in which the files of aa5e9132 were made. Some of them store absolute paths.
 const MADE_IN: &str = "/tmp/aa5e9132";
 
+/// Points a stored file that names the directory `made_in` at the working directory.
+fn relocate(workdir: &Workdir, file: &str, made_in: &str) {
+    let file = workdir.path().join(file);
+    let text = fs::read_to_string(&file).expect("a stored file");
+    let here = workdir.path().to_str().expect("a UTF-8 path");
+    fs::write(file, text.replace(made_in, here)).expect("written");
+}
+
 const RECORDING: &str = ".paxosctl/crashes/latest";
 
 /// Fails unless the JSON report names the write that the recorded store did not sync.
@@ -148,10 +159,7 @@ fn a_crash_search_is_reported_as_before() {
 fn a_crash_recording_is_searched_again() {
     require(&[Need::Disks, Need::Python]);
     let workdir = unpack_release("aa5e9132");
-    let plan = workdir.path().join(RECORDING).join("plan.json");
-    let text = fs::read_to_string(&plan).expect("a plan");
-    let here = workdir.path().to_str().expect("a UTF-8 path");
-    fs::write(plan, text.replace(MADE_IN, here)).expect("written");
+    relocate(&workdir, &format!("{RECORDING}/plan.json"), MADE_IN);
     let searched = workdir.run(&["crash", RECORDING, "--seed", "1", "--report", "json", JOBS]);
     assert_names_the_unsynced_write(searched.expect_code(1));
 }
