@@ -1,6 +1,6 @@
 //! The public Rust paths, types and signatures of earlier releases still compile. The lists are in `tests/released/`.
 
-#![allow(unused_imports)]
+#![allow(unused_imports, clippy::unsafe_removed_from_name)]
 
 include!("released/rust-paths-aa5e9132.txt");
 // Only the paths that aa5e9132 lacked. docs/upgrading.md lists those that could not be restored.
