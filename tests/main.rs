@@ -56,6 +56,7 @@ mod permissions;
 mod plans;
 mod planted_store;
 mod processes;
+mod public_api;
 mod published_ports;
 mod report_html;
 mod reports;
