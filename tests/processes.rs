@@ -233,6 +233,7 @@ fn clients_receive_operations_and_exit_gracefully() {
             arrivals: Arrivals::Steady,
             burst: None,
             mix: Mix::default(),
+            kafka: Default::default(),
             work: None,
             bytes: (1, 2),
             lasts: Duration::from_secs(1),

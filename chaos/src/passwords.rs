@@ -34,7 +34,7 @@ impl Passwords {
     /// Adds the clients' password, and the password variables and options of all nodes. `secret` looks up the variable
     /// of a `{secret:NAME}`.
     pub fn add(&mut self, system: &Description, secret: &dyn Fn(&str) -> Option<String>) {
-        let access = system.client_access();
+        let access = system.client_access.clone();
         let mut templates: Vec<String> = password_variables(access.env).collect();
         for spec in system.server_specs() {
             for process in &spec.start {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use paxosctl_engine::fault::{FaultEffect, NodeSelector, SystemClass};
-use paxosctl_engine::plan::{self, Plan, TrafficAction, Trigger};
+use paxosctl_engine::plan::{self, Plan, TrafficAction, TriggerEvent};
 use paxosctl_engine::schedule::{dry_run, expand_random};
 use paxosctl_engine::system::{self, Claim, Command, Description, System};
 use paxosctl_engine::workload::{Model, OpKind, Operation};
@@ -270,7 +270,7 @@ expect: {violated: [linearizable, nodes_alive], acked: 50%}
             "power_off servers keeping any",
         ]
     );
-    assert_eq!(plan.faults[0].when, Some(Trigger::Acked(100)));
+    assert_eq!(plan.faults[0].when, Some(TriggerEvent::Acked(100).into()));
     let ahead = &plan.faults[3].spec;
     assert_eq!(ahead.effect(), FaultEffect::Step("promote".into()));
     assert_eq!(ahead.nodes(), Some(&NodeSelector::Ahead));

@@ -45,7 +45,7 @@ pub(super) fn is_claimed(system: &System, name: &str) -> bool {
     match system.description() {
         Some(description) => {
             let may_lose = !description.crash.may_lose.is_zero();
-            description.survives().claims(name, may_lose)
+            description.survives.claims(name, may_lose)
         }
         // The chat's guarantees cover every fault that leaves synced data intact.
         None => !is_destructive(name),

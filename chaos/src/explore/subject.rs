@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::kinds::is_claimed;
 use crate::plan::emit::{self, quoted};
-use crate::plan::{Expect, Plan, TrafficAction};
+use crate::plan::{Expect, Plan, RandomFaults, TrafficAction};
 use crate::system::Description;
 use crate::workload::Model;
 
@@ -13,6 +13,8 @@ use crate::workload::Model;
 #[derive(Debug, Clone)]
 pub struct Subject {
     pub(super) base: Plan,
+    /// The `random` blocks of the user's plan, which no run uses.
+    random: Vec<RandomFaults>,
     /// The value of `system` in generated plans. `None` if the user gave a plan, whose own settings are then written.
     system: Option<String>,
     /// The workloads and cluster sizes to try. The first of each is the default.
@@ -52,6 +54,7 @@ impl Subject {
         }
         Subject {
             base,
+            random: Vec::new(),
             system: Some(system),
             workloads,
             sizes,
@@ -63,7 +66,7 @@ impl Subject {
         base.name = "explore".to_owned();
         base.seed = None;
         base.expect = Expect::default();
-        base.random.clear();
+        let random = std::mem::take(&mut base.random);
         // Concurrent runs cannot share ports.
         (base.cluster.balancer_port, base.cluster.server_port) = (None, None);
         // Single operations assert results that hold only under the plan's own faults.
@@ -75,6 +78,7 @@ impl Subject {
             base.faults.clear();
         }
         Subject {
+            random,
             system: None,
             workloads: vec![base.workload],
             sizes: vec![base.cluster.servers],
@@ -114,6 +118,14 @@ impl Subject {
         &self.base
     }
 
+    /// [`Subject::base`] with the `random` blocks of the user's plan, whose ports are part of the system's checksum.
+    pub fn base_with_random(&self) -> Plan {
+        Plan {
+            random: self.random.clone(),
+            ..self.base.clone()
+        }
+    }
+
     /// The longest startup timeout of the servers.
     pub(super) fn start_limit(&self) -> Duration {
         let description = self.base.system.description();
@@ -142,7 +154,7 @@ impl Subject {
 
     pub(super) fn spares_majority(&self) -> bool {
         let description = self.base.system.description();
-        description.is_some_and(|known| known.survives().spare_majority)
+        description.is_some_and(|known| known.survives.spare_majority)
     }
 
     /// Targets within each role, if the servers have roles or shards.
@@ -222,6 +234,6 @@ fn is_resizable(description: &Description) -> bool {
     lists_peers
         && description.only.is_empty()
         && description.server_count().is_none()
-        && !description.survives().spare_majority
+        && !description.survives.spare_majority
         && !names_a_server.iter().any(|name| text.contains(name))
 }

@@ -1,14 +1,8 @@
 //! Selectors that refer to a cluster's layout: `brokers`, `random(1) of controllers`, `leader of data.2`, `leader(k3)`.
-//!
-//! [`NodeSelector`] is a released exhaustive enum and cannot gain a variant. A role selector is therefore stored as a
-//! [`NodeSelector::Named`] with a single name: its text after a space, with which no node's name can begin.
 
 use std::fmt;
 
-use super::NodeSelector;
 use crate::name;
-
-const MARK: char = ' ';
 
 /// Selects servers by role, shard or key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,16 +95,6 @@ impl RoleSelector {
         }
     }
 
-    /// The role selector that `nodes` stores, if any.
-    pub fn of(nodes: &NodeSelector) -> Option<RoleSelector> {
-        match nodes {
-            NodeSelector::Named(names) if names.len() == 1 => {
-                RoleSelector::parse(names[0].strip_prefix(MARK)?)
-            }
-            _ => None,
-        }
-    }
-
     pub(crate) fn is_one_server(&self) -> bool {
         match self {
             RoleSelector::KeyLeader(_) | RoleSelector::KeyFollower(_) => true,
@@ -149,11 +133,6 @@ impl RoleSelector {
                 ..
             }
         )
-    }
-
-    /// This selector as it is stored in a fault.
-    pub fn selector(&self) -> NodeSelector {
-        NodeSelector::Named(vec![format!("{MARK}{self}")])
     }
 }
 

@@ -1,7 +1,5 @@
 //! Fault selectors: nodes, links between nodes, or the groups of a partition.
 
-mod trigger;
-
 use std::fmt;
 
 use paxosctl_node::net_faults::Mode;
@@ -23,8 +21,8 @@ pub enum Selector {
 
 /// Selects nodes. Resolved at injection time.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")] // See `stored::selector`.
 pub enum NodeSelector {
-    /// These nodes, or a [`RoleSelector`].
     Named(Vec<String>),
     Leader,
     /// One follower, chosen by the run's seed.
@@ -46,6 +44,12 @@ pub enum NodeSelector {
     All,
     /// The union of these selectors, without duplicates.
     Several(Vec<NodeSelector>),
+    /// Servers by role, shard or key.
+    #[serde(skip)]
+    Role(RoleSelector),
+    /// The server that fired the fault's trigger: `trigger()`.
+    #[serde(skip)]
+    Trigger,
 }
 
 /// One direction between two sets of nodes.
@@ -112,10 +116,8 @@ impl fmt::Display for Selector {
 impl fmt::Display for NodeSelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NodeSelector::Named(names) => match RoleSelector::of(self) {
-                Some(selector) => selector.fmt(f),
-                None => f.write_str(&name::list(names)),
-            },
+            NodeSelector::Named(names) => f.write_str(&name::list(names)),
+            NodeSelector::Role(selector) => selector.fmt(f),
             NodeSelector::Leader => f.write_str("leader"),
             NodeSelector::Follower => f.write_str("follower"),
             NodeSelector::Followers => f.write_str("followers"),
@@ -123,9 +125,7 @@ impl fmt::Display for NodeSelector {
             NodeSelector::Clients => f.write_str("clients"),
             NodeSelector::Balancer => f.write_str("balancer"),
             NodeSelector::Random(count) => write!(f, "random({count})"),
-            NodeSelector::ServerOf(_) if *self == NodeSelector::trigger() => {
-                f.write_str("trigger()")
-            }
+            NodeSelector::Trigger => f.write_str("trigger()"),
             NodeSelector::ServerOf(client) => {
                 write!(f, "server-of({})", name::quote_if_needed(client))
             }

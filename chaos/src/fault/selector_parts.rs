@@ -32,6 +32,11 @@ impl Selector {
         }
     }
 
+    /// Whether `trigger()` occurs anywhere in the selector.
+    pub(crate) fn uses_trigger(&self) -> bool {
+        self.parts().contains(&NodeSelector::Trigger)
+    }
+
     /// The node selectors that [`Selector::each_part`] visits.
     pub(crate) fn parts(&self) -> Vec<NodeSelector> {
         let mut parts = Vec::new();

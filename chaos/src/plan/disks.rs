@@ -2,7 +2,7 @@
 
 use paxosctl_tables::host::HostFault;
 
-use super::{Activity, DiskKind, Fault, Plan, printer};
+use super::{Activity, DiskKind, Plan};
 use crate::fault::{DiskDamage, FaultEffect};
 
 impl Plan {
@@ -12,8 +12,8 @@ impl Plan {
         if let Some(disk) = self.cluster.disk {
             return disk == DiskKind::Breakable;
         }
-        let mut conditions = self.faults.iter().filter_map(Fault::condition);
-        if conditions.any(|when| matches!(when.activity(), Some(Activity::File(_)))) {
+        let mut triggers = self.faults.iter().filter_map(|fault| fault.when.as_ref());
+        if triggers.any(|when| matches!(when.activity(), Some(Activity::File(_)))) {
             return true;
         }
         self.effects().any(|effect| match effect {
@@ -39,10 +39,10 @@ impl Plan {
 
     /// The texts that faults wait for, each with the server or role that is to print it.
     pub fn awaited_texts(&self) -> Vec<(String, String)> {
-        let events = self.faults.iter().filter_map(Fault::condition);
+        let events = self.faults.iter().filter_map(|fault| fault.when.as_ref());
         let texts = events.filter_map(|when| {
             let (server, text) = when.awaited_text()?;
-            Some((printer::name(server), text.to_owned()))
+            Some((server.to_string(), text.to_owned()))
         });
         texts.collect()
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use paxosctl_tables::link::MessageKind;
 
 use super::{Fault, Plan, TrafficAction};
-use crate::fault::{GroupMember, NodeSelector, ParamValue, Partition, RoleSelector, Selector};
+use crate::fault::{GroupMember, NodeSelector, ParamValue, Partition, Selector};
 use crate::workload::Model;
 
 /// A cluster of this size may be sharded although its description does not say so: replica groups rarely exceed five.
@@ -206,9 +206,7 @@ fn group_roles(members: &[GroupMember]) -> BTreeSet<Role> {
 
 fn roles(nodes: &NodeSelector) -> BTreeSet<Role> {
     match nodes {
-        NodeSelector::Named(names) if RoleSelector::of(nodes).is_none() => {
-            names.iter().map(|name| role(name)).collect()
-        }
+        NodeSelector::Named(names) => names.iter().map(|name| role(name)).collect(),
         NodeSelector::Clients => BTreeSet::from([Role::Client]),
         NodeSelector::Balancer => BTreeSet::from([Role::Balancer]),
         NodeSelector::All => BTreeSet::from([Role::Server, Role::Balancer, Role::Client]),

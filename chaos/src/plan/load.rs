@@ -6,10 +6,11 @@ use paxosctl_node::client::{ChatLoad, Pace};
 use serde::{Deserialize, Serialize};
 
 use super::{Arrivals, Burst, Mix};
-use crate::workload::OpMix;
+use crate::workload::{KafkaOptions, OpMix};
 
 /// A stream of operations from many sessions in one process.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")] // See `stored::load`.
 pub struct Load {
     pub clients: u32,
     /// Operations per second over all sessions. `None` without a burst is a closed loop: each session starts its next
@@ -24,6 +25,8 @@ pub struct Load {
     /// The workload for an external system, which ignores `mix`.
     #[serde(default)]
     pub work: Option<OpMix>,
+    #[serde(skip)]
+    pub kafka: KafkaOptions,
     /// Inclusive range of text lengths in bytes. For an external system, the size of values, where 0 means no padding.
     pub bytes: (u32, u32),
     /// Duration of the load.

@@ -27,7 +27,6 @@ mod lower;
 mod members;
 mod partition_shapes;
 mod path_suggestions;
-pub(crate) mod printer;
 mod raw;
 mod role_selectors;
 mod script;
@@ -37,7 +36,7 @@ mod spanned_str;
 mod synonyms;
 mod syntax_hints;
 mod time_scale;
-pub(crate) mod watch;
+mod trigger;
 
 pub mod emit;
 mod yaml;
@@ -59,10 +58,13 @@ pub use lower::{ComposeProject, Scaffold};
 pub use path_suggestions::nearest;
 pub use shell::join_words;
 pub use time_scale::{MAX_SCALE, MIN_SCALE};
-pub use watch::{Activity, FileActivity, Watch};
+pub use trigger::{
+    Activity, Arming, FileActivity, Match, Trigger, TriggerEvent, Watch, WatchedServer,
+};
 
 pub use paxosctl_node::client::{Arrivals, Burst, Mix};
 use paxosctl_tables::ServerId;
+use paxosctl_tables::link::PortRange;
 use paxosctl_text::decode;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -203,6 +205,7 @@ pub fn parse_fault(
 
 /// A validated plan.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")] // See `stored::plan`.
 pub struct Plan {
     /// The plan's source file.
     pub path: PathBuf,
@@ -210,7 +213,7 @@ pub struct Plan {
     pub source: String,
     pub name: String,
     pub seed: Option<u64>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "crate::stored::plan::undecoded_system")]
     pub system: System,
     /// The workload that clients run against an external system.
     #[serde(default)]
@@ -355,23 +358,6 @@ pub struct Fault {
     pub drawn_by: Option<String>,
 }
 
-/// An event that a fault waits for.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Trigger {
-    /// This many operations were acknowledged.
-    Acked(u64),
-    /// The leader changed this many times since the run began.
-    LeaderChanged(u64),
-    /// This server, or every server, is ready again after being unready.
-    Ready(Option<ServerId>),
-    /// The last injection of the fault with this id has healed, and the affected servers are ready again.
-    After(String),
-    /// The server printed this text since the run began. The highest ids stand for the roles `any`, `leader` and
-    /// `follower`, and for a trigger that this enum cannot express, whose `text` is opaque.
-    Prints { server: ServerId, text: String },
-}
-
 impl Traffic {
     /// The end time: a load has a duration, and everything else is instantaneous.
     pub fn ends(&self) -> Duration {
@@ -414,6 +400,9 @@ pub struct RandomFaults {
     /// Whether each run uses a subset of the kinds, itself chosen by the seed (Groce et al., "Swarm Testing", ISSTA
     /// 2012).
     pub swarm: bool,
+    /// The ports to which link faults are limited; empty for all ports.
+    #[serde(skip)] // See `stored::plan`.
+    pub ports: Vec<PortRange>,
 }
 
 impl RandomFaults {

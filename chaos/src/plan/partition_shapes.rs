@@ -12,7 +12,7 @@
 //! takes effect, a random bridge is not the leader, and a random chain has the leader at an end.
 
 use super::selectors::{NodeNames, nodes};
-use crate::fault::{NodeSelector, PartitionShape, RoleSelector};
+use crate::fault::{NodeSelector, PartitionShape};
 use crate::name::SHAPES;
 use crate::units::ParseError;
 
@@ -128,14 +128,13 @@ fn too_few(name: &str, names: &NodeNames) -> bool {
 }
 
 fn is_one_server(nodes: &NodeSelector, names: &NodeNames) -> bool {
-    if let Some(selector) = RoleSelector::of(nodes) {
-        return selector.is_one_server();
-    }
     match nodes {
         NodeSelector::Leader
         | NodeSelector::Follower
         | NodeSelector::Random(1)
-        | NodeSelector::ServerOf(_) => true,
+        | NodeSelector::ServerOf(_)
+        | NodeSelector::Trigger => true,
+        NodeSelector::Role(selector) => selector.is_one_server(),
         NodeSelector::Named(named) => named.len() == 1 && names.is_server(&named[0]),
         _ => false,
     }

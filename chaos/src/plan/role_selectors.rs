@@ -29,7 +29,7 @@ pub(super) fn parse(
         return None;
     }
     if let Some(selector) = RoleSelector::parse_keyed(piece.text) {
-        return Some(keyed(piece, &selector, layout));
+        return Some(keyed(piece, selector, layout));
     }
     if let Some((pick, group)) = piece.split_at(&[" of "]) {
         return Some(pick_of(pick, group, names));
@@ -45,7 +45,7 @@ pub(super) fn parse(
 
 fn selector(pick: Pick, group: &str) -> NodeSelector {
     let group = group.to_owned();
-    RoleSelector::Of { pick, group }.selector()
+    NodeSelector::Role(RoleSelector::Of { pick, group })
 }
 
 fn error(piece: SpannedStr, message: String, help: impl Into<String>) -> ParseError {
@@ -54,7 +54,7 @@ fn error(piece: SpannedStr, message: String, help: impl Into<String>) -> ParseEr
 
 fn keyed(
     piece: SpannedStr,
-    selector: &RoleSelector,
+    selector: RoleSelector,
     layout: &Layout,
 ) -> Result<NodeSelector, ParseError> {
     let (function, argument) = piece.text.split_once('(').unwrap_or_default();
@@ -67,7 +67,7 @@ fn keyed(
         let message = "cannot determine the leader of a key".to_owned();
         return Err(error(piece, message, KEY_PROBE_HINT));
     }
-    Ok(selector.selector())
+    Ok(NodeSelector::Role(selector))
 }
 
 fn pick_of(

@@ -34,7 +34,7 @@ use super::error::{did_you_mean, suggest_or_list};
 use super::spanned_str::{BACKWARD, BOTH, FORWARD, SpannedStr};
 use super::synonyms::suggest;
 use super::{partition_shapes, role_selectors};
-use crate::fault::{GroupMember, LinkSelector, NodeSelector, Partition, RoleSelector};
+use crate::fault::{GroupMember, LinkSelector, NodeSelector, Partition};
 use crate::name::SHAPES;
 use crate::name::{self, RESERVED, looks_like_server};
 use crate::system::{Layout, ServerNames};
@@ -220,9 +220,9 @@ pub(super) fn flatten(nodes: NodeSelector) -> Vec<NodeSelector> {
 
 /// Combines selectors. If all are names, they become one list of names.
 pub(super) fn join(mut selectors: Vec<NodeSelector>) -> NodeSelector {
-    let all_names = selectors.iter().all(|selector| {
-        matches!(selector, NodeSelector::Named(_)) && RoleSelector::of(selector).is_none()
-    });
+    let all_names = selectors
+        .iter()
+        .all(|selector| matches!(selector, NodeSelector::Named(_)));
     if all_names {
         return NodeSelector::Named(selectors.iter().flat_map(named).cloned().collect());
     }
@@ -333,7 +333,7 @@ fn function_selector(
             }
         }
         "ahead" if argument.text.is_empty() => Ok(NodeSelector::Ahead),
-        "trigger" if argument.text.is_empty() => Ok(NodeSelector::trigger()),
+        "trigger" if argument.text.is_empty() => Ok(NodeSelector::Trigger),
         "server-of" => {
             if let Some(client) = names.client(argument.text) {
                 return Ok(NodeSelector::ServerOf(client.clone()));
@@ -401,11 +401,12 @@ pub(super) fn links(text: &str, names: &NodeNames) -> Result<Vec<LinkSelector>, 
         }
     };
     let one_node = match &from {
-        NodeSelector::Named(names) => match RoleSelector::of(&from) {
-            Some(selector) => selector.is_one_server(),
-            None => names.len() == 1,
-        },
-        NodeSelector::Leader | NodeSelector::Balancer | NodeSelector::ServerOf(_) => true,
+        NodeSelector::Named(names) => names.len() == 1,
+        NodeSelector::Role(selector) => selector.is_one_server(),
+        NodeSelector::Leader
+        | NodeSelector::Balancer
+        | NodeSelector::ServerOf(_)
+        | NodeSelector::Trigger => true,
         // Identical selectors on both sides resolve to the same node.
         NodeSelector::Follower | NodeSelector::Random(1) => true,
         _ => false,
@@ -525,11 +526,7 @@ fn members(
         };
         // Compare canonical forms.
         let label = match &member {
-            GroupMember::Nodes(nodes @ NodeSelector::Named(names))
-                if RoleSelector::of(nodes).is_none() =>
-            {
-                names.concat()
-            }
+            GroupMember::Nodes(NodeSelector::Named(names)) => names.concat(),
             other => other.to_string(),
         };
         // A keyword for a whole set overlaps every name in the set.

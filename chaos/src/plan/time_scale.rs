@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use super::watch::Arming;
-use super::{Fault, Learned, Plan, RandomFaults, Traffic, TrafficAction};
+use super::{Arming, Fault, Learned, Plan, RandomFaults, Traffic, TrafficAction};
 use crate::fault::{DelayBound, FaultSpec, Selector};
 
 /// The bounds of a time scale.
@@ -104,11 +103,11 @@ impl Scale {
             let min = lasts.map_or(Duration::ZERO, |lasts| lasts + Duration::from_micros(1));
             self.time(every).max(min)
         });
-        let when = fault.condition().map(|mut when| {
+        let when = fault.when.clone().map(|mut when| {
             if let Some(Arming::Time(from)) = &mut when.from {
                 *from = self.time(*from);
             }
-            when.into_trigger()
+            when
         });
         Fault {
             at: self.time(fault.at),

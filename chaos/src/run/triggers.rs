@@ -9,11 +9,10 @@ use rand::RngExt;
 
 use super::faults::InjectionId;
 use super::{Run, TICK, Task, TaskQueue};
-use crate::fault::{FaultEffect, NodeSelector};
+use crate::fault::FaultEffect;
 use crate::history::ActionLine;
 use crate::name::server_of;
-use crate::plan::watch::{Arming, Condition, Event, Match};
-use crate::plan::{Trigger, Watch, printer};
+use crate::plan::{Arming, Match, Trigger, TriggerEvent, Watch};
 use crate::schedule::injection_rng;
 use crate::under_test::{NodeChange, Observation};
 
@@ -36,7 +35,7 @@ pub(super) struct Triggers {
 
 #[derive(Debug)]
 struct TriggerState {
-    condition: Condition,
+    trigger: Trigger,
     /// The number of the injection that waits for the trigger.
     number: u32,
     /// `None` until the trigger is armed.
@@ -118,13 +117,13 @@ impl Run<'_> {
     /// Makes the faults with a trigger wait for it.
     pub(super) fn await_triggers(&mut self) {
         for (index, fault) in self.plan.faults.iter().enumerate() {
-            let Some(condition) = fault.condition() else {
+            let Some(trigger) = fault.when.clone() else {
                 continue;
             };
-            // A released trigger counts everything since the start of the run.
-            let is_armed = condition.from.is_none() && condition.activity().is_none();
+            // A trigger without an arming or a match counts everything since the start of the run.
+            let is_armed = trigger.from.is_none() && trigger.activity().is_none();
             let state = TriggerState {
-                condition,
+                trigger,
                 number: 1,
                 baseline: is_armed.then(Baseline::default),
                 server: None,
@@ -166,7 +165,7 @@ impl Run<'_> {
         let Some(state) = triggers.states.get_mut(&index) else {
             return;
         };
-        let is_due = match &state.condition.from {
+        let is_due = match &state.trigger.from {
             Some(Arming::Time(time)) => now >= *time,
             Some(Arming::Fault(fault)) => triggers.injected.contains(fault),
             None => true,
@@ -179,12 +178,12 @@ impl Run<'_> {
             leader_changes: triggers.leader_changes,
             ever_unready: triggers.unready.clone(),
         });
-        if let Event::Match(wanted) = &state.condition.event {
+        if let TriggerEvent::Match(wanted) = &state.trigger.event {
             let fault = &self.plan.faults[index];
             // Not the generator of the fault's target, whose choice must be independent.
             let mut rng = injection_rng(self.seed, &format!("{} when", fault.id), state.number);
             let watch = Watch {
-                server: printer::name(wanted.server),
+                server: wanted.server.to_string(),
                 activity: wanted.activity.clone(),
                 occurrence: firing_occurrence(wanted, rng.random()),
                 delay: fault.at,
@@ -198,29 +197,28 @@ impl Run<'_> {
         let Some(since) = &state.baseline else {
             return false;
         };
-        let Event::Plain(when) = &state.condition.event else {
-            let server = self.backend.watch_fired_on(index);
-            let has_fired = server.is_some();
-            (self.triggers.states.entry(index)).and_modify(|state| state.server = server);
-            return has_fired;
-        };
-        match when {
-            Trigger::Acked(count) => self.tracker.counts().1 >= since.acked + count,
-            Trigger::LeaderChanged(count) => {
+        match &state.trigger.event {
+            TriggerEvent::Match(_) => {
+                let server = self.backend.watch_fired_on(index);
+                let has_fired = server.is_some();
+                (self.triggers.states.entry(index)).and_modify(|state| state.server = server);
+                has_fired
+            }
+            TriggerEvent::Acked(count) => self.tracker.counts().1 >= since.acked + count,
+            TriggerEvent::LeaderChanged(count) => {
                 self.triggers.leader_changes >= since.leader_changes + count
             }
-            Trigger::Ready(server) => self.triggers.have_recovered(*server, since),
-            Trigger::After(fault) => self.triggers.has_recovered_from(fault),
-            Trigger::Prints { server, text } => {
-                self.backend.has_printed(&printer::name(*server), text)
+            TriggerEvent::Ready(server) => self.triggers.have_recovered(*server, since),
+            TriggerEvent::After(fault) => self.triggers.has_recovered_from(fault),
+            TriggerEvent::Prints { server, text } => {
+                self.backend.has_printed(&server.to_string(), text)
             }
         }
     }
 
-    /// The entry of [`ClusterView::server_of`](crate::schedule::ClusterView) that resolves `trigger()`.
-    pub(super) fn trigger_target(&self, injection: InjectionId) -> Option<(String, String)> {
-        let server = self.triggers.states.get(&injection.fault)?.server.clone()?;
-        Some((NodeSelector::TRIGGER_CLIENT.to_owned(), server))
+    /// The server that fired the fault's trigger, which `trigger()` selects.
+    pub(super) fn trigger_target(&self, injection: InjectionId) -> Option<String> {
+        self.triggers.states.get(&injection.fault)?.server.clone()
     }
 
     /// Releases a held file operation if the fault needs the server to run.
@@ -268,7 +266,7 @@ impl Run<'_> {
     /// Says that the trigger of this fault never fired, with a hint if the backend has one.
     pub(super) fn missed(&mut self, index: usize) -> String {
         let state = &self.triggers.states[&index];
-        let when = &state.condition;
+        let when = &state.trigger;
         let Some(since) = &state.baseline else {
             return format!("its trigger was never armed: {when}");
         };
@@ -277,19 +275,19 @@ impl Run<'_> {
             format!("waited for {wanted}, and saw {seen}")
         };
         let hint = match &when.event {
-            Event::Plain(Trigger::Acked(count)) => {
+            TriggerEvent::Acked(count) => {
                 let seen = self.tracker.counts().1.saturating_sub(since.acked);
                 return counted(*count, "acknowledged operation", seen);
             }
-            Event::Plain(Trigger::LeaderChanged(count)) => {
+            TriggerEvent::LeaderChanged(count) => {
                 let seen = self.triggers.leader_changes - since.leader_changes;
                 return counted(*count, "leader change", seen);
             }
-            Event::Plain(Trigger::Prints { server, text }) => {
-                self.backend.why_not_printed(&printer::name(*server), text)
+            TriggerEvent::Prints { server, text } => {
+                self.backend.why_not_printed(&server.to_string(), text)
             }
-            Event::Plain(_) => None,
-            Event::Match(_) => self.backend.why_watch_not_fired(index),
+            TriggerEvent::Ready(_) | TriggerEvent::After(_) => None,
+            TriggerEvent::Match(_) => self.backend.why_watch_not_fired(index),
         };
         let hint = hint.map_or_else(String::new, |hint| format!(" ({hint})"));
         format!("its trigger never occurred: {when}{hint}")
@@ -300,7 +298,7 @@ impl Run<'_> {
     pub(super) fn needs_short_tick(&self, now: Duration) -> bool {
         self.waiting.iter().any(|index| {
             let state = &self.triggers.states[index];
-            match (&state.baseline, &state.condition) {
+            match (&state.baseline, &state.trigger) {
                 (Some(_), when) => when.activity().is_some() || when.awaited_text().is_some(),
                 (None, when) => matches!(when.from, Some(Arming::Time(time)) if time <= now + TICK),
             }

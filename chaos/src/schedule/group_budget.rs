@@ -129,7 +129,7 @@ fn confine(selector: &mut Selector, group: &Group, cost: usize) {
             _ => return,
         };
         let group = group.name.clone();
-        *nodes = RoleSelector::Of { pick, group }.selector();
+        *nodes = NodeSelector::Role(RoleSelector::Of { pick, group });
     });
 }
 
@@ -174,27 +174,24 @@ fn cost(spec: &FaultSpec, resolved: &ResolvedTarget, group: &Group, layout: &Lay
 fn may_move_into(selector: &Selector, group: &Group, layout: &Layout) -> bool {
     let is_random_shape = matches!(selector, Selector::Partition(Partition::Shape(shape)) if !matches!(shape, PartitionShape::Isolate(_)));
     is_random_shape
-        || selector
-            .parts()
-            .iter()
-            .any(|nodes| match RoleSelector::of(nodes) {
-                Some(RoleSelector::Of {
-                    pick: Pick::All, ..
-                }) => false,
-                Some(RoleSelector::Of { group: name, .. }) => (layout.find(&name))
-                    .is_some_and(|scope| scope.servers.iter().any(|server| group.contains(server))),
-                Some(
-                    RoleSelector::KeyLeader(_)
-                    | RoleSelector::KeyFollower(_)
-                    | RoleSelector::KeyFollowers(_),
-                ) => true,
-                None => !matches!(
-                    nodes,
-                    NodeSelector::Named(_)
-                        | NodeSelector::Servers
-                        | NodeSelector::Clients
-                        | NodeSelector::All
-                        | NodeSelector::Rest
-                ),
-            })
+        || selector.parts().iter().any(|nodes| match nodes {
+            NodeSelector::Role(RoleSelector::Of {
+                pick: Pick::All, ..
+            }) => false,
+            NodeSelector::Role(RoleSelector::Of { group: name, .. }) => (layout.find(name))
+                .is_some_and(|scope| scope.servers.iter().any(|server| group.contains(server))),
+            NodeSelector::Role(
+                RoleSelector::KeyLeader(_)
+                | RoleSelector::KeyFollower(_)
+                | RoleSelector::KeyFollowers(_),
+            ) => true,
+            _ => !matches!(
+                nodes,
+                NodeSelector::Named(_)
+                    | NodeSelector::Servers
+                    | NodeSelector::Clients
+                    | NodeSelector::All
+                    | NodeSelector::Rest
+            ),
+        })
 }

@@ -25,8 +25,7 @@ pub fn expand_random(plan: &Plan, seed: u64) -> Plan {
         let generator = Generation::new(&expanded, &random, seed);
         let mut faults = generator.map_or_else(Vec::new, Generation::generate);
         for fault in &mut faults {
-            fault.spec = (fault.spec.clone()).with_ports(&plan.system.random_ports(&random.id));
-            expanded.system.set_random_ports(&random.id, &[]);
+            fault.spec = (fault.spec.clone()).with_ports(&random.ports);
         }
         if faults.is_empty() {
             expanded.random.push(random);

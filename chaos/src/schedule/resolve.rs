@@ -9,8 +9,8 @@ use rand_chacha::ChaCha8Rng;
 
 use super::{link_names, shapes};
 use crate::fault::{
-    FaultSpec, GroupMember, LinkSelector, NodeSelector, Partition, PartitionShape, RoleSelector,
-    Selector, ServerMode,
+    FaultSpec, GroupMember, LinkSelector, NodeSelector, Partition, PartitionShape, Selector,
+    ServerMode,
 };
 use crate::plan::Plan;
 use crate::system::{Layout, System};
@@ -40,6 +40,8 @@ pub struct ClusterView {
     pub others: Vec<String>,
     /// The server that is furthest ahead, if a fault selects it.
     pub ahead: Option<String>,
+    /// The server that fired the trigger of the fault that is being resolved.
+    pub trigger: Option<String>,
 }
 
 impl ClusterView {
@@ -190,10 +192,8 @@ impl Resolver<'_> {
     ) -> Result<Vec<String>, ResolveError> {
         let view = self.view;
         Ok(match nodes {
-            NodeSelector::Named(names) => match RoleSelector::of(nodes) {
-                Some(selector) => self.role(&selector, nodes, excluded)?,
-                None => names.clone(),
-            },
+            NodeSelector::Named(names) => names.clone(),
+            NodeSelector::Role(selector) => self.role(selector, nodes, excluded)?,
             NodeSelector::Leader => vec![self.leader()?],
             NodeSelector::Followers => self.followers()?,
             NodeSelector::Follower => {
@@ -226,6 +226,10 @@ impl Resolver<'_> {
                         "{client} is not connected to a server"
                     )));
                 }
+            },
+            NodeSelector::Trigger => match &view.trigger {
+                Some(server) => vec![server.clone()],
+                None => return Err(ResolveError("no server has fired the trigger".to_owned())),
             },
             NodeSelector::All => {
                 let mut all = view.servers.clone();
@@ -266,7 +270,7 @@ impl Resolver<'_> {
         let mut leaders = Vec::new();
         for nodes in self.selector.parts() {
             if nodes == NodeSelector::Leader
-                || RoleSelector::of(&nodes).is_some_and(|it| it.is_leader())
+                || matches!(&nodes, NodeSelector::Role(role) if role.is_leader())
             {
                 leaders.extend(self.nodes(&nodes, &BTreeSet::new())?);
             }
@@ -460,8 +464,8 @@ impl Resolver<'_> {
     fn groups(&mut self, groups: &[&Vec<GroupMember>]) -> Result<Vec<Vec<String>>, ResolveError> {
         let mut excluded: BTreeSet<String> = BTreeSet::new();
         let mut found = vec![Vec::new(); groups.len()];
-        let turn_of = |nodes: &NodeSelector| match RoleSelector::of(nodes) {
-            Some(selector) if selector.is_whole_role() => 2,
+        let turn_of = |nodes: &NodeSelector| match nodes {
+            NodeSelector::Role(selector) if selector.is_whole_role() => 2,
             _ => u8::from(is_resolved_late(nodes)),
         };
         for turn in 0..3 {
@@ -501,7 +505,8 @@ fn is_resolved_late(nodes: &NodeSelector) -> bool {
         // `rest` is known only once the other side is.
         NodeSelector::Random(_) | NodeSelector::Follower | NodeSelector::Rest => true,
         NodeSelector::Several(several) => several.iter().any(is_resolved_late),
-        _ => RoleSelector::of(nodes).is_some_and(|selector| selector.is_random()),
+        NodeSelector::Role(selector) => selector.is_random(),
+        _ => false,
     }
 }
 

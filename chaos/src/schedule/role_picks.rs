@@ -10,7 +10,7 @@ use crate::system::Group;
 use crate::under_test::ServerQuery;
 
 impl<'a> Resolver<'a> {
-    /// The servers that `selector` matches. `nodes` is its stored form.
+    /// The servers that `selector` matches. `nodes` is the node selector that holds it.
     pub(super) fn role(
         &mut self,
         selector: &RoleSelector,

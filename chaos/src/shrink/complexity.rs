@@ -54,16 +54,15 @@ fn group_weight(group: &[GroupMember]) -> u32 {
 
 fn nodes_weight(on: &NodeSelector) -> u32 {
     match on {
-        NodeSelector::Named(names) => match crate::fault::RoleSelector::of(on) {
-            Some(selector) if selector.is_one_server() => 2,
-            Some(_) => NODE_SET_WEIGHT,
-            None => names.len() as u32,
-        },
+        NodeSelector::Named(names) => names.len() as u32,
+        NodeSelector::Role(selector) if selector.is_one_server() => 2,
+        NodeSelector::Role(_) => NODE_SET_WEIGHT,
         NodeSelector::Balancer => 1,
         NodeSelector::Leader
         | NodeSelector::Follower
         | NodeSelector::Ahead
-        | NodeSelector::ServerOf(_) => 2,
+        | NodeSelector::ServerOf(_)
+        | NodeSelector::Trigger => 2,
         NodeSelector::Random(count) => 1 + u32::from(*count),
         NodeSelector::Followers
         | NodeSelector::Servers

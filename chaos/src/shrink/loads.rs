@@ -2,6 +2,7 @@
 
 use super::Shrinker;
 use crate::plan::{Arrivals, Load, Mix, Plan, TrafficAction};
+use crate::workload::KafkaOptions;
 
 /// Default length of a load's messages.
 const DEFAULT_BYTES: u32 = 64;
@@ -57,7 +58,9 @@ impl Shrinker<'_> {
         }
         let steady = with_load(&self.best, index, |load| load.arrivals = Arrivals::Steady);
         self.attempt(&format!("{name} with steady arrivals"), steady);
-        let messages = with_load(&self.best, index, |load| load.mix = Mix::default());
+        let messages = with_load(&self.best, index, |load| {
+            (load.mix, load.kafka) = (Mix::default(), KafkaOptions::default());
+        });
         self.attempt(&format!("{name} with messages only"), messages);
         let (min, max) = load.bytes;
         if (min, max) != (DEFAULT_BYTES, DEFAULT_BYTES) {

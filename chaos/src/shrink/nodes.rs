@@ -170,7 +170,6 @@ fn nodes(on: &NodeSelector, rename: NodeRenamer) -> Option<NodeSelector> {
             let names = names.iter().filter_map(|name| rename(name));
             NodeSelector::Named(non_empty(names.collect())?)
         }
-        NodeSelector::ServerOf(_) if *on == NodeSelector::trigger() => on.clone(),
         NodeSelector::ServerOf(client) => NodeSelector::ServerOf(rename(client)?),
         NodeSelector::Several(several) => {
             let several = several.iter().filter_map(|on| nodes(on, rename));

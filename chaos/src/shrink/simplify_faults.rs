@@ -56,7 +56,7 @@ impl FaultSimplifier {
     fn nodes(&self, on: &NodeSelector) -> Vec<NodeSelector> {
         let servers = || self.guesses.iter().map(|server| named(server));
         match on {
-            NodeSelector::Balancer => Vec::new(),
+            NodeSelector::Balancer | NodeSelector::Role(_) => Vec::new(),
             NodeSelector::Clients => self.clients.iter().map(|client| named(client)).collect(),
             NodeSelector::Named(names) => {
                 let lists = simpler_lists(names, &|_| Vec::new());

@@ -5,12 +5,6 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::Description;
-use super::node_options::setting_key;
-
-/// The name under which the settings are stored with those of the servers: see [`super::NodeOptions`].
-const SETTING: &str = "clients";
-
 /// The keys `user`, `password`, `database`, `env` and `tls` of `clients`. Only the values of `env` may contain
 /// placeholders.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,22 +42,5 @@ impl fmt::Debug for ClientAccess {
             .field("env", &self.env.keys())
             .field("tls", &self.tls)
             .finish()
-    }
-}
-
-impl Description {
-    pub fn client_access(&self) -> ClientAccess {
-        let json = self.servers.env.get(&setting_key(SETTING));
-        json.and_then(|json| serde_json::from_str(json).ok())
-            .unwrap_or_default()
-    }
-
-    pub fn set_client_access(&mut self, access: &ClientAccess) {
-        let key = setting_key(SETTING);
-        self.servers.env.remove(&key);
-        if *access != ClientAccess::default() {
-            let json = serde_json::to_string(access).expect("all keys are strings");
-            self.servers.env.insert(key, json);
-        }
     }
 }

@@ -2,6 +2,7 @@
 
 use core::net::Ipv4Addr;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -46,42 +47,48 @@ impl UidMode {
 /// A file or directory mounted into an image. Host files are never modified through it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mount {
-    /// A path from the description's directory; of what is shared, a name for an empty directory, too. Or `:tmpfs`.
-    pub from: String,
+    pub from: MountSource,
     #[serde(rename = "how")]
     pub mode: MountMode,
 }
 
-impl Mount {
-    /// Marker that a description uses in place of a path to mount a tmpfs.
-    const TMPFS: &str = ":tmpfs";
+/// The content of a mount.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub enum MountSource {
+    /// A path relative to the description's directory. For a shared mount, it may also name an empty directory.
+    Path(String),
+    /// A directory in memory, which is empty whenever the node starts.
+    Tmpfs,
+    /// A file with this content.
+    Inline(String),
+}
 
-    /// Marker that precedes a file's content in place of a path.
-    const INLINE: &str = ":text:";
-
-    /// A read-only file with this content.
-    pub(crate) fn inline(content: &str) -> Mount {
-        Mount {
-            from: format!("{}{content}", Mount::INLINE),
-            mode: MountMode::ReadOnly,
+impl MountSource {
+    /// Parses the syntax of descriptions: `./kv.conf`, `:tmpfs` or `:text:CONTENT`.
+    pub fn parse(text: &str) -> MountSource {
+        match text.strip_prefix(":text:") {
+            Some(content) => MountSource::Inline(content.to_owned()),
+            None if text == ":tmpfs" => MountSource::Tmpfs,
+            None => MountSource::Path(text.to_owned()),
         }
     }
 
-    /// The content of a file that the description spells out, instead of naming its path.
-    pub fn inline_text(&self) -> Option<&str> {
-        self.from.strip_prefix(Mount::INLINE)
-    }
-
-    pub(crate) fn tmpfs() -> Mount {
-        Mount {
-            from: Mount::TMPFS.to_owned(),
-            mode: MountMode::Copied,
+    pub fn path(&self) -> Option<&str> {
+        match self {
+            MountSource::Path(path) => Some(path),
+            MountSource::Tmpfs | MountSource::Inline(_) => None,
         }
     }
+}
 
-    /// Whether it is a directory in memory, which is empty whenever the node starts.
-    pub fn is_tmpfs(&self) -> bool {
-        self.from == Mount::TMPFS
+impl fmt::Display for MountSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            MountSource::Path(path) => f.write_str(path),
+            MountSource::Tmpfs => f.write_str(":tmpfs"),
+            MountSource::Inline(content) => write!(f, ":text:{content}"),
+        }
     }
 }
 

@@ -10,7 +10,10 @@ use serde::{Deserialize, Serialize};
 
 use super::MaelstromConfig;
 use super::overrides::marked_programs as marked_in;
-use super::{Claim, Container, SessionScope, Sidecar, StartCondition};
+use super::{
+    Claim, ClientAccess, Container, ListScope, NodeOptions, Role, SessionScope, Sidecar,
+    StartCondition, Survives,
+};
 use crate::workload::Model;
 
 /// A program with its arguments, split by shell rules, with placeholders.
@@ -22,6 +25,7 @@ pub struct Command(pub Vec<String>);
 
 /// A validated system description. A plan holds a full copy, with its own overrides applied.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")] // See `stored::description`.
 pub struct Description {
     pub name: String,
     /// A one-line summary.
@@ -33,13 +37,21 @@ pub struct Description {
     /// The directory of the description: `{here}`.
     pub here: PathBuf,
     pub needs: Vec<RequiredProgram>,
+    #[serde(deserialize_with = "crate::stored::description::undecoded_spec")]
     pub servers: ServerSpec,
-    /// Overrides for single servers, and the launch settings of each [`Role`](super::Role), by name.
+    /// The roles in their order. A system without roles has at most one group, named `servers`, with the `count`,
+    /// `shard_size` and `tolerates` of all servers.
+    #[serde(skip)]
+    pub server_groups: Vec<Role>,
+    /// Overrides for single servers, and the launch settings of each [`Role`], by name.
     pub only: BTreeMap<String, Overrides>,
     /// Sidecar services, by name.
     #[serde(rename = "beside", default, skip_serializing_if = "BTreeMap::is_empty")]
     pub sidecars: BTreeMap<String, Sidecar>,
     pub lists: BTreeMap<String, ListTemplate>,
+    /// The scopes of the lists that do not cover all servers, by list name.
+    #[serde(skip)]
+    pub list_scopes: BTreeMap<String, ListScope>,
     /// Run at the first server that serves clients when all servers are ready, and retried until it exits 0.
     pub once_ready: Option<Command>,
     pub leader: Option<LeaderProbe>,
@@ -49,10 +61,15 @@ pub struct Description {
     pub steps: BTreeMap<String, Command>,
     /// The client program, which speaks JSON lines on stdin and stdout.
     pub client: Command,
+    #[serde(skip)]
+    pub client_access: ClientAccess,
     /// The supported workloads; the first is the default.
     pub workloads: Vec<Model>,
     /// The claim for the plan's workload; without a plan, for the first workload.
     pub claims: Claim,
+    /// The faults under which the claims are meant to hold.
+    #[serde(skip)]
+    pub survives: Survives,
     /// Settings for crash testing.
     #[serde(default)]
     pub crash: CrashSettings,
@@ -91,6 +108,7 @@ pub struct RequiredProgram {
 
 /// The launch specification of one server.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")] // See `stored::description`.
 pub struct ServerSpec {
     /// Commands that run once, on an empty directory.
     pub prepare: Vec<Command>,
@@ -102,7 +120,7 @@ pub struct ServerSpec {
     pub start: Vec<Process>,
     /// Replaces `start` for every start after the first.
     pub restart: Option<Vec<Process>>,
-    /// Environment variables, and the node's [`NodeOptions`](super::NodeOptions): see [`ServerSpec::variables`].
+    /// Environment variables.
     pub env: BTreeMap<String, String>,
     /// The server, sidecar or role that must be ready before this one is prepared and started.
     pub after: Option<String>,
@@ -117,6 +135,8 @@ pub struct ServerSpec {
     pub stop: Option<StopSignal>,
     #[serde(default, skip_serializing_if = "Container::is_empty")]
     pub container: Container,
+    #[serde(skip)]
+    pub options: NodeOptions,
 }
 
 impl ServerSpec {
@@ -139,6 +159,7 @@ impl ServerSpec {
             ready_within,
             stop: overrides.stop,
             container: overrides.container,
+            options: overrides.options,
         }
     }
 
@@ -194,6 +215,7 @@ impl StopSignal {
 
 /// Overrides of the launch specification for one server.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")] // See `stored::description`.
 pub struct Overrides {
     pub prepare: Option<Vec<Command>>,
     pub files_once: Option<Vec<FileTemplate>>,
@@ -209,6 +231,8 @@ pub struct Overrides {
     pub stop: Option<StopSignal>,
     #[serde(default, skip_serializing_if = "Container::is_empty")]
     pub container: Container,
+    #[serde(skip)]
+    pub options: NodeOptions,
 }
 
 impl Overrides {
@@ -227,6 +251,7 @@ impl Overrides {
         self.ready = other.ready.or(self.ready.take());
         self.stop = other.stop.or(self.stop);
         self.container.merge(other.container);
+        self.options.merge(other.options);
     }
 }
 
@@ -247,6 +272,7 @@ impl From<ServerSpec> for Overrides {
             ready: Some(spec.ready).filter(|all| !all.is_empty()),
             stop: spec.stop,
             container: spec.container,
+            options: spec.options,
         }
     }
 }

@@ -155,7 +155,7 @@ impl Description {
     }
 
     fn layout_of(&self, servers: &[String]) -> Layout {
-        let mut roles = self.stored_roles();
+        let mut roles = self.server_groups.clone();
         let sidecars = self.sidecars.iter();
         let lasting = sidecars.filter(|(_, sidecar)| sidecar.runs != Some(SidecarLifetime::Once));
         let mut layout = Layout {

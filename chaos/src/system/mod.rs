@@ -13,7 +13,6 @@ mod node_options;
 mod overrides;
 mod placeholders;
 mod protocols;
-mod random_ports;
 mod roles;
 mod shards;
 pub(crate) mod survives;
@@ -24,7 +23,7 @@ pub use builtin::{BuiltIn, builtin, builtins};
 pub use claim::{Claim, SessionScope};
 pub use client_access::{ClientAccess, ClientTls};
 pub use container::{
-    Container, Mount, MountMode, Sidecar, SidecarLifetime, StartCondition, UidMode,
+    Container, Mount, MountMode, MountSource, Sidecar, SidecarLifetime, StartCondition, UidMode,
 };
 pub use description::{
     Command, CrashSettings, Description, FileTemplate, HttpProbe, LeaderProbe, ListTemplate,
@@ -32,17 +31,17 @@ pub use description::{
 };
 pub use http_matchers::{JsonCondition, ResponseMatcher, ResponseMatchers, StatusPattern};
 pub use layout::{Group, KEY_PLACEHOLDER, Layout};
-pub(crate) use list_scope::ListScope;
+pub use list_scope::ListScope;
 pub use maelstrom::{
     LatencyDistribution, LogKind, MaelstromConfig, MaelstromWorkload, ServerNames, Topology,
 };
-pub(crate) use node_options::variables_of;
 pub use node_options::{HealthTiming, Hook, LocalImage, NodeOptions, PublishedPort, RestartPolicy};
 pub use overrides::UnmarkedProgram;
 pub use placeholders::{Host, Placeholders, escape_braces};
 pub use protocols::{COMMON_OPTIONS, PROTOCOLS, ProtocolSpec};
 pub(crate) use roles::ALL_SERVERS;
 pub use roles::{MAX_SERVERS, Role, SizeError};
+pub use survives::Survives;
 
 use crate::fault::SystemClass;
 

@@ -1,8 +1,4 @@
 //! Run-time settings of a node: restart policy, health check timing, hooks, extra names and published ports.
-//!
-//! [`Overrides`] and [`ServerSpec`] are public structs with only public fields, so a new field would break their users.
-//! Each setting is therefore stored as JSON in the `env` map, under its name with the prefix `=`, which no environment
-//! variable can have. Settings then merge key by key and are saved with a plan, as variables are.
 
 use core::net::{IpAddr, Ipv4Addr};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,12 +7,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 
-use super::{Command, Overrides, ServerSpec};
-
-/// Prefix of the keys in `env` that hold settings instead of variables.
-const SETTING_PREFIX: char = '=';
+use super::Command;
 
 /// Run-time settings of a server or a sidecar.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +34,41 @@ pub struct NodeOptions {
     /// The server's client port, if it differs from the port in `clients`.
     pub port: Option<u16>,
     pub local_image: Option<LocalImage>,
+}
+
+impl NodeOptions {
+    /// Merges `other` key by key: each option that it sets replaces the whole option here.
+    pub(super) fn merge(&mut self, other: NodeOptions) {
+        fn replace<T: Default + PartialEq>(own: &mut T, other: T) {
+            if other != T::default() {
+                *own = other;
+            }
+        }
+        let NodeOptions {
+            service,
+            restart_policy,
+            health,
+            post_start,
+            extra_hosts,
+            domainname,
+            networks,
+            extra_addresses,
+            publish,
+            port,
+            local_image,
+        } = other;
+        replace(&mut self.service, service);
+        replace(&mut self.restart_policy, restart_policy);
+        replace(&mut self.health, health);
+        replace(&mut self.post_start, post_start);
+        replace(&mut self.extra_hosts, extra_hosts);
+        replace(&mut self.domainname, domainname);
+        replace(&mut self.networks, networks);
+        replace(&mut self.extra_addresses, extra_addresses);
+        replace(&mut self.publish, publish);
+        replace(&mut self.port, port);
+        replace(&mut self.local_image, local_image);
+    }
 }
 
 /// An image that is looked up in the local Docker or Podman engine first, because the user builds it.
@@ -181,63 +208,5 @@ impl fmt::Display for PublishedPort {
             Some(host) => write!(f, "{host}:{}", self.container),
             None => write!(f, "{}", self.container),
         }
-    }
-}
-
-/// The key in `env` of the setting with this name.
-pub(super) fn setting_key(name: &str) -> String {
-    format!("{SETTING_PREFIX}{name}")
-}
-
-/// The entries of an `env` map that are environment variables.
-pub(crate) fn variables_of(
-    env: &BTreeMap<String, String>,
-) -> impl Iterator<Item = (&String, &String)> {
-    env.iter()
-        .filter(|(name, _)| !name.starts_with(SETTING_PREFIX))
-}
-
-impl NodeOptions {
-    fn read(env: &BTreeMap<String, String>) -> NodeOptions {
-        let fields = env.iter().filter_map(|(key, json)| {
-            let name = key.strip_prefix(SETTING_PREFIX)?;
-            Some((name.to_owned(), serde_json::from_str(json).ok()?))
-        });
-        serde_json::from_value(Value::Object(fields.collect())).unwrap_or_default()
-    }
-
-    fn fields(&self) -> Map<String, Value> {
-        match serde_json::to_value(self) {
-            Ok(Value::Object(fields)) => fields,
-            _ => unreachable!("a struct with string keys serializes as an object"),
-        }
-    }
-}
-
-impl Overrides {
-    pub fn options(&self) -> NodeOptions {
-        self.env.as_ref().map(NodeOptions::read).unwrap_or_default()
-    }
-
-    /// Sets the options that differ from their defaults. They are stored in `env`, so assign that field first.
-    pub fn set_options(&mut self, options: &NodeOptions) {
-        let defaults = NodeOptions::default().fields();
-        for (name, value) in options.fields() {
-            if defaults.get(&name) != Some(&value) {
-                let env = self.env.get_or_insert_default();
-                env.insert(setting_key(&name), value.to_string());
-            }
-        }
-    }
-}
-
-impl ServerSpec {
-    pub fn options(&self) -> NodeOptions {
-        NodeOptions::read(&self.env)
-    }
-
-    /// The node's environment variables: `env` without the [`NodeOptions`] that are stored in it.
-    pub fn variables(&self) -> impl Iterator<Item = (&String, &String)> {
-        variables_of(&self.env)
     }
 }

@@ -164,14 +164,14 @@ impl Description {
                 && Some("http") != protocol.map(|it| it.name);
             same && (CREATION_OPTIONS.contains(&option) || probe.0.contains(&flag))
         };
-        let mut roles = self.stored_roles();
+        let mut roles = std::mem::take(&mut self.server_groups);
         let of_roles = roles
             .iter_mut()
             .flat_map(|role| role.leader.iter_mut().chain(&mut role.position));
         for probe in self.each_probe().chain(of_roles).filter(takes_option) {
             probe.set_option(option, values);
         }
-        self.set_roles(&roles);
+        self.server_groups = roles;
     }
 
     /// Passes the client's resource creation options on to the probes.

@@ -86,18 +86,12 @@ impl Placeholders<'_> {
     /// that clients use, and no other.
     fn port_of(&self, host: &Host, port: &str) -> String {
         let overrides = self.description.only.get(&host.name);
-        let own = overrides.and_then(|overrides| overrides.options().port);
+        let own = overrides.and_then(|overrides| overrides.options.port);
         let own = own.or_else(|| {
             let is_server = self.servers.iter().any(|server| server.name == host.name);
             let role = self.description.role_of(&host.name);
-            let of_role =
-                role.and_then(|role| self.description.only.get(&role.name)?.options().port);
-            of_role.or(self
-                .description
-                .servers
-                .options()
-                .port
-                .filter(|_| is_server))
+            let of_role = role.and_then(|role| self.description.only.get(&role.name)?.options.port);
+            of_role.or(self.description.servers.options.port.filter(|_| is_server))
         });
         let is_client_port = |_: &u16| {
             let used = [format!("{{server:{port}}}"), format!("{{servers:{port}}}")];

@@ -1,16 +1,13 @@
 //! Roles: named groups of servers with their own launch settings, size and probes.
 //!
-//! [`Description`] cannot gain a field, so a role is stored in two places. Its launch settings are an entry of `only`
-//! under the role's name, where everything that edits commands or images finds them. The rest is a [`Role`], stored
-//! like the [`NodeOptions`](super::NodeOptions). A system without roles stores the `count`, `shard_size` and
-//! `tolerates` of its `servers` as one role named [`ALL_SERVERS`].
+//! A role's launch settings are an entry of the description's `only` under the role's name, where everything that edits
+//! commands or images finds them. The rest is a [`Role`] in [`Description::server_groups`].
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::node_options::setting_key;
 use super::{Command, Description, FileTemplate, Overrides, ServerNames};
 
 /// The largest number of servers of an external system.
@@ -18,8 +15,6 @@ pub const MAX_SERVERS: u16 = 50;
 
 /// The name of the group of all servers.
 pub(crate) const ALL_SERVERS: &str = "servers";
-
-const SETTING: &str = "roles";
 
 /// A role, without its launch settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,29 +76,13 @@ pub struct SizeError {
 impl Description {
     /// The roles in their order, which is that of the servers' numbers. Empty if all servers are alike.
     pub fn roles(&self) -> Vec<Role> {
-        let mut roles = self.stored_roles();
+        let mut roles = self.server_groups.clone();
         roles.retain(|role| role.name != ALL_SERVERS);
         roles
     }
 
     pub fn role(&self, name: &str) -> Option<Role> {
         self.roles().into_iter().find(|role| role.name == name)
-    }
-
-    /// The roles, or else the settings of `servers` that a role would have.
-    pub(crate) fn stored_roles(&self) -> Vec<Role> {
-        let json = self.servers.env.get(&setting_key(SETTING));
-        json.and_then(|json| serde_json::from_str(json).ok())
-            .unwrap_or_default()
-    }
-
-    pub(crate) fn set_roles(&mut self, roles: &[Role]) {
-        let key = setting_key(SETTING);
-        self.servers.env.remove(&key);
-        if !roles.is_empty() {
-            let json = serde_json::to_string(roles).expect("all keys are strings");
-            self.servers.env.insert(key, json);
-        }
     }
 
     /// The role of a server such as `s4`.
@@ -118,14 +97,14 @@ impl Description {
 
     /// The number of servers that the description states: by its roles, its `count`, or by listing each server.
     pub fn server_count(&self) -> Option<u16> {
-        let counts = self.stored_roles().into_iter();
+        let counts = self.server_groups.iter();
         let stated = counts.filter_map(|role| role.count).reduce(|a, b| a + b);
         stated.or_else(|| self.fixed_server_count())
     }
 
     /// The number of servers where no plan gives one: the description's, or else three, or one shard if that is more.
     pub fn default_size(&self) -> u16 {
-        let shard_size = self.stored_roles().first().and_then(|all| all.shard_size);
+        let shard_size = self.server_groups.first().and_then(|all| all.shard_size);
         (self.server_count()).unwrap_or(3_u16.next_multiple_of(shard_size.unwrap_or(1)))
     }
 
@@ -166,7 +145,7 @@ impl Description {
                     .into(),
             );
         }
-        let mut roles = self.stored_roles().into_iter();
+        let mut roles = self.server_groups.iter();
         let shard_size = roles.find(|role| role.name == ALL_SERVERS);
         match shard_size.and_then(|all| all.shard_size) {
             Some(size) if !servers.is_multiple_of(size) => refuse(
@@ -205,11 +184,11 @@ impl Description {
     ) -> T {
         let mut narrowed = Description {
             servers: self.server_spec(role),
+            server_groups: Vec::new(),
             ..self.clone()
         };
         let is_member = |name: &str| self.role_of(name).is_some_and(|of| of.name == role);
         narrowed.only.retain(|name, _| is_member(name));
-        narrowed.set_roles(&[]);
         let result = edit(&mut narrowed);
         let edited = Overrides::from(narrowed.servers);
         self.only.extend(narrowed.only);

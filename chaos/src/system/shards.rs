@@ -5,7 +5,7 @@ use super::{Command, Description, KEY_PLACEHOLDER, ProtocolSpec, escape_braces};
 impl Description {
     /// Whether keys are known to be spread over several groups of servers.
     pub fn is_sharded(&self) -> bool {
-        let mut roles = self.stored_roles().into_iter();
+        let mut roles = self.server_groups.iter();
         self.leader_has_placeholder() || roles.any(|role| role.shard_size.is_some())
     }
 

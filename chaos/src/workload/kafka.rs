@@ -4,8 +4,6 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
 
-use paxosctl_node::client::Mix;
-
 use super::{Model, OpGenerator, OpKind, OpMix, Operation};
 
 const MAX_TXN_LENGTH: u32 = 4;
@@ -15,11 +13,8 @@ const REASSIGN_ONE_IN: u32 = 64;
 const MAX_ASSIGNED: u32 = 16;
 
 /// The options `consumers` and `aborts` of a load.
-///
-/// `Load` is a released struct whose fields are all public, so it cannot gain a field. The options are stored in its
-/// [`Mix`], which only the chat uses otherwise. The default `Mix` stands for the default options.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct KafkaOptions {
+pub struct KafkaOptions {
     /// Whether consumers join a group, instead of being assigned partitions.
     pub subscribes: bool,
     /// The transactions that abort deliberately, in millionths, if the plan says.
@@ -27,26 +22,11 @@ pub(crate) struct KafkaOptions {
 }
 
 impl KafkaOptions {
-    pub const MILLION: u32 = 1_000_000;
+    pub(crate) const MILLION: u32 = 1_000_000;
     const DEFAULT_ABORT_PPM: u32 = 100_000;
 
-    pub fn from_mix(mix: Mix) -> KafkaOptions {
-        KafkaOptions {
-            subscribes: mix.history > 0,
-            abort_ppm: mix.leave.checked_sub(1),
-        }
-    }
-
-    pub fn to_mix(self) -> Mix {
-        Mix {
-            history: self.subscribes.into(),
-            leave: self.abort_ppm.map_or(0, |ppm| ppm + 1),
-            ..Mix::default()
-        }
-    }
-
     /// The keys and values that set these options in a plan's load.
-    pub fn plan_entries(self) -> impl Iterator<Item = (&'static str, String)> {
+    pub(crate) fn plan_entries(self) -> impl Iterator<Item = (&'static str, String)> {
         let consumers = self
             .subscribes
             .then(|| ("consumers", "subscribe".to_owned()));
@@ -71,11 +51,10 @@ pub struct KafkaGenerator {
 }
 
 impl KafkaGenerator {
-    /// Creates the generator for one load. `options` is the load's `mix` field; the other arguments are those of
-    /// [`OpGenerator::new`].
+    /// Creates the generator for one load. The arguments other than `options` are those of [`OpGenerator::new`].
     pub fn new(
         work: &OpMix,
-        options: Mix,
+        options: KafkaOptions,
         bytes: (u32, u32),
         seed: u64,
         load_index: (u64, u64),
@@ -85,7 +64,7 @@ impl KafkaGenerator {
             ..work.clone()
         };
         KafkaGenerator {
-            options: KafkaOptions::from_mix(options),
+            options,
             work: work.clone(),
             sends: OpGenerator::new(Model::Stream, &only_sends, bytes, seed, load_index),
             rng: ChaCha8Rng::seed_from_u64(!seed),

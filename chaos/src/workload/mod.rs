@@ -4,7 +4,7 @@
 //! the [`Model`] that specifies their correct results.
 
 mod generator;
-pub(crate) mod kafka;
+mod kafka;
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 
 pub use generator::OpGenerator;
-pub use kafka::KafkaGenerator;
+pub use kafka::{KafkaGenerator, KafkaOptions};
 pub use paxosctl_judge::interner;
 pub use paxosctl_judge::workloads::{ACCOUNTS, JepsenWorkload, Model, OpKind, Outcome, Workload};
 

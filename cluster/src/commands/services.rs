@@ -44,7 +44,7 @@ impl ServiceNames {
                 .contains_key(node)
                 .then(|| node.to_owned())
         };
-        let service = description.server_spec(node).options().service;
+        let service = description.server_spec(node).options.service;
         service.or_else(hostname).or_else(sidecar)
     }
 

@@ -18,7 +18,7 @@ type Reasons = Vec<String>;
 
 fn settings(name: &str, description: &Description) -> Option<LocalImage> {
     let specs = description.server_specs();
-    let mut all = specs.filter_map(|spec| spec.options().local_image);
+    let mut all = specs.filter_map(|spec| spec.options.local_image);
     all.find(|local| {
         local
             .names

@@ -30,7 +30,7 @@ fn nodes_mut(description: &mut Description) -> impl Iterator<Item = &mut Overrid
 
 /// Whether a node runs one of `services`, a list with commas.
 fn runs(node: &Overrides, services: &str) -> bool {
-    let own = node.options().service;
+    let own = node.options.service.as_deref();
     own.is_some_and(|own| services.split(',').any(|service| service == own))
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn has_service(description: &Description, services: &str) -> bool {
 /// Prints the notes on the Compose file of a description, if it has one. `path` and `text` are those of the plan or of
 /// the description.
 pub(crate) fn print_notes(description: &Description, path: &Path, text: &str) {
-    if nodes(description).any(|node| node.options().service.is_some()) {
+    if nodes(description).any(|node| node.options.service.is_some()) {
         for text in ComposeProject::notes(path, text) {
             print_note(&text);
         }
@@ -76,10 +76,10 @@ pub(crate) fn replace_image(description: &mut Description, service: &str, image:
         _ => image.to_owned(),
     };
     let own = nodes(description).find(|node| runs(node, service));
-    let built = own.and_then(|node| node.options().local_image);
+    let built = own.and_then(|node| node.options.local_image.clone());
     for node in nodes_mut(description) {
         let current = node.container.image.as_deref().unwrap_or_default();
-        let uses_build = built.is_some() && node.options().local_image == built;
+        let uses_build = built.is_some() && node.options.local_image == built;
         if runs(node, service) || uses_build && split_image(current).is_none() {
             node.container.image = Some(format!("{service}={image}"));
         }

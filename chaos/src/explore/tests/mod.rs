@@ -203,7 +203,10 @@ fn a_spared_majority_gets_one_fault_at_a_time() {
     let singles = singles.iter().map(|trial| plan_of(&explorer, trial));
     for plan in search_plans(&explorer, 10).into_iter().chain(singles) {
         for pair in plan.faults.windows(2) {
-            assert_eq!(pair[1].when, Some(plan::Trigger::After(pair[0].id.clone())));
+            assert_eq!(
+                pair[1].when,
+                Some(plan::TriggerEvent::After(pair[0].id.clone()).into())
+            );
         }
         for fault in &plan.faults {
             let target = fault.spec.to_string();

@@ -8,8 +8,7 @@ use crate::fault::{
     FaultEffect, FaultKind, FaultSpec, HealPolicy, NodeSelector, Partition, PartitionShape,
     Selector, SelectorKind, SystemClass, format_links, ports,
 };
-use crate::plan::watch::{Arming, Condition, Event, Match};
-use crate::plan::{Activity, Fault, Plan, RandomFaults, Trigger, printer};
+use crate::plan::{Activity, Arming, Fault, Match, Plan, RandomFaults, Trigger, TriggerEvent};
 use crate::units::{format_duration, format_duration_range, format_share};
 
 /// Emits explicit and random faults, in the order of their source lines.
@@ -60,14 +59,10 @@ fn fault_map(fault: &Fault, name: Option<&str>) -> YamlMap {
 }
 
 fn trigger_map(when: &Trigger, and: Duration) -> YamlMap {
-    let when = Condition::of(when);
-    let mut map = match &when.event {
-        Event::Plain(trigger) => plain_trigger_map(trigger),
-        Event::Match(wanted) => match_map(wanted),
-    };
-    let from = when.from.map(|from| match from {
-        Arming::Time(time) => format_duration(time),
-        Arming::Fault(fault) => scalar(&fault),
+    let mut map = event_map(&when.event);
+    let from = when.from.as_ref().map(|from| match from {
+        Arming::Time(time) => format_duration(*time),
+        Arming::Fault(fault) => scalar(fault),
     });
     map.put_some("from", from);
     map.put_some("and", Some(format_duration(and)).filter(|_| !and.is_zero()));
@@ -84,7 +79,7 @@ fn match_map(wanted: &Match) -> YamlMap {
         ),
     };
     let (mut map, mut watched) = (YamlMap::default(), YamlMap::default());
-    watched.put(&printer::name(wanted.server), quoted(&text));
+    watched.put(&wanted.server.to_string(), quoted(&text));
     map.put(key, watched.flow());
     map.put_some("stage", is_before.then_some("before"));
     map.put_some("nth", (wanted.nth > 1).then(|| wanted.nth.to_string()));
@@ -93,19 +88,20 @@ fn match_map(wanted: &Match) -> YamlMap {
     map
 }
 
-fn plain_trigger_map(when: &Trigger) -> YamlMap {
+fn event_map(event: &TriggerEvent) -> YamlMap {
     let mut map = YamlMap::default();
-    match when {
-        Trigger::Acked(count) => map.put("acked", count.to_string()),
-        Trigger::LeaderChanged(count) => map.put("leader_changed", count.to_string()),
-        Trigger::Ready(server) => {
+    match event {
+        TriggerEvent::Match(wanted) => return match_map(wanted),
+        TriggerEvent::Acked(count) => map.put("acked", count.to_string()),
+        TriggerEvent::LeaderChanged(count) => map.put("leader_changed", count.to_string()),
+        TriggerEvent::Ready(server) => {
             let server = server.map(|server| server.to_string());
             map.put("ready", server.unwrap_or_else(|| "all".to_owned()));
         }
-        Trigger::After(fault) => map.put("after", scalar(fault)),
-        Trigger::Prints { server, text } => {
+        TriggerEvent::After(fault) => map.put("after", scalar(fault)),
+        TriggerEvent::Prints { server, text } => {
             let mut printed = YamlMap::default();
-            printed.put(&printer::name(*server), quoted(text));
+            printed.put(&server.to_string(), quoted(text));
             map.put("prints", printed.flow());
         }
     }
@@ -178,9 +174,8 @@ fn random_map(random: &RandomFaults, plan: &Plan, name: Option<&str>) -> YamlMap
     if !random.spare_majority {
         inner.put("spare", "none");
     }
-    let port_ranges = plan.system.random_ports(&random.id);
-    if !port_ranges.is_empty() {
-        inner.put("port", one_or_list(&ports::value(&port_ranges).texts()));
+    if !random.ports.is_empty() {
+        inner.put("port", one_or_list(&ports::value(&random.ports).texts()));
     }
     if random.swarm {
         inner.put("swarm", "true");

@@ -16,11 +16,9 @@ pub(super) fn sizes(description: &Description) -> Option<String> {
 
 /// Gives the roles of `known` the sizes that they have in `resized`.
 pub(super) fn resize_like(known: &mut Description, resized: &Description) {
-    let mut roles = known.stored_roles();
-    for role in &mut roles {
+    for role in &mut known.server_groups {
         role.count = resized.role(&role.name).map_or(role.count, |it| it.count);
     }
-    known.set_roles(&roles);
 }
 
 /// The keys of a list after `each` and `join`, each after a comma.
@@ -34,7 +32,7 @@ pub(super) fn list_scope(scope: &ListScope) -> String {
 
 /// Adds the size keys of a system without roles to its `servers`.
 pub(super) fn put_size(servers: &mut YamlMap, description: &Description) {
-    let roles = description.stored_roles();
+    let roles = &description.server_groups;
     if let Some(all) = roles.iter().find(|role| role.name == ALL_SERVERS) {
         servers.append(&size_map(all));
     }

@@ -11,7 +11,7 @@ use crate::system::{
     ClientAccess, Command, Container, CrashSettings, Description, FileTemplate, HealthTiming, Hook,
     LatencyDistribution, LogKind, MaelstromConfig, MountMode, NodeOptions, Overrides, Process,
     ReadinessProbe, ServerSpec, SessionScope, SidecarLifetime, StartCondition, StopSignal, System,
-    Topology, UidMode, builtin, variables_of,
+    Topology, UidMode, builtin,
 };
 use crate::units::format_duration;
 
@@ -29,7 +29,7 @@ pub(super) fn lines(plan: &Plan) -> String {
             roles::resize_like(&mut known, description);
             // The claim depends on the plan's workload, so ignore it here.
             let claims = description.claims;
-            Description { claims, ..known } == description.without_random_ports()
+            Description { claims, ..known } == **description
         });
     let mut text = match &description.used {
         Some(used) => format!("system: {used}\n"),
@@ -107,16 +107,20 @@ fn emit_description(description: &Description) -> String {
         here,
         needs,
         servers,
+        server_groups: _,
         only,
         sidecars,
         lists,
+        list_scopes: _,
         once_ready,
         leader,
         position,
         steps,
         client,
+        client_access,
         workloads,
         claims,
+        survives,
         crash,
         sessions,
         maelstrom: _,
@@ -169,19 +173,15 @@ fn emit_description(description: &Description) -> String {
         "do",
         steps.map(|(name, step)| (name, command(step))),
     );
-    map.put(
-        "clients",
-        clients_map(client, &description.client_access()).flow(),
-    );
+    map.put("clients", clients_map(client, client_access).flow());
     let names: Vec<&str> = workloads.iter().map(|model| model.as_str()).collect();
     map.put("workloads", list(&names));
     map.put("claims", claims.as_str());
     if *sessions == SessionScope::Client {
         map.put("sessions", "client");
     }
-    let survives = description.survives();
     let mut survived = YamlMap::default();
-    survived.put_some("faults", survives.faults.map(|names| list(&names)));
+    survived.put_some("faults", survives.faults.as_ref().map(|names| list(names)));
     survived.put_some("spare", survives.spare_majority.then_some("majority"));
     map.put_some("survives", (!survived.is_empty()).then(|| survived.flow()));
     if *crash != CrashSettings::default() {
@@ -232,9 +232,7 @@ pub(super) fn overrides_map(overrides: &Overrides) -> YamlMap {
         "restart",
         overrides.restart.as_ref().map(|all| processes(all)),
     );
-    let env = overrides.env.as_ref();
-    let env = env.filter(|all| all.is_empty() || variables_of(all).next().is_some());
-    map.put_some("env", env.map(|all| texts(variables_of(all))));
+    map.put_some("env", overrides.env.as_ref().map(|all| texts(all.iter())));
     let mut awaited = overrides.waits_for.clone();
     match &overrides.after {
         Some(server) if awaited.is_empty() => map.put("after", server),
@@ -257,7 +255,7 @@ pub(super) fn overrides_map(overrides: &Overrides) -> YamlMap {
             .and_then(|stop| name_in(&StopSignal::NAMES, stop)),
     );
     map.append(&container_map(&overrides.container));
-    map.append(&options_map(&overrides.options()));
+    map.append(&options_map(&overrides.options));
     map
 }
 

@@ -9,7 +9,6 @@ use super::text::{YamlMap, list, quoted, scalar};
 use crate::plan::lower::{default_keys, default_mix};
 use crate::plan::{Arrivals, Learned, Load, Mix, Plan, Traffic, TrafficAction, json};
 use crate::units::{format_byte_range, format_duration};
-use crate::workload::kafka::KafkaOptions;
 use crate::workload::{OpKind, Operation};
 
 /// Maximum `times` of one item; further repetitions start another item.
@@ -264,7 +263,7 @@ fn emit_load(load: &Load, plan: &Plan) -> String {
         }
     }
     if load.work.is_some() {
-        for (key, value) in KafkaOptions::from_mix(load.mix).plan_entries() {
+        for (key, value) in load.kafka.plan_entries() {
             map.put(key, value);
         }
     } else if load.mix != Mix::default() {

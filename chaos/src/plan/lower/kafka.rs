@@ -4,11 +4,9 @@ use paxosctl_judge::workloads::kafka;
 use serde_json::Value as Json;
 
 use super::Lowering;
-use crate::plan::Mix;
 use crate::plan::raw::{RawEntry, RawLoad};
 use crate::units;
-use crate::workload::kafka::KafkaOptions;
-use crate::workload::{Model, OpKind, OpMix, Operation};
+use crate::workload::{KafkaOptions, Model, OpKind, OpMix, Operation};
 
 /// Every poll of a subscribed consumer lists all keys.
 const MAX_SUBSCRIBED_KEYS: u32 = 1_000;
@@ -28,8 +26,12 @@ impl Lowering {
         }
     }
 
-    /// Parses `consumers` and `aborts`, and returns the `mix` field that stores them.
-    pub(super) fn kafka_options(&mut self, raw: &RawLoad, work: Option<&OpMix>) -> Option<Mix> {
+    /// Parses `consumers` and `aborts`.
+    pub(super) fn kafka_options(
+        &mut self,
+        raw: &RawLoad,
+        work: Option<&OpMix>,
+    ) -> Option<KafkaOptions> {
         if !self.has_consumers() {
             let given = [raw.consumers, raw.aborts].into_iter().flatten();
             for entry in given.filter(|_| self.is_workload_known).collect::<Vec<_>>() {
@@ -39,7 +41,7 @@ impl Lowering {
                 self.errors
                     .error_with_help(entry.key.span, message, format!("remove `{key}`"));
             }
-            return Some(Mix::default());
+            return Some(KafkaOptions::default());
         }
         let has = |wanted: &[OpKind]| {
             work.is_none_or(|work| work.mix.iter().any(|(kind, _)| wanted.contains(kind)))
@@ -74,7 +76,7 @@ impl Lowering {
                 self.errors.error_with_help(entry.key.span, message, help);
             }
         }
-        Some(options.to_mix())
+        Some(options)
     }
 
     /// Lowers a `send`, a `poll` or a `txn`.

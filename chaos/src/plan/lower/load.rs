@@ -4,6 +4,7 @@ use super::Lowering;
 use crate::plan::raw::{RawBurst, RawEntry, RawLoad, RawMix, RawTraffic};
 use crate::plan::{Arrivals, Burst, Load, Mix};
 use crate::units;
+use crate::workload::KafkaOptions;
 
 /// Maximum number of sessions in one process.
 const MAX_CLIENTS: u64 = 10_000;
@@ -30,13 +31,14 @@ impl Lowering {
         let arrivals = self.arrivals(&raw);
         let burst = raw.burst.map(|burst| self.burst(burst));
         // By default, the values of operations are not padded.
-        let (mix, work, default_bytes) = match (raw.mix, self.supports("workload")) {
-            (Some(mix), false) => (self.mix(mix), None, (64, 64)),
-            (None, false) => (Some(Mix::default()), None, (64, 64)),
-            (mix, true) => {
-                let work = self.work(raw.keys, mix);
-                (self.kafka_options(&raw, work.as_ref()), Some(work), (0, 0))
-            }
+        let (mut mix, mut kafka) = (Some(Mix::default()), Some(KafkaOptions::default()));
+        let (work, default_bytes) = if self.supports("workload") {
+            let work = self.work(raw.keys, raw.mix);
+            kafka = self.kafka_options(&raw, work.as_ref());
+            (Some(work), (0, 0))
+        } else {
+            mix = raw.mix.map_or(mix, |entry| self.mix(entry));
+            (None, (64, 64))
         };
         let bytes = raw.bytes.map_or(Some(default_bytes), |bytes| {
             self.parse_scalar(bytes, units::byte_range)
@@ -69,6 +71,7 @@ impl Lowering {
             burst: optional(burst)?,
             mix: mix?,
             work: optional(work)?,
+            kafka: kafka?,
             bytes: bytes?,
             lasts,
             seed: 0,

@@ -73,7 +73,7 @@ impl Run<'_> {
         let mut rng = injection_rng(self.seed, &fault.id, injection.number);
         let mut view = self.tracker.view();
         let asked_at = self.backend.now();
-        view.server_of.extend(self.trigger_target(injection));
+        view.trigger = self.trigger_target(injection);
         if fault.spec.selects(&NodeSelector::Ahead) {
             view.ahead = self.backend.ahead();
         }

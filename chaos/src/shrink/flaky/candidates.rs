@@ -11,8 +11,7 @@ use super::rewrite::{
 };
 use super::trace::{Firing, Trace};
 use crate::fault::{NodeSelector, Partition, PartitionShape, Selector};
-use crate::plan::watch::Event;
-use crate::plan::{Fault, Plan};
+use crate::plan::{Fault, Plan, TriggerEvent};
 use crate::shrink::lists::without_traffic;
 
 /// Number of faults up to which single faults are varied.
@@ -109,7 +108,7 @@ impl Generator<'_> {
         let rounds = self.repeated(kept, gap, end);
         // A fault that waits for a removed fault must be given a time.
         let is_whole = own.iter().all(|fault| {
-            let awaited = fault.condition().and_then(|when| when.awaited_fault());
+            let awaited = (fault.when.as_ref()).and_then(|when| when.awaited_fault().cloned());
             awaited.is_none_or(|awaited| own.iter().any(|other| other.id == awaited))
         });
         let own = with_faults(self.plan, if is_whole { own } else { kept.to_vec() });
@@ -324,11 +323,10 @@ fn variations_of(fault: &Fault, previous: Option<Duration>) -> Vec<(String, Faul
     }
     for (what, factor) in [("less likely", 0.25), ("more likely", 4.0)] {
         add(what, &|fault| {
-            if let Some(mut when) = fault.condition()
-                && let Event::Match(wanted) = &mut when.event
+            if let Some(when) = &mut fault.when
+                && let TriggerEvent::Match(wanted) = &mut when.event
             {
                 wanted.probability = (wanted.probability * factor).min(1.0);
-                fault.when = Some(when.into_trigger());
             }
         });
     }

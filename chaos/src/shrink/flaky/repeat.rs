@@ -5,8 +5,7 @@ use std::time::Duration;
 use super::rewrite::{round_up, start, with_faults};
 use super::trace::Trace;
 use crate::fault::FaultEffect;
-use crate::plan::watch::Arming;
-use crate::plan::{Fault, Plan, TrafficAction};
+use crate::plan::{Arming, Fault, Plan, TrafficAction};
 
 /// Traffic that is kept after the last fault, in which its damage can show.
 pub(super) const TAIL: Duration = Duration::from_secs(1);
@@ -116,11 +115,8 @@ pub(super) fn repeated(
             ..single.clone()
         };
         let from = start(single).saturating_sub(shift);
-        match single.condition() {
-            Some(mut when) => {
-                when.from = Some(Arming::Time(from));
-                fault.when = Some(when.into_trigger());
-            }
+        match &mut fault.when {
+            Some(when) => when.from = Some(Arming::Time(from)),
             None => fault.at = from,
         }
         if is_lasting(single) {

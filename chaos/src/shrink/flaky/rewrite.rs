@@ -9,8 +9,7 @@ use super::repeat::{TAIL, fault_end, traffic_end, with_traffic_until};
 use super::trace::{Firing, Trace};
 use crate::fault::{GroupMember, LinkSelector, NodeSelector, Partition, PartitionShape, Selector};
 use crate::name::parse_link;
-use crate::plan::watch::{Arming, Condition, Event};
-use crate::plan::{Fault, Plan, Trigger};
+use crate::plan::{Arming, Fault, Plan, Trigger, TriggerEvent};
 
 /// Margin for the difference between the clocks of a violation and of a fault's record.
 const MARGIN: Duration = Duration::from_millis(50);
@@ -81,16 +80,16 @@ pub(super) fn as_happened(plan: &Plan, trace: &Trace) -> Vec<Fault> {
             every: None,
             ..fault.clone()
         };
-        match fault.condition() {
+        match fault.when.clone() {
             // Faults that repeat together keep their order within the first round.
             None if fault.times == 1 || periods.len() == 1 => {}
             Some(mut when) if when.activity().is_some() => {
                 let armed = whole_millis(happened.saturating_sub(fault.at + MARGIN));
                 when.from = Some(Arming::Time(armed));
-                if let Event::Match(wanted) = &mut when.event {
+                if let TriggerEvent::Match(wanted) = &mut when.event {
                     wanted.nth = 1;
                 }
-                single.when = Some(when.into_trigger());
+                single.when = Some(when);
             }
             _ => (single.when, single.at) = (None, whole_millis(happened)),
         }
@@ -103,9 +102,9 @@ pub(super) fn as_happened(plan: &Plan, trace: &Trace) -> Vec<Fault> {
 
 /// The time at which a fault is first injected, or its trigger is armed.
 pub(super) fn start(fault: &Fault) -> Duration {
-    match fault.condition().map(|when| when.from) {
+    match fault.when.as_ref().map(|when| &when.from) {
         None => fault.at,
-        Some(Some(Arming::Time(from))) => from,
+        Some(Some(Arming::Time(from))) => *from,
         Some(_) => Duration::ZERO,
     }
 }
@@ -240,17 +239,17 @@ pub(super) fn by_events(plan: &Plan, trace: &Trace) -> Plan {
                 continue;
             };
             let recovered = firing.healed.filter(|_| earlier.lasts.is_some());
-            let after = Trigger::After(earlier.id.clone());
+            let after = TriggerEvent::After(earlier.id.clone()).into();
             events.extend(recovered.map(|healed| (healed + firing.ready, after)));
             let between = changes
                 .iter()
                 .filter(|at| (firing.at..=own.at).contains(at));
             if let Some((count, at)) = (1..).zip(between).last() {
-                let election = Condition {
-                    event: Event::Plain(Trigger::LeaderChanged(count)),
+                let election = Trigger {
+                    event: TriggerEvent::LeaderChanged(count),
                     from: Some(Arming::Fault(earlier.id.clone())),
                 };
-                events.push((*at, election.into_trigger()));
+                events.push((*at, election));
             }
         }
         events.retain(|(at, _)| *at <= own.at);

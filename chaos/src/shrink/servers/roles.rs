@@ -51,8 +51,7 @@ fn with_role_size(plan: &Plan, role: &str, count: u16) -> Option<Plan> {
     let mut plan = rename_nodes(plan, &rename);
     plan.cluster.servers = kept.len() as u16;
     let description = plan.system.description_mut()?;
-    let mut roles = description.roles();
-    roles.iter_mut().find(|it| it.name == role)?.count = Some(count);
-    description.set_roles(&roles);
+    let mut roles = description.server_groups.iter_mut();
+    roles.find(|it| it.name == role)?.count = Some(count);
     Some(plan)
 }

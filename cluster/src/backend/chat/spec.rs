@@ -218,6 +218,7 @@ mod tests {
             arrivals: Arrivals::Poisson,
             burst: None,
             mix: Mix::default(),
+            kafka: Default::default(),
             bytes: (32, 256),
             lasts: Duration::from_secs(40),
             seed: 9,

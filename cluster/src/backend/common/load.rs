@@ -105,7 +105,7 @@ impl RunningLoad {
         let kafka = (model == Model::Stream).then(|| {
             KafkaGenerator::new(
                 &work(load, model),
-                load.mix,
+                load.kafka,
                 load.bytes,
                 load.seed,
                 position,

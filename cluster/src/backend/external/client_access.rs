@@ -17,7 +17,7 @@ const HELP: &str = "\n  = help: set `user`, `password`, `database` and `tls` und
 
 /// The TLS files that a description names, each with the variable that holds its path.
 pub(super) fn tls_files(description: &Description) -> Vec<(&'static str, PathBuf)> {
-    let tls = description.client_access().tls.unwrap_or_default();
+    let tls = description.client_access.tls.clone().unwrap_or_default();
     let files = [(CA_ENV, tls.ca), (CERT_ENV, tls.cert), (KEY_ENV, tls.key)];
     let files = files.into_iter().filter_map(|(variable, path)| {
         let path = path?;
@@ -37,7 +37,7 @@ impl NodeMap {
         command: &Command,
         node: &str,
     ) -> Result<Vec<(OsString, OsString)>, ExpandError> {
-        let access = self.description.client_access();
+        let access = self.description.client_access.clone();
         if access == ClientAccess::default() || !self.acts_as_client(command, node) {
             return Ok(Vec::new());
         }
@@ -113,7 +113,7 @@ impl RefusalWatch {
     pub fn new(description: &Description) -> RefusalWatch {
         RefusalWatch {
             is_active: ProtocolSpec::from_command(&description.client).is_some(),
-            has_login: description.client_access() != ClientAccess::default(),
+            has_login: description.client_access != ClientAccess::default(),
             refusal: None,
         }
     }

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use paxosctl_engine::name::client_dir_name;
 use paxosctl_engine::system::{
-    BuiltIn, Command, MountMode, ReadinessProbe, ServerSpec, StopSignal, UidMode, escape_braces,
+    BuiltIn, Command, MountMode, MountSource, ReadinessProbe, ServerSpec, StopSignal, UidMode,
+    escape_braces,
 };
 use paxosctl_hosts::{Access, Mount, RootFs};
 
@@ -67,7 +68,7 @@ pub(super) fn rootfs(
     rootfs.user = container.user.as_deref().map(user_or_root).or(rootfs.user);
     rootfs.hostname.clone_from(&container.hostname);
     rootfs.has_many_ids = container.ids == Some(UidMode::Many);
-    let options = spec.options();
+    let options = spec.options.clone();
     rootfs.domainname = options.domainname;
     for (name, addresses) in options.extra_hosts {
         let entries = addresses.into_iter().map(|address| (name.clone(), address));
@@ -75,19 +76,25 @@ pub(super) fn rootfs(
     }
     rootfs.not_copied = own_directories(spec, map);
     for (to, mount) in &container.mounts {
-        if mount.is_tmpfs() {
-            rootfs.tmpfs.push(to.into());
-            continue;
-        }
-        let mut path = map.description.here.join(&mount.from);
-        if let Some(text) = mount.inline_text() {
-            path = layer.join(format!("inline-{}", rootfs.mounts.len()));
-            std::fs::write(&path, text).map_err(|error| StartError::File(path.clone(), error))?;
-        }
+        let path = match &mount.from {
+            MountSource::Tmpfs => {
+                rootfs.tmpfs.push(to.into());
+                continue;
+            }
+            MountSource::Path(path) => map.description.here.join(path),
+            MountSource::Inline(text) => {
+                let path = layer.join(format!("inline-{}", rootfs.mounts.len()));
+                fs::write(&path, text).map_err(|error| StartError::File(path.clone(), error))?;
+                path
+            }
+        };
         let (from, access) = match mount.mode {
             MountMode::Copied => (path, Access::Copy),
             MountMode::ReadOnly => (path, Access::Read),
-            MountMode::Shared => (shared_dir(&mount.from, to, &rootfs, map)?, Access::Write),
+            MountMode::Shared => (
+                shared_dir(&mount.from.to_string(), to, &rootfs, map)?,
+                Access::Write,
+            ),
         };
         rootfs.mounts.push(Mount {
             from,
@@ -115,7 +122,8 @@ fn user_or_root(user: &str) -> String {
 /// The directories of paxosctl itself that a mounted directory may contain, as it does with `.:/app`.
 fn own_directories(spec: &ServerSpec, map: &NodeMap) -> Vec<PathBuf> {
     let mounts = spec.container.mounts.values();
-    let in_mounts = mounts.map(|mount| map.description.here.join(&mount.from).join(STATE_DIR));
+    let paths = mounts.filter_map(|mount| mount.from.path());
+    let in_mounts = paths.map(|path| map.description.here.join(path).join(STATE_DIR));
     let mut ancestors = map.root().ancestors();
     let state = ancestors.find(|dir| dir.ends_with(STATE_DIR));
     let all = in_mounts.chain([state.unwrap_or(map.root()).to_owned()]);
@@ -129,7 +137,7 @@ fn adapt_to_command(rootfs: &mut RootFs, node: &str, spec: &ServerSpec, map: &No
     let processes = spec.start.iter();
     let words = processes.flat_map(|process| start_argv(&process.command, spec, rootfs));
     let command: Vec<String> = words.filter_map(|word| fill(&word)).collect();
-    let variables = spec.variables();
+    let variables = spec.env.iter();
     let env: Vec<(String, String)> = variables
         .filter_map(|(name, text)| Some((name.clone(), fill(text)?)))
         .collect();
@@ -172,12 +180,12 @@ pub(super) fn apply_defaults(spec: &mut ServerSpec, rootfs: Option<&RootFs>) {
     let config = rootfs.map(|rootfs| &rootfs.image.config);
     let signal = config.and_then(|config| config.stop_signal.as_deref());
     spec.stop = spec.stop.or(signal.and_then(StopSignal::named));
-    if spec.options().service.is_some() {
+    if spec.options.service.is_some() {
         // Docker signals only a container's main process.
         spec.stop.get_or_insert(StopSignal::Terminate);
     }
     if spec.ready_within >= DEFAULT_READY_TIMEOUT {
-        let unhealthy = health::time_to_unhealthy(&spec.options());
+        let unhealthy = health::time_to_unhealthy(&spec.options);
         spec.ready_within = spec.ready_within.max(unhealthy);
     }
     if spec.ready.is_empty() {

@@ -44,7 +44,7 @@ pub struct HealthGate {
 impl HealthGate {
     /// `None` unless the node is a Compose service or has `health`.
     pub fn of(server: &Server, map: &NodeMap) -> Option<HealthGate> {
-        let options = server.spec.options();
+        let options = &server.spec.options;
         if options.service.is_none() && options.health == Default::default() {
             return None;
         }
@@ -70,12 +70,7 @@ impl HealthGate {
 
     /// Whether a sidecar has failed its check for so long that the startup goes on without it.
     pub fn gives_up_on(&self, sidecar: &Server) -> bool {
-        let start_period = sidecar
-            .spec
-            .options()
-            .health
-            .start_period
-            .unwrap_or_default();
+        let start_period = sidecar.spec.options.health.start_period.unwrap_or_default();
         self.is_optional
             && (monotonic() - sidecar.started_at).saturating_sub(start_period) > SIDECAR_GRACE
     }

@@ -98,7 +98,8 @@ pub(super) fn get(plan: &Plan, description: &Description) -> Result<Images, Fail
         let mut volumes = images[name].config.volumes.iter().chain(&container.volumes);
         // The copy of a directory is a volume too.
         let is_copied_dir = |mount: &Mount| {
-            mount.mode == MountMode::Copied && description.here.join(&mount.from).is_dir()
+            let is_dir = |path| description.here.join(path).is_dir();
+            mount.mode == MountMode::Copied && mount.from.path().is_some_and(is_dir)
         };
         if volumes.any(|path| is_own(&path)) || container.mounts.values().any(is_copied_dir) {
             continue;

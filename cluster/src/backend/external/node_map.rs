@@ -85,7 +85,7 @@ fn copy_into(from: &Path, to: &Path) -> std::io::Result<()> {
 
 /// `HOSTNAME.DOMAINNAME`, and `NAME.NETWORK` for each of a node's `names` and networks, as in Docker's DNS.
 fn qualified_names(node: &str, names: &[String], spec: &ServerSpec) -> Vec<String> {
-    let options = spec.options();
+    let options = &spec.options;
     let hostname = spec.container.hostname.as_deref().unwrap_or(node);
     let in_domain = options.domainname.iter();
     let in_domain = in_domain.map(|domain| format!("{hostname}.{domain}"));
@@ -425,7 +425,7 @@ impl NodeMap {
     /// The variables that the description sets for a node.
     pub(super) fn variables(&self, node: &str) -> Result<Vec<(OsString, OsString)>, ExpandError> {
         let mut env = Vec::new();
-        for (name, text) in self.description.server_spec(node).variables() {
+        for (name, text) in &self.description.server_spec(node).env {
             env.push((
                 name.into(),
                 self.fill(text, node, ProcessShare::WHOLE)?.into(),

@@ -31,7 +31,7 @@ pub(crate) struct PublishTarget {
 impl ExternalBackend {
     /// The ports to publish. A host port that is given for all servers, or for a role, counts up from its first server.
     pub(crate) fn publish_targets(&self, requests: &[PublishRequest]) -> Vec<PublishTarget> {
-        let common = self.map.description.servers.options().publish;
+        let common = &self.map.description.servers.options.publish;
         let servers = self.servers.iter().zip((0..).map(Some));
         let sidecars = self.sidecars.iter().map(|sidecar| (&sidecar.server, None));
         let mut targets: Vec<PublishTarget> = Vec::new();
@@ -47,14 +47,14 @@ impl ExternalBackend {
             let of_role = role
                 .as_ref()
                 .and_then(|role| self.map.description.only.get(&role.name));
-            let of_role = of_role.map_or(Vec::new(), |settings| settings.options().publish);
+            let of_role = of_role.map_or(&[][..], |settings| &settings.options.publish);
             let members = role.and_then(|role| self.map.layout.find(&role.name));
             let rank = members.and_then(|role| role.servers.iter().position(|it| *it == node.name));
             let offset = |port: &PublishedPort| match of_role.contains(port) {
                 true => rank.map(|rank| rank as u16),
                 false => index.filter(|_| common.contains(port)),
             };
-            let own = node.spec.options().publish.into_iter();
+            let own = node.spec.options.publish.iter().copied();
             let mut ports: Vec<_> = own.map(|port| (port, offset(&port))).collect();
             for request in requests.iter().filter(|_| index.is_some()) {
                 if let PublishRequest::Port(port) = request {

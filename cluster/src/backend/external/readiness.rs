@@ -180,7 +180,7 @@ impl Prober {
                     false => Err(format!("it has not printed `{text}` yet")),
                 },
                 ReadinessProbe::Run(command) => {
-                    let timeout = server.spec.options().health.timeout.unwrap_or_default();
+                    let timeout = server.spec.options.health.timeout.unwrap_or_default();
                     let exec = server.exec(command, map, timeout.max(COMMAND_TIMEOUT));
                     let exec = exec.map_err(|error| error.to_string())?;
                     self.pending = Some(PendingProbe::Command(exec));

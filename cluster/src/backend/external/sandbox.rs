@@ -63,7 +63,7 @@ impl Sandbox {
         spec.disk = disk.cloned();
         let image = super::assertions::mount(map, &mut spec, image)?;
         let mut host = Host::start_with(network, &spec, image.as_ref())?;
-        for address in map.description.server_spec(node).options().extra_addresses {
+        for address in map.description.server_spec(node).options.extra_addresses {
             host.add_address(address)?;
         }
         Ok(Sandbox {

@@ -303,7 +303,7 @@ impl Server {
             pids.push(self.run(process, map)?);
         }
         if only.is_none() {
-            self.hooks = Hooks::new(self.spec.options().post_start);
+            self.hooks = Hooks::new(self.spec.options.post_start.clone());
         }
         Ok(pids)
     }

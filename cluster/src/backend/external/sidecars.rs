@@ -89,7 +89,7 @@ impl Sidecar {
     ) -> Result<Sidecar, StartError> {
         let server = Server::new(name, map, network)?;
         Ok(Sidecar {
-            restarts: Restarts::new(server.spec.options().restart_policy),
+            restarts: Restarts::new(server.spec.options.restart_policy),
             server,
             runs,
             state: SidecarState::Due(Duration::ZERO),
@@ -235,7 +235,7 @@ impl Sidecar {
                 ));
             }
             let restarts = u32::try_from(self.server.restarts).unwrap_or(u32::MAX);
-            let policy = self.server.spec.options().restart_policy;
+            let policy = self.server.spec.options.restart_policy;
             if policy.is_some_and(|policy| !policy.allows(true, restarts)) {
                 self.state = SidecarState::Failed;
             }

@@ -63,7 +63,7 @@ impl ExternalBackend {
     ) -> Result<Vec<String>, StartError> {
         let begun = monotonic();
         let policy = |server: &Server| {
-            let policy = server.spec.options().restart_policy;
+            let policy = server.spec.options.restart_policy;
             Restarts::new(policy.filter(|_| policies == Policies::Apply))
         };
         let mut startup = Startup {
@@ -286,8 +286,9 @@ impl ExternalBackend {
                     *help = service
                         .server
                         .spec
-                        .options()
+                        .options
                         .service
+                        .as_ref()
                         .and(Some(SIDECAR_HELP));
                 }
                 return Err(error);
@@ -315,7 +316,7 @@ impl ExternalBackend {
 fn has_head_start(node: &Server, is_ready: bool) -> bool {
     let is_far_enough = is_ready
         || monotonic() >= node.started_at + HEAD_START
-        || node.spec.options().service.is_none();
+        || node.spec.options.service.is_none();
     is_far_enough && node.hooks.are_done()
 }
 

@@ -138,7 +138,7 @@ impl ExternalBackend {
         let sidecars = sidecars.map(|sidecar| (&sidecar.server, Some(sidecar.state_name())));
         let summaries = servers.chain(sidecars).map(|(node, state)| NodeSummary {
             name: node.name.clone(),
-            service: node.spec.options().service,
+            service: node.spec.options.service.clone(),
             address: (self.map.node(&node.name)).map_or_else(String::new, |node| node.ip.clone()),
             sidecar_state: state.map(str::to_owned),
             restarts: node.restarts,

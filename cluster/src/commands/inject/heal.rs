@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use paxosctl_engine::fault::{NodeSelector, RoleSelector};
+use paxosctl_engine::fault::NodeSelector;
 use paxosctl_engine::name::server_of;
 use paxosctl_engine::schedule::{ClusterView, ResolvedTarget};
 use paxosctl_engine::under_test::{Action, NodeChange};
@@ -47,7 +47,7 @@ pub fn resume(clusters: &Clusters, name: Option<&str>, on: &str) -> Result<Exit,
         _ => Vec::new(),
     };
     // A group selector means only its paused nodes.
-    if (!matches!(target, NodeSelector::Named(_)) || RoleSelector::of(target).is_some())
+    if !matches!(target, NodeSelector::Named(_))
         && nodes.iter().any(|node| view.paused.contains(node))
     {
         nodes.retain(|node| view.paused.contains(node));

@@ -178,6 +178,7 @@ fn traffic(lasts: Duration, work: Option<OpMix>, messages: &[(i64, &ChatMessage)
             arrivals: Arrivals::Steady,
             burst: None,
             mix: Mix::default(),
+            kafka: Default::default(),
             work,
             bytes: (32, 128),
             lasts,

@@ -89,14 +89,10 @@ pub fn missing_files(description: &Description) -> BTreeSet<PathBuf> {
     let mounts = description
         .server_specs()
         .flat_map(|spec| spec.container.mounts.into_values());
-    let mounts = mounts.filter(|mount| mount.mode != MountMode::Shared && !mount.is_tmpfs());
-    let mounts = mounts.filter(|mount| mount.inline_text().is_none());
-    let mounts = mounts.map(|mount| {
-        description
-            .here
-            .join(mount.from)
-            .components()
-            .collect::<PathBuf>()
+    let mounts = mounts.filter(|mount| mount.mode != MountMode::Shared);
+    let mounts = mounts.filter_map(|mount| {
+        let path = description.here.join(mount.from.path()?);
+        Some(path.components().collect::<PathBuf>())
     });
     let mut files: BTreeSet<PathBuf> = mounts.filter(|path| !path.exists()).collect();
     for Command(args) in commands(description) {

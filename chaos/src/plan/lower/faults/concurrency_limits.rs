@@ -10,7 +10,7 @@ use paxosctl_tables::link::LinkFault;
 
 use crate::fault::{
     FaultEffect, FaultSpec, GroupMember, LinkSelector, NodeSelector, Partition, PartitionShape,
-    RoleSelector, Selector,
+    Selector,
 };
 use crate::plan::error::SourceSpan;
 use crate::plan::lower::Lowering;
@@ -136,15 +136,15 @@ impl Lowering {
         let servers = u64::from(self.names.all_servers());
         let clients = self.names.clients.len() as u64;
         match nodes {
-            NodeSelector::Named(names) => match RoleSelector::of(nodes) {
-                Some(selector) if !selector.is_one_server() => servers,
-                _ => names.len() as u64,
-            },
+            NodeSelector::Named(names) => names.len() as u64,
+            NodeSelector::Role(selector) if selector.is_one_server() => 1,
+            NodeSelector::Role(_) => servers,
             NodeSelector::Leader
             | NodeSelector::Follower
             | NodeSelector::Ahead
             | NodeSelector::Balancer
-            | NodeSelector::ServerOf(_) => 1,
+            | NodeSelector::ServerOf(_)
+            | NodeSelector::Trigger => 1,
             NodeSelector::Followers | NodeSelector::Servers | NodeSelector::Rest => servers,
             NodeSelector::Clients => clients,
             NodeSelector::Random(count) => u64::from(*count),

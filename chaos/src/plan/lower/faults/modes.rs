@@ -68,6 +68,8 @@ impl Lowering {
         match nodes {
             NodeSelector::Named(names) => names.iter().all(|name| self.names.is_server(name)),
             NodeSelector::Clients | NodeSelector::Balancer | NodeSelector::All => false,
+            // Only the chat has modes, and it has no roles.
+            NodeSelector::Role(_) => false,
             NodeSelector::Several(several) => several.iter().all(|nodes| self.are_servers(nodes)),
             NodeSelector::Leader
             | NodeSelector::Follower
@@ -76,6 +78,7 @@ impl Lowering {
             | NodeSelector::Ahead
             | NodeSelector::Random(_)
             | NodeSelector::ServerOf(_)
+            | NodeSelector::Trigger
             | NodeSelector::Rest => true,
         }
     }

@@ -47,9 +47,8 @@ impl Lowering {
             Some(pick) if pick.value.text() != Some("all") => self.pick(pick, spare),
             _ => self.default_kinds(entry.key.span, spare),
         };
-        if let Some(port) = inner.port {
-            self.random_ports(&id, port, pick.as_deref());
-        }
+        let ports =
+            (inner.port).map_or(Vec::new(), |port| self.random_ports(port, pick.as_deref()));
         let weighted = pick.and_then(|pick| self.weights(pick, inner.weights));
         let every = match inner.every {
             Some(every) => self.range(every),
@@ -112,6 +111,7 @@ impl Lowering {
             each_lasts,
             spare_majority: spare?,
             swarm: swarm?,
+            ports,
         })
     }
 

@@ -4,8 +4,8 @@ use paxosctl_tables::host::HostFault;
 
 use super::key_name;
 use crate::fault::{
-    FaultEffect, FaultKind, LinkSelector, NodeSelector, Partition, PartitionShape, RoleSelector,
-    Selector, SelectorKind,
+    FaultEffect, FaultKind, LinkSelector, NodeSelector, Partition, PartitionShape, Selector,
+    SelectorKind,
 };
 use crate::name::is_load;
 use crate::plan::confusables::normalize_arrows;
@@ -90,7 +90,8 @@ impl Lowering {
             NodeSelector::Leader
             | NodeSelector::Follower
             | NodeSelector::Random(1)
-            | NodeSelector::ServerOf(_) => true,
+            | NodeSelector::ServerOf(_)
+            | NodeSelector::Trigger => true,
             _ => false,
         };
         if !is_one_server {
@@ -170,7 +171,6 @@ impl Lowering {
 /// The first part of a selector that selects something other than servers.
 fn first_non_server(nodes: &NodeSelector, is_server: &dyn Fn(&str) -> bool) -> Option<String> {
     match nodes {
-        _ if RoleSelector::of(nodes).is_some() => None,
         NodeSelector::Named(names) => names.iter().find(|name| !is_server(name)).cloned(),
         NodeSelector::Balancer | NodeSelector::Clients | NodeSelector::All => {
             Some(nodes.to_string())

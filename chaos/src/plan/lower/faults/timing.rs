@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::fault::{FaultEffect, FaultKind, HealPolicy, MembersChange, NodeSelector, RoleSelector};
+use crate::fault::{FaultEffect, FaultKind, HealPolicy, MembersChange, NodeSelector};
 use crate::plan::Fault;
 use crate::plan::lower::Lowering;
 use crate::plan::raw::{RawEntry, RawFault};
@@ -178,8 +178,9 @@ impl Lowering {
 /// Whether every injection selects the same nodes.
 fn is_fixed(nodes: &NodeSelector) -> bool {
     match nodes {
-        NodeSelector::Named(_) => RoleSelector::of(nodes).is_none_or(|role| role.is_whole_role()),
-        NodeSelector::Servers
+        NodeSelector::Role(role) => role.is_whole_role(),
+        NodeSelector::Named(_)
+        | NodeSelector::Servers
         | NodeSelector::Balancer
         | NodeSelector::Clients
         | NodeSelector::All => true,

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use paxosctl_tables::ServerId;
-
 use crate::fault::{FilePattern, SystemClass};
 use crate::plan::error::{SourceSpan, did_you_mean};
 use crate::plan::lower::Lowering;
 use crate::plan::raw::{RawEntry, RawFault, RawWhen};
-use crate::plan::watch::{Arming, Condition, Event, Match};
-use crate::plan::{Activity, DiskKind, Fault, FileActivity, Trigger, printer};
+use crate::plan::{
+    Activity, Arming, DiskKind, Fault, FileActivity, Match, Trigger, TriggerEvent, WatchedServer,
+};
 use crate::units;
 
 /// More events than any run has.
@@ -95,17 +94,17 @@ impl Lowering {
         self.reject_foreign_keys(key, raw);
         let from = raw.from.map(|from| self.arming(from, earlier));
         let event = match key {
-            "acked" => Event::Plain(Trigger::Acked(self.whole_number(event, 1, MAX_EVENTS)?)),
-            "ready" => Event::Plain(self.ready_trigger(event)?),
-            "after" => Event::Plain(self.after_trigger(event, earlier)?),
-            "leader_changed" => Event::Plain(self.leader_changed(event)?),
+            "acked" => TriggerEvent::Acked(self.whole_number(event, 1, MAX_EVENTS)?),
+            "ready" => self.ready_trigger(event)?,
+            "after" => self.after_trigger(event, earlier)?,
+            "leader_changed" => self.leader_changed(event)?,
             _ => self.match_trigger(event, raw)?,
         };
         let from = match from {
             Some(from) => Some(from?),
             None => None,
         };
-        Some(Condition { event, from }.into_trigger())
+        Some(Trigger { event, from })
     }
 
     /// Reports the keys that do not apply to this event.
@@ -162,20 +161,20 @@ impl Lowering {
             return;
         }
         let uses_trigger = fault.spec.on.uses_trigger();
-        let mut when = fault.condition();
-        if let Some(Condition { event, .. }) = &mut when
-            && let Event::Plain(Trigger::Prints { server, text }) = event
-            && (uses_trigger || fault.rearms())
+        let needs_match = uses_trigger || fault.rearms();
+        if let Some(Trigger { event, .. }) = &mut fault.when
+            && let TriggerEvent::Prints { server, text } = event
+            && needs_match
         {
-            *event = Event::Match(Match {
+            *event = TriggerEvent::Match(Match {
                 server: *server,
                 activity: Activity::Prints(text.clone()),
                 nth: 1,
                 probability: 1.0,
             });
         }
-        let is_match = when.as_ref().is_some_and(|when| when.activity().is_some());
-        fault.when = when.map(Condition::into_trigger);
+        let when = fault.when.as_ref();
+        let is_match = when.is_some_and(|when| when.activity().is_some());
         if uses_trigger && !is_match {
             self.errors.error_with_help(
                 kind.value.span,
@@ -186,7 +185,9 @@ impl Lowering {
         let (Some(times), None, Some(_)) = (raw.times, raw.every, raw.when) else {
             return;
         };
-        if !is_match && !matches!(fault.when, Some(Trigger::Prints { .. }) if fault.times == 1) {
+        let allows_once = |when: &Trigger| when.from.is_some() || when.awaited_text().is_some();
+        let is_once = fault.times == 1 && when.is_some_and(allows_once);
+        if !is_match && !is_once {
             let help = "set the interval between firings: every: 5s";
             self.errors
                 .error_with_help(times.key.span, "`times` needs `every`", help);
@@ -200,10 +201,10 @@ impl Lowering {
         }
     }
 
-    fn leader_changed(&mut self, entry: RawEntry) -> Option<Trigger> {
+    fn leader_changed(&mut self, entry: RawEntry) -> Option<TriggerEvent> {
         let changes = self.whole_number(entry, 1, MAX_EVENTS)?;
         self.require_leader(entry);
-        Some(Trigger::LeaderChanged(changes))
+        Some(TriggerEvent::LeaderChanged(changes))
     }
 
     fn require_leader(&mut self, entry: RawEntry) {
@@ -218,12 +219,12 @@ impl Lowering {
     }
 
     /// `ready: s2`, or `ready: all`
-    fn ready_trigger(&mut self, entry: RawEntry) -> Option<Trigger> {
+    fn ready_trigger(&mut self, entry: RawEntry) -> Option<TriggerEvent> {
         if self.text(entry)? == "all" {
-            return Some(Trigger::Ready(None));
+            return Some(TriggerEvent::Ready(None));
         }
         self.server(entry)
-            .map(|server| Trigger::Ready(Some(server)))
+            .map(|server| TriggerEvent::Ready(Some(server)))
     }
 
     /// `after: f1`
@@ -231,7 +232,7 @@ impl Lowering {
         &mut self,
         entry: RawEntry,
         earlier: &[(SourceSpan, Fault)],
-    ) -> Option<Trigger> {
+    ) -> Option<TriggerEvent> {
         let name = self.text(entry)?;
         let Some((_, fault)) = earlier.iter().find(|(_, fault)| fault.id == name) else {
             let names = earlier.iter().map(|(_, fault)| fault.id.as_str());
@@ -251,11 +252,11 @@ impl Lowering {
                 "give it a duration: for: 2s, or restart_after: 2s",
             );
         }
-        Some(Trigger::After(name.to_owned()))
+        Some(TriggerEvent::After(name.to_owned()))
     }
 
     /// `prints: {s2: "installing snapshot"}` or `syncs: {s2: "wal/*"}`, with the keys that choose among the matches.
-    fn match_trigger(&mut self, entry: RawEntry, raw: &RawWhen) -> Option<Event> {
+    fn match_trigger(&mut self, entry: RawEntry, raw: &RawWhen) -> Option<TriggerEvent> {
         let nth = raw
             .nth
             .map_or(Some(1), |nth| self.whole_number(nth, 1, MAX_EVENTS));
@@ -267,13 +268,13 @@ impl Lowering {
         let activity = if key == "prints" {
             let text = self.text(pattern)?.to_owned();
             if raw.from.is_none() && (nth, probability) == (Some(1), Some(1.0)) {
-                return Some(Event::Plain(Trigger::Prints { server, text }));
+                return Some(TriggerEvent::Prints { server, text });
             }
             Activity::Prints(text)
         } else {
             Activity::File(self.file_activity(entry, pattern, raw.stage)?)
         };
-        Some(Event::Match(Match {
+        Some(TriggerEvent::Match(Match {
             server,
             activity,
             nth: nth?,
@@ -320,7 +321,7 @@ impl Lowering {
         &mut self,
         entry: RawEntry<'a>,
         key: &str,
-    ) -> Option<(ServerId, RawEntry<'a>)> {
+    ) -> Option<(WatchedServer, RawEntry<'a>)> {
         let example = match key {
             "prints" => "prints: {s2: \"installing snapshot\"}".to_owned(),
             key => format!("{key}: {{any: \"wal/*\"}}"),
@@ -345,10 +346,13 @@ impl Lowering {
         let key = pattern.key;
         let who = RawEntry { key, value: key };
         let name = key.text().filter(|name| !self.names.is_server(name));
-        let role = name.and_then(printer::role);
-        if role.is_some_and(|role| role != printer::ANY) {
+        let role = name.and_then(WatchedServer::from_keyword);
+        if role.is_some_and(|role| role != WatchedServer::Any) {
             self.require_leader(who);
         }
-        Some((role.or_else(|| self.server(who))?, *pattern))
+        Some((
+            role.or_else(|| self.server(who).map(WatchedServer::Server))?,
+            *pattern,
+        ))
     }
 }

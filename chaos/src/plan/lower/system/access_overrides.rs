@@ -41,14 +41,13 @@ impl Lowering {
                 *path = self.plan_relative(path);
             }
         }
-        let mut access = description.client_access();
-        access.user = changes.user.or(access.user);
-        access.password = changes.password.or(access.password);
-        access.database = changes.database.or(access.database);
+        let access = &mut description.client_access;
+        access.user = changes.user.or(access.user.take());
+        access.password = changes.password.or(access.password.take());
+        access.database = changes.database.or(access.database.take());
         if sets_tls {
             access.tls = changes.tls;
         }
-        description.set_client_access(&access);
     }
 
     /// Makes the paths in the value of `tls` absolute, for a plan that is written elsewhere.

@@ -10,8 +10,8 @@ use crate::plan::lower::Lowering;
 use crate::plan::raw::{KeyMap, RawDescription, RawEntry, RawOverrides};
 use crate::plan::yaml::YamlNode;
 use crate::system::{
-    Command, Container, Description, Mount, MountMode, Sidecar, SidecarLifetime, StartCondition,
-    UidMode,
+    Command, Container, Description, Mount, MountMode, MountSource, Sidecar, SidecarLifetime,
+    StartCondition, UidMode,
 };
 
 /// Whether this is a valid host name.
@@ -102,7 +102,7 @@ impl Lowering {
         }
         .into_iter();
         let lacks_image = specs.any(|spec| {
-            let options = spec.options();
+            let options = &spec.options;
             let needs_image = !spec.container.is_empty()
                 || !options.post_start.is_empty()
                 || !options.extra_hosts.is_empty();
@@ -145,7 +145,7 @@ impl Lowering {
             let (to, from) = (self.path_in_image(raw_entry.key), self.text(raw_entry));
             let mut endings = MountMode::SUFFIXES.into_iter();
             let mount = endings.find_map(|(ending, mode)| {
-                let from = from?.trim().strip_suffix(ending)?.to_owned();
+                let from = MountSource::parse(from?.trim().strip_suffix(ending)?);
                 Some(Mount { from, mode })
             });
             mounts.extend(to.zip(mount));

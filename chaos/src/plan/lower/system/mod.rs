@@ -129,7 +129,8 @@ impl Lowering {
             let mut rest = ServerSpec::from_overrides(Overrides::default(), all.ready_within);
             // Clients get these variables too, as without Compose, except those that refer to an image's files.
             let shared = all
-                .variables()
+                .env
+                .iter()
                 .filter(|(name, _)| *name != "PATH" && !name.starts_with("LD_"));
             rest.env = shared
                 .map(|(name, text)| (name.to_owned(), text.to_owned()))
@@ -190,16 +191,20 @@ impl Lowering {
             here,
             needs: Vec::new(),
             servers: servers?,
+            server_groups: roles,
             only,
             sidecars,
             lists,
+            list_scopes,
             once_ready,
             leader: leader.map(|run| LeaderProbe { run }),
             position,
             steps: self.steps(raw.steps, &placeholders),
             client: client?,
+            client_access: access.unwrap_or_default(),
             workloads,
             claims,
+            survives: Default::default(),
             crash: raw
                 .crash
                 .and_then(|raw_entry| self.crash(raw_entry, CrashSettings::default()))
@@ -210,13 +215,10 @@ impl Lowering {
                 .unwrap_or_default(),
             maelstrom: None,
         };
-        description.set_roles(&roles);
-        description.set_list_scopes(&list_scopes);
         if let Some(counted) = description.fixed_server_count() {
             description.crash.servers = counted;
         }
         self.check_roles(&declared, &description, source);
-        description.set_client_access(&access.unwrap_or_default());
         self.survives(raw.survives, &mut description);
         self.check_images(&description, &raw);
         description.share_options();

@@ -224,7 +224,7 @@ clients: {speaks: redis, user: ann, password: "p{w}", database: "2", env: {C: d}
     #[test]
     fn options_of_one_server_override_the_shared_ones_key_by_key() {
         let kv = kv();
-        let [s1, s2, lb] = ["s1", "s2", "lb"].map(|node| kv.server_spec(node).options());
+        let [s1, s2, lb] = ["s1", "s2", "lb"].map(|node| kv.server_spec(node).options);
         assert_eq!(s1.publish, [PublishedPort::new(Some(17000), 7000)]);
         assert_eq!(s2.publish, [PublishedPort::new(None, 7000)]);
         assert_eq!(s1.restart_policy, Some(RestartPolicy::No));
@@ -233,11 +233,8 @@ clients: {speaks: redis, user: ann, password: "p{w}", database: "2", env: {C: d}
         assert_eq!(s1.health.start_period, Some(Duration::from_secs(60)));
         assert_eq!((s1.post_start.len(), lb.post_start.len()), (2, 0));
         let spec = kv.server_spec("s1");
-        assert_eq!(
-            Vec::from_iter(spec.variables().map(|(name, _)| name)),
-            ["A"]
-        );
-        assert_eq!(kv.client_access().password.as_deref(), Some("p{w}"));
+        assert_eq!(Vec::from_iter(spec.env.keys()), ["A"]);
+        assert_eq!(kv.client_access.password.as_deref(), Some("p{w}"));
         assert!(!kv.client.0.concat().contains("p{w}"));
     }
 

@@ -78,7 +78,7 @@ impl PlaceholderScope {
                 .map(|role| role.name)
                 .collect(),
             shards: description
-                .stored_roles()
+                .server_groups
                 .iter()
                 .flat_map(|role| role.shard_names(servers))
                 .collect(),

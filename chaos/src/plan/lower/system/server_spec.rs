@@ -11,7 +11,9 @@ use crate::plan::error::suggest_or_list;
 use crate::plan::lower::Lowering;
 use crate::plan::raw::{KeyMap, RawEntry, RawHttp, RawOverrides, add_unknown_key, map_entries};
 use crate::plan::yaml::Content;
-use crate::system::{FileTemplate, HttpProbe, Overrides, ReadinessProbe, ServerSpec, StopSignal};
+use crate::system::{
+    FileTemplate, HttpProbe, NodeOptions, Overrides, ReadinessProbe, ServerSpec, StopSignal,
+};
 
 /// Default time for a server to become ready.
 pub(super) const DEFAULT_READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -168,8 +170,11 @@ impl Lowering {
                 self.one_of(stop, &StopSignal::NAMES, problem, help)
             }),
             container: self.container(raw, placeholders),
+            options: self.node_options(raw, placeholders),
         };
-        overrides.set_options(&self.node_options(raw, placeholders));
+        // A stored plan does not distinguish an empty `env` from none if the node has options.
+        let has_options = overrides.options != NodeOptions::default();
+        overrides.env.take_if(|env| env.is_empty() && has_options);
         overrides
     }
 

@@ -17,7 +17,8 @@ impl Lowering {
         let mut survives = Survives::default();
         if !entry.value.is_map() {
             survives.faults = Some(self.survived_faults(entry));
-            return description.set_survives(&survives);
+            description.survives = survives;
+            return;
         }
         let keys = ["faults", "spare"];
         let Some(raw) = KeyMap::read(entry.value, "`survives`", &keys, false, &mut self.errors)
@@ -36,7 +37,7 @@ impl Lowering {
                 ),
             }
         }
-        description.set_survives(&survives);
+        description.survives = survives;
     }
 
     fn survived_faults(&mut self, entry: RawEntry) -> Vec<String> {

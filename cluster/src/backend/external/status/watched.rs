@@ -35,6 +35,7 @@ impl ExternalBackend {
             arrivals: Default::default(),
             burst: None,
             mix: Default::default(),
+            kafka: Default::default(),
             work: None,
             bytes: (0, 0),
             lasts: Duration::from_secs(365 * 86_400),

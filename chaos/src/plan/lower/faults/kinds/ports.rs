@@ -70,13 +70,12 @@ impl Lowering {
         None
     }
 
-    /// Lowers the `port` of the `random` block `id`, which picks these kinds, if they are known.
+    /// Lowers the `port` of a `random` block that picks these kinds, if they are known.
     pub(in crate::plan::lower::faults) fn random_ports(
         &mut self,
-        id: &str,
         entry: RawEntry,
         pick: Option<&[&'static FaultKind]>,
-    ) {
+    ) -> Vec<PortRange> {
         if pick.is_some_and(|pick| !pick.iter().any(|kind| kind.takes_ports())) {
             self.errors.error_with_help(
                 entry.key.span,
@@ -84,8 +83,6 @@ impl Lowering {
                 "pick a network fault, such as partition or delay, or remove `port`",
             );
         }
-        if let (Some(ranges), Some(system)) = (self.port_ranges(entry), &mut self.system) {
-            system.set_random_ports(id, &ranges);
-        }
+        self.port_ranges(entry).unwrap_or_default()
     }
 }

@@ -5,8 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use serde_json::json;
+
 use crate::plan::files;
-use crate::system::{ClientAccess, Overrides, escape_braces};
+use crate::system::{ClientAccess, MountSource, NodeOptions, Overrides, escape_braces};
 
 /// Substrings of image names for which paxosctl has a built-in client, with the protocol and a supported workload.
 const KNOWN_IMAGES: [(&str, &str, &str); 17] = [
@@ -71,6 +73,21 @@ fn unquote(word: &str) -> &str {
     word.trim_matches(['"', '\''])
 }
 
+/// The options that may name another node or reveal a replica, each as one text.
+fn option_texts(options: &NodeOptions) -> impl Iterator<Item = String> + use<> {
+    let values = [
+        json!(options.domainname),
+        json!(options.extra_addresses),
+        json!(options.extra_hosts),
+        json!(options.local_image),
+        json!(options.networks),
+        json!(options.post_start),
+        json!(options.service),
+    ];
+    let values = values.into_iter().filter(|value| !value.is_null());
+    values.map(|value| unescape(&value.to_string()))
+}
+
 impl<'a> ServerSettings<'a> {
     pub fn new(server: &'a Overrides) -> ServerSettings<'a> {
         let env = server.env.iter().flatten();
@@ -107,7 +124,8 @@ impl<'a> ServerSettings<'a> {
         }
     }
 
-    /// Every setting as a text: the command, each variable as `NAME=value`, and each mounted file without its comments.
+    /// Every setting as a text: the command, the options, each variable as `NAME=value`, and each mounted file without
+    /// its comments.
     pub fn texts(&self) -> Vec<String> {
         let variables = self
             .env
@@ -122,7 +140,8 @@ impl<'a> ServerSettings<'a> {
                 .filter(|line| !line.trim_start().starts_with('#'));
             lines.collect::<Vec<_>>().join("\n")
         });
-        variables
+        option_texts(&self.server.options)
+            .chain(variables)
             .chain(files)
             .chain([self.words.join(" ")])
             .collect()
@@ -145,10 +164,12 @@ impl<'a> ServerSettings<'a> {
         let mut mounts = self.server.container.mounts.iter().rev();
         let (mount, below) =
             mounts.find_map(|(to, mount)| Some((mount, Path::new(path).strip_prefix(to).ok()?)))?;
-        if let Some(text) = mount.inline_text() {
-            return Some(text.to_owned());
-        }
-        let from: std::path::PathBuf = Path::new(&mount.from).join(below).components().collect();
+        let source = match &mount.from {
+            MountSource::Path(source) => source,
+            MountSource::Inline(text) => return Some(text.clone()),
+            MountSource::Tmpfs => return None,
+        };
+        let from: std::path::PathBuf = Path::new(source).join(below).components().collect();
         let bytes = files::read(&from, MAX_CONFIG_BYTES).ok();
         String::from_utf8(bytes.filter(|_| from.is_absolute())?).ok()
     }

@@ -147,7 +147,7 @@ impl Lowering {
         let mut composed = ComposeNodes::default();
         for service in &services {
             let name = service.name;
-            let (mut config, mut options) = self.compose_service(*service, import);
+            let mut config = self.compose_service(*service, import);
             let others = volumes.iter().filter(|(other, _)| **other != name);
             let others = others.flat_map(|(_, all)| all);
             for volume in &volumes[name] {
@@ -166,15 +166,14 @@ impl Lowering {
             let aliases =
                 links.filter_map(|link| link.text()?.strip_prefix(name)?.strip_prefix(':'));
             let aliases: Vec<String> = aliases.chain([name]).map(str::to_owned).collect();
-            let runs = match options.restart_policy {
+            let runs = match config.options.restart_policy {
                 _ if file.is_awaited(name) => Some(SidecarLifetime::Once),
                 Some(RestartPolicy::Always) => Some(SidecarLifetime::Always),
                 _ => None,
             };
             for (replica, node) in nodes[name].iter().enumerate() {
                 let mut config = config.clone();
-                options.publish = self.service_ports(*service, replica);
-                config.set_options(&options);
+                config.options.publish = self.service_ports(*service, replica);
                 let container = &mut config.container;
                 let numbered = format!("{}-{name}-{}", file.project_name(), replica + 1);
                 let own = match nodes[name].len() {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use crate::plan::{ComposeProject, emit, parse, parse_description};
-use crate::system::{Description, Host, Placeholders, RestartPolicy, ServerSpec};
+use crate::system::{Description, Host, MountSource, Placeholders, RestartPolicy, ServerSpec};
 
 /// A directory with these files.
 pub(super) fn project(files: &[(&str, &str)]) -> TempDir {
@@ -50,12 +50,12 @@ pub(super) fn scaffold(compose: &str) -> Result<(String, String), String> {
 }
 
 fn variables(spec: &ServerSpec) -> Vec<String> {
-    let all = spec.variables();
+    let all = spec.env.iter();
     all.map(|(name, value)| format!("{name}={value}")).collect()
 }
 
 fn published(spec: &ServerSpec) -> Vec<String> {
-    let all = spec.options().publish.into_iter();
+    let all = spec.options.publish.iter();
     all.map(|port| port.to_string()).collect()
 }
 
@@ -99,14 +99,14 @@ fn several_files_merge_by_dockers_rules() {
     assert_eq!(kv.container.workdir.as_deref(), Some("/x"));
     assert_eq!(variables(&kv), ["A=1", "B=3"]);
     assert_eq!(published(&kv), ["80:80", "81"]);
-    assert_eq!(Vec::from_iter(kv.options().extra_hosts.keys()), ["new"]);
+    assert_eq!(Vec::from_iter(kv.options.extra_hosts.keys()), ["new"]);
     let mounts = &kv.container.mounts;
     assert_eq!(Vec::from_iter(mounts.keys()), ["/conf", "/t", "/u"]);
     // Paths in every file are relative to the first file.
-    assert_eq!(mounts["/conf"].from, dir.path().join("b").to_str().unwrap());
+    assert_eq!(mounts["/conf"].from.path(), dir.path().join("b").to_str());
     assert_eq!(Vec::from_iter(kv.waits_for.keys()), ["cache", "db"]);
     assert!(format!("{:?}", kv.ready).contains(r#"["exec", "new"]"#));
-    assert_eq!(kv.options().health.interval, Some(Duration::from_secs(3)));
+    assert_eq!(kv.options.health.interval, Some(Duration::from_secs(3)));
     assert_eq!(Vec::from_iter(system.sidecars.keys()), ["cache", "db"]);
 }
 
@@ -182,7 +182,7 @@ volumes: {mem: {driver_opts: {type: tmpfs, device: tmpfs}}}
 configs: {conf: {content: "a b\n"}}"#;
     let (system, notes) = import_kv(compose, "").unwrap();
     let [s1, s2] = ["s1", "s2"].map(|server| system.server_spec(server));
-    let options = s1.options();
+    let options = s1.options.clone();
     assert_eq!(published(&s1), ["7000:8000", "7001:8001", "9000:90", "2:1"]);
     assert_eq!(published(&s2), ["8000", "8001", "9001:90", "1"]);
     assert_eq!(options.restart_policy, RestartPolicy::parse("on-failure:3"));
@@ -195,8 +195,11 @@ configs: {conf: {content: "a b\n"}}"#;
     );
     assert_eq!(s1.container.user.as_deref(), Some("0"));
     assert_eq!(Vec::from_iter(&s1.container.volumes), ["/data"]);
-    assert!(s1.container.mounts["/mem"].is_tmpfs());
-    assert_eq!(s1.container.mounts["/kv.conf"].inline_text(), Some("a b\n"));
+    assert_eq!(s1.container.mounts["/mem"].from, MountSource::Tmpfs);
+    assert_eq!(
+        s1.container.mounts["/kv.conf"].from,
+        MountSource::Inline("a b\n".into())
+    );
     for part in [
         "`gw` in `extra_hosts`",
         "publishing UDP ports (kv)",
@@ -225,7 +228,7 @@ services:
   pulled: {image: redis}";
     let (system, _) = import_kv(compose, "").unwrap();
     let local = |node| {
-        let local = system.server_spec(node).options().local_image?;
+        let local = system.server_spec(node).options.local_image?;
         let service = local.build?.rsplit(' ').next()?.to_owned();
         Some((local.names.join(" "), service, local.pull))
     };

@@ -142,7 +142,7 @@ impl ComposeProject {
             given => given.iter().map(|(name, _)| *name).collect(),
         };
         let nodes = lowering.compose_nodes(&import, &servers, span)?;
-        let first = nodes.servers.get("s1")?.options().service?;
+        let first = nodes.servers.get("s1")?.options.service.clone()?;
         let config = file.service(&first)?.config;
         let mut hints = vec![text(config, "image").unwrap_or_default()];
         // The name of a service says what it runs only if its image is the user's own.

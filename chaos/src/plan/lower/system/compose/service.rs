@@ -22,7 +22,7 @@ impl Lowering {
         &mut self,
         service: Service<'a>,
         import: &Import<'a>,
-    ) -> (Overrides, NodeOptions) {
+    ) -> Overrides {
         let (config, file) = (service.config, import.file);
         self.check_service_keys(service);
         let mut command = |key| self.service_command(entry(config, key)?, service);
@@ -50,15 +50,15 @@ impl Lowering {
         self.service_network(service, file, &mut container, &mut options);
         let start = start.filter(|command| !command.0.is_empty());
         let name = String::new();
-        let overrides = Overrides {
+        Overrides {
             start: start.map(|command| vec![Process { name, command }]),
             env: Some(self.environment(config, file)).filter(|env| !env.is_empty()),
             ready: check.and_then(|check| self.health_check(check)),
             stop: text(config, "stop_signal").and_then(StopSignal::named),
             container,
+            options,
             ..Overrides::default()
-        };
-        (overrides, options)
+        }
     }
 
     /// Parses a list of words, or splits a string into words. Neither is run by a shell.

@@ -7,8 +7,8 @@ use tempfile::TempDir;
 
 use crate::plan::{Plan, PlanErrors, describe_compose, emit, parse, parse_description};
 use crate::system::{
-    Command, Description, MountMode, ReadinessProbe, SidecarLifetime, StartCondition, StopSignal,
-    UidMode,
+    Command, Description, MountMode, MountSource, ReadinessProbe, SidecarLifetime, StartCondition,
+    StopSignal, UidMode,
 };
 
 const THREE: &str = r#"
@@ -109,7 +109,7 @@ fn services_become_servers_with_all_their_settings() {
     );
     assert_eq!(Vec::from_iter(&s1.container.volumes), ["/data"]);
     let mounts = s1.container.mounts.iter().map(|(to, mount)| {
-        let from = Path::new(&mount.from);
+        let from = Path::new(mount.from.path().expect("a path"));
         (
             &**to,
             from.strip_prefix(dir.path()).unwrap_or(from).to_str(),
@@ -137,9 +137,7 @@ fn services_become_servers_with_all_their_settings() {
         s2.start[0].command,
         command(&["for i in 1; do echo ${brace}i}; done"])
     );
-    let env = s2
-        .variables()
-        .map(|(name, value)| format!("{name}={value}"));
+    let env = s2.env.iter().map(|(name, value)| format!("{name}={value}"));
     assert_eq!(
         Vec::from_iter(env),
         ["LEVEL=debug", "PAXOSCTL_TEST_NEW=2", "SIZE=1 {brace}name}"]
@@ -163,7 +161,7 @@ fn services_become_servers_with_all_their_settings() {
         Vec::from_iter(s3.container.mounts.keys()),
         ["/cache", "/run/secrets/token"]
     );
-    assert!(s3.container.mounts["/cache"].is_tmpfs());
+    assert_eq!(s3.container.mounts["/cache"].from, MountSource::Tmpfs);
     assert!(s3.container.names.contains("third"));
     assert_eq!(
         s3.waits_for,

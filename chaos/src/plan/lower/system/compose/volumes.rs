@@ -10,7 +10,7 @@ use super::file::{ComposeFile, Service, display_path, flag, items, nested, text}
 use super::support::Obstacle;
 use crate::plan::lower::Lowering;
 use crate::plan::yaml::YamlNode;
-use crate::system::{Container, Mount, MountMode};
+use crate::system::{Container, Mount, MountMode, MountSource};
 
 /// A missing bind mount with one of these extensions is a missing file. Docker would create a directory for it too, on
 /// which the service then fails or runs with its default settings.
@@ -100,23 +100,27 @@ impl Volume {
             false => MountMode::Copied,
         };
         let has_files = |dir: &Path| fs::read_dir(dir).is_ok_and(|mut all| all.next().is_some());
-        let mount = |from: String, mode| Mount { from, mode };
-        let mount = match &self.from {
-            Source::Tmpfs => Mount::tmpfs(),
-            Source::Inline(content) => Mount::inline(content),
-            Source::Named(name) if is_shared => mount(name.clone(), MountMode::Shared),
-            Source::Path(path) if is_shared && !path.is_file() => {
-                mount(path.display().to_string(), MountMode::Shared)
+        let (from, mode) = match &self.from {
+            Source::Tmpfs => (MountSource::Tmpfs, MountMode::Copied),
+            Source::Inline(content) => (MountSource::Inline(content.clone()), MountMode::ReadOnly),
+            Source::Named(name) if is_shared => {
+                (MountSource::Path(name.clone()), MountMode::Shared)
             }
+            Source::Path(path) if is_shared && !path.is_file() => (
+                MountSource::Path(path.display().to_string()),
+                MountMode::Shared,
+            ),
             Source::Path(path) if path.is_file() || has_files(path) => {
-                mount(path.display().to_string(), own_mode)
+                (MountSource::Path(path.display().to_string()), own_mode)
             }
             Source::Anonymous | Source::Named(_) | Source::Path(_) => {
                 container.volumes.insert(self.to.clone());
                 return;
             }
         };
-        container.mounts.insert(self.to.clone(), mount);
+        container
+            .mounts
+            .insert(self.to.clone(), Mount { from, mode });
     }
 
     fn is_socket(&self) -> bool {

@@ -1,7 +1,4 @@
-//! Triggers that count matches in servers' output or file operations, or that are armed during the run.
-//!
-//! [`Trigger`] is a released exhaustive enum and cannot get variants. A [`Condition`] that it cannot express is stored
-//! as JSON in a [`Trigger::Prints`] of the reserved server [`printer::ENCODED`]. Use [`Condition::of`] to read a trigger.
+//! Triggers: the events that a fault with `when` waits for.
 
 use std::fmt;
 use std::path::Path;
@@ -10,30 +7,80 @@ use std::time::Duration;
 use paxosctl_tables::ServerId;
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, Trigger, printer};
+use super::Fault;
 use crate::fault::FilePattern;
 use crate::units::{format_duration, format_share};
 
-/// An event, and the moment from which it counts.
+/// An event that a fault waits for, and the moment from which it counts.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Condition {
-    pub event: Event,
+#[serde(
+    try_from = "crate::stored::trigger::StoredTrigger",
+    into = "crate::stored::trigger::StoredTrigger"
+)]
+pub struct Trigger {
+    pub event: TriggerEvent,
     /// `None`: the start of the run.
     pub from: Option<Arming>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Event {
-    /// One of the released triggers. It is never an encoded one.
-    Plain(Trigger),
+#[derive(Debug, Clone, PartialEq)]
+pub enum TriggerEvent {
+    /// This many operations were acknowledged.
+    Acked(u64),
+    /// The leader changed this many times.
+    LeaderChanged(u64),
+    /// This server, or every server, is ready again after being unready.
+    Ready(Option<ServerId>),
+    /// The last injection of the fault with this id has healed, and the affected servers are ready again.
+    After(String),
+    /// The server printed this text since the run began. Unlike a [`Match`], it counts no occurrences, and does not
+    /// report which server printed it.
+    Prints {
+        server: WatchedServer,
+        text: String,
+    },
     Match(Match),
+}
+
+/// The server whose output or files a trigger watches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "ServerId", into = "ServerId")] // See `stored::trigger`.
+pub enum WatchedServer {
+    Server(ServerId),
+    Any,
+    Leader,
+    /// Any follower.
+    Follower,
+}
+
+impl WatchedServer {
+    /// Parses a keyword. `servers` and `followers`, as targets are written, mean any of them.
+    pub(super) fn from_keyword(keyword: &str) -> Option<WatchedServer> {
+        match keyword {
+            "any" | "servers" => Some(WatchedServer::Any),
+            "leader" => Some(WatchedServer::Leader),
+            "follower" | "followers" => Some(WatchedServer::Follower),
+            _ => None,
+        }
+    }
+}
+
+/// The name of the server, or the keyword, as in a plan.
+impl fmt::Display for WatchedServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            WatchedServer::Server(server) => write!(f, "{server}"),
+            WatchedServer::Any => f.write_str("any"),
+            WatchedServer::Leader => f.write_str("leader"),
+            WatchedServer::Follower => f.write_str("follower"),
+        }
+    }
 }
 
 /// The moment at which a trigger is armed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Arming {
+pub enum Arming {
     Time(Duration),
     /// The first injection of the fault with this id.
     Fault(String),
@@ -41,9 +88,8 @@ pub(crate) enum Arming {
 
 /// One of the occurrences of an activity on some servers.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Match {
-    /// A server, or a role of [`printer`].
-    pub server: ServerId,
+pub struct Match {
+    pub server: WatchedServer,
     pub activity: Activity,
     /// The first occurrence that can fire, from 1.
     pub nth: u64,
@@ -98,55 +144,34 @@ pub struct Watch {
     pub delay: Duration,
 }
 
-impl Condition {
-    pub fn of(trigger: &Trigger) -> Condition {
-        let decoded = match trigger {
-            Trigger::Prints { server, text } if *server == printer::ENCODED => {
-                serde_json::from_str(text).ok()
-            }
-            _ => None,
-        };
-        decoded.unwrap_or_else(|| Condition {
-            event: Event::Plain(trigger.clone()),
-            from: None,
-        })
+/// A trigger that is armed from the start of the run.
+impl From<TriggerEvent> for Trigger {
+    fn from(event: TriggerEvent) -> Trigger {
+        Trigger { event, from: None }
     }
+}
 
-    pub fn into_trigger(self) -> Trigger {
-        match self {
-            Condition {
-                event: Event::Plain(trigger),
-                from: None,
-            } => trigger,
-            condition => Trigger::Prints {
-                server: printer::ENCODED,
-                text: serde_json::to_string(&condition).expect("it has no map"),
-            },
-        }
-    }
-
-    pub fn activity(&self) -> Option<&Activity> {
+impl Trigger {
+    pub(crate) fn activity(&self) -> Option<&Activity> {
         match &self.event {
-            Event::Match(wanted) => Some(&wanted.activity),
-            Event::Plain(_) => None,
+            TriggerEvent::Match(wanted) => Some(&wanted.activity),
+            _ => None,
         }
     }
 
     /// The id of the fault that the trigger refers to.
-    pub fn awaited_fault(self) -> Option<String> {
-        match (self.event, self.from) {
-            (Event::Plain(Trigger::After(fault)), _) | (_, Some(Arming::Fault(fault))) => {
-                Some(fault)
-            }
+    pub(crate) fn awaited_fault(&self) -> Option<&String> {
+        match (&self.event, &self.from) {
+            (TriggerEvent::After(fault), _) | (_, Some(Arming::Fault(fault))) => Some(fault),
             _ => None,
         }
     }
 
-    /// The server or role that is to print a text, and the text.
-    pub fn awaited_text(&self) -> Option<(ServerId, &str)> {
+    /// The server that is to print a text, and the text.
+    pub(crate) fn awaited_text(&self) -> Option<(WatchedServer, &str)> {
         match &self.event {
-            Event::Plain(Trigger::Prints { server, text })
-            | Event::Match(Match {
+            TriggerEvent::Prints { server, text }
+            | TriggerEvent::Match(Match {
                 server,
                 activity: Activity::Prints(text),
                 ..
@@ -157,10 +182,6 @@ impl Condition {
 }
 
 impl Fault {
-    pub(crate) fn condition(&self) -> Option<Condition> {
-        self.when.as_ref().map(Condition::of)
-    }
-
     /// Whether each injection waits for the trigger anew, so that `times` is only an upper bound.
     pub(crate) fn rearms(&self) -> bool {
         self.when.is_some() && self.every.is_none() && self.times > 1
@@ -178,12 +199,17 @@ impl fmt::Display for Activity {
 }
 
 /// ``any syncs `wal/*`, match 3, from 2s``
-impl fmt::Display for Condition {
+impl fmt::Display for Trigger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.event {
-            Event::Plain(trigger) => trigger.describe_plain(f)?,
-            Event::Match(wanted) => {
-                write!(f, "{} {}", printer::name(wanted.server), wanted.activity)?;
+            TriggerEvent::Acked(count) => write!(f, "{count} operations acknowledged")?,
+            TriggerEvent::LeaderChanged(count) => write!(f, "{count} leader changes")?,
+            TriggerEvent::Ready(Some(server)) => write!(f, "{server} ready again")?,
+            TriggerEvent::Ready(None) => f.write_str("all servers ready again")?,
+            TriggerEvent::After(fault) => write!(f, "{fault} healed")?,
+            TriggerEvent::Prints { server, text } => write!(f, "{server} prints `{text}`")?,
+            TriggerEvent::Match(wanted) => {
+                write!(f, "{} {}", wanted.server, wanted.activity)?;
                 if wanted.nth > 1 {
                     write!(f, ", match {}", wanted.nth)?;
                 }
