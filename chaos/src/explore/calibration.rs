@@ -4,11 +4,16 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::kinds::{EXPLORED, is_destructive};
+use super::kinds::{is_destructive, profile};
 use super::schedule::Schedule;
 use super::strategies::TrialLayout;
 use super::traffic::Intensity;
 use super::{Attempt, Explorer, Purpose, Trial};
+use crate::fault::FaultKind;
+use crate::fault::kill::KILL;
+use crate::fault::partition::PARTITION;
+use crate::fault::pause::PAUSE;
+use crate::fault::stop::STOP;
 use crate::report::KindStatus;
 use crate::workload::Model;
 
@@ -35,11 +40,12 @@ impl Explorer {
         let Some(outage) = outage.filter(|_| !is_known && (attempt == 0 || servers > 1)) else {
             return Vec::new();
         };
-        let crash = ["kill", "stop", "pause"].into_iter();
-        let crash = crash.filter(|kind| self.kinds.contains(kind)).take(1);
-        let kinds = crash.chain(self.kinds.get("partition").copied());
+        let crash = [&KILL, &STOP, &PAUSE].into_iter();
+        let is_used = |kind: &&FaultKind| self.kinds.contains(kind.name);
+        let crash = crash.filter(is_used).take(1);
+        let kinds = crash.chain(Some(&PARTITION).filter(is_used));
         let trials = kinds.map(|kind| {
-            let name = format!("failover-{kind}-{}", attempt + 1);
+            let name = format!("failover-{}-{}", kind.name, attempt + 1);
             let mut schedule = self.schedule(self.rng(&name), 1.0, servers);
             // Without a leader probe, one of the servers must be the leader at some point.
             let targets = match schedule.has_leader {
@@ -51,7 +57,7 @@ impl Explorer {
                 schedule.add_after_recovery(outage * 0.4, outage, action);
             }
             let length = targets.len() as f64 * outage * 1.4 + 1.0;
-            self.calibration_trial(name, Purpose::Failover(kind), schedule, length)
+            self.calibration_trial(name, Purpose::Failover(kind.name), schedule, length)
         });
         let fits = |trial: &Trial| attempt == 0 || trial.length < time_left;
         trials.filter(fits).collect()
@@ -81,11 +87,11 @@ impl Explorer {
     }
 
     fn each_alone(&self, status: KindStatus) -> Vec<Trial> {
-        let kinds = EXPLORED.into_iter().filter(|kind| {
-            let coverage = self.report.kinds.get(*kind);
+        let kinds = FaultKind::explored().into_iter().filter(|(kind, _)| {
+            let coverage = self.report.kinds.get(kind.name);
             coverage.is_some_and(|coverage| coverage.status == status)
         });
-        kinds.map(|kind| self.alone(kind)).collect()
+        kinds.map(|(kind, _)| self.alone(kind)).collect()
     }
 
     /// Repeats a run without faults with longer traffic. A system that is slow to warm up would otherwise lose a workload.
@@ -124,18 +130,16 @@ impl Explorer {
     }
 
     /// One kind on the leader, and then on as many servers as the search would give it.
-    fn alone(&self, kind: &'static str) -> Trial {
-        let name = format!("only-{}", kind.replace('_', "-"));
+    fn alone(&self, kind: &'static FaultKind) -> Trial {
+        let name = format!("only-{}", kind.name.replace('_', "-"));
         let pace = self.timing.pace().1;
         let mut schedule = self.schedule(self.rng(&name), pace, self.sizes[0]);
-        schedule.kinds = [kind].into();
-        let second = match kind {
-            _ if is_destructive(kind) => None,
-            "partition" | "isolate" | "pause" | "stop" | "torn_write" | "fail_fsync"
-            | "disk_full" | "clock" => Some(schedule.any_server()),
-            _ if self.subject.spares_majority() => Some(schedule.any_server()),
-            _ => Some("servers".to_owned()),
-        };
+        schedule.kinds = [kind.name].into();
+        let on_all = profile(kind).calibrates_on_all && !self.subject.spares_majority();
+        let second = (!is_destructive(kind)).then(|| match on_all {
+            true => "servers".to_owned(),
+            false => schedule.any_server(),
+        });
         let first = schedule.leader();
         let action = schedule.action(kind, &first);
         schedule.add_after_recovery(1.0, 2.5, action);
@@ -149,7 +153,7 @@ impl Explorer {
             schedule.add_after_recovery(gap, 1.0, action);
         }
         let length = 8.0 * pace + 2.0 * self.timing.restart.as_secs_f64();
-        self.calibration_trial(name, Purpose::Alone(kind), schedule, length)
+        self.calibration_trial(name, Purpose::Alone(kind.name), schedule, length)
     }
 
     fn calibration_trial(

@@ -7,7 +7,10 @@
 
 use rand::RngExt;
 
-use super::schedule::{Action, PEER_LINKS, Schedule, millis};
+use super::schedule::{Action, PEER_LINKS, Schedule};
+use crate::fault::delay::DELAY;
+use crate::fault::partition::PARTITION;
+use crate::fault::search::millis;
 use crate::plan::emit::quoted;
 
 /// The number of elections that get a fault, per pace of the run.
@@ -20,7 +23,7 @@ impl Schedule {
     pub(super) fn elections(&mut self, line: Option<&str>) {
         let latency = self.between(0.04, 0.2).max(MIN_LATENCY / self.pace);
         let parameters = format!(", by: {}", millis(latency * self.pace));
-        let delay = Action::with("delay", PEER_LINKS, &parameters);
+        let delay = Action::with(&DELAY, PEER_LINKS, &parameters);
         self.add(0.0, self.end, delay);
         let event = line.map(|line| format!("prints: {{any: {}}}", quoted(line)));
         let event = event.as_deref();
@@ -45,16 +48,13 @@ impl Schedule {
     /// replicates those entries. Then the successor returns. Returns the time at which that is over.
     fn alternating_leaders(&mut self, at: f64, latency: f64, event: &str) -> f64 {
         let leader = self.leader();
-        let (cut, lasts) = (self.action("partition", &leader), self.between(1.8, 2.6));
+        let (cut, lasts) = (self.action(&PARTITION, &leader), self.between(1.8, 2.6));
         self.add(at, lasts, cut);
         let first = format!("{event}, from: {}", millis(at * self.pace));
         let round_trips = self.duration(latency * 2.5, latency * 7.0);
         let second = format!("{first}, nth: 2, and: {round_trips}");
         for when in [first, second] {
-            let (cut, lasts) = (
-                self.action("partition", "trigger()"),
-                self.between(3.0, 4.2),
-            );
+            let (cut, lasts) = (self.action(&PARTITION, "trigger()"), self.between(3.0, 4.2));
             self.add_triggered(when, 1, lasts, cut);
         }
         at + self.between(9.0, 10.5)
@@ -67,7 +67,7 @@ impl Schedule {
         let crash_share = self.pick(&[(0.0, 2), (0.3, 1), (1.0, 1)]);
         let depose = |schedule: &mut Schedule, target: &str| match schedule.chance(crash_share) {
             true => schedule.crash(target),
-            false => schedule.action("partition", target),
+            false => schedule.action(&PARTITION, target),
         };
         // These begin the chain of elections, and resume it if a leader outlasts its fault.
         while at < self.end {
@@ -102,7 +102,7 @@ impl Schedule {
         let (second, first) = sides.split_at(sides.len() / 2);
         let (first, second) = (first.join(","), second.join(","));
         let lasts = self.between(4.0, 5.5);
-        let bridge = Action::on("partition", &format!("{first} | {second}"));
+        let bridge = Action::on(&PARTITION, &format!("{first} | {second}"));
         self.add(at, lasts, bridge);
         let downtimes = [
             self.between(0.02, 0.1),
@@ -113,7 +113,7 @@ impl Schedule {
             let crash = self.crash(target);
             self.add(at, down, crash);
         }
-        let (cut, absence) = (self.action("partition", &first), self.between(2.2, 3.5));
+        let (cut, absence) = (self.action(&PARTITION, &first), self.between(2.2, 3.5));
         let (crash, down) = (self.crash(voter), self.between(0.02, 0.15));
         let guess = at + self.between(0.9, 1.6);
         for (lasts, action) in [(absence, cut), (down, crash)] {

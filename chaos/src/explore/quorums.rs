@@ -9,8 +9,15 @@
 
 use rand::seq::SliceRandom;
 
-use super::schedule::{Action, PEER_LINKS, Schedule, millis};
+use super::schedule::{Action, PEER_LINKS, Schedule};
 use super::vocabulary::{Event, Vocabulary};
+use crate::fault::duplicate::DUPLICATE;
+use crate::fault::kill::KILL;
+use crate::fault::partition::PARTITION;
+use crate::fault::pause::PAUSE;
+use crate::fault::reorder::REORDER;
+use crate::fault::search::millis;
+use crate::fault::torn_write::TORN_WRITE;
 use crate::plan::emit::quoted;
 
 /// The paces by which two absences overlap, so that no message reaches the returning servers from the leaving ones.
@@ -67,15 +74,15 @@ impl Schedule {
 
     /// Takes servers out of the quorum.
     fn absence(&mut self, at: f64, lasts: f64, servers: &str) {
-        let kind = self.pick_kind(&[("partition", 6), ("pause", 2), ("kill", 1)]);
-        if kind == "kill" {
+        let kind = self.pick_kind(&[(&PARTITION, 6), (&PAUSE, 2), (&KILL, 1)]);
+        if *kind == KILL {
             let crash = self.crash(servers);
             return self.add(at, lasts, crash);
         }
-        if kind == "pause" {
+        if *kind == PAUSE {
             self.add(at, lasts - UNAWARE, Action::on(kind, servers));
         }
-        let cut = self.action("partition", servers);
+        let cut = self.action(&PARTITION, servers);
         self.add(at, lasts, cut);
     }
 
@@ -88,7 +95,7 @@ impl Schedule {
         }
         let from = millis((at - LEAD) * self.pace);
         let when = format!("{}, from: {from}", event.on(witness));
-        let cut = self.action("partition", leaving);
+        let cut = self.action(&PARTITION, leaving);
         self.add_triggered(when.clone(), 1, LEAD, cut);
         let (crash, down) = (self.crash(witness), self.instant());
         self.add_triggered(when, 1, down, crash);
@@ -97,15 +104,15 @@ impl Schedule {
     /// Some messages arrive again long after they were handled, or after the next handover.
     fn late_duplicates(&mut self) {
         let within = format!(", within: {}, probability: 20%", self.duration(0.8, 4.0));
-        self.add(0.0, self.end, Action::with("duplicate", PEER_LINKS, ""));
-        self.add(0.0, self.end, Action::with("reorder", PEER_LINKS, &within));
+        self.add(0.0, self.end, Action::with(&DUPLICATE, PEER_LINKS, ""));
+        self.add(0.0, self.end, Action::with(&REORDER, PEER_LINKS, &within));
     }
 }
 
 /// A torn write to the WAL, if its name is known.
 fn torn_log(servers: &str, vocabulary: &Vocabulary) -> Action {
     match vocabulary.most_synced() {
-        Some(file) => Action::with("torn_write", servers, &format!(", file: {}", quoted(file))),
-        None => Action::on("torn_write", servers),
+        Some(file) => Action::with(&TORN_WRITE, servers, &format!(", file: {}", quoted(file))),
+        None => Action::on(&TORN_WRITE, servers),
     }
 }

@@ -5,7 +5,17 @@
 
 use rand::RngExt;
 
-use super::schedule::{Action, Schedule, millis};
+use super::schedule::{Action, Schedule};
+use crate::fault::delay::DELAY;
+use crate::fault::duplicate::DUPLICATE;
+use crate::fault::kill::KILL;
+use crate::fault::partition::PARTITION;
+use crate::fault::pause::PAUSE;
+use crate::fault::power_off::POWER_OFF;
+use crate::fault::reorder::REORDER;
+use crate::fault::reset::RESET;
+use crate::fault::search::millis;
+use crate::fault::torn_write::TORN_WRITE;
 
 pub(super) type Scenario = fn(&mut Schedule, f64) -> f64;
 
@@ -40,8 +50,8 @@ impl Schedule {
         };
         if self.chance(0.25) {
             // A leader that wakes up does not know that time has passed.
-            self.add(at, lasts, Action::on("pause", &leader));
-            let cut = self.action("partition", &leader);
+            self.add(at, lasts, Action::on(&PAUSE, &leader));
+            let cut = self.action(&PARTITION, &leader);
             self.add(at, lasts + 0.7, cut);
         } else {
             let cut = self.cut_off(&minority);
@@ -63,7 +73,7 @@ impl Schedule {
         self.add(at, down, crash);
         if self.chance(0.5) {
             let (absent, lasts) = (self.any_server(), self.between(1.5, 3.0));
-            let cut = self.action("partition", &absent);
+            let cut = self.action(&PARTITION, &absent);
             self.add(at, lasts, cut);
         }
         at + self.between(1.0, 2.5)
@@ -74,7 +84,7 @@ impl Schedule {
         let (leader, followers) = self.leader_and_followers();
         let (crash, down) = (self.crash(&followers), self.instant());
         self.add(at, down, crash);
-        let (cut, lasts) = (self.action("partition", &leader), self.between(1.8, 3.0));
+        let (cut, lasts) = (self.action(&PARTITION, &leader), self.between(1.8, 3.0));
         self.add(at, lasts, cut);
         at + lasts + self.between(0.2, 1.0)
     }
@@ -89,12 +99,12 @@ impl Schedule {
         let (left, right) = sides.split_at(sides.len() / 2);
         let lasts = self.between(4.0, 8.0);
         let bridge = format!("{} | {}", left.join(","), right.join(","));
-        self.add(at, lasts, Action::on("partition", &bridge));
+        self.add(at, lasts, Action::on(&PARTITION, &bridge));
         if self.chance(0.7) {
             // Latency keeps votes in flight, and delays the winner's first append, which would reveal it to the voter.
             let parameters = format!(", by: {}", self.duration(0.05, 0.35));
             let link = format!("{voter} <-> rest");
-            self.add(at, lasts, Action::with("delay", &link, &parameters));
+            self.add(at, lasts, Action::with(&DELAY, &link, &parameters));
         }
         let mut now = at;
         while now < at + lasts {
@@ -124,7 +134,7 @@ impl Schedule {
             };
             let action = match self.chance(0.25) {
                 true => self.crash(&target),
-                false => self.action("partition", &target),
+                false => self.action(&PARTITION, &target),
             };
             let lasts = self.between(0.7, 1.7);
             self.add(now, lasts, action);
@@ -138,7 +148,7 @@ impl Schedule {
         let target = self.any_server();
         let mut now = at;
         for _ in 0..self.rng.random_range(2..5) {
-            let kind = self.pick_kind(&[("power_off", 3), ("torn_write", 2), ("kill", 1)]);
+            let kind = self.pick_kind(&[(&POWER_OFF, 3), (&TORN_WRITE, 2), (&KILL, 1)]);
             let (action, down) = (self.action(kind, &target), self.between(0.05, 0.4));
             self.add(now, down, action);
             now += down + self.between(0.05, 0.8);
@@ -157,10 +167,10 @@ impl Schedule {
             ("rest -> {}", 2),
         ];
         let link = self.pick(&links).replace("{}", &leader);
-        self.add(at, lasts, Action::on("partition", &link));
+        self.add(at, lasts, Action::on(&PARTITION, &link));
         let then = at + lasts * self.between(0.3, 1.0);
         let action = match self.rng.random_range(0..4) {
-            0 => Action::with("reset", "all <-> servers", ""),
+            0 => Action::with(&RESET, "all <-> servers", ""),
             1 => self.crash("servers"),
             _ => self.crash(&leader),
         };
@@ -190,13 +200,13 @@ impl Schedule {
     /// Some messages arrive twice, or a term late, and the leader changes meanwhile.
     fn late_messages(&mut self, at: f64) -> f64 {
         let lasts = self.between(2.5, 5.0);
-        for kind in ["reorder", "duplicate"] {
+        for kind in [&REORDER, &DUPLICATE] {
             let action = self.action(kind, "servers");
             self.add(at, lasts, action);
         }
         let (slow, held) = (self.one_target(), self.between(1.0, 2.5));
         let parameters = format!(", by: {}", millis(held * self.pace));
-        let delay = Action::with("delay", &format!("{slow} -> rest"), &parameters);
+        let delay = Action::with(&DELAY, &format!("{slow} -> rest"), &parameters);
         self.add(at + 0.5, held, delay);
         let (leader, down) = (self.leader(), self.between(0.8, 2.0));
         let (crash, then) = (self.crash(&leader), self.between(0.8, lasts));
@@ -219,9 +229,9 @@ impl Schedule {
         }
         let (campaign, held) = (self.between(1.2, 2.2), self.between(2.5, 4.5));
         let parameters = format!(", by: {}", millis(held * self.pace));
-        let delay = Action::with("delay", &format!("rest -> {candidate}"), &parameters);
+        let delay = Action::with(&DELAY, &format!("rest -> {candidate}"), &parameters);
         self.add(at, campaign + held, delay);
-        let cut = Action::on("partition", &format!("{candidate} -> rest"));
+        let cut = Action::on(&PARTITION, &format!("{candidate} -> rest"));
         self.add(at + campaign, held, cut);
         at + campaign + held + self.between(1.0, 2.0)
     }

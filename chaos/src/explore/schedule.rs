@@ -9,22 +9,18 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
-use super::kinds::kind;
-use crate::fault::HealPolicy;
+use super::kinds::profile;
+use crate::fault::isolate::ISOLATE;
+use crate::fault::kill::KILL;
+use crate::fault::partition::PARTITION;
+use crate::fault::pause::PAUSE;
+use crate::fault::power_off::POWER_OFF;
+use crate::fault::search::{log_uniform, millis, pick_by_weight};
+use crate::fault::{FaultKind, HealPolicy, ParameterDraw, SelectorKind};
 use crate::plan::emit::quoted;
 
 /// The selector of all links between servers.
 pub(super) const PEER_LINKS: &str = "servers <-> servers";
-
-/// A value between the bounds whose logarithm is uniform, so that every order of magnitude is equally likely.
-pub(super) fn log_uniform(rng: &mut ChaCha8Rng, low: f64, high: f64) -> f64 {
-    low * (high / low).powf(rng.random())
-}
-
-/// Formats seconds as a positive duration.
-pub(super) fn millis(seconds: f64) -> String {
-    format!("{}ms", (seconds * 1000.0).round().max(1.0))
-}
 
 /// The time at which a fault is injected.
 #[derive(Debug, Clone)]
@@ -37,23 +33,23 @@ pub(super) enum Start {
 /// A fault without its times.
 #[derive(Debug, Clone)]
 pub(super) struct Action {
-    pub kind: &'static str,
+    pub kind: &'static FaultKind,
     /// The value of the kind's key.
     pub value: String,
 }
 
 impl Action {
     /// A fault whose value is a target or a partition.
-    pub fn on(kind: &'static str, target: &str) -> Action {
+    pub fn on(kind: &'static FaultKind, target: &str) -> Action {
         let value = quoted(target);
         Action { kind, value }
     }
 
     /// A fault with parameters, each of which begins with a comma.
-    pub fn with(name: &'static str, target: &str, parameters: &str) -> Action {
-        let (key, target) = (kind(name).target_key(), quoted(target));
+    pub fn with(kind: &'static FaultKind, target: &str, parameters: &str) -> Action {
+        let (key, target) = (kind.target_key(), quoted(target));
         Action {
-            kind: name,
+            kind,
             value: format!("{{{key}: {target}{parameters}}}"),
         }
     }
@@ -104,14 +100,13 @@ impl Schedule {
 
     /// Picks by weight.
     pub fn pick<T: Clone>(&mut self, choices: &[(T, u32)]) -> T {
-        let picked = choices.choose_weighted(&mut self.rng, |(_, weight)| *weight);
-        picked.expect("some weight is positive").0.clone()
+        pick_by_weight(&mut self.rng, choices)
     }
 
     /// Picks among the kinds that the search may use; the first if it may use none.
-    pub fn pick_kind(&mut self, choices: &[(&'static str, u32)]) -> &'static str {
+    pub fn pick_kind(&mut self, choices: &[(&'static FaultKind, u32)]) -> &'static FaultKind {
         let mut allowed = choices.to_vec();
-        allowed.retain(|(kind, _)| self.kinds.contains(kind));
+        allowed.retain(|(kind, _)| self.kinds.contains(kind.name));
         match allowed.is_empty() {
             true => choices[0].0,
             false => self.pick(&allowed),
@@ -172,61 +167,39 @@ impl Schedule {
     }
 
     /// A fault of this kind with random parameters. `target` names servers; a link fault affects their links.
-    pub fn action(&mut self, kind: &'static str, target: &str) -> Action {
+    pub fn action(&mut self, kind: &'static FaultKind, target: &str) -> Action {
         let link = match (target, self.rng.random_range(0..4)) {
             ("servers", _) => PEER_LINKS.to_owned(),
             (_, 0) => format!("{target} -> rest"),
             (_, 1) => format!("rest -> {target}"),
             _ => format!("{target} <-> rest"),
         };
-        let share = format!(", probability: {}%", self.rng.random_range(5..45));
-        match kind {
-            "power_off" => match self.pick(&[("none", 4), ("prefix", 1), ("any", 1)]) {
-                "none" => Action::on(kind, target),
-                keep => Action::with(kind, target, &format!(", keep: {keep}")),
-            },
-            "partition" => Action::on(kind, &format!("{target} | rest")),
-            "delay" => {
-                let by = self.between(0.05, 1.5) * self.pace;
-                let parameters = format!(", by: {}, jitter: {}", millis(by), millis(by / 2.0));
-                Action::with(kind, &link, &parameters)
-            }
-            "drop" => Action::with(kind, &link, &share),
-            "duplicate" | "reset" | "refuse" => Action::with(kind, &link, ""),
-            "reorder" => {
-                let within = self.duration(0.1, 3.0);
-                Action::with(kind, &link, &format!(", within: {within}{share}"))
-            }
-            "bandwidth" => {
-                let limit = self.between(10.0, 200.0).round();
-                Action::with(kind, &link, &format!(", to: {limit}KB/s"))
-            }
-            "slow_disk" => {
-                let by = self.duration(0.02, 0.6);
-                Action::with(kind, target, &format!(", by: {by}"))
-            }
-            "clock" => {
-                let sign = if self.chance(0.5) { '-' } else { '+' };
-                let jump = self.duration(2.0, 100.0);
-                Action::with(kind, target, &format!(", jump: {sign}{jump}"))
-            }
-            _ => Action::on(kind, target),
+        let parameters = (profile(kind).parameters)(&mut ParameterDraw {
+            percent: self.rng.random_range(5..45),
+            rng: &mut self.rng,
+            pace: self.pace,
+        });
+        match kind.target {
+            SelectorKind::Links => Action::with(kind, &link, &parameters),
+            SelectorKind::Groups => Action::on(kind, &format!("{target} | rest")),
+            _ if parameters.is_empty() => Action::on(kind, target),
+            _ => Action::with(kind, target, &parameters),
         }
     }
 
     /// A fault that terminates the targets at once. Power loss is preferred, since it includes a kill.
     pub fn crash(&mut self, target: &str) -> Action {
-        let kind = self.pick_kind(&[("power_off", 4), ("kill", 1)]);
+        let kind = self.pick_kind(&[(&POWER_OFF, 4), (&KILL, 1)]);
         self.action(kind, target)
     }
 
     /// A fault that cuts one server off from its peers. Mostly its clients still reach it.
     pub fn cut_off(&mut self, target: &str) -> Action {
-        match self.pick_kind(&[("partition", 8), ("pause", 1), ("isolate", 1)]) {
-            "partition" => {
+        match self.pick_kind(&[(&PARTITION, 8), (&PAUSE, 1), (&ISOLATE, 1)]) {
+            kind if *kind == PARTITION => {
                 let shapes = [("{} | rest", 5), ("{} -> rest", 1), ("rest -> {}", 1)];
                 let shape = self.pick(&shapes);
-                Action::on("partition", &shape.replace("{}", target))
+                Action::on(&PARTITION, &shape.replace("{}", target))
             }
             kind => Action::on(kind, target),
         }
@@ -234,7 +207,7 @@ impl Schedule {
 
     /// Adds a fault at a fixed time, shortened so that it heals by the end.
     pub fn add(&mut self, at: f64, lasts: f64, action: Action) {
-        if at < self.end && self.kinds.contains(action.kind) {
+        if at < self.end && self.kinds.contains(action.kind.name) {
             let lasts = lasts.min(self.end - at);
             self.items.push((Start::At(at), lasts, action));
         }
@@ -242,7 +215,7 @@ impl Schedule {
 
     /// Adds a fault that waits for an event. `when` is the entries of that map.
     pub fn add_triggered(&mut self, when: String, times: u32, lasts: f64, action: Action) {
-        if self.kinds.contains(action.kind) {
+        if self.kinds.contains(action.kind.name) {
             self.items.push((Start::When(when, times), lasts, action));
         }
     }
@@ -276,11 +249,12 @@ impl Schedule {
                 Start::When(when, 1) => format!("when: {{{when}}}"),
                 Start::When(when, times) => format!("when: {{{when}}}, times: {times}"),
             };
-            let key = match kind(action.kind).default_effect().heal_policy() {
+            let key = match action.kind.default_effect().heal_policy() {
                 HealPolicy::StartsAgain => "restart_after",
                 _ => "for",
             };
-            let (Action { kind, value }, lasts) = (action, millis(lasts * self.pace));
+            let (kind, value) = (action.kind.name, &action.value);
+            let lasts = millis(lasts * self.pace);
             format!("  - {{{start}, {kind}: {value}, {key}: {lasts}}}\n")
         };
         self.items.iter().map(line).collect()

@@ -4,12 +4,22 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::kinds::is_destructive;
+use super::kinds::{profile, weighted};
 use super::scenarios::SCENARIOS;
-use super::schedule::{Action, PEER_LINKS, Schedule, log_uniform};
+use super::schedule::{Action, PEER_LINKS, Schedule};
 use super::subject::weight;
 use super::traffic::Intensity;
 use super::{Explorer, Purpose, Trial};
+use crate::fault::FaultKind;
+use crate::fault::delay::DELAY;
+use crate::fault::drop::DROP;
+use crate::fault::duplicate::DUPLICATE;
+use crate::fault::kill::KILL;
+use crate::fault::partition::PARTITION;
+use crate::fault::power_off::POWER_OFF;
+use crate::fault::reorder::REORDER;
+use crate::fault::search::{log_uniform, millis};
+use crate::fault::slow_disk::SLOW_DISK;
 use crate::workload::Model;
 
 /// The length of a run's faults, in paces, and its bounds in seconds.
@@ -17,28 +27,6 @@ const PACES: f64 = 16.0;
 const LENGTH_BOUNDS: (f64, f64) = (6.0, 90.0);
 /// Paces of traffic after the last heal, in which damage becomes visible.
 const TAIL: f64 = 2.0;
-
-/// The weights of the kinds among dense faults.
-const DENSE: [(&str, u32); 18] = [
-    ("power_off", 10),
-    ("partition", 12),
-    ("kill", 3),
-    ("pause", 3),
-    ("torn_write", 2),
-    ("isolate", 2),
-    ("stop", 1),
-    ("delay", 3),
-    ("drop", 2),
-    ("reorder", 2),
-    ("duplicate", 1),
-    ("reset", 1),
-    ("slow_disk", 2),
-    ("refuse", 1),
-    ("bandwidth", 1),
-    ("clock", 2),
-    ("fail_fsync", 2),
-    ("disk_full", 1),
-];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Strategy {
@@ -157,8 +145,9 @@ impl Explorer {
     }
 
     fn draw_strategy(&self, schedule: &mut Schedule) -> Option<Strategy> {
-        let has_destructive = self.kinds.iter().any(|kind| is_destructive(kind));
-        let has_others = self.kinds.iter().any(|kind| !is_destructive(kind));
+        let is_used = |(kind, _): &(&FaultKind, u32)| self.kinds.contains(kind.name);
+        let has_destructive = weighted(true).iter().any(is_used);
+        let has_others = weighted(false).iter().any(is_used);
         let may_overlap = has_others && !self.subject.spares_majority();
         let own_faults = &self.subject.base.faults;
         let has_own_faults = !own_faults.is_empty()
@@ -258,27 +247,23 @@ impl Schedule {
     pub(super) fn background(&mut self) {
         if self.chance(0.45) {
             let by = self.between(0.01, 0.15) * self.pace;
-            let [by, jitter] = [by, by / 2.0].map(super::schedule::millis);
+            let [by, jitter] = [by, by / 2.0].map(millis);
             let parameters = format!(", by: {by}, jitter: {jitter}");
-            self.add(
-                0.0,
-                self.end,
-                Action::with("delay", PEER_LINKS, &parameters),
-            );
+            self.add(0.0, self.end, Action::with(&DELAY, PEER_LINKS, &parameters));
         }
         if self.chance(0.35) {
             let parameters = format!(", by: {}", self.duration(0.005, 0.08));
-            let action = Action::with("slow_disk", "servers", &parameters);
+            let action = Action::with(&SLOW_DISK, "servers", &parameters);
             self.add(0.0, self.end, action);
         }
-        for (kind, chance) in [("duplicate", 0.25), ("reorder", 0.25), ("drop", 0.15)] {
-            let within = match kind {
-                "reorder" => format!(", within: {}", self.duration(0.03, 1.5)),
-                _ => String::new(),
+        for (kind, chance) in [(&DUPLICATE, 0.25), (&REORDER, 0.25), (&DROP, 0.15)] {
+            let within = match *kind == REORDER {
+                true => format!(", within: {}", self.duration(0.03, 1.5)),
+                false => String::new(),
             };
             let percent = self
                 .rng
-                .random_range(3..if kind == "drop" { 15 } else { 40 });
+                .random_range(3..if *kind == DROP { 15 } else { 40 });
             if self.chance(chance) {
                 let parameters = format!("{within}, probability: {percent}%");
                 self.add(0.0, self.end, Action::with(kind, PEER_LINKS, &parameters));
@@ -289,25 +274,23 @@ impl Schedule {
     /// Independent faults from `at` on, about `interval` apart, that overlap freely.
     fn dense(&mut self, mut at: f64, interval: f64) {
         while at < self.end {
-            let kind = self.pick_kind(&DENSE);
+            let kind = self.pick_kind(&weighted(false));
             let action = self.dense_action(kind);
-            let lasts = match kind {
-                "power_off" | "kill" | "stop" => self.between(0.04, 2.5),
-                _ => self.between(0.4, 3.0),
-            };
+            let (shortest, longest) = profile(kind).lasts;
+            let lasts = self.between(shortest, longest);
             self.add(at, lasts, action);
             at += interval * self.between(0.25, 2.2);
         }
     }
 
-    fn dense_action(&mut self, kind: &'static str) -> Action {
+    fn dense_action(&mut self, kind: &'static FaultKind) -> Action {
         let (one, servers) = (self.one_target(), self.shuffled());
         match kind {
-            "power_off" | "kill" => {
+            _ if [&POWER_OFF, &KILL].contains(&kind) => {
                 let target = self.any_target();
                 self.action(kind, &target)
             }
-            "partition" if servers.len() > 2 => match self.rng.random_range(0..10) {
+            _ if *kind == PARTITION && servers.len() > 2 => match self.rng.random_range(0..10) {
                 0 => Action::on(kind, "halves"),
                 1 => Action::on(kind, "bridge"),
                 2 if servers.len() > 4 => Action::on(kind, "majorities-ring"),
@@ -335,7 +318,7 @@ impl Schedule {
         let (from, lasts) = (self.between(0.5, 3.0), self.end * self.between(0.2, 0.5));
         let action = match self.chance(0.5) {
             true => self.crash(&absent),
-            false => self.action("partition", &absent),
+            false => self.action(&PARTITION, &absent),
         };
         self.add(from, lasts, action);
         if self.chance(0.4) {
@@ -346,7 +329,7 @@ impl Schedule {
         }
         let mut now = from + lasts;
         if self.chance(0.4) {
-            let kind = self.pick_kind(&[("reorder", 2), ("duplicate", 2), ("slow_disk", 1)]);
+            let kind = self.pick_kind(&[(&REORDER, 2), (&DUPLICATE, 2), (&SLOW_DISK, 1)]);
             let action = self.action(kind, "servers");
             self.add(now, 3.0, action);
         }
@@ -375,7 +358,7 @@ impl Schedule {
         self.end *= 1.5;
         let mut now = 0.0;
         while now < self.end {
-            let (kind, target) = (self.pick_kind(&DENSE), self.one_target());
+            let (kind, target) = (self.pick_kind(&weighted(false)), self.one_target());
             let action = self.action(kind, &target);
             // Readiness is observed after a restart, but not after a partition, so the gap must allow for a rejoin.
             let (gap, lasts) = (self.between(2.0, 3.5), self.between(0.1, 5.0));
@@ -385,7 +368,7 @@ impl Schedule {
     }
 
     fn destructive(&mut self) {
-        let kind = self.pick_kind(&[("flip_byte", 2), ("wipe", 1), ("roll_back", 1)]);
+        let kind = self.pick_kind(&weighted(true));
         let (target, at) = (self.one_target(), self.end * self.between(0.1, 0.5));
         let lasts = self.between(0.1, 3.0);
         self.add(at, lasts, Action::on(kind, &target));

@@ -72,7 +72,7 @@ impl Subject {
         // Single operations assert results that hold only under the plan's own faults.
         let traffic = &mut base.traffic;
         traffic.retain(|item| matches!(item.what, TrafficAction::Load { .. }));
-        let mut kinds = base.faults.iter().map(|fault| fault.spec.kind.name);
+        let mut kinds = base.faults.iter().map(|fault| fault.spec.kind);
         if !kinds.all(|kind| is_claimed(&base.system, kind) && !super::kinds::is_destructive(kind))
         {
             base.faults.clear();

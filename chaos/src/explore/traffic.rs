@@ -7,8 +7,8 @@
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::schedule::{log_uniform, millis};
 use super::subject::{Subject, is_sharded};
+use crate::fault::search::{log_uniform, millis};
 use crate::system::{Claim, Description, ProtocolSpec};
 use crate::workload::Model;
 

@@ -6,9 +6,12 @@ use paxosctl_tables::link::LinkFault;
 use rand::RngExt;
 
 use super::ports::PORT;
-use super::{FaultEffect, FaultKind, ParamSpec, ParamType, ParamValue, SelectorKind};
+use super::{
+    FaultEffect, FaultGroup, FaultKind, ParamSpec, ParamType, ParamValue, SearchProfile,
+    SelectorKind, SurvivesEntry,
+};
 
-pub(super) static BANDWIDTH: FaultKind = FaultKind {
+pub static BANDWIDTH: FaultKind = FaultKind {
     keys: &[
         ParamSpec {
             needed: Some("set the limit: bandwidth: {link: …, to: 1MB/s}"),
@@ -21,9 +24,20 @@ pub(super) static BANDWIDTH: FaultKind = FaultKind {
         },
         PORT,
     ],
-    draw: Some(|generator| {
+    draw: Some(&|generator| {
         let to = ParamValue::ByteRate(32_000 << generator.rng.random_range(0..=5));
         Some(generator.on_links()?.with_param("to", to))
+    }),
+    synonyms: "throttle rate-limit network-bandwidth",
+    survives: Some(SurvivesEntry {
+        group: Some(FaultGroup::Network),
+        list_rank: 9,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 15,
+        draw_rank: 15,
+        parameters: |draw| format!(", to: {}KB/s", draw.between(10.0, 200.0).round()),
+        ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(
         "bandwidth",

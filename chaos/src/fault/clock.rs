@@ -7,11 +7,12 @@ use rand::RngExt;
 
 use super::{
     DefaultInRandom, ErrorLocation, FaultEffect, FaultGenerator, FaultKind, GeneratedFault,
-    ParamError, ParamSpec, ParamType, ParamValue, Params, SelectorKind, SystemClass,
+    ParamError, ParamSpec, ParamType, ParamValue, Params, SearchProfile, SelectorKind,
+    SurvivesEntry, SystemClass,
 };
 use crate::units::signed_micros;
 
-pub(super) static CLOCK: FaultKind = FaultKind {
+pub static CLOCK: FaultKind = FaultKind {
     keys: &[
         ParamSpec::new(
             "jump",
@@ -34,8 +35,25 @@ pub(super) static CLOCK: FaultKind = FaultKind {
         SystemClass::Maelstrom,
         "Maelstrom nodes all share the machine's clock",
     )],
-    draw: Some(draw),
+    draw: Some(&draw),
     in_random: DefaultInRandom::InTheChat,
+    synonyms: "clock-skew skew clock-drift drift clock-jump clock-bump bump-clock bump strobe strobe-clock \
+        clock-strobe clock-scrambler time-skew time-chaos time-shift time-offset faketime",
+    survives: Some(SurvivesEntry {
+        group: None,
+        list_rank: 1,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 16,
+        draw_rank: 16,
+        weight: 2,
+        calibrates_on_all: false,
+        parameters: |draw| {
+            let sign = if draw.rng.random_bool(0.5) { '-' } else { '+' };
+            format!(", jump: {sign}{}", draw.duration(2.0, 100.0))
+        },
+        ..SearchProfile::DEFAULT
+    }),
     ..FaultKind::new(
         "clock",
         "Skew servers' clocks",

@@ -7,15 +7,16 @@ use rand::seq::IndexedRandom;
 
 use super::link_common::{KINDS, PROBABILITY, SIDE, too_long};
 use super::ports::PORT;
+use super::search::millis;
 use super::{
-    DefaultInRandom, DelayBound, ErrorLocation, FaultEffect, FaultGenerator, FaultKind,
-    GeneratedFault, ParamError, ParamSpec, ParamType, ParamValue, Params, SelectorKind,
-    variant_names,
+    DefaultInRandom, DelayBound, ErrorLocation, FaultEffect, FaultGenerator, FaultGroup, FaultKind,
+    GeneratedFault, ParamError, ParamSpec, ParamType, ParamValue, Params, SearchProfile,
+    SelectorKind, SurvivesEntry, variant_names,
 };
 use crate::units::format_duration;
 use crate::units::micros;
 
-pub(super) static DELAY: FaultKind = FaultKind {
+pub static DELAY: FaultKind = FaultKind {
     keys: &[
         ParamSpec {
             needed: Some("set the delay: delay: {link: \"s1 <-> s2\", by: 150ms}"),
@@ -51,8 +52,23 @@ pub(super) static DELAY: FaultKind = FaultKind {
         longest: max_delay,
         limit: MAX_DELAY,
     }),
-    draw: Some(draw),
+    draw: Some(&draw),
     in_random: DefaultInRandom::Always,
+    synonyms: "latency lag slow network-delay network-latency netem",
+    survives: Some(SurvivesEntry {
+        group: Some(FaultGroup::Network),
+        list_rank: 3,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 8,
+        draw_rank: 8,
+        weight: 3,
+        parameters: |draw| {
+            let by = draw.seconds(0.05, 1.5);
+            format!(", by: {}, jitter: {}", millis(by), millis(by / 2.0))
+        },
+        ..SearchProfile::DEFAULT
+    }),
     ..FaultKind::new(
         "delay",
         "Delay messages on links",

@@ -5,10 +5,11 @@ use rand::RngExt;
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{
-    DefaultInRandom, FaultEffect, FaultKind, ParamSpec, ParamType, ParamValue, SelectorKind,
+    DefaultInRandom, FaultEffect, FaultKind, ParamSpec, ParamType, ParamValue, SearchProfile,
+    SelectorKind, SurvivesEntry,
 };
 
-pub(super) static DISK_FULL: FaultKind = FaultKind {
+pub static DISK_FULL: FaultKind = FaultKind {
     keys: &[
         ParamSpec::new(
             "after",
@@ -19,11 +20,22 @@ pub(super) static DISK_FULL: FaultKind = FaultKind {
         FILE,
     ],
     not_for: DISKLESS,
-    draw: Some(|generator| {
+    draw: Some(&|generator| {
         let after = ParamValue::Bytes(generator.rng.random_range(0..=32) << 10);
         Some(generator.on_one_server()?.with_param("after", after))
     }),
     in_random: DefaultInRandom::InTheChat,
+    synonyms: "fill disk-fill fill-disk full-disk enospc no-space",
+    survives: Some(SurvivesEntry {
+        group: None,
+        list_rank: 3,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 18,
+        draw_rank: 18,
+        calibrates_on_all: false,
+        ..SearchProfile::DEFAULT
+    }),
     ..FaultKind::new(
         "disk_full",
         "Fill servers' disks (ENOSPC)",

@@ -4,15 +4,29 @@ use paxosctl_tables::link::LinkFault;
 
 use super::link_common::{KINDS, PROBABILITY, SIDE};
 use super::ports::PORT;
-use super::{DefaultInRandom, FaultEffect, FaultKind, SelectorKind};
+use super::{
+    DefaultInRandom, FaultEffect, FaultGroup, FaultKind, SearchProfile, SelectorKind, SurvivesEntry,
+};
 
-pub(super) static DROP: FaultKind = FaultKind {
+pub static DROP: FaultKind = FaultKind {
     keys: &[KINDS, PORT, PROBABILITY, SIDE],
-    draw: Some(|generator| {
+    draw: Some(&|generator| {
         let share = generator.percent(5, 30);
         Some(generator.on_links()?.with_param("probability", share))
     }),
     in_random: DefaultInRandom::Always,
+    synonyms: "lose loss packet-loss network-loss flaky packet",
+    survives: Some(SurvivesEntry {
+        group: Some(FaultGroup::Network),
+        list_rank: 4,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 9,
+        draw_rank: 9,
+        weight: 2,
+        parameters: |draw| format!(", probability: {}%", draw.percent),
+        ..SearchProfile::DEFAULT
+    }),
     ..FaultKind::new(
         "drop",
         "Drop messages on links",

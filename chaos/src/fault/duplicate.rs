@@ -6,10 +6,11 @@ use rand::RngExt;
 use super::link_common::{KINDS, PROBABILITY, SIDE};
 use super::ports::PORT;
 use super::{
-    DefaultInRandom, FaultEffect, FaultKind, ParamSpec, ParamType, ParamValue, SelectorKind,
+    DefaultInRandom, FaultEffect, FaultGroup, FaultKind, ParamSpec, ParamType, ParamValue,
+    SearchProfile, SelectorKind, SurvivesEntry,
 };
 
-pub(super) static DUPLICATE: FaultKind = FaultKind {
+pub static DUPLICATE: FaultKind = FaultKind {
     keys: &[
         ParamSpec::new(
             "copies",
@@ -25,13 +26,23 @@ pub(super) static DUPLICATE: FaultKind = FaultKind {
         PROBABILITY,
         SIDE,
     ],
-    draw: Some(|generator| {
+    draw: Some(&|generator| {
         let copies = ParamValue::Count(generator.rng.random_range(2..=4));
         let share = generator.percent(10, 60);
         let fault = generator.on_links()?.with_param("copies", copies);
         Some(fault.with_param("probability", share))
     }),
     in_random: DefaultInRandom::Always,
+    synonyms: "dup duplication network-duplicate",
+    survives: Some(SurvivesEntry {
+        group: Some(FaultGroup::Network),
+        list_rank: 5,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 11,
+        draw_rank: 11,
+        ..SearchProfile::DEFAULT
+    }),
     ..FaultKind::new(
         "duplicate",
         "Duplicate messages on links",

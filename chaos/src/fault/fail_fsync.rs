@@ -3,13 +3,28 @@
 use paxosctl_tables::host::HostFault;
 
 use super::disk_common::{DISKLESS, FILE};
-use super::{DefaultInRandom, FaultEffect, FaultGenerator, FaultKind, SelectorKind};
+use super::{
+    DefaultInRandom, FaultEffect, FaultGenerator, FaultKind, SearchProfile, SelectorKind,
+    SurvivesEntry,
+};
 
-pub(super) static FAIL_FSYNC: FaultKind = FaultKind {
+pub static FAIL_FSYNC: FaultKind = FaultKind {
     keys: &[FILE],
     not_for: DISKLESS,
-    draw: Some(FaultGenerator::on_one_server),
+    draw: Some(&FaultGenerator::on_one_server),
     in_random: DefaultInRandom::InTheChat,
+    synonyms: "io-error io-fault disk-error fsync-error fsync-failure eio",
+    survives: Some(SurvivesEntry {
+        group: None,
+        list_rank: 2,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 17,
+        draw_rank: 17,
+        weight: 2,
+        calibrates_on_all: false,
+        ..SearchProfile::DEFAULT
+    }),
     ..FaultKind::new(
         "fail_fsync",
         "Make servers' next fsync fail",

@@ -3,10 +3,10 @@
 use super::disk_common::{DISKLESS, FILE};
 use super::{
     DiskDamage, FaultEffect, FaultGenerator, FaultKind, LogRegion, ParamSpec, ParamType,
-    SelectorKind, variant_names,
+    SearchProfile, SelectorKind, SurvivesEntry, variant_names,
 };
 
-pub(super) static FLIP_BYTE: FaultKind = FaultKind {
+pub static FLIP_BYTE: FaultKind = FaultKind {
     keys: &[
         ParamSpec::new(
             "where",
@@ -20,7 +20,19 @@ pub(super) static FLIP_BYTE: FaultKind = FaultKind {
         FILE,
     ],
     not_for: DISKLESS,
-    draw: Some(FaultGenerator::on_one_server),
+    draw: Some(&FaultGenerator::on_one_server),
+    synonyms: "bitflip flip-bit bitrot corrupt corruption corrupt-file file-corruption",
+    may_lose_data: true,
+    survives: Some(SurvivesEntry {
+        group: None,
+        list_rank: 4,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 19,
+        draw_rank: 19,
+        weight: 2,
+        ..SearchProfile::DEFAULT
+    }),
     ..FaultKind::new(
         "flip_byte",
         "Kill servers and corrupt one byte of their data",

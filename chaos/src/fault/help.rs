@@ -61,7 +61,7 @@ impl ParamSpec {
 /// The table of all fault kinds in docs/plans.md.
 pub fn manual_table() -> String {
     let mut table = "| fault | effect | keys |\n|---|---|---|\n".to_owned();
-    for kind in KINDS {
+    for &kind in KINDS {
         let keys = kind
             .keys
             .iter()

@@ -4,19 +4,31 @@ use paxosctl_tables::link::LinkFault;
 
 use super::ports::PORT;
 use super::{
-    DefaultInRandom, FaultEffect, FaultKind, FaultSpec, GeneratedFault, Partition, PartitionShape,
-    Selector, SelectorKind,
+    DefaultInRandom, FaultEffect, FaultGroup, FaultKind, FaultSpec, GeneratedFault, Partition,
+    PartitionShape, SearchProfile, Selector, SelectorKind, SurvivesEntry,
 };
 
-pub(super) static ISOLATE: FaultKind = FaultKind {
+pub static ISOLATE: FaultKind = FaultKind {
     keys: &[PORT],
-    draw: Some(|generator| {
+    draw: Some(&|generator| {
         let (nodes, cost) = generator.pick_servers(generator.room.min(1))?;
         let alone = Selector::Partition(Partition::Shape(PartitionShape::Isolate(nodes)));
         let spec = FaultSpec::new(generator.kind, alone);
         (generator.servers > 1).then_some(GeneratedFault { spec, cost })
     }),
     in_random: DefaultInRandom::Always,
+    synonyms: "disconnect blackhole partition-one partition-random-node partition-node",
+    survives: Some(SurvivesEntry {
+        group: Some(FaultGroup::Network),
+        list_rank: 2,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 7,
+        draw_rank: 6,
+        weight: 2,
+        calibrates_on_all: false,
+        ..SearchProfile::DEFAULT
+    }),
     ..FaultKind::new(
         "isolate",
         "Partition nodes from all other nodes",

@@ -2,7 +2,7 @@
 //!
 //! A [`FaultKind`] declares a fault's name, selector, parameters and effect. Everything else is derived from it: parsing and
 //! serialization, the systems that support the fault, its duration, random generation, time scaling and shrinking, its
-//! manual command, and its row in the manual.
+//! manual command, its row in the manual, its group in `survives` and its part in exploration.
 //!
 //! To add a kind, write its file and list it in [`KINDS`]. A new effect also needs a variant of [`FaultEffect`]; the compiler
 //! then points to the code that must execute it.
@@ -10,10 +10,12 @@
 mod effect;
 mod enum_names;
 mod generate;
+mod group;
 mod help;
 mod mode_text;
 mod params;
 mod role_selector;
+pub(crate) mod search;
 mod selector;
 mod selector_parts;
 mod serialize;
@@ -25,51 +27,54 @@ mod link_common;
 mod member_common;
 pub(crate) mod ports;
 
-mod add;
-mod bandwidth;
-mod clock;
-mod delay;
-mod disk_full;
-mod drop;
-mod duplicate;
-mod fail_fsync;
-mod flip_byte;
-mod isolate;
-mod kill;
-mod mode;
-mod partition;
-mod pause;
-mod power_off;
-mod refuse;
-mod remove;
-mod reorder;
-mod replace;
-mod reset;
-mod restart;
-mod roll_back;
-mod slow_disk;
-mod step;
-mod stop;
-mod torn_write;
-mod wipe;
+pub mod add;
+pub mod bandwidth;
+pub mod clock;
+pub mod delay;
+pub mod disk_full;
+pub mod drop;
+pub mod duplicate;
+pub mod fail_fsync;
+pub mod flip_byte;
+pub mod isolate;
+pub mod kill;
+pub mod mode;
+pub mod partition;
+pub mod pause;
+pub mod power_off;
+pub mod refuse;
+pub mod remove;
+pub mod reorder;
+pub mod replace;
+pub mod reset;
+pub mod restart;
+pub mod roll_back;
+pub mod slow_disk;
+pub mod step;
+pub mod stop;
+pub mod torn_write;
+pub mod wipe;
 
 use std::fmt;
+use std::panic::RefUnwindSafe;
 use std::time::Duration;
 
 pub use effect::{DiskDamage, FaultEffect, HealPolicy, LogRegion, MembersChange, UnsyncedPolicy};
 use enum_names::variant_names;
 pub use generate::{FaultGenerator, GeneratedFault};
+pub use group::{FaultGroup, SurvivesEntry};
 pub use help::manual_table;
 pub use params::{ParamSpec, ParamType, ParamValue, Params};
 pub use paxosctl_tables::host::FilePattern;
 pub use role_selector::{Pick, RoleSelector};
+pub use search::{ParameterDraw, SearchProfile};
 pub(crate) use selector::format_links;
 pub use selector::{
     GroupMember, LinkSelector, NodeSelector, Partition, PartitionShape, Selector, ServerMode,
 };
 
 /// All fault kinds. Seeded generation depends on their order, so append new kinds at the end.
-pub static KINDS: [&FaultKind; 27] = [
+pub static KINDS: &[&FaultKind] = &[
     &kill::KILL,
     &stop::STOP,
     &restart::RESTART,
@@ -99,6 +104,10 @@ pub static KINDS: [&FaultKind; 27] = [
     &bandwidth::BANDWIDTH,
 ];
 
+/// A function that generates a random fault, or `None` if the cluster cannot afford one.
+pub type DrawFault =
+    dyn Fn(&mut FaultGenerator) -> Option<GeneratedFault> + Send + Sync + RefUnwindSafe;
+
 /// A kind of fault.
 pub struct FaultKind {
     /// The name used in plans: `flip_byte`.
@@ -116,11 +125,19 @@ pub struct FaultKind {
     /// The systems that do not support the fault, each with a suggested alternative.
     pub not_for: &'static [(SystemClass, &'static str)],
     /// Generates a random fault of this kind; `None` if the kind cannot be generated.
-    pub draw: Option<fn(&mut FaultGenerator) -> Option<GeneratedFault>>,
+    pub draw: Option<&'static DrawFault>,
     /// Whether random faults include this kind when the plan does not pick it by name.
     pub in_random: DefaultInRandom,
     /// Whether a command injects it manually into a running cluster.
     pub has_command: bool,
+    /// Other tools' names for the fault, separated by spaces. They only produce hints.
+    pub synonyms: &'static str,
+    /// Whether the fault may destroy data or remove a server. A similar spelling is no reason to suggest such a kind.
+    pub may_lose_data: bool,
+    /// `None` if a description cannot claim to survive the fault.
+    pub survives: Option<SurvivesEntry>,
+    /// `None` if exploration does not use the kind.
+    pub search: Option<SearchProfile>,
 }
 
 /// Bounds on the delay that a fault introduces.
@@ -218,8 +235,8 @@ impl PartialEq for FaultKind {
 impl Eq for FaultKind {}
 
 impl FaultKind {
-    /// A kind that has no parameters, is never generated, and is supported by every system.
-    const fn new(
+    /// A kind that has no parameters, is never generated or explored, and is supported by every system.
+    pub const fn new(
         name: &'static str,
         about: &'static str,
         target: SelectorKind,
@@ -237,12 +254,16 @@ impl FaultKind {
             draw: None,
             in_random: DefaultInRandom::Never,
             has_command: true,
+            synonyms: "",
+            may_lose_data: false,
+            survives: None,
+            search: None,
         }
     }
 
     /// Looks up a kind by its name in plans.
     pub fn by_name(name: &str) -> Option<&'static FaultKind> {
-        KINDS.into_iter().find(|kind| kind.name == name)
+        KINDS.iter().copied().find(|kind| kind.name == name)
     }
 
     /// The default values of the parameters.
@@ -302,7 +323,7 @@ impl FaultKind {
             DefaultInRandom::InTheChat => is_chat,
             DefaultInRandom::Never => false,
         };
-        let kinds = KINDS.into_iter().filter(is_default);
+        let kinds = KINDS.iter().copied().filter(is_default);
         kinds
             .filter(|kind| kind.is_possible(servers, spare_majority))
             .collect()

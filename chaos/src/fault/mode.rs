@@ -2,7 +2,7 @@
 
 use super::{FaultEffect, FaultKind, ParamSpec, ParamType, SelectorKind, SystemClass};
 
-pub(super) static MODE: FaultKind = FaultKind {
+pub static MODE: FaultKind = FaultKind {
     keys: &[ParamSpec::new(
         "mode",
         ParamType::Mode,

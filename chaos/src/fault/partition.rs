@@ -5,14 +5,28 @@ use rand::seq::IndexedRandom;
 
 use super::ports::PORT;
 use super::{
-    DefaultInRandom, FaultEffect, FaultGenerator, FaultKind, FaultSpec, GeneratedFault,
-    GroupMember, Partition, PartitionShape, Selector, SelectorKind,
+    DefaultInRandom, FaultEffect, FaultGenerator, FaultGroup, FaultKind, FaultSpec, GeneratedFault,
+    GroupMember, Partition, PartitionShape, SearchProfile, Selector, SelectorKind, SurvivesEntry,
 };
 
-pub(super) static PARTITION: FaultKind = FaultKind {
+pub static PARTITION: FaultKind = FaultKind {
     keys: &[PORT],
-    draw: Some(draw),
+    draw: Some(&draw),
     in_random: DefaultInRandom::Always,
+    synonyms: "cut split split-brain netsplit network-partition start-partition partitioner partition-halves \
+        partition-random-halves partition-majorities-ring",
+    survives: Some(SurvivesEntry {
+        group: Some(FaultGroup::Network),
+        list_rank: 1,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 2,
+        draw_rank: 2,
+        weight: 12,
+        is_essential: true,
+        calibrates_on_all: false,
+        ..SearchProfile::DEFAULT
+    }),
     ..FaultKind::new(
         "partition",
         "Partition the network into groups of nodes",

@@ -1,10 +1,25 @@
 //! Pauses nodes with SIGSTOP: `pause: random(1)`.
 
-use super::{DefaultInRandom, FaultEffect, FaultGenerator, FaultKind, SelectorKind};
+use super::{
+    DefaultInRandom, FaultEffect, FaultGenerator, FaultGroup, FaultKind, SearchProfile,
+    SelectorKind, SurvivesEntry,
+};
 
-pub(super) static PAUSE: FaultKind = FaultKind {
-    draw: Some(FaultGenerator::on_servers),
+pub static PAUSE: FaultKind = FaultKind {
+    draw: Some(&FaultGenerator::on_servers),
     in_random: DefaultInRandom::Always,
+    synonyms: "freeze sigstop suspend hang stall hammer-time gc-pause",
+    survives: Some(SurvivesEntry {
+        group: Some(FaultGroup::Process),
+        list_rank: 2,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 4,
+        draw_rank: 4,
+        weight: 3,
+        calibrates_on_all: false,
+        ..SearchProfile::DEFAULT
+    }),
     ..FaultKind::new(
         "pause",
         "Pause nodes with SIGSTOP",

@@ -4,11 +4,11 @@ use rand::seq::IndexedRandom;
 
 use super::disk_common::DISKLESS;
 use super::{
-    DiskDamage, FaultEffect, FaultKind, ParamSpec, ParamType, ParamValue, SelectorKind,
-    UnsyncedPolicy, variant_names,
+    DiskDamage, FaultEffect, FaultGroup, FaultKind, ParamSpec, ParamType, ParamValue,
+    SearchProfile, SelectorKind, SurvivesEntry, UnsyncedPolicy, variant_names,
 };
 
-pub(super) static POWER_OFF: FaultKind = FaultKind {
+pub static POWER_OFF: FaultKind = FaultKind {
     keys: &[ParamSpec::new(
         "keep",
         ParamType::Word {
@@ -22,9 +22,27 @@ pub(super) static POWER_OFF: FaultKind = FaultKind {
         },
     )],
     not_for: DISKLESS,
-    draw: Some(|generator| {
+    draw: Some(&|generator| {
         let keep = ParamValue::Word(variant_names::<UnsyncedPolicy>().choose(&mut generator.rng)?);
         Some(generator.on_servers()?.with_param("keep", keep))
+    }),
+    synonyms: "power-loss power-cut power-failure power-outage lazyfs lose-unfsynced-writes",
+    may_lose_data: true,
+    survives: Some(SurvivesEntry {
+        group: Some(FaultGroup::Power),
+        list_rank: 1,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 3,
+        draw_rank: 1,
+        weight: 10,
+        is_essential: true,
+        lasts: (0.04, 2.5),
+        parameters: |draw| match draw.pick(&[("none", 4), ("prefix", 1), ("any", 1)]) {
+            "none" => String::new(),
+            keep => format!(", keep: {keep}"),
+        },
+        ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(
         "power_off",

@@ -3,9 +3,9 @@
 use super::member_common::{UNMANAGED_MEMBERSHIP, draw};
 use super::{FaultEffect, FaultKind, MembersChange, SelectorKind};
 
-pub(super) static REMOVE: FaultKind = FaultKind {
+pub static REMOVE: FaultKind = FaultKind {
     not_for: UNMANAGED_MEMBERSHIP,
-    draw: Some(|generator| {
+    draw: Some(&|generator| {
         if generator.added == 0 {
             return None;
         }
@@ -14,6 +14,8 @@ pub(super) static REMOVE: FaultKind = FaultKind {
         Some(fault)
     }),
     has_command: false,
+    synonyms: "shrink remove-node leave decommission scale-down",
+    may_lose_data: true,
     ..FaultKind::new(
         "remove",
         "Remove a server from the cluster",

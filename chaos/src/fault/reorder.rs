@@ -5,12 +5,12 @@ use paxosctl_tables::link::{LinkFault, MAX_DELAY};
 use super::link_common::{KINDS, PROBABILITY, SIDE, too_long};
 use super::ports::PORT;
 use super::{
-    DefaultInRandom, DelayBound, FaultEffect, FaultKind, ParamSpec, ParamType, ParamValue,
-    SelectorKind,
+    DefaultInRandom, DelayBound, FaultEffect, FaultGroup, FaultKind, ParamSpec, ParamType,
+    ParamValue, SearchProfile, SelectorKind, SurvivesEntry,
 };
 use crate::units::micros;
 
-pub(super) static REORDER: FaultKind = FaultKind {
+pub static REORDER: FaultKind = FaultKind {
     keys: &[
         ParamSpec {
             needed: Some("set the reordering window: reorder: {link: \"s1 <-> s2\", within: 50ms}"),
@@ -36,13 +36,28 @@ pub(super) static REORDER: FaultKind = FaultKind {
         longest: |params| params.time("within"),
         limit: MAX_DELAY,
     }),
-    draw: Some(|generator| {
+    draw: Some(&|generator| {
         let within = ParamValue::Time(generator.millis(5, 50));
         let share = generator.percent(10, 60);
         let fault = generator.on_links()?.with_param("within", within);
         Some(fault.with_param("probability", share))
     }),
     in_random: DefaultInRandom::Always,
+    synonyms: "reordering shuffle",
+    survives: Some(SurvivesEntry {
+        group: Some(FaultGroup::Network),
+        list_rank: 6,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 10,
+        draw_rank: 10,
+        weight: 2,
+        parameters: |draw| {
+            let within = draw.duration(0.1, 3.0);
+            format!(", within: {within}, probability: {}%", draw.percent)
+        },
+        ..SearchProfile::DEFAULT
+    }),
     ..FaultKind::new(
         "reorder",
         "Reorder messages on links",

@@ -3,10 +3,11 @@
 use super::member_common::{UNMANAGED_MEMBERSHIP, draw};
 use super::{FaultEffect, FaultKind, MembersChange, SelectorKind};
 
-pub(super) static REPLACE: FaultKind = FaultKind {
+pub static REPLACE: FaultKind = FaultKind {
     not_for: UNMANAGED_MEMBERSHIP,
-    draw: Some(draw),
+    draw: Some(&draw),
     has_command: false,
+    may_lose_data: true,
     ..FaultKind::new(
         "replace",
         "Replace a server's disk with an empty one, and rejoin it",

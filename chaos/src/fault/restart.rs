@@ -5,7 +5,7 @@ use super::{
     SystemClass,
 };
 
-pub(super) static RESTART: FaultKind = FaultKind {
+pub static RESTART: FaultKind = FaultKind {
     keys: &[ParamSpec {
         not_for: &[
             (
@@ -24,8 +24,9 @@ pub(super) static RESTART: FaultKind = FaultKind {
             |program| format!(" as {program}"),
         )
     }],
-    draw: Some(FaultGenerator::on_one_server),
+    draw: Some(&FaultGenerator::on_one_server),
     in_random: DefaultInRandom::Always,
+    synonyms: "reboot bounce start rolling-restart upgrade",
     ..FaultKind::new(
         "restart",
         "Restart nodes, or start nodes that are down",

@@ -6,12 +6,12 @@ use paxosctl_tables::host::{HostFault, MAX_SYNC_DELAY};
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{
-    DefaultInRandom, DelayBound, ErrorLocation, FaultEffect, FaultKind, ParamError, ParamSpec,
-    ParamType, ParamValue, Params, SelectorKind,
+    DefaultInRandom, DelayBound, ErrorLocation, FaultEffect, FaultGroup, FaultKind, ParamError,
+    ParamSpec, ParamType, ParamValue, Params, SearchProfile, SelectorKind, SurvivesEntry,
 };
 use crate::units::micros;
 
-pub(super) static SLOW_DISK: FaultKind = FaultKind {
+pub static SLOW_DISK: FaultKind = FaultKind {
     keys: &[
         ParamSpec {
             needed: Some("set the added fsync latency: slow_disk: {node: …, by: 20ms}"),
@@ -42,7 +42,7 @@ pub(super) static SLOW_DISK: FaultKind = FaultKind {
         limit: MAX_SYNC_DELAY,
     }),
     not_for: DISKLESS,
-    draw: Some(|generator| {
+    draw: Some(&|generator| {
         let by = generator.millis(1, 40);
         let jitter = generator.between((Duration::ZERO, by));
         let share = generator.percent(20, 100);
@@ -53,6 +53,19 @@ pub(super) static SLOW_DISK: FaultKind = FaultKind {
         Some(fault.with_param("probability", share))
     }),
     in_random: DefaultInRandom::InTheChat,
+    synonyms: "io-latency io-delay disk-latency disk-delay slow-io slow-fsync io-chaos",
+    // A slow disk only makes a process slow.
+    survives: Some(SurvivesEntry {
+        group: Some(FaultGroup::Process),
+        list_rank: 4,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 13,
+        draw_rank: 13,
+        weight: 2,
+        parameters: |draw| format!(", by: {}", draw.duration(0.02, 0.6)),
+        ..SearchProfile::DEFAULT
+    }),
     ..FaultKind::new(
         "slow_disk",
         "Add latency to servers' fsync calls",

@@ -2,7 +2,7 @@
 
 use super::{FaultEffect, FaultKind, ParamSpec, ParamType, SelectorKind, SystemClass};
 
-pub(super) static STEP: FaultKind = FaultKind {
+pub static STEP: FaultKind = FaultKind {
     keys: &[ParamSpec::new(
         "step",
         ParamType::Step,

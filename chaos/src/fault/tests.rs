@@ -12,7 +12,7 @@ pub(crate) fn parse_spec(item: &str) -> FaultSpec {
 #[test]
 fn small_clusters_have_little_to_break() {
     let possible = |servers, spare_majority| -> Vec<&str> {
-        let generated = KINDS.into_iter().filter(|kind| kind.draw.is_some());
+        let generated = KINDS.iter().copied().filter(|kind| kind.draw.is_some());
         let possible = generated.filter(|kind| kind.is_possible(servers, spare_majority));
         possible.map(|kind| kind.name).collect()
     };
@@ -77,7 +77,7 @@ fn legacy_faults_deserialize_unchanged() {
 
 #[test]
 fn every_parameter_word_is_a_variant() {
-    for kind in KINDS {
+    for &kind in KINDS {
         for key in kind.keys {
             let (ParamType::Word { of, .. } | ParamType::WordOrNothing { of, .. }) = key.takes
             else {

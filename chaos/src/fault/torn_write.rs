@@ -3,13 +3,29 @@
 use paxosctl_tables::host::HostFault;
 
 use super::disk_common::{DISKLESS, FILE};
-use super::{DefaultInRandom, FaultEffect, FaultGenerator, FaultKind, SelectorKind};
+use super::{
+    DefaultInRandom, FaultEffect, FaultGenerator, FaultGroup, FaultKind, SearchProfile,
+    SelectorKind, SurvivesEntry,
+};
 
-pub(super) static TORN_WRITE: FaultKind = FaultKind {
+pub static TORN_WRITE: FaultKind = FaultKind {
     keys: &[FILE],
     not_for: DISKLESS,
-    draw: Some(FaultGenerator::on_one_server),
+    draw: Some(&FaultGenerator::on_one_server),
     in_random: DefaultInRandom::InTheChat,
+    synonyms: "partial-write truncate truncate-file",
+    may_lose_data: true,
+    survives: Some(SurvivesEntry {
+        group: Some(FaultGroup::Power),
+        list_rank: 2,
+    }),
+    search: Some(SearchProfile {
+        calibration_rank: 5,
+        draw_rank: 5,
+        weight: 2,
+        calibrates_on_all: false,
+        ..SearchProfile::DEFAULT
+    }),
     ..FaultKind::new(
         "torn_write",
         "Kill servers in the middle of their next write (a torn write)",

@@ -7,6 +7,7 @@
 use super::error::Diagnostics;
 use super::raw::RawEntry;
 use super::yaml::{Content, YamlNode};
+use crate::fault::step::STEP;
 use crate::fault::{FaultKind, SystemClass, disk_common, ports};
 use crate::system::{Description, System};
 
@@ -205,7 +206,7 @@ fn not_for(path: &[&str], class: &[SystemClass]) -> Option<(SystemClass, &'stati
 fn is_selector(path: &[&str]) -> bool {
     match path {
         ["faults", name] => FaultKind::by_name(name).is_some(),
-        ["faults", "do", _] => true,
+        ["faults", kind, _] if *kind == STEP.name => true,
         ["faults", _, key] => matches!(*key, "node" | "link" | "isolate" | "groups"),
         _ => false,
     }

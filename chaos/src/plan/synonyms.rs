@@ -3,24 +3,12 @@
 //! The synonyms are the terms of Jepsen, k6, Chaos Mesh and Toxiproxy, and common alternatives. They only produce
 //! hints; a plan never accepts them.
 
+use crate::fault::{FaultKind, KINDS};
 use crate::units::closest;
 
-/// Fault kinds that destroy data or remove a server. A similar spelling is no reason to suggest one.
-const DESTRUCTIVE: [&str; 7] = [
-    "wipe",
-    "roll_back",
-    "flip_byte",
-    "power_off",
-    "torn_write",
-    "remove",
-    "replace",
-];
-
-/// Each of our words with its synonyms, separated by spaces. A synonym may appear in several rows: the first row whose
-/// word is valid at that place in the plan applies.
+/// Each section of a plan with its synonyms, separated by spaces.
 #[rustfmt::skip]
-const SYNONYMS: &[(&str, &str)] = &[
-    // Sections of a plan.
+const SECTION_SYNONYMS: &[(&str, &str)] = &[
     ("faults", "nemesis nemeses chaos failures experiments toxics disruptions"),
     ("traffic", "generator gen scenarios stages operations ops requests"),
     ("expect", "thresholds assertions assert checks expectations slo"),
@@ -29,31 +17,11 @@ const SYNONYMS: &[(&str, &str)] = &[
     ("version", "api-version"),
     ("settle", "recovery-time graceful-stop cooldown quiesce"),
     ("servers", "nodes node-count replicas size members instances pods"),
-    // Fault kinds.
-    ("kill", "crash sigkill kill-9 pod-kill container-kill pod-failure pod-chaos process-kill kill-node node-start-stopper"),
-    ("stop", "sigterm terminate shutdown graceful-stop drain"),
-    ("restart", "reboot bounce start rolling-restart upgrade"),
-    ("pause", "freeze sigstop suspend hang stall hammer-time gc-pause"),
-    ("partition", "cut split split-brain netsplit network-partition start-partition partitioner partition-halves partition-random-halves partition-majorities-ring"),
-    ("isolate", "disconnect blackhole partition-one partition-random-node partition-node"),
-    ("delay", "latency lag slow network-delay network-latency netem"),
-    ("drop", "lose loss packet-loss network-loss flaky packet"),
-    ("duplicate", "dup duplication network-duplicate"),
-    ("reorder", "reordering shuffle"),
-    ("bandwidth", "throttle rate-limit network-bandwidth"),
-    ("reset", "reset-peer rst tcp-reset connection-reset abort"),
-    ("refuse", "reject connection-refused"),
-    ("clock", "clock-skew skew clock-drift drift clock-jump clock-bump bump-clock bump strobe strobe-clock clock-strobe clock-scrambler time-skew time-chaos time-shift time-offset faketime"),
-    ("slow_disk", "io-latency io-delay disk-latency disk-delay slow-io slow-fsync io-chaos"),
-    ("fail_fsync", "io-error io-fault disk-error fsync-error fsync-failure eio"),
-    ("disk_full", "fill disk-fill fill-disk full-disk enospc no-space"),
-    ("flip_byte", "bitflip flip-bit bitrot corrupt corruption corrupt-file file-corruption"),
-    ("torn_write", "partial-write truncate truncate-file"),
-    ("power_off", "power-loss power-cut power-failure power-outage lazyfs lose-unfsynced-writes"),
-    ("wipe", "amnesia erase wipe-disk disk-loss data-loss"),
-    ("roll_back", "restore restore-snapshot"),
-    ("add", "grow add-node join scale-up"),
-    ("remove", "shrink remove-node leave decommission scale-down"),
+];
+
+/// Like [`SECTION_SYNONYMS`], for all other words but the fault kinds, which declare their own.
+#[rustfmt::skip]
+const OTHER_SYNONYMS: &[(&str, &str)] = &[
     // Timing.
     ("for", "duration time-limit lasts length"),
     ("lasts", "duration for"),
@@ -118,6 +86,16 @@ const SYNONYMS: &[(&str, &str)] = &[
     ("durable", "durability"),
 ];
 
+/// Each of our words with its synonyms. A synonym may appear in several rows: the first row whose word is valid at that
+/// place in the plan applies.
+fn synonyms() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let kinds = KINDS.iter().filter(|kind| !kind.synonyms.is_empty());
+    let kinds = kinds.map(|kind| (kind.name, kind.synonyms));
+    (SECTION_SYNONYMS.iter().copied())
+        .chain(kinds)
+        .chain(OTHER_SYNONYMS.iter().copied())
+}
+
 /// A word without case and separators, so that `clockSkew`, `clock_skew` and `:clock-skew` are equal.
 fn normalize(word: &str) -> String {
     let kept = word.chars().filter(|c| !"-_:() ".contains(*c));
@@ -135,15 +113,16 @@ pub(super) fn by_meaning<'a>(input: &str, known: &[&'a str]) -> Option<&'a str> 
     let word = normalize(input);
     let same_word = known.iter().find(|name| normalize(name) == word);
     let synonym = || {
-        let mut rows = SYNONYMS.iter().filter(|(_, list)| is_one_of(input, list));
-        rows.find_map(|(ours, _)| known.iter().find(|name| *name == ours))
+        let mut rows = synonyms().filter(|(_, list)| is_one_of(input, list));
+        rows.find_map(|(ours, _)| known.iter().find(|name| **name == ours))
     };
     same_word.or_else(synonym).copied()
 }
 
-/// The word of `known` that `input` is probably a typo of, unless that is a destructive fault.
+/// The word of `known` that `input` is probably a typo of, unless that is a fault that may lose data.
 pub(super) fn by_spelling<'a>(input: &str, known: &[&'a str]) -> Option<&'a str> {
-    closest(input, known.iter().copied()).filter(|near| !DESTRUCTIVE.contains(near))
+    let is_risky = |name: &str| FaultKind::by_name(name).is_some_and(|kind| kind.may_lose_data);
+    closest(input, known.iter().copied()).filter(|near| !is_risky(near))
 }
 
 /// The word of `known` that was probably intended.

@@ -15,7 +15,7 @@ mod placeholders;
 mod protocols;
 mod roles;
 mod shards;
-pub(crate) mod survives;
+mod survives;
 
 use serde::{Deserialize, Serialize};
 

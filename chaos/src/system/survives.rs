@@ -1,36 +1,9 @@
 //! The `survives` key of a description: the faults under which the system's claims are meant to hold.
 
+use paxosctl_judge::OrderBy;
 use serde::{Deserialize, Serialize};
 
-/// The names that stand for several fault kinds. A slow disk only makes a process slow, so it counts as a process fault.
-pub(crate) const FAULT_GROUPS: [(&str, &[&str]); 3] = [
-    ("process", &["kill", "pause", "stop", "slow_disk"]),
-    (
-        "network",
-        &[
-            "partition",
-            "isolate",
-            "delay",
-            "drop",
-            "duplicate",
-            "reorder",
-            "reset",
-            "refuse",
-            "bandwidth",
-        ],
-    ),
-    ("power", &["power_off", "torn_write"]),
-];
-
-/// The kinds that belong to no group, and so are claimed only by name.
-pub(crate) const UNGROUPED_FAULTS: [&str; 6] = [
-    "clock",
-    "fail_fsync",
-    "disk_full",
-    "flip_byte",
-    "wipe",
-    "roll_back",
-];
+use crate::fault::{FaultGroup, FaultKind, KINDS};
 
 /// The faults that a system claims to survive, as its description states them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,12 +18,26 @@ pub struct Survives {
 impl Survives {
     /// Whether this fault kind is claimed. The default is every group, without `power` if a power loss may discard
     /// acknowledged writes.
-    pub(crate) fn claims(&self, kind: &str, may_lose: bool) -> bool {
-        let group = FAULT_GROUPS.iter().find(|(_, kinds)| kinds.contains(&kind));
-        let group = group.map(|(name, _)| *name);
+    pub(crate) fn claims(&self, kind: &FaultKind, may_lose: bool) -> bool {
+        let group = kind.survives.and_then(|entry| entry.group);
+        let is_named =
+            |name: &String| name == kind.name || group.is_some_and(|it| name == it.name());
         match &self.faults {
-            Some(names) => (names.iter()).any(|name| name == kind || Some(name.as_str()) == group),
-            None => group.is_some_and(|group| group != "power" || !may_lose),
+            Some(names) => names.iter().any(is_named),
+            None => group.is_some_and(|group| group != FaultGroup::Power || !may_lose),
         }
+    }
+
+    /// The names that `faults` can list: the groups, the kinds of each group, and the kinds without a group.
+    pub(crate) fn valid_names() -> Vec<&'static str> {
+        let kinds = KINDS
+            .iter()
+            .filter_map(|kind| Some((kind.name, kind.survives?)));
+        let mut kinds: Vec<_> = kinds.collect();
+        kinds.order_by(|(_, entry)| (entry.group.is_none(), entry.group, entry.list_rank));
+        let groups = FaultGroup::ALL.into_iter().map(FaultGroup::name);
+        groups
+            .chain(kinds.into_iter().map(|(name, _)| name))
+            .collect()
     }
 }

@@ -25,7 +25,7 @@ fn reparse(plan: &Plan) -> Plan {
 
 #[test]
 fn exactly_the_link_faults_take_ports() {
-    for kind in KINDS {
+    for &kind in KINDS {
         let is_link_fault = matches!(kind.default_effect(), FaultEffect::Links(_));
         assert_eq!(kind.takes_ports(), is_link_fault, "{}", kind.name);
     }

@@ -5,6 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use paxosctl_engine::fault::partition::PARTITION;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::{ReadinessProbe, SidecarLifetime};
 use paxosctl_hosts::Network;
@@ -70,7 +71,7 @@ pub(super) fn partition_warning(plan: &Plan, sidecars: &[Sidecar]) -> Option<Str
     let mut partitions = plan
         .faults
         .iter()
-        .filter(|fault| fault.spec.kind.name == "partition");
+        .filter(|fault| *fault.spec.kind == PARTITION);
     let first = names.first()?;
     partitions.find(|fault| !fault.spec.names_node(&|node| names.contains(&node)))?;
     Some(format!(

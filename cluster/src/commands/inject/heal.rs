@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use paxosctl_engine::fault::NodeSelector;
+use paxosctl_engine::fault::kill::KILL;
+use paxosctl_engine::fault::pause::PAUSE;
 use paxosctl_engine::name::server_of;
 use paxosctl_engine::schedule::{ClusterView, ResolvedTarget};
 use paxosctl_engine::under_test::{Action, NodeChange};
@@ -26,7 +28,7 @@ pub fn resume(clusters: &Clusters, name: Option<&str>, on: &str) -> Result<Exit,
     let view = session.view()?;
     // `resume` accepts the same selectors as `pause`, so parse it as that fault.
     let raw = RawFault {
-        verb: "pause".into(),
+        verb: PAUSE.name.into(),
         on: session.with_server_names(on),
         options: None,
     };
@@ -134,7 +136,7 @@ fn select_nodes(
     view: &ClusterView,
 ) -> Result<Result<Vec<String>, String>, Failure> {
     let raw = RawFault {
-        verb: "kill".into(),
+        verb: KILL.name.into(),
         on: session.with_server_names(on),
         options: None,
     };

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use paxosctl_engine::fault::SelectorKind;
+use paxosctl_engine::fault::drop::DROP;
 use paxosctl_engine::name::parse_link;
 use paxosctl_engine::under_test::{Action, NodeChange};
 use paxosctl_tables::link::Rule;
@@ -179,7 +180,7 @@ fn record_remainder(
         resolved.retain(remains);
         match target_kind(typed) {
             // No list of groups describes the remaining links.
-            Some(SelectorKind::Groups) => typed.verb = "drop".to_owned(),
+            Some(SelectorKind::Groups) => typed.verb = DROP.name.to_owned(),
             Some(SelectorKind::Alone) => {
                 let mut isolated = isolated_nodes(injection);
                 isolated.retain(|node| !healed.iter().any(|healed| healed == node));

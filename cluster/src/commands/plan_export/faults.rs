@@ -1,5 +1,6 @@
 //! Converts the records of manual faults into plan faults, pairing each with its healing.
 
+use paxosctl_engine::fault::drop::DROP;
 use paxosctl_engine::fault::{FaultEffect, HealPolicy, MembersChange, SelectorKind};
 use paxosctl_engine::name;
 use paxosctl_engine::under_test::NodeChange;
@@ -153,7 +154,7 @@ fn links_item(raw: &RawFault, resolved: &[String], names: &ServerRenames) -> Str
             return raw.yaml(std::slice::from_ref(&raw.on));
         }
         let cut = RawFault {
-            verb: "drop".to_owned(),
+            verb: DROP.name.to_owned(),
             ..raw.clone()
         };
         return cut.yaml(&merge_directions(&resolved));

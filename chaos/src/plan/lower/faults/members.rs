@@ -1,5 +1,6 @@
 //! Validates membership changes: `add: s4`, `remove: leader`, `replace: s2`.
 
+use crate::fault::add::ADD;
 use crate::fault::{FaultEffect, MembersChange, NodeSelector};
 use crate::plan::Fault;
 use crate::plan::error::SourceSpan;
@@ -27,7 +28,7 @@ impl Lowering {
         });
         for (_, value) in entries
             .flatten()
-            .filter(|(key, _)| key.text() == Some("add"))
+            .filter(|(key, _)| key.text() == Some(ADD.name))
         {
             let next = format!("s{}", self.names.all_servers() + 1);
             let name = value.text().unwrap_or_default();

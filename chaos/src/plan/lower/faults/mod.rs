@@ -111,7 +111,7 @@ impl Lowering {
 
     /// Comma-separated names of the fault kinds that this system supports.
     fn supported_kinds(&self) -> String {
-        let kinds = KINDS.into_iter();
+        let kinds = KINDS.iter().copied();
         let names = kinds.filter(|kind| kind.unsupported_hint(&self.system_classes()).is_none());
         let names: Vec<&str> = names.map(|kind| kind.name).collect();
         names.join(", ")

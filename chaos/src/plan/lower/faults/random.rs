@@ -234,7 +234,7 @@ impl Lowering {
     /// The kinds that this system supports and that can be generated.
     fn generatable_kinds(&self) -> Vec<&'static FaultKind> {
         let who = self.system_classes();
-        let kinds = KINDS.into_iter().filter(|kind| kind.draw.is_some());
+        let kinds = KINDS.iter().copied().filter(|kind| kind.draw.is_some());
         kinds
             .filter(|kind| kind.unsupported_hint(&who).is_none())
             .collect()

@@ -3,8 +3,7 @@
 use crate::plan::error::suggest_or_list;
 use crate::plan::lower::Lowering;
 use crate::plan::raw::{KeyMap, RawEntry};
-use crate::system::Description;
-use crate::system::survives::{FAULT_GROUPS, Survives, UNGROUPED_FAULTS};
+use crate::system::{Description, Survives};
 
 impl Lowering {
     /// Parses `[process, power_off]` or `{faults: [process], spare: majority}` into the description.
@@ -41,9 +40,7 @@ impl Lowering {
     }
 
     fn survived_faults(&mut self, entry: RawEntry) -> Vec<String> {
-        let groups = FAULT_GROUPS.iter().map(|(name, _)| *name);
-        let grouped = FAULT_GROUPS.iter().flat_map(|(_, kinds)| *kinds).copied();
-        let known: Vec<&str> = groups.chain(grouped).chain(UNGROUPED_FAULTS).collect();
+        let known = Survives::valid_names();
         let mut names = Vec::new();
         for node in self.texts(entry) {
             let name = node.text().unwrap_or_default().trim();

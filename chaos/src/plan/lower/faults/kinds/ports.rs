@@ -2,6 +2,7 @@
 
 use paxosctl_tables::link::PortRange;
 
+use crate::fault::partition::PARTITION;
 use crate::fault::{FaultKind, FaultSpec, SelectorKind, ports};
 use crate::plan::lower::Lowering;
 use crate::plan::raw::{KeyMap, RawEntry};
@@ -33,7 +34,7 @@ impl Lowering {
             false => (*entry, Some(Vec::new())),
         };
         let partition = match selector.key.text() {
-            Some("partition" | "groups") => self.partition(&selector),
+            Some(key) if key == PARTITION.name || key == "groups" => self.partition(&selector),
             _ => self.isolate(&selector),
         };
         Some(FaultSpec::cut(partition?).with_ports(&ports?))

@@ -1,0 +1,97 @@
+//! The part that a fault kind plays in `paxosctl explore`.
+//!
+//! Times are in *paces*: multiples of the failover time that a run drew.
+
+use paxosctl_judge::OrderBy;
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+
+use super::{FaultKind, KINDS};
+
+/// The way in which exploration uses a fault kind. Kinds of equal rank keep their order in [`KINDS`].
+#[derive(Debug, Clone, Copy)]
+pub struct SearchProfile {
+    /// The kind's position in the calibration. The kinds that the search depends on most come first.
+    pub calibration_rank: u8,
+    /// The kind's position in weighted draws, on which the plans of a seed depend.
+    pub draw_rank: u8,
+    /// The kind's weight among independent faults, or among the kinds that destroy synced data if it is one of them.
+    pub weight: u32,
+    /// Whether an exploration cannot pass without this kind, if the system claims to survive it.
+    pub is_essential: bool,
+    /// Bounds on the duration of an independent fault, in paces.
+    pub lasts: (f64, f64),
+    /// Whether the calibration also injects the fault on all servers at once.
+    pub calibrates_on_all: bool,
+    /// Draws the parameters, in plan syntax and each after a comma.
+    pub parameters: fn(&mut ParameterDraw) -> String,
+}
+
+impl SearchProfile {
+    /// A kind without parameters that comes last and is drawn rarely.
+    pub const DEFAULT: SearchProfile = SearchProfile {
+        calibration_rank: u8::MAX,
+        draw_rank: u8::MAX,
+        weight: 1,
+        is_essential: false,
+        lasts: (0.4, 3.0),
+        calibrates_on_all: true,
+        parameters: |_| String::new(),
+    };
+}
+
+/// The random source of a fault's parameters.
+#[derive(Debug)]
+pub struct ParameterDraw<'a> {
+    pub(crate) rng: &'a mut ChaCha8Rng,
+    /// Seconds per pace.
+    pub(crate) pace: f64,
+    /// A random percentage, for a fault that affects only some messages.
+    pub(crate) percent: i32,
+}
+
+impl ParameterDraw<'_> {
+    pub(super) fn between(&mut self, low: f64, high: f64) -> f64 {
+        log_uniform(self.rng, low, high)
+    }
+
+    /// A random time between these numbers of paces, in seconds.
+    pub(super) fn seconds(&mut self, low: f64, high: f64) -> f64 {
+        self.between(low, high) * self.pace
+    }
+
+    /// Like [`ParameterDraw::seconds`], as text.
+    pub(super) fn duration(&mut self, low: f64, high: f64) -> String {
+        millis(self.seconds(low, high))
+    }
+
+    pub(super) fn pick<T: Clone>(&mut self, choices: &[(T, u32)]) -> T {
+        pick_by_weight(self.rng, choices)
+    }
+}
+
+impl FaultKind {
+    /// The kinds that exploration uses, in the order of the calibration.
+    pub(crate) fn explored() -> Vec<(&'static FaultKind, SearchProfile)> {
+        let kinds = KINDS.iter().filter_map(|kind| Some((*kind, kind.search?)));
+        let mut kinds: Vec<_> = kinds.collect();
+        kinds.order_by(|(_, profile)| profile.calibration_rank);
+        kinds
+    }
+}
+
+pub(crate) fn pick_by_weight<T: Clone>(rng: &mut ChaCha8Rng, choices: &[(T, u32)]) -> T {
+    let picked = choices.choose_weighted(rng, |(_, weight)| *weight);
+    picked.expect("some weight is positive").0.clone()
+}
+
+/// A value between the bounds whose logarithm is uniform, so that every order of magnitude is equally likely.
+pub(crate) fn log_uniform(rng: &mut ChaCha8Rng, low: f64, high: f64) -> f64 {
+    low * (high / low).powf(rng.random())
+}
+
+/// Formats seconds as a positive duration.
+pub(crate) fn millis(seconds: f64) -> String {
+    format!("{}ms", (seconds * 1000.0).round().max(1.0))
+}
