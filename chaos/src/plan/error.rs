@@ -207,7 +207,8 @@ impl Diagnostics {
     pub fn error_with_multiline_help(&mut self, span: SourceSpan, text: String, help: String) {
         self.count += 1;
         if self.found.len() < MAX_REPORTED {
-            self.found.push((span, message(&text), Some(help)));
+            let help = Some(help).filter(|help| !help.is_empty());
+            self.found.push((span, message(&text), help));
         }
     }
 

@@ -1,8 +1,8 @@
-//! Size-limited reading of plan files, since a path can name anything.
+//! The files that plans name: their paths, and size-limited reading, since a path can name anything.
 
 use std::fs::File;
 use std::io::{Error, ErrorKind, Read, Result};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Plans and scripts are written by hand. A larger file is neither, and may be endless.
 pub(super) const MAX_FILE_BYTES: u64 = 16 << 20;
@@ -16,4 +16,16 @@ pub(super) fn read(path: &Path, limit: u64) -> Result<Vec<u8>> {
         return Err(Error::new(ErrorKind::FileTooLarge, reason));
     }
     Ok(bytes)
+}
+
+/// Makes a path absolute, so that it is valid from any working directory.
+pub(super) fn absolute(path: &Path) -> PathBuf {
+    // `std::path::absolute` rejects an empty path.
+    let path = match path.as_os_str().is_empty() {
+        true => Path::new("."),
+        false => path,
+    };
+    let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    // `a/./b` is `a/b`.
+    absolute.components().collect()
 }

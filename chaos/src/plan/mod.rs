@@ -11,6 +11,7 @@
 
 mod capabilities;
 mod checks;
+mod compose;
 mod confusables;
 mod disks;
 mod display;
@@ -25,6 +26,7 @@ mod lints;
 mod load;
 mod lower;
 mod members;
+mod node_names;
 mod partition_shapes;
 mod path_suggestions;
 mod raw;
@@ -46,6 +48,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub use compose::{ComposeProject, Scaffold};
 use error::{Diagnostics, FileId};
 pub use error::{PlanError, PlanErrors};
 pub use expect::{AckLatency, Expect, MinTraffic};
@@ -54,9 +57,9 @@ pub use lints::{Lint, lints};
 pub use load::Load;
 #[cfg(test)]
 pub(crate) use lower::roles_tests;
-pub use lower::{ComposeProject, Scaffold};
+pub use node_names::FaultContext;
 pub use path_suggestions::nearest;
-pub use shell::join_words;
+pub use shell::{join_words, shell_quote};
 pub use time_scale::{MAX_SCALE, MIN_SCALE};
 pub use trigger::{
     Activity, Arming, FileActivity, Match, Trigger, TriggerEvent, Watch, WatchedServer,
@@ -141,7 +144,7 @@ pub fn parse_description(path: &Path, text: &str) -> Result<Description, PlanErr
 pub fn describes_system(path: &Path) -> bool {
     let text = read_text(path, "the file").unwrap_or_default();
     let root = yaml::read_tagged(&text, FileId::PLAN, &mut Diagnostics::new(path, &text));
-    root.is_some_and(|root| raw::is_a_description(&root) || lower::is_compose(&root))
+    root.is_some_and(|root| raw::is_a_description(&root) || compose::is_compose(&root))
 }
 
 /// Whether the file at `path` is a Compose file.
@@ -150,7 +153,7 @@ pub fn is_compose(path: &Path) -> bool {
     let root = yaml::read_tagged(&text, FileId::PLAN, &mut Diagnostics::new(path, &text));
     // If the file is not valid YAML, decide by its name.
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    root.map_or(name.contains("compose"), |root| lower::is_compose(&root))
+    root.map_or(name.contains("compose"), |root| compose::is_compose(&root))
 }
 
 /// Loads the Compose file at `path` and generates a description and a plan for the working directory. `services` are
@@ -181,8 +184,7 @@ impl BuiltIn {
     }
 }
 
-/// Parses a manually injected fault as an item of `faults`, for this system with this many servers and these clients.
-/// Errors name no file.
+/// Parses a single item of `faults`, for this system with this many servers and these clients. Errors name no file.
 ///
 /// # Errors
 /// All errors in the fault, at once.
@@ -192,13 +194,28 @@ pub fn parse_fault(
     servers: u16,
     clients: &[String],
 ) -> Result<Fault, PlanErrors> {
-    let names = selectors::NodeNames {
+    parse_fault_in(FaultContext::Plan, text, system, servers, clients)
+}
+
+/// Like [`parse_fault`], with errors that are worded for this context.
+///
+/// # Errors
+/// All errors in the fault, at once.
+pub fn parse_fault_in(
+    context: FaultContext,
+    text: &str,
+    system: &System,
+    servers: u16,
+    clients: &[String],
+) -> Result<Fault, PlanErrors> {
+    let names = node_names::NodeNames {
         servers,
         added: 0,
         clients: clients.to_vec(),
         server_naming: system.server_names(),
         has_balancer: system.description().is_none(),
         layout: system.layout(servers),
+        context,
     };
     lower::fault(text, names, system)
 }

@@ -11,7 +11,8 @@
 //! The seed assigns the servers to positions unless they are named: `bridge(s3)`, `chain(s1,s2,s3)`. So that the cut
 //! takes effect, a random bridge is not the leader, and a random chain has the leader at an end.
 
-use super::selectors::{NodeNames, nodes};
+use super::node_names::NodeNames;
+use super::selectors::nodes;
 use crate::fault::{NodeSelector, PartitionShape};
 use crate::name::SHAPES;
 use crate::units::ParseError;

@@ -4,7 +4,7 @@
 mod unknown;
 
 use super::error::Diagnostics;
-use super::yaml::YamlNode;
+use super::yaml::{Content, YamlNode};
 use crate::fault::{FaultKind, KINDS};
 pub(super) use system::{
     RawAnswer, RawCrash, RawDescription, RawHttp, RawList, RawMaelstrom, RawOverrides,
@@ -112,6 +112,15 @@ mod system;
 pub(super) struct RawEntry<'a> {
     pub key: &'a YamlNode,
     pub value: &'a YamlNode,
+}
+
+/// The entries of a map; empty for any other node.
+pub(super) fn entries(map: &YamlNode) -> impl Iterator<Item = (&str, RawEntry<'_>)> {
+    let entries = match &map.content {
+        Content::Map(entries) => entries.as_slice(),
+        _ => &[],
+    };
+    (entries.iter()).filter_map(|(key, value)| Some((key.text()?, RawEntry { key, value })))
 }
 
 keys! {

@@ -10,7 +10,7 @@
 //! | `follower(k3)`, `followers(k3)` | one or all of the other servers of that shard |
 
 use super::error::suggest_or_list;
-use super::selectors::NodeNames;
+use super::node_names::NodeNames;
 use super::spanned_str::SpannedStr;
 use crate::fault::{NodeSelector, Pick, RoleSelector};
 use crate::system::{ALL_SERVERS, Group, Layout};

@@ -1,4 +1,5 @@
 use super::*;
+use crate::system::ServerNames;
 
 fn names() -> NodeNames {
     NodeNames {

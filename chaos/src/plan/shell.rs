@@ -190,6 +190,15 @@ pub fn join_words(words: &[String]) -> String {
     quoted.collect::<Vec<_>>().join(" ")
 }
 
+/// Quotes a word for the shell, if necessary.
+pub fn shell_quote(word: &str) -> String {
+    let plain = |ch: char| ch.is_alphanumeric() || "/._-+=:,@%".contains(ch);
+    if !word.is_empty() && word.chars().all(plain) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

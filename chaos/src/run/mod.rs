@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use crate::history::{self, FaultStep, Line, Phase, RunHeader, micros};
 use crate::plan::Plan;
+pub use crate::plan::shell_quote;
 use crate::result::RunResult;
 use crate::schedule;
 use crate::under_test::{Backend, BackendError, ExecutionMode, Observation, Op};
@@ -136,15 +137,6 @@ pub fn could_not_run(plan: &Plan, seed: u64, mode: ExecutionMode, reason: String
         world: mode,
         ..RunResult::could_not_run(&plan.name, seed, &command(plan, seed, mode), reason)
     }
-}
-
-/// Quotes a word for the shell, if necessary.
-pub fn shell_quote(word: &str) -> String {
-    let plain = |ch: char| ch.is_alphanumeric() || "/._-+=:,@%".contains(ch);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 /// Reason that a run ended before its last phase.

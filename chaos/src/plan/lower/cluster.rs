@@ -230,7 +230,7 @@ impl Lowering {
         self.errors.error_with_help(
             entry.value.span,
             format!("unknown server `{name}`"),
-            format!("this plan has {}", self.names.server_list()),
+            format!("{} has {}", self.names.owner(), self.names.server_list()),
         );
         None
     }

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use super::system::absolute;
 use super::{Lowering, name_from_path};
+use crate::plan::files::absolute;
 use crate::plan::raw::{RawEntry, RawMaelstrom, RawPlan};
 use crate::plan::shell;
 use crate::plan::yaml::Content;

@@ -26,25 +26,24 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::compose::is_compose;
 use super::error::{Diagnostics, PlanErrors, SourceSpan};
+use super::node_names::NodeNames;
 use super::raw::{RawEntry, RawPlan, RawTraffic, is_a_description};
 use super::script::ScriptLine;
-use super::selectors::NodeNames;
 use super::yaml::{self, Content, YamlNode};
 use super::{DiskKind, Fault, Plan, Traffic, capabilities};
 use crate::name::{self, is_word_char};
 use crate::system::{Claim, Description, ServerNames, System};
 use crate::workload::Model;
 use scripts::Script;
-use system::Origin;
-pub(super) use system::is_compose;
 #[cfg(test)]
 pub(crate) use system::roles_tests;
-pub use system::{ComposeProject, Scaffold};
+pub(super) use system::{Origin, is_free_name, is_host_name};
 pub(super) use workload::{default_keys, default_mix};
 
 /// The largest cluster of an external system.
-const MAX_SERVERS: u64 = crate::system::MAX_SERVERS as u64;
+pub(super) const MAX_SERVERS: u64 = crate::system::MAX_SERVERS as u64;
 /// The largest cluster of the built-in chat.
 const MAX_CHAT_SERVERS: u64 = 9;
 
@@ -93,8 +92,8 @@ pub(super) fn fault(text: &str, names: NodeNames, system: &System) -> Result<Fau
 }
 
 /// Shared lowering state: the errors so far, the plan's nodes and its system.
-struct Lowering {
-    errors: Diagnostics,
+pub(super) struct Lowering {
+    pub errors: Diagnostics,
     names: NodeNames,
     /// `None` if errors left the system unknown.
     system: Option<System>,
@@ -118,7 +117,7 @@ struct Lowering {
 }
 
 impl Lowering {
-    fn new(path: &Path, text: &str) -> Lowering {
+    pub(super) fn new(path: &Path, text: &str) -> Lowering {
         Lowering {
             errors: Diagnostics::new(path, text),
             names: NodeNames {
@@ -143,7 +142,7 @@ impl Lowering {
         }
     }
 
-    fn plan(&mut self, path: &Path, text: &str, root: &YamlNode) -> Option<Plan> {
+    pub(super) fn plan(&mut self, path: &Path, text: &str, root: &YamlNode) -> Option<Plan> {
         if root.content == Content::Empty {
             self.errors.error_with_help(
                 root.span,
@@ -281,7 +280,7 @@ impl Lowering {
 }
 
 /// Derives a name from the file stem, replacing invalid characters.
-fn name_from_path(path: &Path, fallback: &str) -> String {
+pub(super) fn name_from_path(path: &Path, fallback: &str) -> String {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
     let is_kept = |c: char| is_word_char(c) || matches!(c, '-' | '_');
     let fit = |c: char| if is_kept(c) { c } else { '-' };

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use serde_json::Value as Json;
 
 use super::Lowering;
-use super::system::{Origin, PlaceholderScope, absolute};
+use super::system::{Origin, PlaceholderScope};
 use crate::plan::error::did_you_mean;
+use crate::plan::files::absolute;
 use crate::plan::raw::{RawEntry, RawPlan, add_unknown_key};
 use crate::plan::yaml::{self, Content, YamlNode};
 use crate::plan::{capabilities, files, json};

@@ -25,7 +25,7 @@ impl Lowering {
     }
 
     /// The text of a scalar.
-    pub(super) fn text<'a>(&mut self, entry: RawEntry<'a>) -> Option<&'a str> {
+    pub(in crate::plan) fn text<'a>(&mut self, entry: RawEntry<'a>) -> Option<&'a str> {
         let text = entry.value.text().filter(|text| !text.trim().is_empty());
         if text.is_none() {
             let key = entry.key.text().unwrap_or_default();
@@ -101,7 +101,12 @@ impl Lowering {
         names
     }
 
-    pub(super) fn whole_number(&mut self, entry: RawEntry, min: u64, max: u64) -> Option<u64> {
+    pub(in crate::plan) fn whole_number(
+        &mut self,
+        entry: RawEntry,
+        min: u64,
+        max: u64,
+    ) -> Option<u64> {
         self.parse_scalar(entry, |text| units::whole_number(text, min, max))
     }
 
@@ -125,7 +130,7 @@ impl Lowering {
     }
 
     /// Returns the scalars of a list; a single scalar counts as a list of one.
-    pub(super) fn texts<'a>(&mut self, entry: RawEntry<'a>) -> Vec<&'a YamlNode> {
+    pub(in crate::plan) fn texts<'a>(&mut self, entry: RawEntry<'a>) -> Vec<&'a YamlNode> {
         let Content::List(nodes) = &entry.value.content else {
             return self.text(entry).map(|_| entry.value).into_iter().collect();
         };

@@ -5,8 +5,7 @@ mod external;
 
 use paxosctl_engine::fault::{NodeSelector, SelectorKind};
 use paxosctl_engine::history::micros;
-use paxosctl_engine::plan::{self, Fault};
-use paxosctl_engine::run::shell_quote;
+use paxosctl_engine::plan::{self, Fault, FaultContext, PlanError};
 use paxosctl_engine::schedule::{
     ClusterView, ResolveError, ResolvedTarget, injection_rng, resolve_in,
 };
@@ -280,17 +279,15 @@ impl<'a> ClusterHandle<'a> {
         // Use the highest ID, not the count: some IDs may belong to removed servers.
         let servers = view.servers.iter().filter_map(|name| name.parse().ok());
         let servers = servers.map(|ServerId(number)| number).max().unwrap_or(0);
-        plan::parse_fault(&text, self.beginning.system(), servers, &view.clients).map_err(
-            |errors| {
-                // The surrounding YAML is generated, so its line and column numbers are meaningless.
-                let errors = errors.errors.iter();
-                let is_chat = matches!(self.control, ClusterControl::Chat(_));
-                let errors = errors
-                    .map(|error| format_plan_error(&error.message, error.help.as_deref(), is_chat));
-                let text = errors.collect::<Vec<_>>().join("\n");
-                Failure::Usage(self.explain_target(raw, text))
-            },
-        )
+        let context = match self.control {
+            ClusterControl::Chat(_) => FaultContext::ChatCluster,
+            ClusterControl::External(_) => FaultContext::ExternalCluster,
+        };
+        let system = self.beginning.system();
+        plan::parse_fault_in(context, &text, system, servers, &view.clients).map_err(|errors| {
+            let errors: Vec<String> = errors.errors.iter().map(format_plan_error).collect();
+            Failure::Usage(self.explain_target(raw, errors.join("\n")))
+        })
     }
 
     /// Improves a parse error whose cause is specific to the command line.
@@ -395,19 +392,11 @@ fn not_a_chat(name: &str) -> Failure {
     ))
 }
 
-/// Rewords a plan error for a running cluster, where the chat's clients are those connected now.
-fn format_plan_error(message: &str, help: Option<&str>, is_chat: bool) -> String {
-    let help = help.map(|help| help.replace("this plan has", "this cluster has"));
-    let client = message.strip_prefix("unknown client `");
-    match (client.and_then(|rest| rest.strip_suffix('`')), help) {
-        (Some(name), Some(help)) if is_chat && help.starts_with("this cluster has") => {
-            let quoted_name = shell_quote(name);
-            format!(
-                "error: {name} is not in the chat now; join with: paxosctl chat --name {quoted_name}"
-            )
-        }
-        (_, Some(help)) => format!("error: {message}\n  = help: {help}"),
-        (_, None) => format!("error: {message}"),
+/// Formats an error without its position, which is meaningless in generated YAML.
+fn format_plan_error(error: &PlanError) -> String {
+    match &error.help {
+        Some(help) => format!("error: {}\n  = help: {help}", error.message),
+        None => format!("error: {}", error.message),
     }
 }
 
@@ -434,10 +423,10 @@ mod tests {
     fn absent_client_is_distinguished_from_misspelled_name() {
         let error_for = |clients: &[String]| {
             let item = "{at: 0s, kill: \"server-of(ann)\"}";
-            let errors = plan::parse_fault(item, &System::Chat, 3, clients)
-                .expect_err("nobody of this name");
-            let error = &errors.errors[0];
-            format_plan_error(&error.message, error.help.as_deref(), true)
+            let errors =
+                plan::parse_fault_in(FaultContext::ChatCluster, item, &System::Chat, 3, clients)
+                    .expect_err("nobody of this name");
+            format_plan_error(&errors.errors[0])
         };
         let absent = "error: ann is not in the chat now; join with: paxosctl chat --name ann";
         assert_eq!(error_for(&[]), absent);

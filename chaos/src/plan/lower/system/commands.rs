@@ -103,7 +103,7 @@ impl Lowering {
     }
 
     /// The text of a scalar, which may be empty.
-    pub(super) fn any_text<'a>(&mut self, entry: RawEntry<'a>) -> Option<&'a str> {
+    pub(in crate::plan) fn any_text<'a>(&mut self, entry: RawEntry<'a>) -> Option<&'a str> {
         match &entry.value.content {
             Content::Empty => Some(""),
             Content::Text(_) => entry.value.text(),
@@ -147,7 +147,7 @@ impl Lowering {
     }
 
     /// Like `pairs`, for an optional key.
-    pub(super) fn optional_pairs<'a>(
+    pub(in crate::plan) fn optional_pairs<'a>(
         &mut self,
         entry: Option<RawEntry<'a>>,
         example: &str,

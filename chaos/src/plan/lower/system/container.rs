@@ -15,13 +15,13 @@ use crate::system::{
 };
 
 /// Whether this is a valid host name.
-pub(super) fn is_host_name(name: &str) -> bool {
+pub(in crate::plan) fn is_host_name(name: &str) -> bool {
     let is_label = |label: &str| !label.is_empty() && crate::name::client_dir_name(label) == label;
     name.len() <= 64 && name.split('.').all(is_label)
 }
 
 /// Whether a service may have this name, which must not clash with servers or paxosctl's own nodes.
-pub(super) fn is_free_name(name: &str) -> bool {
+pub(in crate::plan) fn is_free_name(name: &str) -> bool {
     let is_taken = is_reserved(name) || ["reader", "paxosctl"].contains(&name);
     !is_taken && is_host_name(name) && !name.contains('.')
 }
@@ -122,7 +122,11 @@ impl Lowering {
     }
 
     /// Like `path_in_image`, for a part of a node's text.
-    pub(super) fn path_in_image_at(&mut self, input: &str, node: &YamlNode) -> Option<String> {
+    pub(in crate::plan) fn path_in_image_at(
+        &mut self,
+        input: &str,
+        node: &YamlNode,
+    ) -> Option<String> {
         let path = input.trim().trim_end_matches('/');
         if path.starts_with('/') && !path.contains(':') {
             return Some(path.to_owned());
@@ -153,7 +157,7 @@ impl Lowering {
         mounts
     }
 
-    pub(super) fn host_name(&mut self, node: &YamlNode) -> Option<String> {
+    pub(in crate::plan) fn host_name(&mut self, node: &YamlNode) -> Option<String> {
         let name = node.text().unwrap_or_default().trim();
         if !is_host_name(name) {
             let message = format!("{} is not a valid host name", node.describe());
@@ -164,7 +168,7 @@ impl Lowering {
         Some(name.to_owned())
     }
 
-    pub(super) fn address(&mut self, raw_entry: RawEntry) -> Option<Ipv4Addr> {
+    pub(in crate::plan) fn address(&mut self, raw_entry: RawEntry) -> Option<Ipv4Addr> {
         let text = self.text(raw_entry)?;
         let address = text.trim().parse::<Ipv4Addr>().ok();
         let address = address.filter(|address| matches!(address.octets()[0], 1..=126 | 128..=223));

@@ -4,7 +4,6 @@ mod access_overrides;
 mod client_access;
 mod client_spec;
 mod commands;
-mod compose;
 mod container;
 mod node_options;
 mod placeholders;
@@ -16,15 +15,17 @@ mod survives;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-pub(in crate::plan) use compose::is_compose;
-pub use compose::{ComposeProject, Scaffold};
+pub(in crate::plan) use container::{is_free_name, is_host_name};
 pub(super) use placeholders::PlaceholderScope;
 use placeholders::{TemplateKind, is_free_list_name};
+use roles::DeclaredRole;
 use server_spec::ServerSource;
 
 use super::{Lowering, MAX_SERVERS, name_from_path};
+use crate::plan::compose::{ComposeNodes, is_compose};
 use crate::plan::error::{SourceSpan, suggest_or_list};
-use crate::plan::raw::{RawCrash, RawDescription, RawEntry, RawList, is_a_plan};
+use crate::plan::files::absolute;
+use crate::plan::raw::{RawCrash, RawDescription, RawEntry, RawList, entries, is_a_plan};
 use crate::plan::yaml::{Content, YamlNode};
 use crate::system::{
     ALL_SERVERS, Command, CrashSettings, Description, LeaderProbe, ListScope, ListTemplate,
@@ -33,7 +34,7 @@ use crate::system::{
 use crate::workload::Model;
 
 /// The location of a description.
-pub(super) struct Origin<'a> {
+pub(in crate::plan) struct Origin<'a> {
     pub path: &'a Path,
     /// Whether the description is a file of its own, which must state its version, rather than part of a plan.
     pub is_file: bool,
@@ -43,29 +44,16 @@ pub(super) struct Origin<'a> {
 
 impl Lowering {
     /// Lowers a whole description.
-    pub(super) fn description(&mut self, root: &YamlNode, origin: &Origin) -> Option<Description> {
-        if root.content == Content::Empty {
-            self.errors.error_with_help(
-                root.span,
-                "the description is empty",
-                "begin with version: 1 and servers: {start: \"./kv --listen {ip}:7000\", ready: {tcp: 7000}}",
-            );
-            return None;
-        }
+    pub(in crate::plan) fn description(
+        &mut self,
+        root: &YamlNode,
+        origin: &Origin,
+    ) -> Option<Description> {
         let start = SourceSpan {
             length: 1,
             ..root.span
         };
-        if origin.is_file && is_a_plan(root) {
-            let message = "this is a plan, not a system description";
-            let help = "`paxosctl validate` checks plans; the plan's `system` key names its system description";
-            self.errors.error_with_help(start, message, help);
-            return None;
-        }
-        if is_compose(root) {
-            self.refuse_compose(start, origin.path, "the description of a system");
-            return None;
-        }
+        self.check_is_description(root, origin, start)?;
         let raw = RawDescription::read(root, &mut self.errors)?;
         if (origin.is_file || raw.version.is_some()) && !raw.is_meant("version") {
             self.version(raw.version, start, "description");
@@ -77,73 +65,14 @@ impl Lowering {
         let here = self.here(raw.here, origin);
         let composed = self.compose(&raw, &here);
         let is_composed = composed.is_some();
-        let compose::ComposeNodes {
+        let ComposeNodes {
             servers: mut only,
             mut sidecars,
         } = composed.unwrap_or_default();
-        let mut services = map_keys(raw.sidecars);
-        services.extend(sidecars.keys().cloned());
         let declared = self.declare_roles(&raw);
-        let placeholders = PlaceholderScope {
-            lists: map_keys(raw.lists),
-            services,
-            servers: self.names.servers,
-            roles: map_keys(raw.roles),
-            shards: declared
-                .iter()
-                .flat_map(|it| it.role.shard_names(self.names.servers))
-                .collect(),
-            is_structured: declared.iter().any(|it| it.role.is_structured()),
-            port: raw
-                .clients
-                .and_then(|clients| self.protocol_and_port(clients)),
-        };
+        let placeholders = self.placeholder_scope(&raw, &declared, sidecars.keys());
         let (lists, list_scopes) = self.lists(raw.lists, &placeholders);
-        let overrides = self.only(raw.only, &placeholders);
-        let has_image = |changes: &Overrides| changes.container.image.is_some();
-        let source = match raw.compose {
-            Some(_) => ServerSource::Compose,
-            None if !overrides.is_empty() && overrides.values().all(has_image) => {
-                ServerSource::Only
-            }
-            None if raw.roles.is_some() => ServerSource::Roles,
-            None => ServerSource::Servers,
-        };
-        let mut servers = match raw.servers {
-            Some(servers) => self.server_spec(servers, &placeholders, source),
-            None if raw.is_meant("servers") || source == ServerSource::Compose => None,
-            None if source != ServerSource::Servers => Some(ServerSpec::from_overrides(
-                Overrides::default(),
-                server_spec::DEFAULT_READY_TIMEOUT,
-            )),
-            None => {
-                let help = "add a start command and a readiness probe: servers: {start: \"./kv \
-                            --listen {ip}:7000\", ready: {tcp: 7000}}";
-                self.errors
-                    .error_with_help(start, "`servers` is missing", help);
-                None
-            }
-        };
-        if let Some(all) = servers.as_mut().filter(|_| source == ServerSource::Compose) {
-            // The description's settings for all servers override the Compose file.
-            let mut rest = ServerSpec::from_overrides(Overrides::default(), all.ready_within);
-            // Clients get these variables too, as without Compose, except those that refer to an image's files.
-            let shared = all
-                .env
-                .iter()
-                .filter(|(name, _)| *name != "PATH" && !name.starts_with("LD_"));
-            rest.env = shared
-                .map(|(name, text)| (name.to_owned(), text.to_owned()))
-                .collect();
-            let all = Overrides::from(std::mem::replace(all, rest));
-            only.values_mut()
-                .for_each(|server| server.merge(all.clone()));
-        }
-        for (server, changes) in overrides {
-            if source != ServerSource::Compose || only.contains_key(&server) {
-                only.entry(server).or_default().merge(changes);
-            }
-        }
+        let (servers, source) = self.launch_settings(&raw, &placeholders, &mut only, start);
         let roles = self.roles(&declared, &placeholders, &mut only);
         // If the Compose file has errors, its services are unknown.
         self.services(
@@ -151,23 +80,7 @@ impl Lowering {
             &placeholders,
             &mut sidecars,
         );
-        let client = match raw.clients {
-            Some(RawEntry { key, value }) => {
-                let value = &client_access::without_access_keys(value);
-                self.client_command(RawEntry { key, value }, &placeholders)
-            }
-            None if raw.is_meant("clients") => None,
-            None => {
-                let help = "add a built-in client: clients: {speaks: etcd}, or your own \
-                            program: clients: {run: \"./client {servers:7000}\"}";
-                self.errors
-                    .error_with_help(start, "`clients` is missing", help);
-                None
-            }
-        };
-        if let (Some(clients), Some(client)) = (raw.clients, &client) {
-            self.check_access_keys(clients, client);
-        }
+        let client = self.client_program(&raw, &placeholders, start);
         let access = raw
             .clients
             .map(|clients| self.client_access(clients, &placeholders));
@@ -226,6 +139,142 @@ impl Lowering {
         description.add_needs();
         self.check_start_cycles(&description, raw.roles.or(raw.only).or(raw.servers));
         is_composed.then_some(description)
+    }
+
+    /// Rejects a file that is empty, a plan or a Compose file. `start` is its first character.
+    fn check_is_description(
+        &mut self,
+        root: &YamlNode,
+        origin: &Origin,
+        start: SourceSpan,
+    ) -> Option<()> {
+        if root.content == Content::Empty {
+            self.errors.error_with_help(
+                root.span,
+                "the description is empty",
+                "begin with version: 1 and servers: {start: \"./kv --listen {ip}:7000\", ready: {tcp: 7000}}",
+            );
+            return None;
+        }
+        if origin.is_file && is_a_plan(root) {
+            let message = "this is a plan, not a system description";
+            let help = "`paxosctl validate` checks plans; the plan's `system` key names its system description";
+            self.errors.error_with_help(start, message, help);
+            return None;
+        }
+        if is_compose(root) {
+            self.refuse_compose(start, origin.path, "the description of a system");
+            return None;
+        }
+        Some(())
+    }
+
+    /// The names that the description's templates can refer to. `composed` are the sidecars of its Compose file.
+    fn placeholder_scope<'a>(
+        &mut self,
+        raw: &RawDescription,
+        declared: &[DeclaredRole],
+        composed: impl Iterator<Item = &'a String>,
+    ) -> PlaceholderScope {
+        let mut services = map_keys(raw.sidecars);
+        services.extend(composed.cloned());
+        PlaceholderScope {
+            lists: map_keys(raw.lists),
+            services,
+            servers: self.names.servers,
+            roles: map_keys(raw.roles),
+            shards: declared
+                .iter()
+                .flat_map(|it| it.role.shard_names(self.names.servers))
+                .collect(),
+            is_structured: declared.iter().any(|it| it.role.is_structured()),
+            port: raw
+                .clients
+                .and_then(|clients| self.protocol_and_port(clients)),
+        }
+    }
+
+    /// Lowers `servers`, and merges the description's `only` into `only`, which holds the servers of its Compose file.
+    fn launch_settings(
+        &mut self,
+        raw: &RawDescription,
+        placeholders: &PlaceholderScope,
+        only: &mut BTreeMap<String, Overrides>,
+        start: SourceSpan,
+    ) -> (Option<ServerSpec>, ServerSource) {
+        let overrides = self.only(raw.only, placeholders);
+        let has_image = |changes: &Overrides| changes.container.image.is_some();
+        let source = match raw.compose {
+            Some(_) => ServerSource::Compose,
+            None if !overrides.is_empty() && overrides.values().all(has_image) => {
+                ServerSource::Only
+            }
+            None if raw.roles.is_some() => ServerSource::Roles,
+            None => ServerSource::Servers,
+        };
+        let mut servers = match raw.servers {
+            Some(servers) => self.server_spec(servers, placeholders, source),
+            None if raw.is_meant("servers") || source == ServerSource::Compose => None,
+            None if source != ServerSource::Servers => Some(ServerSpec::from_overrides(
+                Overrides::default(),
+                server_spec::DEFAULT_READY_TIMEOUT,
+            )),
+            None => {
+                let help = "add a start command and a readiness probe: servers: {start: \"./kv \
+                            --listen {ip}:7000\", ready: {tcp: 7000}}";
+                self.errors
+                    .error_with_help(start, "`servers` is missing", help);
+                None
+            }
+        };
+        if let Some(all) = servers.as_mut().filter(|_| source == ServerSource::Compose) {
+            // The description's settings for all servers override the Compose file.
+            let mut rest = ServerSpec::from_overrides(Overrides::default(), all.ready_within);
+            // Clients get these variables too, as without Compose, except those that refer to an image's files.
+            let shared = all
+                .env
+                .iter()
+                .filter(|(name, _)| *name != "PATH" && !name.starts_with("LD_"));
+            rest.env = shared
+                .map(|(name, text)| (name.to_owned(), text.to_owned()))
+                .collect();
+            let all = Overrides::from(std::mem::replace(all, rest));
+            only.values_mut()
+                .for_each(|server| server.merge(all.clone()));
+        }
+        for (server, changes) in overrides {
+            if source != ServerSource::Compose || only.contains_key(&server) {
+                only.entry(server).or_default().merge(changes);
+            }
+        }
+        (servers, source)
+    }
+
+    /// Lowers the command of `clients`, and checks that it can use the credentials.
+    fn client_program(
+        &mut self,
+        raw: &RawDescription,
+        placeholders: &PlaceholderScope,
+        start: SourceSpan,
+    ) -> Option<Command> {
+        let client = match raw.clients {
+            Some(RawEntry { key, value }) => {
+                let value = &client_access::without_access_keys(value);
+                self.client_command(RawEntry { key, value }, placeholders)
+            }
+            None if raw.is_meant("clients") => None,
+            None => {
+                let help = "add a built-in client: clients: {speaks: etcd}, or your own \
+                            program: clients: {run: \"./client {servers:7000}\"}";
+                self.errors
+                    .error_with_help(start, "`clients` is missing", help);
+                None
+            }
+        };
+        if let (Some(clients), Some(client)) = (raw.clients, &client) {
+            self.check_access_keys(clients, client);
+        }
+        client
     }
 
     /// Parses the settings for crash testing; omitted keys keep their current values.
@@ -449,20 +498,8 @@ fn quote_path(path: &Path) -> String {
 fn map_keys(raw_entry: Option<RawEntry>) -> Vec<String> {
     let entries = raw_entry
         .into_iter()
-        .flat_map(|raw_entry| compose::entries(raw_entry.value));
+        .flat_map(|raw_entry| entries(raw_entry.value));
     entries.map(|(name, _)| name.to_owned()).collect()
-}
-
-/// Makes a path absolute, so that it is valid from any working directory.
-pub(super) fn absolute(path: &Path) -> PathBuf {
-    // `std::path::absolute` rejects an empty path.
-    let path = match path.as_os_str().is_empty() {
-        true => Path::new("."),
-        false => path,
-    };
-    let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    // `a/./b` is `a/b`.
-    absolute.components().collect()
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! Lowers a plan's `program` and `arguments`, which may be given per role and per process.
 
-use super::compose::entries;
 use super::placeholders::PlaceholderScope;
 use crate::plan::lower::Lowering;
 use crate::plan::raw::RawEntry;
+use crate::plan::raw::entries;
 use crate::system::{Command, Description};
 
 impl Lowering {

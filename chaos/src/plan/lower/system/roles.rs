@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use super::compose::entries;
 use super::container::is_free_name;
 use super::placeholders::{PlaceholderScope, is_free_list_name};
 use super::server_spec::{REQUIRED_KEYS, ServerSource};
@@ -10,6 +9,7 @@ use crate::fault::Pick;
 use crate::name::SHAPES;
 use crate::plan::error::suggest_or_list;
 use crate::plan::lower::Lowering;
+use crate::plan::raw::entries;
 use crate::plan::raw::{KeyMap, RawDescription, RawEntry, RawOverrides};
 use crate::system::{ALL_SERVERS, Command, Description, MAX_SERVERS, Overrides, Role};
 use crate::units;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::super::absolute;
 use crate::plan::error::FileId;
+use crate::plan::files::absolute;
 use crate::plan::lower::name_from_path;
-use crate::plan::raw::RawEntry;
+use crate::plan::raw::{RawEntry, entries};
 use crate::plan::yaml::{Content, YamlNode};
 
 /// The merged contents of a project's files.
@@ -84,17 +84,6 @@ pub(super) fn flag(map: &YamlNode, name: &str) -> Option<bool> {
         "false" | "no" | "n" | "off" => Some(false),
         _ => None,
     }
-}
-
-/// The entries of a map; empty for any other node.
-pub(in crate::plan::lower::system) fn entries(
-    map: &YamlNode,
-) -> impl Iterator<Item = (&str, RawEntry<'_>)> {
-    let entries = match &map.content {
-        Content::Map(entries) => entries.as_slice(),
-        _ => &[],
-    };
-    (entries.iter()).filter_map(|(key, value)| Some((key.text()?, RawEntry { key, value })))
 }
 
 /// The items of a map entry that is a list. Any other value counts as a list of one.

@@ -4,9 +4,10 @@ use core::net::IpAddr;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use super::super::container::is_host_name;
-use super::file::{ComposeFile, Service, as_list, entries, entry, flag, items, nested, text};
+use super::file::{ComposeFile, Service, as_list, entry, flag, items, nested, text};
 use crate::plan::lower::Lowering;
+use crate::plan::lower::is_host_name;
+use crate::plan::raw::entries;
 use crate::plan::yaml::YamlNode;
 use crate::system::{Container, NodeOptions, PublishedPort};
 

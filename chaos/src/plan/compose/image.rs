@@ -121,7 +121,7 @@ impl Lowering {
         let Ok(used) = used else {
             return match dir == here {
                 true => image,
-                false => super::super::absolute(&dir.join(image))
+                false => crate::plan::files::absolute(&dir.join(image))
                     .display()
                     .to_string(),
             };

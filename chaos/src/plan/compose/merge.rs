@@ -5,8 +5,8 @@
 //!
 //! <https://docs.docker.com/reference/compose-file/merge/>
 
-use super::file::{as_list, entries, text};
-use crate::plan::raw::RawEntry;
+use super::file::{as_list, text};
+use crate::plan::raw::{RawEntry, entries};
 use crate::plan::yaml::{Content, YamlNode};
 
 const RESET: &str = "!reset";

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::file::{ComposeFile, Service, entries, flag, items, text};
+use super::file::{ComposeFile, Service, flag, items, text};
 use super::support::{self, Obstacle};
 use super::{Import, Named};
 use crate::plan::error::{SourceSpan, suggest_or_list};
 use crate::plan::lower::Lowering;
+use crate::plan::raw::entries;
 use crate::plan::yaml::YamlNode;
 
 /// An item of `depends_on`, `links` or `volumes_from`.

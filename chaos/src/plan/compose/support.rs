@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::file::{ComposeFile, Service, entries, flag, items, nested, text};
+use super::file::{ComposeFile, Service, flag, items, nested, text};
 use super::network::PortMapping;
 use super::volumes;
 use crate::plan::error::{SourceSpan, did_you_mean};
 use crate::plan::lower::Lowering;
+use crate::plan::raw::entries;
 use crate::plan::yaml::{Content, YamlNode};
 
 const TRANSLATED_KEYS: &str = "image build pull_policy command entrypoint environment env_file depends_on links \

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::super::absolute;
 use super::client::{self, ServerSettings};
-use super::file::{entries, entry, text};
+use super::file::{entry, text};
 use super::{ComposeNodes, Import};
 use crate::plan::emit::quoted;
 use crate::plan::error::{FileId, SourceSpan};
+use crate::plan::files::absolute;
 use crate::plan::lower::{Lowering, Origin};
-use crate::plan::raw::{RawEntry, is_a_description};
+use crate::plan::raw::{RawEntry, entries, is_a_description};
 use crate::plan::yaml::{self, YamlNode};
 use crate::plan::{PlanErrors, read_text};
 use crate::system::{ClientAccess, ProtocolSpec};
@@ -339,7 +339,7 @@ fn login_keys(login: &ClientAccess) -> Vec<String> {
 
 impl Lowering {
     /// Reports that a Compose file was given instead of `expected`, such as `a plan`, and explains how to use it.
-    pub(in crate::plan::lower) fn refuse_compose(
+    pub(in crate::plan) fn refuse_compose(
         &mut self,
         span: SourceSpan,
         path: &Path,

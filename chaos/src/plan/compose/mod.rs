@@ -30,15 +30,14 @@ mod volumes;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-pub(in crate::plan) use scaffold::is_compose;
+pub(super) use scaffold::is_compose;
 pub use scaffold::{ComposeProject, Scaffold};
 
-use super::container::{is_free_name, is_host_name};
 use crate::plan::error::{SourceSpan, suggest_or_list};
 use crate::plan::lower::{Lowering, MAX_SERVERS};
+use crate::plan::lower::{is_free_name, is_host_name};
 use crate::plan::raw::{RawDescription, RawEntry};
 use crate::system::{Overrides, RestartPolicy, Sidecar, SidecarLifetime, StartCondition};
-pub(super) use file::entries;
 use file::{ComposeFile, Service, entry, items};
 use selection::dependencies;
 use volumes::Volume;

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Import;
-use super::file::{ComposeFile, Service, entries, entry, flag, items, nested, text};
+use super::file::{ComposeFile, Service, entry, flag, items, nested, text};
 use super::scalars::{self, Words};
 use crate::plan::lower::Lowering;
-use crate::plan::raw::RawEntry;
+use crate::plan::raw::{RawEntry, entries};
 use crate::plan::yaml::{Content, YamlNode};
 use crate::system::{
     Command, Container, HealthTiming, Hook, NodeOptions, Overrides, Process, ReadinessProbe,

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::super::absolute;
 use super::file::{
     ComposeFile, Scope, display_path, entry, items, nested, normalize_project_name, text,
 };
@@ -11,6 +10,7 @@ use super::merge::{self, Section, child_mut, remove_key};
 use super::{scalars, variables};
 use crate::plan::error::{FileId, SourceSpan};
 use crate::plan::files;
+use crate::plan::files::absolute;
 use crate::plan::lower::Lowering;
 use crate::plan::yaml::{self, Content, YamlNode};
 
