@@ -29,7 +29,7 @@ fn survivable() -> Vec<&'static FaultKind> {
         kind.unsupported_hint(&[SystemClass::Others, SystemClass::InHosts])
             .is_none()
     };
-    let kinds = KINDS.into_iter().filter(applies);
+    let kinds = KINDS.iter().copied().filter(applies);
     kinds
         .filter(|kind| !kind.default_effect().is_permanent())
         .collect()

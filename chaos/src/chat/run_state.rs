@@ -206,6 +206,7 @@ impl StateTracker for ChatRunState {
             paused: self.paused.clone(),
             server_of: self.server_of.clone(),
             ahead: None,
+            trigger: None,
             others: vec!["balancer".to_owned()],
         }
     }

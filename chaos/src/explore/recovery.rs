@@ -12,8 +12,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::schedule::millis;
 use super::{Attempt, Explorer, Purpose, Trial};
+use crate::fault::search::millis;
 use crate::history::micros;
 use crate::result::{Outcome, RunResult};
 use crate::workload::Model;

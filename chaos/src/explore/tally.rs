@@ -142,7 +142,9 @@ impl Explorer {
             false => times.iter().max().copied(),
         };
         match kind {
-            "partition" => self.timing.after_partition = time,
+            _ if kind == crate::fault::partition::PARTITION.name => {
+                self.timing.after_partition = time
+            }
             _ => self.timing.after_crash = time,
         }
     }

@@ -63,6 +63,7 @@ impl StateTracker for ExternalRunState {
             paused: self.paused.clone(),
             server_of: self.server_of.clone(),
             ahead: None,
+            trigger: None,
             others: self.sidecars.clone(),
         }
     }

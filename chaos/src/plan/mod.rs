@@ -11,6 +11,7 @@
 
 mod capabilities;
 mod checks;
+mod compose;
 mod confusables;
 mod disks;
 mod display;
@@ -25,9 +26,9 @@ mod lints;
 mod load;
 mod lower;
 mod members;
+mod node_names;
 mod partition_shapes;
 mod path_suggestions;
-pub(crate) mod printer;
 mod raw;
 mod role_selectors;
 mod script;
@@ -37,7 +38,7 @@ mod spanned_str;
 mod synonyms;
 mod syntax_hints;
 mod time_scale;
-pub(crate) mod watch;
+mod trigger;
 
 pub mod emit;
 mod yaml;
@@ -47,6 +48,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub use compose::{ComposeProject, Scaffold};
 use error::{Diagnostics, FileId};
 pub use error::{PlanError, PlanErrors, error_message};
 pub use expect::{AckLatency, Expect, MinTraffic};
@@ -55,14 +57,17 @@ pub use lints::{Lint, lints};
 pub use load::Load;
 #[cfg(test)]
 pub(crate) use lower::roles_tests;
-pub use lower::{ComposeProject, Scaffold};
+pub use node_names::FaultContext;
 pub use path_suggestions::nearest;
-pub use shell::join_words;
+pub use shell::{join_words, shell_quote};
 pub use time_scale::{MAX_SCALE, MIN_SCALE};
-pub use watch::{Activity, FileActivity, Watch};
+pub use trigger::{
+    Activity, Arming, FileActivity, Match, Trigger, TriggerEvent, Watch, WatchedServer,
+};
 
 pub use paxosctl_node::client::{Arrivals, Burst, Mix};
 use paxosctl_tables::ServerId;
+use paxosctl_tables::link::PortRange;
 use paxosctl_text::decode;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -139,7 +144,7 @@ pub fn parse_description(path: &Path, text: &str) -> Result<Description, PlanErr
 pub fn describes_system(path: &Path) -> bool {
     let text = read_text(path, "the file").unwrap_or_default();
     let root = yaml::read_tagged(&text, FileId::PLAN, &mut Diagnostics::new(path, &text));
-    root.is_some_and(|root| raw::is_a_description(&root) || lower::is_compose(&root))
+    root.is_some_and(|root| raw::is_a_description(&root) || compose::is_compose(&root))
 }
 
 /// Whether the file at `path` is a Compose file.
@@ -148,7 +153,7 @@ pub fn is_compose(path: &Path) -> bool {
     let root = yaml::read_tagged(&text, FileId::PLAN, &mut Diagnostics::new(path, &text));
     // If the file is not valid YAML, decide by its name.
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    root.map_or(name.contains("compose"), |root| lower::is_compose(&root))
+    root.map_or(name.contains("compose"), |root| compose::is_compose(&root))
 }
 
 /// Loads the Compose file at `path` and generates a description and a plan for the working directory. `services` are
@@ -179,8 +184,7 @@ impl BuiltIn {
     }
 }
 
-/// Parses a manually injected fault as an item of `faults`, for this system with this many servers and these clients.
-/// Errors name no file.
+/// Parses a single item of `faults`, for this system with this many servers and these clients. Errors name no file.
 ///
 /// # Errors
 /// All errors in the fault, at once.
@@ -190,19 +194,35 @@ pub fn parse_fault(
     servers: u16,
     clients: &[String],
 ) -> Result<Fault, PlanErrors> {
-    let names = selectors::NodeNames {
+    parse_fault_in(FaultContext::Plan, text, system, servers, clients)
+}
+
+/// Like [`parse_fault`], with errors that are worded for this context.
+///
+/// # Errors
+/// All errors in the fault, at once.
+pub fn parse_fault_in(
+    context: FaultContext,
+    text: &str,
+    system: &System,
+    servers: u16,
+    clients: &[String],
+) -> Result<Fault, PlanErrors> {
+    let names = node_names::NodeNames {
         servers,
         added: 0,
         clients: clients.to_vec(),
         server_naming: system.server_names(),
         has_balancer: system.description().is_none(),
         layout: system.layout(servers),
+        context,
     };
     lower::fault(text, names, system)
 }
 
 /// A validated plan.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(remote = "Self")] // See `stored::plan`.
 pub struct Plan {
     /// The plan's source file.
     pub path: PathBuf,
@@ -210,7 +230,7 @@ pub struct Plan {
     pub source: String,
     pub name: String,
     pub seed: Option<u64>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "crate::stored::plan::undecoded_system")]
     pub system: System,
     /// The workload that clients run against an external system.
     #[serde(default)]
@@ -355,23 +375,6 @@ pub struct Fault {
     pub drawn_by: Option<String>,
 }
 
-/// An event that a fault waits for.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Trigger {
-    /// This many operations were acknowledged.
-    Acked(u64),
-    /// The leader changed this many times since the run began.
-    LeaderChanged(u64),
-    /// This server, or every server, is ready again after being unready.
-    Ready(Option<ServerId>),
-    /// The last injection of the fault with this id has healed, and the affected servers are ready again.
-    After(String),
-    /// The server printed this text since the run began. The highest ids stand for the roles `any`, `leader` and
-    /// `follower`, and for a trigger that this enum cannot express, whose `text` is opaque.
-    Prints { server: ServerId, text: String },
-}
-
 impl Traffic {
     /// The end time: a load has a duration, and everything else is instantaneous.
     pub fn ends(&self) -> Duration {
@@ -414,6 +417,9 @@ pub struct RandomFaults {
     /// Whether each run uses a subset of the kinds, itself chosen by the seed (Groce et al., "Swarm Testing", ISSTA
     /// 2012).
     pub swarm: bool,
+    /// The ports to which link faults are limited; empty for all ports.
+    #[serde(skip)] // See `stored::plan`.
+    pub ports: Vec<PortRange>,
 }
 
 impl RandomFaults {

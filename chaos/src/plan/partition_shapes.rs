@@ -11,8 +11,9 @@
 //! The seed assigns the servers to positions unless they are named: `bridge(s3)`, `chain(s1,s2,s3)`. So that the cut
 //! takes effect, a random bridge is not the leader, and a random chain has the leader at an end.
 
-use super::selectors::{NodeNames, nodes};
-use crate::fault::{NodeSelector, PartitionShape, RoleSelector};
+use super::node_names::NodeNames;
+use super::selectors::nodes;
+use crate::fault::{NodeSelector, PartitionShape};
 use crate::name::SHAPES;
 use crate::units::ParseError;
 
@@ -128,14 +129,13 @@ fn too_few(name: &str, names: &NodeNames) -> bool {
 }
 
 fn is_one_server(nodes: &NodeSelector, names: &NodeNames) -> bool {
-    if let Some(selector) = RoleSelector::of(nodes) {
-        return selector.is_one_server();
-    }
     match nodes {
         NodeSelector::Leader
         | NodeSelector::Follower
         | NodeSelector::Random(1)
-        | NodeSelector::ServerOf(_) => true,
+        | NodeSelector::ServerOf(_)
+        | NodeSelector::Trigger => true,
+        NodeSelector::Role(selector) => selector.is_one_server(),
         NodeSelector::Named(named) => named.len() == 1 && names.is_server(&named[0]),
         _ => false,
     }

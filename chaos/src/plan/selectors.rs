@@ -28,147 +28,13 @@
 //! To cut them too, name them: `leader,ann | rest, bob,balancer`. A node that resolves into two groups, as s2 does in
 //! `leader | s2,s3` while it leads, is in the first. `a -> b` in a partition drops what `a` sends to `b`, one way.
 
-use paxosctl_tables::ServerId;
-
-use super::error::{did_you_mean, suggest_or_list};
+use super::node_names::NodeNames;
 use super::spanned_str::{BACKWARD, BOTH, FORWARD, SpannedStr};
 use super::synonyms::suggest;
 use super::{partition_shapes, role_selectors};
-use crate::fault::{GroupMember, LinkSelector, NodeSelector, Partition, RoleSelector};
-use crate::name::SHAPES;
-use crate::name::{self, RESERVED, looks_like_server};
-use crate::system::{Layout, ServerNames};
+use crate::fault::{GroupMember, LinkSelector, NodeSelector, Partition};
+use crate::name::{self, SHAPES};
 use crate::units::{ParseError, whole_number};
-
-/// The node names that a plan defines.
-#[derive(Debug, Clone, Default)]
-pub(super) struct NodeNames {
-    /// Number of initial servers, s1 … sN.
-    pub servers: u16,
-    /// Number of servers that faults add.
-    pub added: u16,
-    /// Every client that the plan names, loads included, in the order of the plan.
-    pub clients: Vec<String>,
-    pub server_naming: ServerNames,
-    /// Whether to suggest the balancer, which only the chat has. The keyword always parses, so that `capabilities` can
-    /// report it.
-    pub has_balancer: bool,
-    pub layout: Layout,
-}
-
-impl NodeNames {
-    /// Total number of initial and added servers.
-    pub fn all_servers(&self) -> u16 {
-        self.servers + self.added
-    }
-
-    /// The names of all servers.
-    fn server_names(&self) -> Vec<String> {
-        let numbers = 1..=self.all_servers();
-        numbers
-            .map(|number| self.server_naming.name(number))
-            .collect()
-    }
-
-    /// `s1, s2, s3`, or `s1 to s25`.
-    pub fn server_list(&self) -> String {
-        match self.server_names().as_slice() {
-            all @ [first, .., last] if all.len() > 9 => format!("{first} to {last}"),
-            all => all.join(", "),
-        }
-    }
-
-    /// The server of this name.
-    pub fn server(&self, name: &str) -> Option<ServerId> {
-        let number = self.server_naming.number(name)?;
-        (number <= self.all_servers()).then_some(ServerId(number))
-    }
-
-    /// Looks up a client by any spelling of its name, also quoted or after an `@`.
-    pub fn client(&self, input: &str) -> Option<&String> {
-        let known = |input: &str| {
-            let name = name::normalize(input);
-            let mut clients = self.clients.iter();
-            let found = clients.find(|client| **client == name);
-            // The name of a client that joined a running cluster may not be normalized.
-            found.or_else(|| (self.clients.iter()).find(|client| name::normalize(client) == name))
-        };
-        known(input)
-            .or_else(|| known(&name::unquoted(input)?))
-            .or_else(|| known(input.strip_prefix('@')?))
-    }
-
-    /// The plan's spelling of a client's name, or the normalized input if there is no such client.
-    pub fn canonical_client(&self, input: &str) -> String {
-        match self.client(input) {
-            Some(client) => client.clone(),
-            None => name::normalize(input).into_owned(),
-        }
-    }
-
-    pub fn has(&self, name: &str) -> bool {
-        let is_node = self.is_server(name) || self.layout.is_sidecar(name);
-        name == "balancer" || is_node || self.client(name).is_some()
-    }
-
-    pub fn is_server(&self, name: &str) -> bool {
-        self.server(name).is_some()
-    }
-
-    /// The error for an unknown node.
-    fn unknown(&self, piece: SpannedStr, name: &str) -> ParseError {
-        let (start, length) = (piece.start, piece.length());
-        if looks_like_server(name) || self.server_naming.number(name).is_some() {
-            let help = format!("this plan has {}", self.server_list());
-            return ParseError::new(start, length, format!("unknown server `{name}`"), help);
-        }
-        let message = format!("unknown node `{name}`");
-        let servers = self.server_names();
-        // Jepsen's nodes are n1, n2, …
-        let number = name.strip_prefix('n').and_then(|n| n.parse::<u16>().ok());
-        if let Some(number) = number.filter(|n| (1..=self.all_servers()).contains(n)) {
-            let help = format!("did you mean `{}`?", self.server_naming.name(number));
-            return ParseError::new(start, length, message, help);
-        }
-        let roles = self.layout.roles.iter().map(|role| &role.name);
-        let roles = roles.filter(|role| !RESERVED.contains(&role.as_str()));
-        let others: Vec<&String> = roles
-            .chain(&self.layout.sidecars)
-            .chain(&self.clients)
-            .collect();
-        let candidates = RESERVED
-            .iter()
-            .copied()
-            .filter(|keyword| !matches!(*keyword, "heal" | "rest"))
-            .filter(|keyword| self.has_balancer || *keyword != "balancer")
-            .chain(["random(1)"])
-            .chain(others.iter().copied().chain(&servers).map(String::as_str));
-        let mut nodes = self.server_list();
-        if self.has_balancer {
-            nodes += ", balancer";
-        }
-        for node in &others {
-            nodes = nodes + ", " + node;
-        }
-        let help = format!(
-            "this plan has {nodes}; a target can also be leader, follower, followers, servers, clients, \
-             random(n), server-of(client) or all"
-        );
-        ParseError::new(start, length, message, did_you_mean(name, candidates, help))
-    }
-
-    /// The error for an unknown client.
-    pub fn unknown_client(&self, name: &str) -> ParseError {
-        let length = name.chars().count();
-        let message = format!("unknown client `{name}`");
-        let clients: Vec<&str> = self.clients.iter().map(String::as_str).collect();
-        let help = match clients.as_slice() {
-            [] => format!("this plan has no clients; add cluster: {{clients: [{name}]}}"),
-            clients => suggest_or_list(name, clients, "this plan has"),
-        };
-        ParseError::new(0, length, message, help)
-    }
-}
 
 /// Parses a selector, or a comma-separated list of selectors.
 pub(super) fn nodes(text: &str, names: &NodeNames) -> Result<NodeSelector, Vec<ParseError>> {
@@ -220,9 +86,9 @@ pub(super) fn flatten(nodes: NodeSelector) -> Vec<NodeSelector> {
 
 /// Combines selectors. If all are names, they become one list of names.
 pub(super) fn join(mut selectors: Vec<NodeSelector>) -> NodeSelector {
-    let all_names = selectors.iter().all(|selector| {
-        matches!(selector, NodeSelector::Named(_)) && RoleSelector::of(selector).is_none()
-    });
+    let all_names = selectors
+        .iter()
+        .all(|selector| matches!(selector, NodeSelector::Named(_)));
     if all_names {
         return NodeSelector::Named(selectors.iter().flat_map(named).cloned().collect());
     }
@@ -333,7 +199,7 @@ fn function_selector(
             }
         }
         "ahead" if argument.text.is_empty() => Ok(NodeSelector::Ahead),
-        "trigger" if argument.text.is_empty() => Ok(NodeSelector::trigger()),
+        "trigger" if argument.text.is_empty() => Ok(NodeSelector::Trigger),
         "server-of" => {
             if let Some(client) = names.client(argument.text) {
                 return Ok(NodeSelector::ServerOf(client.clone()));
@@ -401,11 +267,12 @@ pub(super) fn links(text: &str, names: &NodeNames) -> Result<Vec<LinkSelector>, 
         }
     };
     let one_node = match &from {
-        NodeSelector::Named(names) => match RoleSelector::of(&from) {
-            Some(selector) => selector.is_one_server(),
-            None => names.len() == 1,
-        },
-        NodeSelector::Leader | NodeSelector::Balancer | NodeSelector::ServerOf(_) => true,
+        NodeSelector::Named(names) => names.len() == 1,
+        NodeSelector::Role(selector) => selector.is_one_server(),
+        NodeSelector::Leader
+        | NodeSelector::Balancer
+        | NodeSelector::ServerOf(_)
+        | NodeSelector::Trigger => true,
         // Identical selectors on both sides resolve to the same node.
         NodeSelector::Follower | NodeSelector::Random(1) => true,
         _ => false,
@@ -525,11 +392,7 @@ fn members(
         };
         // Compare canonical forms.
         let label = match &member {
-            GroupMember::Nodes(nodes @ NodeSelector::Named(names))
-                if RoleSelector::of(nodes).is_none() =>
-            {
-                names.concat()
-            }
+            GroupMember::Nodes(NodeSelector::Named(names)) => names.concat(),
             other => other.to_string(),
         };
         // A keyword for a whole set overlaps every name in the set.

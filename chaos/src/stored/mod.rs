@@ -5,3 +5,9 @@
 
 mod exit_status;
 pub mod history;
+pub mod description;
+pub mod load;
+mod mount;
+pub mod plan;
+pub mod selector;
+pub mod trigger;

@@ -286,6 +286,7 @@ fn a_load_that_does_not_get_through_proves_nothing() {
         arrivals: Default::default(),
         burst: None,
         mix: Default::default(),
+        kafka: Default::default(),
         work: None,
         bytes: (0, 0),
         lasts: Duration::from_millis(900),

@@ -227,6 +227,10 @@ fn plan(model: Model, claim: Claim) -> Plan {
         sessions: Default::default(),
         crash: Default::default(),
         maelstrom: None,
+        server_groups: Default::default(),
+        list_scopes: Default::default(),
+        client_access: Default::default(),
+        survives: Default::default(),
     };
     Plan {
         path: PathBuf::from("plans/toy.yaml"),

@@ -10,12 +10,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::text::{count, truncate};
+use crate::fault::FaultKind;
 use crate::result::{SCHEMA_VERSION, Verdict};
 
 /// A pass needs this many faults that took effect.
 const MIN_EFFECTIVE_FAULTS: u64 = 10;
-/// The kinds without which a pass says too little, if they are claimed.
-const ESSENTIAL_KINDS: [&str; 3] = ["kill", "partition", "power_off"];
 /// A pass needs at least one in this many runs and faults to have been of use.
 const MIN_USEFUL_ONE_IN: u64 = 4;
 const MAX_NOTES: usize = 20;
@@ -307,7 +306,9 @@ impl Exploration {
                 "too few faults took effect: {effective} of {injected}"
             ));
         }
-        for name in ESSENTIAL_KINDS {
+        let essential = FaultKind::explored().into_iter();
+        let essential = essential.filter(|(_, profile)| profile.is_essential);
+        for name in essential.map(|(kind, _)| kind.name) {
             match self.kinds.get(name).map(|it| (it.status, it.injected)) {
                 Some((KindStatus::Claimed, 0)) if runs.search > 0 => gaps.push(format!(
                     "`{name}` is claimed, but was never injected; allow more time with --for"

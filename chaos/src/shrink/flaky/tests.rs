@@ -67,7 +67,10 @@ fn simulate(plan: &Plan, bug: &Bug, rng: &mut ChaCha8Rng) -> Option<Trace> {
         // The model has no events but heals.
         let base = match &fault.when {
             None => Duration::ZERO,
-            Some(Trigger::After(id)) => match due.iter().rfind(|(.., it)| it.id == *id) {
+            Some(Trigger {
+                event: plan::TriggerEvent::After(id),
+                from: None,
+            }) => match due.iter().rfind(|(.., it)| it.id == *id) {
                 Some((at, _, earlier)) => *at + earlier.lasts.unwrap_or_default(),
                 None => continue,
             },

@@ -185,7 +185,7 @@ impl Prober {
                     false => Err(format!("it has not printed `{text}` yet")),
                 },
                 ReadinessProbe::Run(command) => {
-                    let timeout = server.spec.options().health.timeout.unwrap_or_default();
+                    let timeout = server.spec.options.health.timeout.unwrap_or_default();
                     let exec = server.exec(command, map, timeout.max(COMMAND_TIMEOUT));
                     self.lacks_program = matches!(&exec, Err(StartError::Refused(error)) if error.is_program_missing_in_image());
                     let exec = exec.map_err(|error| error.to_string())?;

@@ -5,6 +5,7 @@ use std::fs;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
+use paxosctl_engine::fault::partition::PARTITION;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::{ReadinessProbe, SidecarLifetime};
 use paxosctl_hosts::Network;
@@ -70,7 +71,7 @@ pub(super) fn partition_warning(plan: &Plan, sidecars: &[Sidecar]) -> Option<Str
     let mut partitions = plan
         .faults
         .iter()
-        .filter(|fault| fault.spec.kind.name == "partition");
+        .filter(|fault| *fault.spec.kind == PARTITION);
     let first = names.first()?;
     partitions.find(|fault| !fault.spec.names_node(&|node| names.contains(&node)))?;
     Some(format!(
@@ -89,7 +90,7 @@ impl Sidecar {
     ) -> Result<Sidecar, StartError> {
         let server = Server::new(name, map, network)?;
         Ok(Sidecar {
-            restarts: Restarts::new(server.spec.options().restart_policy),
+            restarts: Restarts::new(server.spec.options.restart_policy),
             server,
             runs,
             state: SidecarState::Due(Duration::ZERO),
@@ -235,7 +236,7 @@ impl Sidecar {
                 ));
             }
             let restarts = u32::try_from(self.server.restarts).unwrap_or(u32::MAX);
-            let policy = self.server.spec.options().restart_policy;
+            let policy = self.server.spec.options.restart_policy;
             if policy.is_some_and(|policy| !policy.allows(true, restarts)) {
                 self.state = SidecarState::Failed;
             }

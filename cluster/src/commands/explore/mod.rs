@@ -41,7 +41,7 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
         None => random_u64()? % 1_000_000,
     };
     let options = options(args) + &image_options(subject.base());
-    let base = subject.base();
+    let base = &subject.base_with_random();
     let identity = format!("{:?} {} {options}", system_checksum(base), base.source);
     let mut explorer = Explorer::new(subject, seed, args.failover);
     let baseline = explorer.baseline();

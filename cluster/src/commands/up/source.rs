@@ -61,7 +61,7 @@ fn from_compose(project: &ComposeProject) -> Result<Plan, Failure> {
         let hostname = overrides.container.hostname.clone();
         Some(format!(
             "{server} is {}",
-            hostname.or(overrides.options().service)?
+            hostname.or(overrides.options.service.clone())?
         ))
     };
     let servers: Vec<String> = description.only.iter().filter_map(mapping).collect();

@@ -99,7 +99,9 @@ pub fn menu(system: &System) -> Vec<MenuItem> {
             is_more: true,
         })
     };
-    first.chain(KINDS.into_iter().filter_map(more)).collect()
+    first
+        .chain(KINDS.iter().copied().filter_map(more))
+        .collect()
 }
 
 impl MenuItem {

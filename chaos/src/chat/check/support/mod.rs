@@ -288,6 +288,7 @@ impl TestHistory {
                     arrivals: Default::default(),
                     burst: None,
                     mix: Default::default(),
+                    kafka: Default::default(),
                     work: None,
                     bytes: (1, 2),
                     lasts: Duration::from_secs(1),

@@ -356,6 +356,7 @@ fn random_block_that_generates_nothing_is_inconclusive() {
         each_lasts: (Duration::from_secs(1), Duration::from_secs(1)),
         spare_majority: true,
         swarm: false,
+        ports: Vec::new(),
     });
     let result = story.check();
     assert_inconclusive(&result, &["faults-bit"]);

@@ -3,8 +3,7 @@
 use crate::plan::error::suggest_or_list;
 use crate::plan::lower::Lowering;
 use crate::plan::raw::{KeyMap, RawEntry};
-use crate::system::Description;
-use crate::system::survives::{FAULT_GROUPS, Survives, UNGROUPED_FAULTS};
+use crate::system::{Description, Survives};
 
 impl Lowering {
     /// Parses `[process, power_off]` or `{faults: [process], spare: majority}` into the description.
@@ -17,7 +16,8 @@ impl Lowering {
         let mut survives = Survives::default();
         if !entry.value.is_map() {
             survives.faults = Some(self.survived_faults(entry));
-            return description.set_survives(&survives);
+            description.survives = survives;
+            return;
         }
         let keys = ["faults", "spare"];
         let Some(raw) = KeyMap::read(entry.value, "`survives`", &keys, false, &mut self.errors)
@@ -36,13 +36,11 @@ impl Lowering {
                 ),
             }
         }
-        description.set_survives(&survives);
+        description.survives = survives;
     }
 
     fn survived_faults(&mut self, entry: RawEntry) -> Vec<String> {
-        let groups = FAULT_GROUPS.iter().map(|(name, _)| *name);
-        let grouped = FAULT_GROUPS.iter().flat_map(|(_, kinds)| *kinds).copied();
-        let known: Vec<&str> = groups.chain(grouped).chain(UNGROUPED_FAULTS).collect();
+        let known = Survives::valid_names();
         let mut names = Vec::new();
         for node in self.texts(entry) {
             let name = node.text().unwrap_or_default().trim();

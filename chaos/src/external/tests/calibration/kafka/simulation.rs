@@ -16,7 +16,7 @@ use super::{Bug, Setup};
 use crate::external::tests::{SyntheticRun, synthetic_run};
 use crate::history::Line;
 use crate::system::Claim;
-use crate::workload::kafka::KafkaOptions;
+use crate::workload::KafkaOptions;
 use crate::workload::{Call, KafkaGenerator, Model, OpKind, OpMix, Operation, Outcome, Return};
 
 const CLIENTS: usize = 3;
@@ -115,7 +115,7 @@ impl Simulation {
             subscribes: self.setup.subscribes,
             abort_ppm: Some(250_000),
         };
-        let mut generator = KafkaGenerator::new(&work, options.to_mix(), (0, 0), seed, (0, 1));
+        let mut generator = KafkaGenerator::new(&work, options, (0, 0), seed, (0, 1));
         let mut clients: Vec<Client> = (0..CLIENTS).map(|number| self.client(number)).collect();
         let mut left = OPERATIONS;
         while left > 0 || clients.iter().any(|client| client.open.is_some()) {

@@ -2,6 +2,7 @@
 
 use paxosctl_tables::link::PortRange;
 
+use crate::fault::partition::PARTITION;
 use crate::fault::{FaultKind, FaultSpec, SelectorKind, ports};
 use crate::plan::lower::Lowering;
 use crate::plan::raw::{KeyMap, RawEntry};
@@ -33,7 +34,7 @@ impl Lowering {
             false => (*entry, Some(Vec::new())),
         };
         let partition = match selector.key.text() {
-            Some("partition" | "groups") => self.partition(&selector),
+            Some(key) if key == PARTITION.name || key == "groups" => self.partition(&selector),
             _ => self.isolate(&selector),
         };
         Some(FaultSpec::cut(partition?).with_ports(&ports?))
@@ -70,13 +71,12 @@ impl Lowering {
         None
     }
 
-    /// Lowers the `port` of the `random` block `id`, which picks these kinds, if they are known.
+    /// Lowers the `port` of a `random` block that picks these kinds, if they are known.
     pub(in crate::plan::lower::faults) fn random_ports(
         &mut self,
-        id: &str,
         entry: RawEntry,
         pick: Option<&[&'static FaultKind]>,
-    ) {
+    ) -> Vec<PortRange> {
         if pick.is_some_and(|pick| !pick.iter().any(|kind| kind.takes_ports())) {
             self.errors.error_with_help(
                 entry.key.span,
@@ -84,8 +84,6 @@ impl Lowering {
                 "pick a network fault, such as partition or delay, or remove `port`",
             );
         }
-        if let (Some(ranges), Some(system)) = (self.port_ranges(entry), &mut self.system) {
-            system.set_random_ports(id, &ranges);
-        }
+        self.port_ranges(entry).unwrap_or_default()
     }
 }
