@@ -85,7 +85,8 @@ pub(crate) fn check(context: &Context) -> Checked {
         _ => findings.set_amount(differing(&findings)),
     }
     if compared == 0 {
-        return Checked::skipped("agreement", "no key had two final reads");
+        return Checked::skipped("agreement", "no key had two final reads")
+            .lacking_final_reads(true);
     }
     findings
         .finish(count(compared, "final read"))

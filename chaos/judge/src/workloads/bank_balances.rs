@@ -130,7 +130,7 @@ pub(super) fn check(context: &Context, starts_at_zero: bool) -> Checked {
         .min_by_key(|(_, wrong)| wrong.len());
     let mut quorum = FinalReadQuorum::of(context);
     match best {
-        None => findings.undecided(context.no_final_reads_reason().to_owned()),
+        None => findings.lack_final_reads(context.no_final_reads_reason().to_owned()),
         Some((read, wrong))
             if !wrong.is_empty() && quorum.confirm_lost(context, ValueId::NOTHING, last_acked) =>
         {

@@ -21,6 +21,7 @@ pub struct Checked<V = Violation> {
     findings: Findings<V>,
     comparisons: u64,
     impact: Option<Impact>,
+    lacks_final_reads: bool,
 }
 
 /// What all violations of a check affect, including those that [`Findings`] only counts.
@@ -50,11 +51,13 @@ impl<V> Checked<V> {
                 findings,
                 comparisons: 0,
                 impact: None,
+                lacks_final_reads: false,
             },
             _ => Checked {
                 findings,
                 comparisons: comparisons.max(violations),
                 impact: None,
+                lacks_final_reads: false,
             },
         }
     }
@@ -74,6 +77,7 @@ impl<V> Checked<V> {
             findings: Findings::new(property).skipped(reason),
             comparisons: 0,
             impact: None,
+            lacks_final_reads: false,
         }
     }
 
@@ -89,6 +93,17 @@ impl<V> Checked<V> {
 
     pub(super) fn with_impact(self, impact: Option<Impact>) -> Checked<V> {
         Checked { impact, ..self }
+    }
+
+    /// Whether the final reads are missing or incomplete, or leave nothing to compare. Only the checkers of this crate
+    /// report that.
+    pub fn lacks_final_reads(&self) -> bool {
+        self.lacks_final_reads
+    }
+
+    pub(super) fn lacking_final_reads(mut self, is_lacking: bool) -> Checked<V> {
+        self.lacks_final_reads |= is_lacking;
+        self
     }
 
     /// The findings without the count.

@@ -287,7 +287,7 @@ pub(super) fn check_lost(context: &Context, mut findings: OpFindings) -> Checked
     for counter in &counters {
         let last = || counter.reads.iter().filter(|read| read.is_final);
         if last().next().is_none() && counter.adds.iter().any(|add| add.is_ok()) {
-            findings.undecided(context.no_final_reads_reason().to_owned());
+            findings.lack_final_reads(context.no_final_reads_reason().to_owned());
         }
         let highest = last().max_by_key(|read| read.value);
         if let Some(read) = highest.filter(|_| counter.has_loss()) {

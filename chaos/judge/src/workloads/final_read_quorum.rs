@@ -95,7 +95,7 @@ impl FinalReadQuorum {
     /// Makes the check inconclusive if any loss is unconfirmed.
     pub fn report_unconfirmed(&self, context: &Context, findings: &mut OpFindings) {
         let Some(first) = self.first else { return };
-        findings.undecided(format!(
+        findings.lack_final_reads(format!(
             "{} missing from the final reads may survive on servers that did not answer, such as {}",
             count(self.unconfirmed, "acknowledged write"),
             context.describe_op_at(first)

@@ -88,7 +88,10 @@ fn report_unread(context: &Context, unread: &[ValueId], findings: &mut OpFinding
             context.format_value(first)
         ),
     };
-    findings.undecided(reason);
+    match is_queue {
+        true => findings.undecided(reason),
+        false => findings.lack_final_reads(reason),
+    }
 }
 
 /// What the model calls an acknowledged write. A dequeue changes a queue too.
@@ -325,15 +328,20 @@ fn check_registers(context: &Context, claim: Claim, mut findings: OpFindings) ->
     }
     quorum.report_unconfirmed(context, &mut findings);
     if unread > 0 {
-        findings.undecided(match context.end.last_reads_us {
-            u64::MAX => context.no_final_reads_reason().to_owned(),
-            _ => format!("no final read of {} was answered", count(unread, "key")),
-        });
+        match context.end.last_reads_us {
+            u64::MAX => findings.lack_final_reads(context.no_final_reads_reason().to_owned()),
+            _ => findings.undecided(format!(
+                "no final read of {} was answered",
+                count(unread, "key")
+            )),
+        }
     }
     if keys == 0 && unread == 0 {
         return Checked::skipped("lost", "nothing was acknowledged");
     }
     findings.count_as(keys, "key", "lost the last acknowledged write");
     let findings = findings.finish(count(keys, "key"));
-    findings.or_skipped(compared, "nothing was acknowledged before the final reads")
+    let checked = findings.or_skipped(compared, "nothing was acknowledged before the final reads");
+    let is_skipped = !checked.is_judged;
+    checked.lacking_final_reads(is_skipped)
 }

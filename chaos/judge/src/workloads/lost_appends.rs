@@ -101,7 +101,7 @@ pub(crate) fn check(context: &Context) -> Checked {
         "are missing from the final read",
     );
     if unread > 0 {
-        findings.undecided(context.no_final_reads_reason().to_owned());
+        findings.lack_final_reads(context.no_final_reads_reason().to_owned());
     }
     findings
         .finish(count(acked, "acknowledged append"))

@@ -51,7 +51,7 @@ pub(super) fn check(context: &Context, mut findings: OpFindings) -> Checked {
     let summary = count(acked, "acknowledged message");
     sent.retain(|(_, (key, (offset, _)))| !polled.contains(&(key.clone(), *offset)));
     if context.end.last_reads_us == u64::MAX && !sent.is_empty() {
-        findings.undecided(context.no_final_reads_reason().to_owned());
+        findings.lack_final_reads(context.no_final_reads_reason().to_owned());
         return findings.finish(summary).checked(acked - sent.len() as u64);
     }
     let mut quorum = FinalReadQuorum::of(context);

@@ -13,6 +13,7 @@ pub(crate) struct OpFindings {
     amount: Option<Amount>,
     affected: Vec<u32>,
     related: Vec<(u32, u32)>,
+    lacks_final_reads: bool,
 }
 
 impl OpFindings {
@@ -22,6 +23,7 @@ impl OpFindings {
             amount: None,
             affected: Vec::new(),
             related: Vec::new(),
+            lacks_final_reads: false,
         }
     }
 
@@ -44,6 +46,12 @@ impl OpFindings {
     /// Replaces the operations that show the affected ones to be wrong, as (affected, showing).
     pub fn set_related(&mut self, related: Vec<(u32, u32)>) {
         self.related = related;
+    }
+
+    /// Makes the check inconclusive because the final reads are missing or incomplete.
+    pub fn lack_final_reads(&mut self, reason: String) {
+        self.findings.undecided(reason);
+        self.lacks_final_reads = true;
     }
 
     /// Number of violations so far, kept or not.
@@ -100,7 +108,8 @@ impl OpFindings {
             affected: self.affected,
             related: self.related,
         });
-        wrap(self.findings).with_impact(impact)
+        let checked = wrap(self.findings).with_impact(impact);
+        checked.lacking_final_reads(self.lacks_final_reads)
     }
 }
 

@@ -83,13 +83,13 @@ pub(super) fn check(context: &Context, index: &Index) -> Checked {
     };
     findings.count_as(total, unit, "are missing from the final read");
     if unconfirmed > 0 {
-        findings.undecided(format!(
+        findings.lack_final_reads(format!(
             "{} missing from the final reads may survive on servers that were down",
             count(unconfirmed, "committed record")
         ));
     }
     if let Some(reason) = incomplete_scans(context, index) {
-        findings.undecided(reason);
+        findings.lack_final_reads(reason);
     }
     let mut summary = count(acked, "acknowledged record");
     summary.extend(incomplete_replicas(context, index));
