@@ -20,6 +20,7 @@ mod rss;
 pub mod run;
 pub mod schedule;
 pub mod shrink;
+pub mod stored;
 pub mod system;
 pub mod under_test;
 mod units;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
-use paxosctl_engine::history::{ActionLine, FaultStep, Phase};
+use paxosctl_engine::history::{ActionLine, FaultStep, HEAL, Phase};
 use paxosctl_engine::name;
 use paxosctl_engine::run::Progress;
 use paxosctl_engine::under_test::{
@@ -266,8 +266,8 @@ fn phase_label(phase: Phase) -> &'static str {
 pub fn describe_action(action: &ActionLine) -> String {
     let label = match action.step {
         FaultStep::Break => action.planned.clone(),
-        // The final healing already has this prefix.
-        FaultStep::Heal if action.planned.starts_with("heal") => action.planned.clone(),
+        // The label of the final heal says so itself.
+        FaultStep::Heal if action.fault == HEAL => action.planned.clone(),
         FaultStep::Heal => format!("heal {}", action.planned),
     };
     let effect = match &action.error {

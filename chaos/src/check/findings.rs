@@ -6,7 +6,10 @@ use paxosctl_judge::workloads::{self, Amount, Verdict};
 
 use super::CheckBase;
 use super::extent::{Extent, faults_between};
-use crate::result::{CheckResult, Outcome, Violation};
+use crate::result::{CheckResult, InconclusiveCause, Outcome, Violation};
+
+/// Number of reasons that the evidence of an inconclusive check lists.
+const MAX_UNDECIDED: usize = 3;
 
 /// The findings of one check while it runs.
 pub(crate) struct Findings<'c> {
@@ -15,6 +18,10 @@ pub(crate) struct Findings<'c> {
     /// The times, servers and faults of all violations, including those that are only counted.
     pub extent: Extent<'c>,
     amount: Option<Amount>,
+    /// Why the check cannot decide. It is dropped if the check passes or is violated.
+    pub cause: Option<InconclusiveCause>,
+    /// The plan line of the last undecided expectation that the evidence lists.
+    plan_line: Option<usize>,
 }
 
 impl<'c> Findings<'c> {
@@ -24,6 +31,8 @@ impl<'c> Findings<'c> {
             inner: workloads::Findings::new(property),
             extent: Extent::new(&base.injections),
             amount: None,
+            cause: None,
+            plan_line: None,
         }
     }
 
@@ -88,6 +97,14 @@ impl<'c> Findings<'c> {
         });
     }
 
+    /// Makes the check inconclusive because the expectation in this line of the plan cannot be decided.
+    pub fn undecided_at(&mut self, plan_line: usize, reason: String) {
+        if self.inner.undecided.len() < MAX_UNDECIDED {
+            self.plan_line = Some(plan_line);
+        }
+        self.inner.undecided(reason);
+    }
+
     /// Number of violations so far, kept or not.
     pub fn count(&self) -> u64 {
         self.inner.violations.len() as u64 + self.inner.more
@@ -113,7 +130,10 @@ impl<'c> Findings<'c> {
     /// skipped rather than passed. `summary` summarizes what was checked.
     pub fn finish(self, comparisons: u64, summary: String) -> CheckResult {
         let violations = self.count();
-        let check = to_check_result(self.inner.finish(summary)).with_comparisons(comparisons);
+        let mut check = to_check_result(self.inner.finish(summary)).with_comparisons(comparisons);
+        if check.outcome == Outcome::Inconclusive {
+            (check.cause, check.plan_line) = (self.cause, self.plan_line);
+        }
         if violations == 0 {
             return check;
         }
@@ -124,7 +144,10 @@ impl<'c> Findings<'c> {
 
     /// Returns the result of a check that had nothing to check.
     pub fn skipped(self, reason: &str) -> CheckResult {
-        to_check_result(self.inner.skipped(reason)).with_comparisons(0)
+        CheckResult {
+            cause: self.cause,
+            ..to_check_result(self.inner.skipped(reason)).with_comparisons(0)
+        }
     }
 }
 
@@ -150,9 +173,9 @@ fn to_check_result(inner: workloads::Findings<Violation>) -> CheckResult {
         Verdict::Undecided => {
             let mut reasons = inner.undecided;
             let all = reasons.len();
-            reasons.truncate(3);
-            if all > 3 {
-                reasons.push(format!("and {} more", all - 3));
+            reasons.truncate(MAX_UNDECIDED);
+            if all > MAX_UNDECIDED {
+                reasons.push(format!("and {} more", all - MAX_UNDECIDED));
             }
             (Outcome::Inconclusive, reasons.join("; "))
         }

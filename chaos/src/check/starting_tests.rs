@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::external::{check::judge, read};
 use crate::plan;
-use crate::report::{TerminalStyle, tables};
+use crate::report::TerminalStyle;
 use crate::result::{FaultRow, Outcome, RunResult, Verdict};
 
 /// A run of ten seconds in which a load writes and reads all the time, s3 is killed at 1 s and started at 2 s. `more`
@@ -95,12 +95,12 @@ fn a_server_is_back_when_it_is_ready() {
     let result = run("", vec![readiness(2_000, false), readiness(6_000, true)]);
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
     assert_eq!(readiness_of(&result.faults[0]), (Some(3_999_500), true));
-    let rendered = tables(&result, WIDE);
+    let rendered = result.tables(WIDE);
     assert!(rendered.contains("4.00 s"), "{rendered}");
 
     let result = run("", vec![readiness(2_000, false)]);
     assert_eq!(readiness_of(&result.faults[0]), (None, false));
-    let rendered = tables(&result, WIDE);
+    let rendered = result.tables(WIDE);
     assert!(rendered.contains("never ready"), "{rendered}");
     assert!(rendered.contains(" s3       starting "), "{rendered}");
     // Earlier versions did not record readiness.
@@ -120,7 +120,7 @@ fn a_cut_of_a_starting_server_counts_if_it_hits_packets_meanwhile() {
     let result = run_with(1_500, 4_000, 6_000);
     assert_eq!(result.verdict, Verdict::Inconclusive);
     assert_eq!(
-        result.reasons,
+        result.reason_texts(),
         ["faults-bit: f2 (partition s3 | rest): it affected no running server: s3 was down"]
     );
     assert!(!result.faults[1].bit);

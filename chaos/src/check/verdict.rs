@@ -6,7 +6,7 @@ use super::CheckBase;
 use super::extent::faults_between;
 use crate::history::{HistoryEnding, Phase, RunRecord};
 use crate::plan::{Expect, Plan};
-use crate::result::{CheckResult, EXAMPLE, Outcome, RunResult, Verdict};
+use crate::result::{CheckResult, Outcome, Reason, RunResult, Verdict};
 
 /// The check that reports data outside the breakable disks.
 pub(crate) const STORAGE: &str = "storage";
@@ -71,11 +71,11 @@ pub(crate) fn decide_verdict(result: &mut RunResult, record: &RunRecord, plan: &
             None => "message",
             Some(_) => "operation",
         };
-        reasons.push(format!(
+        reasons.push(Reason::Aborted(format!(
             "interrupted after {}, with {} acknowledged; {note}",
             time(result.duration_us),
             count(result.traffic.acked, noun),
-        ));
+        )));
         Verdict::Interrupted
     } else if !expected_violations.is_empty() && any(Outcome::Violated) {
         reasons.extend(expectation_mismatches(result, expected_violations));
@@ -83,11 +83,10 @@ pub(crate) fn decide_verdict(result: &mut RunResult, record: &RunRecord, plan: &
     } else if any(Outcome::Violated) {
         Verdict::Violated
     } else if record.ending == HistoryEnding::CutShort {
-        let reason = "history.jsonl ends early: the run was killed, or the file was truncated";
-        reasons.push(reason.to_string());
+        reasons.push(Reason::HistoryEndsEarly);
         Verdict::Inconclusive
     } else if record.phase(Phase::Run).is_none() {
-        reasons.push("the cluster was never ready: nothing was run".to_string());
+        reasons.push(Reason::NeverReady);
         Verdict::CouldNotRun
     } else if any(Outcome::Inconclusive) {
         Verdict::Inconclusive
@@ -109,25 +108,15 @@ pub(crate) fn decide_verdict(result: &mut RunResult, record: &RunRecord, plan: &
             .violated()
             .all(|name| expected_violations.iter().any(|known| known == name));
     result.expected = reproduces_bug && reasons.is_empty() && !is_incomplete;
-    for (check, damage) in result.damages() {
-        let mut reason = format!("{}: {}", check.property, damage.headline());
-        let example = check.violations.first();
-        if let Some(line) = example.and_then(|violation| violation.message.lines().next()) {
-            reason = format!("{reason}{EXAMPLE}{line}");
-        }
-        reasons.push(reason);
-    }
-    for check in &result.checks {
-        match check.outcome {
-            Outcome::Inconclusive => {
-                reasons.push(format!("{}: {}", check.property, check.evidence));
-            }
-            Outcome::NotJudged if check.property == STORAGE && verdict == Verdict::Violated => {
-                reasons.push(format!("{STORAGE}: {}", check.evidence));
-            }
-            Outcome::Holds | Outcome::Violated | Outcome::NotJudged => {}
-        }
-    }
+    let damages = result.damages().into_iter();
+    reasons.extend(damages.map(|(check, damage)| Reason::violated(check, damage)));
+    let qualifies_verdict = |check: &&CheckResult| match check.outcome {
+        Outcome::Inconclusive => true,
+        Outcome::NotJudged => check.property == STORAGE && verdict == Verdict::Violated,
+        Outcome::Holds | Outcome::Violated => false,
+    };
+    let qualifying = result.checks.iter().filter(qualifies_verdict);
+    reasons.extend(qualifying.map(Reason::inconclusive));
     result.reasons = reasons;
     result.set_verdict(match is_incomplete {
         true => Verdict::Inconclusive,
@@ -161,7 +150,7 @@ fn apply_storage(checks: &mut [CheckResult]) {
     let Some(storage) = checks.iter().find(|check| check.property == STORAGE) else {
         return;
     };
-    let note = format!("\nnote: {}", storage.evidence);
+    let note = storage.evidence.clone();
     let has_survived = storage.outcome == Outcome::Inconclusive;
     for check in checks {
         if has_survived && check.property == POWER_CUTS {
@@ -170,10 +159,8 @@ fn apply_storage(checks: &mut [CheckResult]) {
             check.violations.clear();
             check.more_violations = 0;
             check.damage = None;
-        } else if let Some(first) = check.violations.first_mut()
-            && !first.message.ends_with(&note)
-        {
-            first.message += &note;
+        } else if let Some(first) = check.violations.first_mut() {
+            first.add_storage_note(&note);
         }
     }
 }
@@ -193,38 +180,21 @@ fn leaves_result_open(
     check.outcome == Outcome::Inconclusive && (is_needed || !never_recovers)
 }
 
-/// Describes each difference between the actual and the expected violations.
-fn expectation_mismatches(result: &RunResult, expected_violations: &[String]) -> Vec<String> {
-    let violated: Vec<&str> = result.violated().collect();
-    let missing = expected_violations
-        .iter()
-        .filter(|name| !violated.contains(&name.as_str()));
-    let mut sentences: Vec<String> = missing
-        .map(|name| {
-            let outcome = result.checks.iter().find(|check| check.property == **name);
-            let how = match outcome.map(|check| check.outcome) {
-                Some(Outcome::Holds) => "it passed",
-                Some(Outcome::Inconclusive) => "it is inconclusive",
-                Some(Outcome::NotJudged) => "it had nothing to check",
-                Some(Outcome::Violated) | None => "this run has no such check",
-            };
-            format!("the plan expects `{name}` to be violated, but {how}")
-        })
-        .collect();
-    let more = violated
-        .iter()
-        .filter(|name| !expected_violations.iter().any(|known| known == *name));
-    sentences.extend(more.map(|name| {
-        format!(
-            "`{name}` is violated, but the plan expects only {}",
-            format_names(expected_violations)
-        )
-    }));
-    sentences
-}
-
-/// `` `lost` and `stale` ``
-fn format_names(names: &[String]) -> String {
-    let names: Vec<String> = names.iter().map(|name| format!("`{name}`")).collect();
-    names.join(" and ")
+/// The differences between the actual and the expected violations.
+fn expectation_mismatches(result: &RunResult, expected: &[String]) -> Vec<Reason> {
+    let missing = expected.iter();
+    let missing = missing
+        .filter(|name| !result.violated().any(|violated| violated == *name))
+        .map(|name| Reason::MissingViolation {
+            check: name.clone(),
+            outcome: result.check(name).map(|check| check.outcome),
+        });
+    let unexpected = result
+        .violated()
+        .filter(|name| !expected.iter().any(|known| known == name))
+        .map(|name| Reason::UnexpectedViolation {
+            check: name.to_owned(),
+            expected: expected.to_vec(),
+        });
+    missing.chain(unexpected).collect()
 }

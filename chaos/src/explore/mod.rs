@@ -58,6 +58,8 @@ pub struct Explorer {
     timing: Timing,
     vocabulary: Vocabulary,
     probes: RecoveryProbes,
+    /// Whether the report already says that some assertions could not be read.
+    has_unread_assertions: bool,
     report: Exploration,
 }
 
@@ -167,6 +169,7 @@ impl Explorer {
             },
             vocabulary: Vocabulary::default(),
             probes: RecoveryProbes::default(),
+            has_unread_assertions: false,
             report: Exploration::new(subject.base.system.name(), seed),
             subject,
             seed,

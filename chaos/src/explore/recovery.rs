@@ -15,7 +15,7 @@ use std::time::Duration;
 use super::schedule::millis;
 use super::{Attempt, Explorer, Purpose, Trial};
 use crate::history::micros;
-use crate::result::{Outcome, RunResult};
+use crate::result::{InconclusiveCause, Outcome, RunResult};
 use crate::workload::Model;
 
 /// The paces of traffic after a heal in which an acknowledgement is usual.
@@ -102,7 +102,8 @@ impl Explorer {
         let is_silent = is_silent_before(latest_us);
         // The final reads have already waited for `settle`, so their failure is no matter of slowness.
         let is_unreadable = result.checks.iter().any(|check| {
-            check.outcome == Outcome::Inconclusive && check.evidence.contains("final reads")
+            check.outcome == Outcome::Inconclusive
+                && check.cause == Some(InconclusiveCause::FinalReads)
         });
         if is_unreadable && self.is_claimed(trial) {
             let name = &trial.name;

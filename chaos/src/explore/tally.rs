@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use super::vocabulary::literal_text;
 use super::{Attempt, Explorer, Purpose, Trial};
 use crate::history::micros;
-use crate::history::output_index::starts_stack_trace;
+
 use crate::plan::Plan;
 use crate::report::{Ending, Finding, KindStatus, Origin};
-use crate::result::{AssertionKind, AssertionStatus, CheckResult, Outcome, RunResult, Verdict};
+use crate::result::{
+    AssertionKind, AssertionStatus, FailureSignature, Outcome, RunResult, Verdict,
+};
 
 /// Checks of the test and of the processes, as opposed to checks of the data.
 const NOT_ABOUT_DATA: [&str; 9] = [
@@ -54,7 +55,7 @@ impl Explorer {
         is_overloaded: bool,
     ) -> Recorded {
         if result.verdict == Verdict::CouldNotRun {
-            self.record_failure(trial, result.reasons.first().map_or("", String::as_str));
+            self.record_failure(trial, &result.first_reason());
             return Recorded {
                 keeps_run: trial.purpose == Purpose::Baseline,
                 ..Recorded::default()
@@ -94,7 +95,7 @@ impl Explorer {
             }
             let lacks_traffic = !has_evidence && result.verdict != Verdict::Pass;
             if lacks_traffic && matches!(trial.purpose, Purpose::Baseline | Purpose::Variant) {
-                let reason = result.reasons.first().map_or("", String::as_str);
+                let reason = result.first_reason();
                 let subject = self.variant_name(trial);
                 (self.report).add_note(format!(
                     "{subject} is inconclusive without faults: {reason}"
@@ -237,11 +238,12 @@ impl Explorer {
                 let missed = format!("storage: {}", check.evidence);
                 report.missed_storage.get_or_insert(missed);
             }
-            if check.property == "assertions" && check.outcome == Outcome::Inconclusive {
-                let omissions = &mut report.omissions;
-                if !omissions.iter().any(|it| it.starts_with("assertions: ")) {
-                    omissions.push(format!("assertions: {}", check.evidence));
-                }
+            if check.property == "assertions"
+                && check.outcome == Outcome::Inconclusive
+                && !self.has_unread_assertions
+            {
+                self.has_unread_assertions = true;
+                (report.omissions).push(format!("assertions: {}", check.evidence));
             }
         }
         for assertion in &result.assertions {
@@ -308,7 +310,7 @@ impl Explorer {
                 "a violation without faults may come from the system description; test it with `paxosctl system check --try`".to_owned(),
             );
         }
-        let signature = signature(check);
+        let signature = FailureSignature::of_check(check).to_string();
         let findings = &mut self.report.findings;
         // A violation that also occurs without faults is not attributed to the fault kind.
         let known = findings.iter().position(|finding| {
@@ -348,32 +350,4 @@ impl Explorer {
             retry: None,
         }
     }
-}
-
-/// Identifies duplicates: the check, with the id of a failed assertion or the constant text of a server's fatal message.
-fn signature(check: &CheckResult) -> String {
-    let exit = check.violations.first();
-    if let Some(failed) = exit.filter(|_| check.property == "assertions") {
-        let id = failed.message.split('"').nth(1).unwrap_or_default();
-        return format!("{}: {id}", check.property);
-    }
-    let Some(exit) = exit.filter(|_| check.property == "nodes-alive") else {
-        return check.property.clone();
-    };
-    // A stack frame may name an assertion helper, but does not say what failed. Its tab is escaped in the message.
-    let is_frame = |line: &&str| line.trim_start_matches("\\t").starts_with("at ");
-    let output = exit.message.lines().skip(1).map(str::trim);
-    let output: Vec<&str> = output.filter(|line| !is_frame(line)).collect();
-    let is_cause = |line: &&&str| {
-        let lower = line.to_lowercase();
-        starts_stack_trace(line)
-            || ["panic", "fatal", "assert"]
-                .iter()
-                .any(|word| lower.contains(word))
-    };
-    let cause = output.iter().find(is_cause).or(output.last());
-    // A source location tells panics apart whose text is the same.
-    let location = cause.and_then(|line| line.split(' ').find(|word| word.contains(".rs:")));
-    let text = location.or(cause.and_then(|line| literal_text(line)));
-    format!("{}: {}", check.property, text.unwrap_or_default())
 }

@@ -8,12 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use rand::RngExt;
 
 use super::schedule::{Action, Schedule};
+use crate::history::output_index::literal_text;
 use crate::plan::emit::quoted;
 
 /// Bounds on what is remembered, for servers whose every line differs.
 const MAX_EVENTS: usize = 400;
-/// Bounds on the characters of a line's literal text.
-const TEXT_LENGTH: (usize, usize) = (6, 60);
 /// The `when` key of output lines.
 const PRINTS: &str = "prints";
 
@@ -130,37 +129,6 @@ impl Vocabulary {
         });
         weighted.collect()
     }
-}
-
-/// The longest part of a line that is the same in every line of its kind. A word with a digit counts as variable.
-pub(super) fn literal_text(line: &str) -> Option<&str> {
-    // In a structured line, the keys are the same for all kinds.
-    let message = ["\"msg\":\"", "\"message\":\"", "msg=\""]
-        .iter()
-        .find_map(|key| line.split_once(key)?.1.split('"').next());
-    let line = message.unwrap_or(line);
-    let is_plain = |ch: char| ch.is_ascii_alphabetic() || "-_:,.=()[]".contains(ch);
-    let (mut best, mut start, mut offset) = ("", 0, 0);
-    for word in line.split(' ') {
-        let end = offset + word.len();
-        // Of `term=5`, the name is constant.
-        let constant = match word.split_once('=') {
-            _ if word.chars().all(is_plain) => word.len(),
-            Some((name, _)) if name.chars().all(is_plain) => name.len(),
-            _ => 0,
-        };
-        let piece = line[start.min(offset)..offset + constant].trim();
-        if piece.len() > best.len() {
-            best = piece;
-        }
-        offset = end + 1;
-        if constant < word.len() {
-            start = offset;
-        }
-    }
-    let best = best[..best.len().min(TEXT_LENGTH.1)].trim_end();
-    let letters = best.chars().filter(char::is_ascii_alphabetic).count();
-    (letters >= TEXT_LENGTH.0).then_some(best)
 }
 
 /// A kind of output line or file operation.

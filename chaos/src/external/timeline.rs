@@ -12,10 +12,10 @@ use crate::history::IntMap;
 use crate::plan::TrafficAction;
 use crate::report::Timeline;
 use crate::report::timeline::{
-    Connection, Lane, LaneKind, LeaderTerm, MAX_TEXTS, OpColumns, OpDamage, OpOutcome, OpRows,
-    TimelineOp, bands, clamp_spans, marks,
+    Connection, Lane, LaneKind, LeaderTerm, MAX_TEXTS, OpColumns, OpOutcome, OpRows, TimelineOp,
+    bands, clamp_spans, marks,
 };
-use crate::result::RunResult;
+use crate::result::{OpDamage, RunResult};
 use crate::workload::interner::ValueId;
 use crate::workload::{OpKind, Outcome};
 

@@ -4,6 +4,7 @@ use paxosctl_judge::OrderBy;
 
 use super::{ActionLine, FaultStep, HEAL};
 use crate::name;
+use crate::stored::fault_label::names_targets;
 use crate::under_test::{Action, NodeChange};
 
 /// Maximum number of nodes or links named in a description; the rest are counted.
@@ -100,8 +101,7 @@ impl Injection<'_> {
         if resolved.len() > MAX_NAMED {
             names.push_str(&format!(" and {} more", resolved.len() - MAX_NAMED));
         }
-        let is_planned = |names: &str| self.planned.ends_with(names);
-        if is_planned(&resolved.join(",")) || is_planned(&name::list(&resolved)) {
+        if names_targets(self.planned, &resolved) {
             format!("{} ({})", self.fault, self.planned)
         } else {
             format!("{} ({}: {names})", self.fault, self.planned)

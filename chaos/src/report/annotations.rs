@@ -50,55 +50,46 @@ impl Annotation {
     }
 }
 
-/// One annotation per failed or inconclusive check, or one for the whole run if no check is to blame; none for a run
-/// that passed. `file` is the plan's path in the repository.
-pub fn annotations(result: &RunResult, plan: &Plan, file: &str) -> Vec<Annotation> {
-    result.annotations(plan, file)
-}
-
 impl RunResult {
-    /// As [`annotations`]. The annotation of a violated check starts with its damage.
+    /// One annotation per failed or inconclusive check, or one for the whole run if no check is to blame; none for a run
+    /// that passed. `file` is the plan's path in the repository.
     pub fn annotations(&self, plan: &Plan, file: &str) -> Vec<Annotation> {
-        annotate(self, plan, file)
+        let mark = |rank, line, label: &str, message: &str| Annotation {
+            rank,
+            file: file.to_owned(),
+            line,
+            title: format!("{}: {label}", self.plan),
+            message: message.to_owned(),
+            command: self.command.clone(),
+            seeds: vec![self.seed],
+        };
+        if self.passed() {
+            return Vec::new();
+        }
+        let violated = self.damages().into_iter().map(|(check, _)| (0, check));
+        let checks = self.checks.iter();
+        let inconclusive = checks.filter(|check| check.outcome == Outcome::Inconclusive);
+        let failed = violated.chain(inconclusive.map(|check| (2, check)));
+        let mut marks: Vec<Annotation> = failed
+            .enumerate()
+            .map(|(index, (kind, check))| {
+                let message = match check.violations.first() {
+                    Some(violation) => {
+                        let damage = self.brief_damage(&check.property);
+                        format!("{damage}example: {}", violation.message)
+                    }
+                    None => check.evidence.clone(),
+                };
+                let line = plan_line(check, self, plan);
+                mark((kind, index), line, &check.property, &message)
+            })
+            .collect();
+        if marks.is_empty() {
+            let reasons = self.reason_texts().join("\n");
+            marks.push(mark((1, 0), 1, self.verdict_label(), &reasons));
+        }
+        marks
     }
-}
-
-fn annotate(result: &RunResult, plan: &Plan, file: &str) -> Vec<Annotation> {
-    let mark = |rank, line, label: &str, message: &str| Annotation {
-        rank,
-        file: file.to_owned(),
-        line,
-        title: format!("{}: {label}", result.plan),
-        message: message.to_owned(),
-        command: result.command.clone(),
-        seeds: vec![result.seed],
-    };
-    if result.passed() {
-        return Vec::new();
-    }
-    let violated = result.damages().into_iter().map(|(check, _)| (0, check));
-    let checks = result.checks.iter();
-    let inconclusive = checks.filter(|check| check.outcome == Outcome::Inconclusive);
-    let failed = violated.chain(inconclusive.map(|check| (2, check)));
-    let mut marks: Vec<Annotation> = failed
-        .enumerate()
-        .map(|(index, (kind, check))| {
-            let message = match check.violations.first() {
-                Some(violation) => {
-                    let damage = result.brief_damage(&check.property);
-                    format!("{damage}example: {}", violation.message)
-                }
-                None => check.evidence.clone(),
-            };
-            let line = plan_line(check, result, plan);
-            mark((kind, index), line, &check.property, &message)
-        })
-        .collect();
-    if marks.is_empty() {
-        let reasons = result.reasons.join("\n");
-        marks.push(mark((1, 0), 1, result.verdict_label(), &reasons));
-    }
-    marks
 }
 
 /// Returns the `::error …` lines for all runs of a step, with violations first and duplicates merged, and the number
@@ -135,16 +126,9 @@ fn plan_line(check: &CheckResult, result: &RunResult, plan: &Plan) -> usize {
         return culprit.map_or(1, |fault| fault.line);
     }
     let first = check.violations.first();
-    let text = first.map_or(&check.evidence, |violation| &violation.message);
-    let line = cited_line(text).or_else(|| expectation_line(&plan.source, &check.property));
+    let cited = first.map_or(check.plan_line, |violation| violation.plan_line);
+    let line = cited.or_else(|| expectation_line(&plan.source, &check.property));
     line.unwrap_or(1)
-}
-
-/// The line that a message about an expectation in the plan's traffic cites: `… (line 5 of the plan)`. The last citation
-/// counts, since a quoted text may look like one.
-fn cited_line(text: &str) -> Option<usize> {
-    let (before, _) = text.rsplit_once(" of the plan)")?;
-    before.rsplit_once("(line ")?.1.parse().ok()
 }
 
 /// The line below `expect:` that has the property's key. `None` for safety properties, which need no expectation.

@@ -5,6 +5,7 @@ use paxosctl_judge::linearizability::{LinearizedOp, OpSummary, ViolationWindow, 
 use super::imported::ascii::render_ascii;
 use super::text::timestamp;
 use crate::result::{OperationRow, Violation};
+use crate::workload::Outcome;
 
 /// Renders lines of at most `width` columns where possible. Empty for a single operation, which the message fully
 /// describes.
@@ -28,19 +29,21 @@ fn to_window(rows: &[OperationRow]) -> ViolationWindow {
 }
 
 fn window_op(row: &OperationRow) -> WindowOp {
+    let is_unknown = row.typed_outcome() == Some(Outcome::Unknown);
+    let has_failed = row.typed_outcome() == Some(Outcome::Fail);
     // An indeterminate operation may take effect after its timeout too.
-    let returned_at_us = row.returned_us.filter(|_| row.outcome != "unknown");
+    let returned_at_us = row.returned_us.filter(|_| !is_unknown);
     let operation = OpSummary {
         process: row.client.clone(),
-        what: match row.outcome.as_str() {
-            "fail" => format!("{} (failed)", row.what),
-            _ => row.what.clone(),
+        what: match has_failed {
+            true => format!("{} (failed)", row.what),
+            false => row.what.clone(),
         },
         called_line: 0,
         returned_line: None,
-        unknown: row.outcome == "unknown",
+        unknown: is_unknown,
         whole: None,
-        failed: row.outcome == "fail",
+        failed: has_failed,
         // At the same time, calls come before returns.
         called: row.called_us.saturating_mul(2),
         returned: returned_at_us.map(|at_us| at_us.saturating_mul(2).saturating_add(1)),

@@ -7,7 +7,8 @@ use unicode_width::UnicodeWidthStr;
 use super::phrases;
 use super::terminal::{TerminalStyle, TerminalWriter};
 use super::text::{grouped, sanitize};
-use crate::result::{CheckResult, Outcome, RunResult, Verdict};
+use crate::result::{CheckResult, Outcome, Reason, RunResult, Verdict};
+use crate::stored::operation_error::{self, ErrorKind};
 
 /// The check that reports a modified history.
 const HISTORY: &str = "history";
@@ -22,37 +23,28 @@ pub fn verdict_line(result: &RunResult, look: TerminalStyle) -> String {
     out.finish()
 }
 
-/// Renders the verdict, any failures, the run directory, the HTML report if there is one, and last the command that
-/// reproduces the run.
-pub fn footer(result: &RunResult, page: Option<&str>, look: TerminalStyle) -> String {
-    result.footer(page, look)
-}
-
 impl RunResult {
-    /// As [`footer`], with the damage of each violated check.
+    /// Renders the verdict, any failures, the run directory, the HTML report if there is one, and last the command that
+    /// reproduces the run.
     pub fn footer(&self, page: Option<&str>, look: TerminalStyle) -> String {
-        render(self, page, look)
+        let mut out = TerminalWriter::new(look);
+        verdict(&mut out, self);
+        violated_checks(&mut out, self);
+        for reason in general_reasons(self) {
+            out.wrapped(&reason.first_line(), 2, 2);
+        }
+        inconclusive_checks(&mut out, self);
+        malformed_responses(&mut out, self);
+        clock_gaps(&mut out, self);
+        if let Some(dir) = &self.run_dir {
+            out.field("run directory", dir);
+        }
+        if let Some(page) = page {
+            out.field("report", page);
+        }
+        out.field("run again", &self.command);
+        out.finish()
     }
-}
-
-fn render(result: &RunResult, page: Option<&str>, look: TerminalStyle) -> String {
-    let mut out = TerminalWriter::new(look);
-    verdict(&mut out, result);
-    violated_checks(&mut out, result);
-    for reason in general_reasons(result) {
-        out.wrapped(reason.lines().next().unwrap_or_default(), 2, 2);
-    }
-    inconclusive_checks(&mut out, result);
-    malformed_responses(&mut out, result);
-    clock_gaps(&mut out, result);
-    if let Some(dir) = &result.run_dir {
-        out.field("run directory", dir);
-    }
-    if let Some(page) = page {
-        out.field("report", page);
-    }
-    out.field("run again", &result.command);
-    out.finish()
 }
 
 /// Prints the programs that clock skew did not reach. They change no verdict, but qualify a pass and may explain a
@@ -110,15 +102,13 @@ fn fit_facts(result: &RunResult, columns: usize) -> String {
 }
 
 /// The reasons that do not come from a check.
-fn general_reasons(result: &RunResult) -> impl Iterator<Item = &String> {
-    let is_from_check = |reason: &str| {
-        result.checks.iter().any(|check| {
-            let rest = reason.strip_prefix(check.property.as_str());
-            rest.is_some_and(|rest| rest.starts_with(": "))
-        })
-    };
+fn general_reasons(result: &RunResult) -> impl Iterator<Item = &Reason> {
     let reasons = result.reasons.iter();
-    reasons.filter(move |reason| !is_from_check(reason))
+    reasons.filter(|reason| {
+        reason
+            .check()
+            .is_none_or(|name| result.check(name).is_none())
+    })
 }
 
 /// Prints the damage of each violated check, and an example for the first few. A modified history comes first, because
@@ -133,19 +123,17 @@ fn violated_checks(out: &mut TerminalWriter, result: &RunResult) {
     }
     let mut previous_faults = None;
     let damages = result.damages();
-    for (check, _) in damages.iter().take(MAX_EXPLAINED) {
-        let lines = result.damage_lines(&check.property);
-        for (index, line) in lines.iter().enumerate() {
-            // Checks often share their faults.
-            let is_repeated = previous_faults.as_ref() == Some(line);
-            let line = if is_repeated {
-                "faults: as above"
-            } else {
-                line
-            };
+    for (check, damage) in damages.iter().take(MAX_EXPLAINED) {
+        let faults = result.fault_line(damage);
+        // Checks often share their faults.
+        let shown = match faults.is_some() && faults == previous_faults {
+            true => Some("faults: as above".to_owned()),
+            false => faults.clone(),
+        };
+        for (index, line) in damage.lines(&check.property, shown).iter().enumerate() {
             out.wrapped(line, if index == 0 { 2 } else { 4 }, 2);
         }
-        previous_faults = lines.into_iter().find(|line| line.starts_with("faults: "));
+        previous_faults = faults;
         example(out, check);
     }
     let others = damages.iter().skip(MAX_EXPLAINED);
@@ -179,10 +167,10 @@ fn inconclusive(out: &mut TerminalWriter, check: &CheckResult) {
 fn malformed_responses(out: &mut TerminalWriter, result: &RunResult) {
     let errors = result.errors.iter().map(|row| row.error.as_str());
     let malformed: BTreeSet<&str> = errors
-        .filter(|error| {
-            error.starts_with(phrases::MALFORMED)
-                || (error.starts_with(phrases::RAISED)
-                    && result.effective_verdict() != Verdict::Pass)
+        .filter(|error| match operation_error::kind(error) {
+            ErrorKind::MalformedResponse => true,
+            ErrorKind::InternalError => result.effective_verdict() != Verdict::Pass,
+            ErrorKind::Other => false,
         })
         .collect();
     for error in malformed.into_iter().take(MAX_EXPLAINED) {

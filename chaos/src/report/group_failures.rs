@@ -1,22 +1,58 @@
 //! Groups runs that failed in the same way, so that only the first is shown in full and the others by their seeds.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::text::count;
-use crate::result::{EXAMPLE, RunResult, Verdict, mode_name};
+use crate::result::{FailureSignature, InconclusiveCause, Reason, RunResult, Verdict, mode_name};
 
 /// The distinct failures seen so far in a series of runs.
 #[derive(Debug, Default)]
 pub struct FailureGroups {
-    /// Seed of the first run with each combination of plan, execution mode, verdict and failure signature.
-    first_seeds: BTreeMap<(String, &'static str, &'static str, String), u64>,
+    /// Seed of the first run with each combination of plan, execution mode, verdict and reason.
+    first_seeds: BTreeMap<(String, &'static str, &'static str, ReasonKey), u64>,
+}
+
+/// The part of a [`Reason`] that is the same in every run with that failure.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum ReasonKey {
+    Violated(FailureSignature),
+    Inconclusive(String, Option<InconclusiveCause>),
+    MissingViolation(String),
+    UnexpectedViolation(String),
+    HistoryEndsEarly,
+    NeverReady,
+    /// An error can come from any program, so only its words tell it from another.
+    Aborted(Vec<String>),
+}
+
+impl ReasonKey {
+    fn new(reason: &Reason) -> ReasonKey {
+        match reason {
+            Reason::Violated { signature, .. } => ReasonKey::Violated(signature.clone()),
+            Reason::Inconclusive { check, cause, .. } => {
+                ReasonKey::Inconclusive(check.clone(), *cause)
+            }
+            Reason::MissingViolation { check, .. } => ReasonKey::MissingViolation(check.clone()),
+            Reason::UnexpectedViolation { check, .. } => {
+                ReasonKey::UnexpectedViolation(check.clone())
+            }
+            Reason::HistoryEndsEarly => ReasonKey::HistoryEndsEarly,
+            Reason::NeverReady => ReasonKey::NeverReady,
+            Reason::Aborted(_) => ReasonKey::Aborted(constant_words(&reason.first_line())),
+        }
+    }
+}
+
+/// The words of a line without those that have a digit, such as times, ports, servers and run directories.
+fn constant_words(line: &str) -> Vec<String> {
+    let words = line.split_whitespace();
+    let words = words.filter(|word| !word.contains(|ch: char| ch.is_ascii_digit()));
+    words.map(str::to_owned).collect()
 }
 
 impl FailureGroups {
     /// Records a run and returns the seed of an earlier run with the same failure. `None` if the run passed, was
-    /// interrupted, or shows anything new: a check that passed until then, or that fails in another way.
-    ///
-    /// Incidental differences are ignored: numbers, names of clients and servers, and quoted texts.
+    /// interrupted, or shows anything new: a check that passed until then, or a new [`FailureSignature`].
     pub fn earlier_seed(&mut self, result: &RunResult) -> Option<u64> {
         if matches!(
             result.effective_verdict(),
@@ -24,17 +60,8 @@ impl FailureGroups {
         ) {
             return None;
         }
-        let clients: BTreeSet<&str> = result.clients.iter().map(|row| &*row.client).collect();
-        let key = |reason: &String| {
-            let world = mode_name(result.world);
-            let signature = signature(reason, &clients);
-            (
-                result.plan.clone(),
-                world,
-                result.verdict_label(),
-                signature,
-            )
-        };
+        let (mode, verdict) = (mode_name(result.world), result.verdict_label());
+        let key = |reason| (result.plan.clone(), mode, verdict, ReasonKey::new(reason));
         let keys: Vec<_> = result.reasons.iter().map(key).collect();
         let seeds: Option<Vec<u64>> = keys
             .iter()
@@ -51,44 +78,6 @@ impl FailureGroups {
 pub fn describe_repeats(seeds: &[u64]) -> String {
     let runs = count(seeds.len() as u64, "more run");
     format!("the same in {runs}: {}", format_seeds(seeds))
-}
-
-/// The failure signature of a reason: the words of its first clause, without those that vary from run to run.
-fn signature(reason: &str, names: &BTreeSet<&str>) -> String {
-    // User text is in quotation marks, and circumstances are in parentheses.
-    let line = reason.lines().next().unwrap_or_default();
-    // A violated check is identified by its name and its example. Its counts and faults vary from run to run.
-    let line = match line.split_once(EXAMPLE) {
-        Some((damage, example)) => format!(
-            "{}: {example}",
-            damage.split(':').next().unwrap_or_default()
-        ),
-        None => line.to_owned(),
-    };
-    let own: String = line.split('"').step_by(2).collect();
-    let mut depth = 0_u32;
-    let outside = own.chars().filter(|ch| {
-        match ch {
-            '(' => depth += 1,
-            ')' => depth = depth.saturating_sub(1),
-            _ => return depth == 0,
-        }
-        false
-    });
-    let outside: String = outside.collect();
-    let clause = outside.split([',', ';']).next().unwrap_or_default();
-    let is_separator = |ch: char| !(ch.is_alphanumeric() || "-_".contains(ch));
-    let words = clause.split(is_separator).filter(|word| {
-        let has_digit = word.contains(|ch: char| ch.is_ascii_digit());
-        !word.is_empty() && !has_digit && !names.contains(word)
-    });
-    // Treat `1 message was` and `2 messages were` as equal.
-    let words = words.map(|word| match word {
-        "were" => "was",
-        "are" => "is",
-        word => word.strip_suffix('s').unwrap_or(word),
-    });
-    words.collect::<Vec<&str>>().join(" ")
 }
 
 /// `seed 8`, or `the seeds 8 to 26, 30`.
@@ -118,23 +107,20 @@ pub fn format_seeds(all: &[u64]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::stored::result::parse_reason;
     use crate::under_test::ExecutionMode;
 
     fn run(plan: &str, seed: u64, verdict: Verdict, reasons: &[&str]) -> RunResult {
         let mut result = RunResult::could_not_run(plan, seed, "paxosctl run x", String::new());
         result.set_verdict(verdict);
-        result.reasons = reasons.iter().map(|reason| (*reason).to_owned()).collect();
-        let client = |name: &str| crate::result::ClientRow {
-            client: name.to_owned(),
-            ..Default::default()
-        };
-        result.clients = ["ann", "bob"].map(client).into();
+        result.reasons = reasons.iter().map(|text| parse_reason(text)).collect();
         result
     }
 
-    const LOST: &str = "acked-present: bob's message 2 \"we are two\" was acknowledged by s2 at index 3 (slot 3), \
-                        and is missing from the log on s1";
-    const SPLIT: &str = "agreement: slot 3 holds different values on s1, s2, s3";
+    const LOST: &str = "acked-present: 1 violation; example: bob's message 2 \"we are two\" was acknowledged by s2 \
+                        at index 3 (slot 3), and is missing from the log on s1";
+    const SPLIT: &str =
+        "agreement: 1 violation; example: slot 3 holds different values on s1, s2, s3";
 
     #[test]
     fn grouping_ignores_numbers_names_and_texts() {
@@ -164,8 +150,8 @@ mod tests {
         use Verdict::{Inconclusive, Violated};
         let mut groups = FailureGroups::default();
         let unanswered = "traffic: nothing was acknowledged before f1";
-        let behind = "linearizable: read x → 3 cannot be linearized";
-        let gone = "linearizable: read x → nothing cannot be linearized";
+        let cycle = "isolation: 1 violation; example: G1c, a cycle:";
+        let dirty = "isolation: 1 violation; example: G1a, an aborted read:";
         let mut simulated = run("a", 9, Violated, &[SPLIT]);
         simulated.world = ExecutionMode::Simulation;
         for new in [
@@ -173,10 +159,12 @@ mod tests {
             run("a", 2, Violated, &[SPLIT, LOST]),
             run("b", 1, Violated, &[SPLIT]),
             simulated,
-            run("a", 3, Violated, &[behind]),
-            run("a", 4, Violated, &[gone]),
+            run("a", 3, Violated, &[cycle]),
+            run("a", 4, Violated, &[dirty]),
             run("a", 5, Violated, &[SPLIT, unanswered]),
             run("a", 6, Inconclusive, &[unanswered]),
+            run("a", 10, Verdict::CouldNotRun, &["port 7001 is in use"]),
+            run("a", 11, Verdict::CouldNotRun, &["s1 exited"]),
         ] {
             assert_eq!(groups.earlier_seed(&new), None, "{new:?}");
         }
@@ -184,6 +172,8 @@ mod tests {
             groups.earlier_seed(&run("a", 7, Inconclusive, &[unanswered])),
             Some(6)
         );
+        let in_use = run("a", 12, Verdict::CouldNotRun, &["port 7002 is in use"]);
+        assert_eq!(groups.earlier_seed(&in_use), Some(10));
         // These runs did not fail.
         for verdict in [Verdict::Pass, Verdict::Interrupted] {
             assert_eq!(groups.earlier_seed(&run("a", 8, verdict, &[])), None);

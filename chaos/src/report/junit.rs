@@ -11,30 +11,16 @@ use crate::result::{CheckResult, Outcome, RunResult, Verdict, check_title, mode_
 /// Width of ASCII timelines, in columns.
 const WIDTH: usize = 120;
 
-/// Like [`junit_of`], with each run titled by its plan's name.
-pub fn junit(results: &[RunResult]) -> String {
-    junit_of(results.iter().map(|result| (&*result.plan, result)))
-}
-
-/// Renders one `<testsuites>` with a `<testsuite>` for each titled run. A violation is a `<failure>`, an inconclusive
-/// check an `<error type="inconclusive">`, a run that could not start an `<error type="could-not-run">`, and a check
-/// with nothing to compare is `<skipped>`.
-///
-/// No two cases have the same `classname` and `name`, because GitLab keeps only the first of such duplicates. It also
-/// matches cases across reports by these, so neither contains the seed, which changes from day to day; the seed is a
-/// property.
-///
-/// Checks take no time of the run, so only suites have a time.
-pub fn junit_of<'a>(runs: impl IntoIterator<Item = (&'a str, &'a RunResult)>) -> String {
-    let runs = runs.into_iter();
-    let runs: Vec<(&str, RunResult)> = runs
-        .map(|(title, result)| (title, result.clone().into()))
-        .collect();
-    RunResult::junit_of(runs.iter().map(|(title, result)| (*title, result)))
-}
-
 impl RunResult {
-    /// As [`junit_of`]. The message of a failure is the check's damage.
+    /// Renders one `<testsuites>` with a `<testsuite>` for each titled run. A violation is a `<failure>` whose message is
+    /// the check's damage, an inconclusive check an `<error type="inconclusive">`, a run that could not start an
+    /// `<error type="could-not-run">`, and a check with nothing to compare is `<skipped>`.
+    ///
+    /// No two cases have the same `classname` and `name`, because GitLab keeps only the first of such duplicates. It
+    /// also matches cases across reports by these, so neither contains the seed, which changes from day to day; the
+    /// seed is a property.
+    ///
+    /// Checks take no time of the run, so only suites have a time.
     pub fn junit_of<'a>(runs: impl IntoIterator<Item = (&'a str, &'a RunResult)>) -> String {
         let mut taken = BTreeSet::new();
         let suites = runs
@@ -207,10 +193,10 @@ fn suite(result: &RunResult, class: &str) -> Suite {
         Verdict::Violated | Verdict::Pass => None,
     };
     if let Some(kind) = run_error {
-        let message = result.reasons.first().map_or("", String::as_str);
-        let text = format!("{}\n{rerun}", result.reasons.join("\n"));
+        let message = result.first_reason();
+        let text = format!("{}\n{rerun}", result.reason_texts().join("\n"));
         suite.open_case(class, "run", "0");
-        suite.error(kind, message, &text);
+        suite.error(kind, &message, &text);
     }
     for check in &result.checks {
         suite.open_case(class, &check.property, "0");

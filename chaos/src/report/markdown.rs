@@ -10,31 +10,27 @@ use super::phrases;
 use super::real_vs_sim::{COMPARISON_HEADER, compare_modes};
 use super::table::{self, ReportTable, TableCell, Tone};
 use super::text::{count, sanitize};
-use crate::result::{EXAMPLE, Outcome, RunResult, Verdict};
+use crate::result::{Outcome, Reason, RunResult, Verdict};
 
 /// Width of a code block on most repository hosts, in columns.
 pub(super) const WIDTH: usize = 100;
 
-/// Renders one result: the verdict, its reasons and the explained violations. Passed checks, replicas, faults and
-/// clients are collapsed.
-pub fn markdown(result: &RunResult) -> String {
-    result.markdown()
-}
-
 impl RunResult {
-    /// As [`markdown`], with the damage of each violated check.
+    /// Renders one result: the verdict, its reasons and the explained violations. Passed checks, replicas, faults and
+    /// clients are collapsed.
     pub fn markdown(&self) -> String {
         bounded_markdown(self, usize::MAX)
     }
 
-    /// As [`markdown_of_all`], with the damage of each violated check.
+    /// Renders several results: a row for each, and the failures in full as far as `max_bytes` allows, since GitHub drops
+    /// an oversized summary entirely. Of runs that failed in the same way, only the first is shown in full.
     pub fn markdown_of_all(results: &[RunResult], max_bytes: usize) -> String {
         series_markdown(results, max_bytes)
     }
 }
 
-/// Like [`markdown`], as a well-formed document within a size limit. The least important parts are omitted, with a
-/// notice. Empty if not even the verdict fits.
+/// Like [`RunResult::markdown`], as a well-formed document within a size limit. The least important parts are omitted,
+/// with a notice. Empty if not even the verdict fits.
 fn bounded_markdown(result: &RunResult, max_bytes: usize) -> String {
     let rerun = code_block("sh", &sanitize(&result.command));
     let mut page = BoundedMarkdown::new(max_bytes.saturating_sub(rerun.len()));
@@ -50,15 +46,8 @@ fn bounded_markdown(result: &RunResult, max_bytes: usize) -> String {
         let items: Vec<String> = text.lines().map(escaped).collect();
         page.add(&format!("- {}\n", items.join("\n  - ")));
     }
-    let is_damage = |reason: &str| {
-        let name = reason.split(": ").next();
-        damages
-            .iter()
-            .any(|(check, _)| Some(check.property.as_str()) == name)
-    };
-    for reason in result.reasons.iter().filter(|reason| !is_damage(reason)) {
-        let first = reason.lines().next().unwrap_or_default();
-        page.add(&format!("- {}\n", escaped(first)));
+    for reason in result.reasons_without_damage() {
+        page.add(&format!("- {}\n", escaped(&reason.first_line())));
     }
     if !result.reasons.is_empty() {
         page.add("\n");
@@ -99,13 +88,6 @@ fn bounded_markdown(result: &RunResult, max_bytes: usize) -> String {
 
 /// Maximum number of passed runs that get a row when the size is limited.
 const MAX_PASS_ROWS: usize = 100;
-
-/// Renders several results: a row for each, and the failures in full as far as `max_bytes` allows, since GitHub drops
-/// an oversized summary entirely. Of runs that failed in the same way, only the first is shown in full.
-pub fn markdown_of_all(results: &[RunResult], max_bytes: usize) -> String {
-    let results: Vec<RunResult> = results.iter().cloned().map(Into::into).collect();
-    series_markdown(&results, max_bytes)
-}
 
 fn series_markdown(results: &[RunResult], max_bytes: usize) -> String {
     if let [result] = results {
@@ -188,14 +170,18 @@ fn series_markdown(results: &[RunResult], max_bytes: usize) -> String {
 /// `earlier` is the seed of an earlier run with the same failure.
 fn row(result: &RunResult, earlier: Option<u64>) -> String {
     // A result without details still has its damage in its reasons.
-    let damage = result
-        .reasons
-        .iter()
-        .find_map(|reason| reason.split_once(EXAMPLE));
+    let damage = result.reasons.iter().find_map(|reason| match reason {
+        Reason::Violated {
+            signature,
+            damage,
+            example: Some(_),
+        } => Some((signature.check(), damage)),
+        _ => None,
+    });
     let reason = match (earlier, damage) {
-        (Some(seed), Some((damage, _))) => format!("as seed {seed}: {damage}"),
+        (Some(seed), Some((check, damage))) => format!("as seed {seed}: {check}: {damage}"),
         (Some(seed), None) => format!("as seed {seed}"),
-        (None, _) => result.reasons.first().cloned().unwrap_or_default(),
+        (None, _) => result.first_reason(),
     };
     format!(
         "| {} | {} | {} | {} | {} |\n",

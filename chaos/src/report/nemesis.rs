@@ -10,7 +10,7 @@ use paxosctl_judge::workloads::NemesisOp;
 
 use super::text::truncate;
 use crate::history::HEAL;
-use crate::result::{Damage, EXAMPLE, RunResult};
+use crate::result::{Damage, Reason, RunResult};
 
 /// Length limit in characters for a name from the file.
 const MAX_NAME_CHARS: usize = 60;
@@ -141,13 +141,17 @@ impl RunResult {
     pub fn attribute(&mut self, nemesis: &[NemesisOp]) {
         self.damages_mut()
             .for_each(|damage| damage.attribute(nemesis));
-        for headline in self.headlines() {
-            let check = headline.split_inclusive(": ").next().unwrap_or_default();
-            let mut reasons = self.reasons.iter_mut();
-            if let Some(reason) = reasons.find(|reason| reason.starts_with(check))
-                && let Some((_, example)) = reason.split_once(EXAMPLE)
+        for reason in &mut self.reasons {
+            if let Reason::Violated {
+                signature,
+                damage: headline,
+                ..
+            } = reason
+                && let Some(check) =
+                    (self.checks.iter()).find(|check| check.property == signature.check())
+                && let Some(damage) = &check.damage
             {
-                *reason = format!("{headline}{EXAMPLE}{example}");
+                *headline = damage.headline();
             }
         }
     }

@@ -65,13 +65,6 @@ pub fn explain_violation(violation: &Violation) -> Vec<String> {
     lines
 }
 
-/// Prefix of the error of an operation that is indeterminate because its response violated the protocol. The problem
-/// and the response follow. The terminal footer shows such errors.
-pub const MALFORMED: &str = "malformed answer of ";
-
-/// Prefix of the error of an operation that got no response while the node reported an internal error.
-pub const RAISED: &str = "no answer, but an error of ";
-
 /// Number of gaps that are listed; the JSON has all.
 const MAX_GAPS: usize = 5;
 
@@ -88,10 +81,7 @@ pub(crate) fn ack_gaps(windows: &[WindowRow]) -> Vec<String> {
     lines.extend(windows.iter().take(MAX_GAPS).map(|window| {
         let due = if window.owed { "a stall" } else { "excused" };
         // The table of faults has their details.
-        let faults = window.faults.iter();
-        let faults: Vec<&str> = faults
-            .filter_map(|fault| fault.split(" (").next())
-            .collect();
+        let faults = window.fault_ids();
         let during = match &faults[..] {
             [] => String::new(),
             faults => format!(", during {}", faults.join(", ")),

@@ -6,12 +6,7 @@ use super::phrases;
 use super::table;
 use super::terminal::{TerminalStyle, TerminalWriter};
 use super::text::{count, fit_list};
-use crate::result::{CheckResult, Outcome, RunResult, RunResults, SCHEMA_VERSION, Violation};
-
-/// The result as `result.json` holds it.
-pub fn json(result: &RunResult) -> String {
-    pretty_json(result)
-}
+use crate::result::{CheckResult, Outcome, Reason, RunResult, SCHEMA_VERSION, Violation};
 
 /// Indented JSON, with a line feed at the end.
 pub(super) fn pretty_json(document: &impl Serialize) -> String {
@@ -19,22 +14,13 @@ pub(super) fn pretty_json(document: &impl Serialize) -> String {
     text.expect("all keys are strings") + "\n"
 }
 
-/// The results of several runs as one document.
-pub fn json_of_all(results: &[RunResult]) -> String {
-    pretty_json(&RunResults {
-        schema_version: SCHEMA_VERSION,
-        runs: results.to_vec(),
-    })
-}
-
-/// The report formats that show the number of comparisons of each check.
 impl RunResult {
-    /// As [`json`].
+    /// The result as `result.json` holds it.
     pub fn json(&self) -> String {
         pretty_json(self)
     }
 
-    /// As [`json_of_all`].
+    /// The results of several runs as one document, in the form of [`RunResults`](crate::result::RunResults).
     pub fn json_of_all<'a>(results: impl IntoIterator<Item = &'a RunResult>) -> String {
         #[derive(Serialize)]
         struct Document<'a> {
@@ -47,7 +33,7 @@ impl RunResult {
         })
     }
 
-    /// As [`tables`].
+    /// Renders the whole result for a terminal: [`RunResult::details`] with every check, and [`RunResult::footer`].
     pub fn tables(&self, style: TerminalStyle) -> String {
         let (details, ending) = (self.details(true, style), self.footer(None, style));
         match details.is_empty() {
@@ -56,21 +42,39 @@ impl RunResult {
         }
     }
 
-    /// As [`details`]. The counts are shown with `verbose`.
+    /// Renders the damage, checks, replicas, faults and traffic of a run. Passed checks are listed on one line, unless
+    /// `every_check` requests their evidence, their comparisons and all violations. Empty for a run that never began.
     pub fn details(&self, every_check: bool, style: TerminalStyle) -> String {
-        render_details(self, every_check, style)
+        let mut out = TerminalWriter::new(style);
+        lead(&mut out, self);
+        if every_check {
+            out.sheet(&table::checks_with_comparisons(self));
+            violations(&mut out, self);
+        } else {
+            let notable = self.checks.iter().filter(|check| is_notable(check));
+            out.sheet(&table::checks(self, notable));
+            check_summary(&mut out, self);
+        }
+        out.sheet(&table::replicas(self));
+        out.sheet(&table::faults(&self.faults));
+        if every_check {
+            out.sheet(&table::links(&self.faults));
+        }
+        if !self.clients.is_empty() {
+            out.title("Traffic");
+            for line in phrases::traffic(self) {
+                out.wrapped(&line, 0, 2);
+            }
+            for (index, line) in phrases::ack_gaps(&self.windows).iter().enumerate() {
+                out.wrapped(line, if index == 0 { 0 } else { 2 }, 2);
+            }
+            out.rows(&table::clients(self));
+            if !self.errors.is_empty() {
+                out.rows(&table::errors(&self.errors));
+            }
+        }
+        out.finish()
     }
-}
-
-/// Renders the whole result for a terminal: [`details`] with every check, and [`footer`](super::footer).
-pub fn tables(result: &RunResult, style: TerminalStyle) -> String {
-    result.tables(style)
-}
-
-/// Renders the damage, checks, replicas, faults and traffic of a run. Passed checks are listed on one line, unless
-/// `verbose` requests their evidence and all violations. Empty for a run that never began.
-pub fn details(result: &RunResult, every_check: bool, style: TerminalStyle) -> String {
-    result.details(every_check, style)
 }
 
 /// Starts the report of a failed run with what failed, so that its first lines tell what was lost and under which
@@ -80,49 +84,11 @@ fn lead(out: &mut TerminalWriter, result: &RunResult) {
     let lines = match damages.first() {
         Some((check, _)) => result.damage_lines(&check.property),
         None if result.passed() || result.checks.is_empty() => return,
-        None => {
-            let reason = result
-                .reasons
-                .first()
-                .and_then(|reason| reason.lines().next());
-            Vec::from_iter(reason.map(str::to_owned))
-        }
+        None => Vec::from_iter(result.reasons.first().map(Reason::first_line)),
     };
     for (index, line) in lines.iter().enumerate() {
         out.wrapped(line, if index == 0 { 0 } else { 2 }, 2);
     }
-}
-
-fn render_details(result: &RunResult, every_check: bool, style: TerminalStyle) -> String {
-    let mut out = TerminalWriter::new(style);
-    lead(&mut out, result);
-    if every_check {
-        out.sheet(&table::checks_with_comparisons(result));
-        violations(&mut out, result);
-    } else {
-        let notable = result.checks.iter().filter(|check| is_notable(check));
-        out.sheet(&table::checks(result, notable));
-        check_summary(&mut out, result);
-    }
-    out.sheet(&table::replicas(result));
-    out.sheet(&table::faults(&result.faults));
-    if every_check {
-        out.sheet(&table::links(&result.faults));
-    }
-    if !result.clients.is_empty() {
-        out.title("Traffic");
-        for line in phrases::traffic(result) {
-            out.wrapped(&line, 0, 2);
-        }
-        for (index, line) in phrases::ack_gaps(&result.windows).iter().enumerate() {
-            out.wrapped(line, if index == 0 { 0 } else { 2 }, 2);
-        }
-        out.rows(&table::clients(result));
-        if !result.errors.is_empty() {
-            out.rows(&table::errors(&result.errors));
-        }
-    }
-    out.finish()
 }
 
 fn is_notable(check: &CheckResult) -> bool {

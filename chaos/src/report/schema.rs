@@ -17,7 +17,7 @@ mod tests {
 
     use super::RESULT_SCHEMA;
     use crate::chat::check::support::TestHistory;
-    use crate::report::{json as rendered, json_of_all};
+
     use crate::result::{RunResult, RunResults};
 
     fn derived() -> String {
@@ -126,7 +126,11 @@ mod tests {
     fn single_and_combined_results_match_the_schema() {
         let results = results();
         assert!(!results[0].checks.is_empty() && !results[0].faults.is_empty());
-        for text in results.iter().map(rendered).chain([json_of_all(&results)]) {
+        for text in results
+            .iter()
+            .map(RunResult::json)
+            .chain([RunResult::json_of_all(&results)])
+        {
             let value: Value = serde_json::from_str(&text).expect("JSON");
             assert!(is_valid(schema(), &value), "{text}");
         }

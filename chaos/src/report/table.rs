@@ -136,7 +136,7 @@ fn servers(rows: &[ReplicaRow], faults: &[FaultRow]) -> ReportTable {
     let cells = |row: &ReplicaRow| {
         let mut cells = vec![
             cell(&row.server),
-            match row.state == "up" && is_starting(row) {
+            match row.is_up() && is_starting(row) {
                 true => toned_cell("starting", Tone::Doubt),
                 false => state(row),
             },
@@ -158,9 +158,9 @@ fn servers(rows: &[ReplicaRow], faults: &[FaultRow]) -> ReportTable {
 }
 
 fn state(row: &ReplicaRow) -> TableCell {
-    let tone = match row.state.as_str() {
-        "up" => Tone::Good,
-        _ => Tone::Doubt,
+    let tone = match row.is_up() {
+        true => Tone::Good,
+        false => Tone::Doubt,
     };
     toned_cell(&row.state, tone)
 }

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::text::{sanitize, truncate};
 use crate::history::{Death, FaultSpan, Phase, ProcessStates};
-use crate::result::RunResult;
+use crate::result::{OpDamage, RunResult};
 
 /// Message texts are included only up to this many messages, to limit the page size.
 pub(crate) const MAX_TEXTS: usize = 5_000;
@@ -146,16 +146,6 @@ pub(crate) enum OpOutcome {
     Unknown,
     /// No response, and the write is in no log; or a read without a response.
     Failed,
-}
-
-/// How a violation affects an operation, in ascending order of gravity.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum OpDamage {
-    None,
-    Other,
-    Stale,
-    Duplicated,
-    Lost,
 }
 
 impl OpDamage {

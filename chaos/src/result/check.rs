@@ -17,6 +17,8 @@ impl CheckResult {
             comparisons: None,
             title: None,
             damage: None,
+            cause: None,
+            plan_line: None,
         }
     }
 
@@ -77,9 +79,7 @@ impl RunResult {
     /// # Errors
     /// The text is not a result.
     pub fn from_json(text: &str) -> Result<RunResult, serde_json::Error> {
-        let mut result: RunResult = serde_json::from_slice(text.as_bytes())?;
-        result.checks.iter_mut().for_each(CheckResult::fill_damage);
-        Ok(result)
+        serde_json::from_slice(text.as_bytes())
     }
 
     /// The check with this name, which is unique within a run.

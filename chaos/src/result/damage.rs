@@ -15,9 +15,6 @@ const MAX_SERVERS: usize = 7;
 /// The checks that find lost data. Reports put them first.
 const LOSSES: [&str; 3] = ["lost", "acked-present", "power-cuts"];
 
-/// Separates the damage from the first violation in a reason of a verdict.
-pub(crate) const EXAMPLE: &str = "; example: ";
-
 /// The damage that a violated check found. It covers all violations, not only the listed ones.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -61,6 +58,16 @@ pub struct Damage {
     /// In an imported history, the range of lines of the violation that was observed first.
     #[serde(skip)]
     pub(crate) first_violation_lines: Option<(u64, u64)>,
+}
+
+/// How a violation affects an operation, in ascending order of gravity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum OpDamage {
+    None,
+    Other,
+    Stale,
+    Duplicated,
+    Lost,
 }
 
 impl Damage {
@@ -111,22 +118,26 @@ impl Damage {
         }
     }
 
-    /// The lines of [`RunResult::damage_lines`]. `without_faults` stands in if no fault is known.
-    pub(crate) fn lines(&self, check: &str, without_faults: Option<&str>) -> Vec<String> {
+    /// The lines of [`RunResult::damage_lines`], with this line about the faults.
+    pub(crate) fn lines(&self, check: &str, faults: Option<String>) -> Vec<String> {
         // A bare number of violations does not say of what.
-        let counts = match check_title(check).filter(|_| self.unit == "violations") {
+        let counts = match check_title(check).filter(|_| self.counts_violations()) {
             Some(title) => format!("{check}: {} ({title})", self.summary),
             None => format!("{check}: {}", self.summary),
         };
+        let lines = [Some(counts), faults, self.span_line()];
+        lines.iter().flatten().map(|line| sanitize(line)).collect()
+    }
+
+    /// `faults: f1 (wipe s1)`. `without_faults` stands in if no fault is known.
+    fn fault_line(&self, without_faults: Option<&str>) -> Option<String> {
         let faults = match (&self.faults[..], &self.earlier_faults[..]) {
             ([], []) => without_faults.map(str::to_owned),
             ([], earlier) => Some(format!("none active, after {}", list(earlier, MAX_NAMED))),
             (faults, []) => Some(list(faults, MAX_NAMED)),
             _ => self.fault_clause(),
         };
-        let faults = faults.map(|faults| format!("faults: {faults}"));
-        let lines = [Some(counts), faults, self.span_line()];
-        lines.iter().flatten().map(|line| sanitize(line)).collect()
+        faults.map(|faults| format!("faults: {faults}"))
     }
 
     /// `under f1 (wipe s1)` or `after f1 (wipe s1)`; `None` if no fault is known.
@@ -141,14 +152,6 @@ impl Damage {
                 list(faults, MAX_NAMED)
             )),
         }
-    }
-
-    /// The numbers with their unit: `40 of 79 acknowledged writes`.
-    pub(crate) fn counts(&self) -> &str {
-        let singular = self.unit.strip_suffix('s').unwrap_or(&self.unit);
-        let mut units = [self.unit.as_str(), singular].into_iter();
-        let end = units.find_map(|unit| Some(self.summary.find(unit)? + unit.len()));
-        &self.summary[..end.unwrap_or(self.summary.len())]
     }
 
     /// The counts and the faults on one line.
@@ -208,9 +211,9 @@ impl RunResult {
             .filter(|check| check.outcome == Outcome::Violated)
             .filter_map(|check| Some((check, self.damage(&check.property)?)))
             .collect();
-        // The `fifo` check counts enqueues only if it found elements lost.
+
         damages.order_by(|(check, damage)| {
-            !LOSSES.contains(&check.property.as_str()) && damage.unit != "acknowledged enqueues"
+            !LOSSES.contains(&check.property.as_str()) && !damage.counts_lost_enqueues()
         });
         damages
     }
@@ -230,13 +233,18 @@ impl RunResult {
         let Some(damage) = self.damage(check) else {
             return Vec::new();
         };
+        damage.lines(check, self.fault_line(damage))
+    }
+
+    /// The line of [`RunResult::damage_lines`] about the faults, not yet sanitized.
+    pub(crate) fn fault_line(&self, damage: &Damage) -> Option<String> {
         let without_faults = match self.faults.iter().any(|row| !row.never_fired()) {
             // An imported history has no servers, and need not record its faults.
             _ if self.servers == 0 => None,
             false => Some("none injected"),
             true => damage.observed_us.map(|_| "none injected by then"),
         };
-        damage.lines(check, without_faults)
+        damage.fault_line(without_faults)
     }
 
     /// A check's damage for formats that show the first line on its own: the counts with the faults, then the time span

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AssertionRow, Damage};
+use super::{AssertionRow, Damage, Reason, ViolationKind};
 use crate::under_test::ExecutionMode;
 
 /// Schema version of `result.json`. It increases when a field is removed or changes its meaning.
@@ -26,6 +26,7 @@ pub struct RunResults {
 /// The result of one run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(remote = "RunResult")] // Completed by `stored/result.rs`.
 pub struct RunResult {
     /// The schema version. It increases when a field is removed or changes its meaning; within a version, fields are
     /// only added.
@@ -45,7 +46,8 @@ pub struct RunResult {
     pub system: Option<String>,
     /// The reasons for the verdict, one sentence each; empty for a pass. The reason for a violated check gives its
     /// damage and then an example.
-    pub reasons: Vec<String>,
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
+    pub reasons: Vec<Reason>,
     /// The time from when the cluster was ready to the last line of the history.
     pub duration_us: u64,
     /// The number of servers in the plan; 0 for an imported history.
@@ -111,6 +113,7 @@ pub enum Verdict {
 /// The result of one check.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(remote = "CheckResult")] // Completed by `stored/result.rs`.
 pub struct CheckResult {
     /// The check's name: `agreement`, `lost`, …
     pub property: String,
@@ -122,15 +125,36 @@ pub struct CheckResult {
     pub violations: Vec<Violation>,
     /// The number of further violations, which are not listed.
     pub more_violations: u64,
-    /// How many comparisons the check made that could have failed. A check that holds made at least one. Absent in results of releases that did not count.
+    /// How many comparisons the check made that could have failed. A check that holds made at least one. Absent in
+    /// results of releases that did not count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "u64"))]
     pub comparisons: Option<u64>,
     /// The property in words, such as `faults took effect` for `faults-bit`. It may change between releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "String"))]
     pub title: Option<String>,
     /// Present if the check is violated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Damage"))]
     pub damage: Option<Damage>,
+    /// Why an inconclusive or skipped check could not decide, if the cause is one of the known ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "InconclusiveCause"))]
+    pub cause: Option<InconclusiveCause>,
+    /// The line of the plan with the expectation that an inconclusive check could not decide.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "usize"))]
+    pub plan_line: Option<usize>,
+}
+
+/// Why a check could not decide.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum InconclusiveCause {
+    /// The final reads are missing or incomplete, or leave nothing to compare.
+    FinalReads,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -169,6 +193,17 @@ pub struct Violation {
     /// The operations that show the violation and their neighbours, in invocation order.
     #[serde(default)]
     pub operations: Vec<OperationRow>,
+    /// The kind and the subject, for the checks that cover unrelated bugs.
+    #[serde(default, skip_serializing_if = "ViolationKind::is_property")]
+    pub kind: ViolationKind,
+    /// The line of the plan with the expectation that is violated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "usize"))]
+    pub plan_line: Option<usize>,
+    /// The evidence of the `storage` check, if it qualifies this violation. The message ends with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub storage_note: Option<String>,
 }
 
 /// A client operation in the timeline of a violation.
@@ -404,21 +439,6 @@ pub struct ErrorRow {
     pub error: String,
 }
 
-impl Violation {
-    /// The time from the first to the last relevant operation. For a lost write it starts with the acknowledgement.
-    pub(crate) fn interval_us(&self) -> Option<(u64, u64)> {
-        let is_loss = self.property == "lost";
-        let starts_us = self.operations.iter().map(|row| {
-            let acked_us = row.returned_us.filter(|_| is_loss && row.outcome == "ok");
-            acked_us.unwrap_or(row.called_us)
-        });
-        let ends_us = self.operations.iter();
-        let ends_us = ends_us.map(|row| row.returned_us.unwrap_or(row.called_us));
-        let of_operations = starts_us.min().zip(ends_us.max());
-        of_operations.or(self.at_us.zip(self.at_us))
-    }
-}
-
 impl FaultRow {
     /// Whether nothing was injected, because the fault's trigger never occurred or its target matched no node.
     pub(crate) fn never_fired(&self) -> bool {
@@ -460,7 +480,7 @@ pub fn mode_name(world: ExecutionMode) -> &'static str {
 }
 
 impl RunResult {
-    /// Drops the large parts of the result, keeping its verdict, reasons and counts.
+    /// Drops the large parts of the result, keeping its verdict, reasons, traffic and assertions.
     pub fn without_details(mut self) -> RunResult {
         self.replicas.clear();
         self.groups.clear();
@@ -487,7 +507,7 @@ impl RunResult {
             exit_code: Verdict::CouldNotRun.exit_code(),
             expected: false,
             system: None,
-            reasons: vec![reason],
+            reasons: vec![Reason::Aborted(reason)],
             duration_us: 0,
             servers: 0,
             checks: Vec::new(),

@@ -231,7 +231,7 @@ pub fn exit_status(result: &RunResult) -> Result<Exit, Failure> {
         Verdict::Pass => Ok(Exit::Success),
         Verdict::Violated => Ok(Exit::Violated),
         Verdict::Inconclusive => Ok(Exit::Inconclusive),
-        Verdict::CouldNotRun => Err(Failure::Cluster(result.reasons.join("; "))),
+        Verdict::CouldNotRun => Err(Failure::Cluster(result.reason_texts().join("; "))),
         Verdict::Interrupted => Err(Failure::Unfinished),
     }
 }

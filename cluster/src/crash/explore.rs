@@ -231,7 +231,7 @@ fn group_failures(failing: Vec<FailedCandidate>) -> Vec<Vec<FailedCandidate>> {
     let mut groups: BTreeMap<String, Vec<FailedCandidate>> = BTreeMap::new();
     for one in failing {
         groups
-            .entry(one.failure.kind.clone())
+            .entry(one.failure.kind.to_string())
             .or_default()
             .push(one);
     }
@@ -256,7 +256,7 @@ fn group_failures(failing: Vec<FailedCandidate>) -> Vec<Vec<FailedCandidate>> {
                 one.item.cut.survives.is_torn(),
                 !one.failure.is_silent,
                 // Among wrong results, a lost write is the clearest.
-                one.failure.kind != "lost",
+                !one.failure.kind.is_loss(),
                 rank(one),
             )
         })

@@ -9,6 +9,7 @@
 mod check;
 mod crash_states;
 mod explore;
+mod failure_kind;
 mod kill;
 mod minimize;
 mod recover;
@@ -19,6 +20,7 @@ mod workload;
 pub use check::AckedState;
 pub use crash_states::RecordedRun;
 pub use explore::{Cause, CrashFinding, Exploration, ExploreBudget, explore_crash_states};
+pub use failure_kind::FailureKind;
 pub use kill::check_kills;
 pub use recover::CrashContext;
 pub use scratch::ScratchDir;

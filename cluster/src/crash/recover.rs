@@ -10,6 +10,7 @@ use paxosctl_engine::system::{Claim, Description};
 use paxosctl_engine::workload::{Call, Model, OpKind, Operation, Outcome, Return};
 use paxosctl_hosts::{DiskSnapshot, Recording};
 
+use super::FailureKind;
 use super::check::{AckedState, CompletedOp, same_reads};
 use crate::program::backend::common::final_read_ops::FinalReadOps;
 use crate::program::backend::external::{SmokeCluster, StartError, one_more_write};
@@ -33,8 +34,7 @@ const OUTPUT_PREFIX: &str = "  | ";
 /// A failure to recover from a crash state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecoveryFailure {
-    /// Category by which failures are grouped: `lost`, `does not start`.
-    pub kind: String,
+    pub kind: FailureKind,
     pub message: String,
     /// Whether the system returned wrong data instead of an error.
     pub is_silent: bool,
@@ -179,27 +179,23 @@ impl<'a> RecoveryTester<'a> {
         trial: &mut SmokeCluster,
         before: Duration,
     ) -> Result<(), AttemptError> {
-        self.start(trial, "does not start")?;
+        self.start(trial, FailureKind::NoStart)?;
         if !self.reads_mutate() {
             let first = self.read_and_check(trial, before, &[])?;
             trial.kill_servers();
-            self.start(trial, "does not start a second time")?;
+            self.start(trial, FailureKind::NoSecondStart)?;
             let second = self.read_and_check(trial, before, &[])?;
             if !self.allows_stale_reads() && !same_reads(&first, &second) {
                 let message = "a second start returns different data than the first";
-                return Err(wrong_data_error(
-                    trial,
-                    "data changes without writes",
-                    message,
-                ));
+                return Err(wrong_data_error(trial, FailureKind::DataChanged, message));
             }
         }
         let mut after = Vec::new();
         if let Some(write) = &self.write {
-            after.push(self.invoke(trial, write, "accepts no new writes")?);
+            after.push(self.invoke(trial, write, FailureKind::NoWrites)?);
         }
         trial.kill_servers();
-        self.start(trial, "does not start after a new write")?;
+        self.start(trial, FailureKind::NoStartAfterWrite)?;
         self.read_and_check(trial, before, &after).map(drop)
     }
 
@@ -227,7 +223,7 @@ impl<'a> RecoveryTester<'a> {
                 Some(violated) => {
                     return Err(wrong_data_error(
                         trial,
-                        &violated.property,
+                        FailureKind::Violated(violated.property.clone()),
                         &violated.message,
                     ));
                 }
@@ -240,7 +236,7 @@ impl<'a> RecoveryTester<'a> {
         self.plan.workload == Model::Queue
     }
 
-    fn start(&self, trial: &mut SmokeCluster, kind: &str) -> Result<(), AttemptError> {
+    fn start(&self, trial: &mut SmokeCluster, kind: FailureKind) -> Result<(), AttemptError> {
         let started = trial.start_recovering();
         let started = started.and_then(|()| match self.reads_mutate() {
             // Reconnect, because a dequeue sent over a dead connection would be indeterminate.
@@ -258,7 +254,7 @@ impl<'a> RecoveryTester<'a> {
                 let message = lines.next().unwrap_or_default().to_owned();
                 let output = lines.map(|line| line.trim_start_matches(OUTPUT_PREFIX).to_owned());
                 AttemptError::Recovery(RecoveryFailure {
-                    kind: kind.to_owned(),
+                    kind,
                     message,
                     is_silent: false,
                     output: output.collect(),
@@ -271,7 +267,7 @@ impl<'a> RecoveryTester<'a> {
         let mut read = Vec::new();
         for operation in &self.reads {
             loop {
-                let completed = self.invoke(trial, operation, "serves no reads")?;
+                let completed = self.invoke(trial, operation, FailureKind::NoReads)?;
                 let value = completed.1.value.as_ref();
                 let has_more = value.is_some_and(|value| !value.is_null());
                 read.push(completed);
@@ -289,7 +285,7 @@ impl<'a> RecoveryTester<'a> {
         &self,
         trial: &mut SmokeCluster,
         operation: &Operation,
-        kind: &str,
+        kind: FailureKind,
     ) -> Result<CompletedOp, AttemptError> {
         let deadline = monotonic() + RESPONSE_TIMEOUT;
         loop {
@@ -332,7 +328,7 @@ impl<'a> RecoveryTester<'a> {
         let failed = |error| Failure::file("record", &dir, error);
         trial.record().map_err(failed)?;
         let read =
-            self.start(&mut trial, "does not start")
+            self.start(&mut trial, FailureKind::NoStart)
                 .and_then(|()| match self.reads_mutate() {
                     true => Ok(()),
                     false => self.read(&mut trial).map(drop),
@@ -345,20 +341,20 @@ impl<'a> RecoveryTester<'a> {
     }
 }
 
-fn no_response(trial: &SmokeCluster, kind: &str, message: &str) -> AttemptError {
+fn no_response(trial: &SmokeCluster, kind: FailureKind, message: &str) -> AttemptError {
     let exits = trial.died.iter();
     let exits = exits.map(|exit| format!("; {} exited ({})", exit.node, exit.status));
     AttemptError::Recovery(RecoveryFailure {
-        kind: kind.to_owned(),
+        kind,
         message: message.to_owned() + &exits.collect::<String>(),
         is_silent: false,
         output: trial.last_output(),
     })
 }
 
-fn wrong_data_error(trial: &SmokeCluster, kind: &str, message: &str) -> AttemptError {
+fn wrong_data_error(trial: &SmokeCluster, kind: FailureKind, message: &str) -> AttemptError {
     AttemptError::Recovery(RecoveryFailure {
-        kind: kind.to_owned(),
+        kind,
         message: message.to_owned(),
         is_silent: true,
         output: trial.last_output(),

@@ -94,7 +94,7 @@ fn measure(
         if result.verdict == Verdict::Violated {
             return Err(format!(
                 "{label}, seed {seed}: {}",
-                result.reasons.join("; ")
+                result.reason_texts().join("; ")
             ));
         }
         virtual_s += result.duration_us as f64 / 1e6;

@@ -17,14 +17,7 @@ pub(crate) fn why_ineffective(context: &ChatContext, injection: &Injection) -> O
     if is_damage {
         return nodes.find_map(|node| why_damage_undetected(context, injection, node));
     }
-    let fault = context
-        .plan
-        .faults
-        .iter()
-        .find(|f| f.id == injection.fault)?;
-    let FaultEffect::Machine(host_fault) = fault.spec.effect() else {
-        return None;
-    };
+    let host_fault = planned_host_fault(context, injection)?;
     let generations = GenerationRange::new(injection);
     nodes.find_map(|node| {
         let record = record(context, node);
@@ -58,7 +51,7 @@ pub(crate) fn effects(context: &ChatContext, injection: &Injection) -> Vec<Strin
     for node in nodes {
         let descriptions = match is_damage {
             true => describe_damage(context, injection, node),
-            false => describe_host_fault(injection, &generations, record(context, node)),
+            false => describe_host_fault(context, injection, &generations, node),
         };
         for descriptions in descriptions {
             match effects.iter_mut().find(|(known, _)| *known == descriptions) {
@@ -74,10 +67,12 @@ pub(crate) fn effects(context: &ChatContext, injection: &Injection) -> Vec<Strin
 }
 
 fn describe_host_fault(
+    context: &ChatContext,
     injection: &Injection,
     generations: &GenerationRange,
-    record: &HostFaultRecord,
+    node: &str,
 ) -> Vec<String> {
+    let record = record(context, node);
     let mut descriptions = Vec::new();
     if let Some(hit) = generations.last_hit(injection, record) {
         descriptions.push(match hit.hits {
@@ -85,7 +80,7 @@ fn describe_host_fault(
             hits => format!("{} delayed", count(hits, "sync")),
         });
     }
-    if injection.planned.starts_with("torn_write")
+    if planned_host_fault(context, injection) == Some(HostFault::TornAppend)
         && let Some((_, bytes)) = first_during(&record.cuts, injection)
     {
         descriptions.push(format!("{} truncated at restart", count(*bytes, "byte")));
@@ -107,6 +102,18 @@ fn describe_damage(context: &ChatContext, injection: &Injection, node: &str) -> 
         }
         None if has_new_log(context, injection, node) => vec!["restarted with a new log".into()],
         None => Vec::new(),
+    }
+}
+
+fn planned_host_fault(context: &ChatContext, injection: &Injection) -> Option<HostFault> {
+    let mut faults = context.plan.faults.iter();
+    match faults
+        .find(|fault| fault.id == injection.fault)?
+        .spec
+        .effect()
+    {
+        FaultEffect::Machine(host_fault) => Some(host_fault),
+        _ => None,
     }
 }
 

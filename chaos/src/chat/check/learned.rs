@@ -49,12 +49,16 @@ pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
             let slot = match applied {
                 Some(applied) => applied.slot,
                 None if expectation.within.is_some() && !history.chat().is_empty() => {
-                    findings
-                        .violate_with(Some(message.said_us), || format!("{} is in no log", name()));
+                    findings.violate(|| Violation {
+                        message: format!("{} is in no log", name()),
+                        at_us: Some(message.said_us),
+                        plan_line: Some(traffic.line),
+                        ..Violation::default()
+                    });
                     continue;
                 }
                 None => {
-                    findings.undecided(format!("{} is in no log", name()));
+                    findings.undecided_at(traffic.line, format!("{} is in no log", name()));
                     continue;
                 }
             };
@@ -76,10 +80,13 @@ pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
                 let end_us = history.end_us;
                 match check_timing(expectation, message.said_us, learned_us, end_us) {
                     LearnOutcome::Passed => {}
-                    LearnOutcome::Inconclusive => findings.undecided(format!(
-                        "{by} had not learned {} when the run ended, before its time was up",
-                        name()
-                    )),
+                    LearnOutcome::Inconclusive => findings.undecided_at(
+                        traffic.line,
+                        format!(
+                            "{by} had not learned {} when the run ended, before its time was up",
+                            name()
+                        ),
+                    ),
                     LearnOutcome::Failed {
                         at_us,
                         problem: what,
@@ -88,6 +95,7 @@ pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
                         slot: Some(slot),
                         servers: vec![by.clone()],
                         at_us: Some(at_us),
+                        plan_line: Some(traffic.line),
                         ..Violation::default()
                     }),
                 }

@@ -57,12 +57,15 @@ pub(crate) fn planned_messages<'a>(
             .and_then(|sent| sent.get(number));
         match message {
             Some(message) => lines.push((traffic, *message)),
-            None => findings.undecided(format!(
-                "{} never sent \"{}\" (line {} of the plan)",
-                truncate(client, 40),
-                truncate(text, 40),
-                traffic.line
-            )),
+            None => findings.undecided_at(
+                traffic.line,
+                format!(
+                    "{} never sent \"{}\" (line {} of the plan)",
+                    truncate(client, 40),
+                    truncate(text, 40),
+                    traffic.line
+                ),
+            ),
         }
     }
     lines

@@ -60,6 +60,7 @@ pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
                     traffic.line
                 ),
                 at_us: Some(message.said_us + within.map_or(0, micros)),
+                plan_line: Some(traffic.line),
                 ..Violation::default()
             });
         }

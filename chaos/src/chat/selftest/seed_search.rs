@@ -65,7 +65,7 @@ pub fn search_seeds_with<E>(
             hunt.caught = Some(Detection {
                 seed,
                 checks: result.violated().map(str::to_owned).collect(),
-                message: result.reasons.first().cloned().unwrap_or_default(),
+                message: result.first_reason(),
             });
             break;
         }
@@ -85,7 +85,7 @@ pub fn failure_reasons(result: &RunResult) -> Vec<String> {
         Verdict::Pass | Verdict::Inconclusive => Vec::new(),
         verdict => {
             let mut reasons = vec![format!("{} ({})", verdict.label(), result.command)];
-            reasons.extend(result.reasons.iter().cloned());
+            reasons.extend(result.reason_texts());
             reasons
         }
     }

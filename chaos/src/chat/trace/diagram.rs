@@ -6,7 +6,7 @@ use std::fmt::Write;
 use paxosctl_judge::OrderBy;
 use paxosctl_text::{count, sanitize};
 
-use super::text::format_step;
+use super::text::{describe_event, format_step};
 use super::{MessageOutcome, Sequence, TraceEvent};
 use crate::report::escaped;
 use crate::system::ServerNames;
@@ -88,20 +88,12 @@ pub fn diagram(sequence: &Sequence) -> String {
                 message,
                 *fate,
             ),
-            TraceEvent::Event { node, .. } | TraceEvent::Ended { node, .. } => {
-                let x = node_x(&lanes, node);
-                let is_end = matches!(step.what, TraceEvent::Ended { .. });
-                let colour = if is_end { "#d33" } else { "currentColor" };
-                let _ = write!(
-                    out,
-                    "<circle class=\"event\" cx=\"{x}\" cy=\"{y}\" r=\"3\" fill=\"{colour}\"/>\
-                     <text x=\"{}\" y=\"{}\" fill=\"{colour}\">{}</text>",
-                    x + 7,
-                    y + 4,
-                    cut(label
-                        .split_once("  ")
-                        .map_or(label.as_str(), |(_, words)| words))
-                );
+            TraceEvent::Event { node, event } => {
+                let text = describe_event(event);
+                dot(&mut out, (node_x(&lanes, node), y), "currentColor", &text);
+            }
+            TraceEvent::Ended { node, status } => {
+                dot(&mut out, (node_x(&lanes, node), y), "#d33", status)
             }
             TraceEvent::Action { words } => {
                 let _ = write!(
@@ -132,6 +124,17 @@ fn violation(out: &mut String, sequence: &Sequence, y: usize, width: usize) {
          stroke-width=\"2\"/><text x=\"4\" y=\"{}\" fill=\"#d33\" font-weight=\"bold\">{}</text></g>",
         y - 4,
         escaped(&sanitize(&sequence.violation))
+    );
+}
+
+fn dot(out: &mut String, (x, y): (usize, usize), colour: &str, text: &str) {
+    let _ = write!(
+        out,
+        "<circle class=\"event\" cx=\"{x}\" cy=\"{y}\" r=\"3\" fill=\"{colour}\"/>\
+         <text x=\"{}\" y=\"{}\" fill=\"{colour}\">{}</text>",
+        x + 7,
+        y + 4,
+        cut(&escaped(&sanitize(text)))
     );
 }
 

@@ -129,6 +129,8 @@ fn window_has_the_violating_operations_and_server_traffic() {
         comparisons: None,
         title: None,
         damage: None,
+        cause: None,
+        plan_line: None,
     });
     let sequence = sequence_of_messages(&steps, &result).expect("something is violated");
     let lines: Vec<String> = sequence.steps.iter().map(text::format_step).collect();

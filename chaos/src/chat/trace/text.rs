@@ -81,7 +81,7 @@ pub(super) fn format_step(step: &TraceStep) -> String {
 }
 
 /// Describes a node's event.
-fn describe_event(event: &Event) -> String {
+pub(super) fn describe_event(event: &Event) -> String {
     match event {
         Event::Started { .. } => "starts".into(),
         Event::Recovered {

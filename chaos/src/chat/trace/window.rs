@@ -7,6 +7,7 @@ use paxosctl_node::event::Event;
 
 use super::{MessageOutcome, TraceEvent, TraceStep};
 use crate::result::{RunResult, Violation};
+use crate::stored::trace::is_delivery;
 
 /// Steps that are shown before the violation, and after it.
 const STEPS_BEFORE: usize = 90;
@@ -208,7 +209,7 @@ fn is_relevant(step: &TraceStep, violation: &Violation) -> bool {
             let is_theirs = servers.is_empty() || servers.contains(from) || servers.contains(to);
             let of_servers = is_server(from) && is_server(to);
             // Deliveries to listeners have no influence on what is chosen.
-            let is_chat = message.starts_with("Deliver") || message.starts_with("Page");
+            let is_chat = is_delivery(message);
             let of_chat = violation.property == "prefix" || violation.property == "pages";
             !*quiet && is_theirs && (of_servers || with_clients) && (!is_chat || of_chat)
         }

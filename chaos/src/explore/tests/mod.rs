@@ -5,8 +5,8 @@ mod verdict;
 use std::path::Path;
 use std::time::Duration;
 
-use super::vocabulary::literal_text;
 use super::{Explorer, Purpose, Subject, Trial, Vocabulary, measure_failover};
+use crate::history::output_index::literal_text;
 use crate::plan::{self, Expect, Plan, emit};
 use crate::report::{Ending, Exploration, KindStatus, Origin, TerminalStyle};
 use crate::result::{CheckResult, FaultRow, Outcome, RunResult, Verdict, Violation};
@@ -89,6 +89,8 @@ fn checked(plan: &Plan, check: &str, outcome: Outcome, message: &str) -> RunResu
         comparisons: None,
         title: None,
         damage: None,
+        cause: None,
+        plan_line: None,
     });
     let rows = plan.faults.iter().map(|fault| FaultRow {
         fault: fault.id.clone(),
@@ -108,7 +110,8 @@ fn checked(plan: &Plan, check: &str, outcome: Outcome, message: &str) -> RunResu
         links: Vec::new(),
     });
     result.faults = rows.collect();
-    result.into()
+    crate::stored::result::restore(&mut result);
+    result
 }
 
 /// Records a trial with the result that `make` gives its plan.

@@ -300,7 +300,7 @@ fn a_search_without_acknowledgements_points_at_the_client() {
     record(&mut explorer, &baseline, |plan| {
         let mut result = result(plan, Outcome::Holds);
         result.traffic.acked = 0;
-        result.into()
+        result
     });
     let reasons = explorer.report().reasons();
     assert!(reasons[0].contains("system check --try"), "{reasons:?}");

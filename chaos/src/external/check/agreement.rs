@@ -10,7 +10,7 @@ use paxosctl_judge::workloads::NO_SERVER;
 use paxosctl_text::count;
 
 use super::context::Context;
-use crate::result::{CheckResult, Outcome};
+use crate::result::{CheckResult, InconclusiveCause, Outcome};
 
 /// Skips an `agreement` check that passed although no written key was read through two servers, and notes if only some
 /// keys were. Each shard of a system has its own servers, so this differs from key to key.
@@ -36,13 +36,11 @@ pub(super) fn require_two_servers(context: &Context, check: &mut CheckResult) {
     }
     if !compared.is_empty() {
         if compared.len() < written.len() {
-            let mut result = check.clone();
-            result.evidence += &format!(
+            check.evidence += &format!(
                 "; only {} of {} were read from two servers",
                 compared.len(),
                 count(written.len() as u64, "key")
             );
-            *check = result.with_comparisons(check.comparisons.unwrap_or(0));
         }
         return;
     }
@@ -53,4 +51,5 @@ pub(super) fn require_two_servers(context: &Context, check: &mut CheckResult) {
         false => "the final reads of each key were all answered by the same server",
     };
     check.downgrade(Outcome::NotJudged, reason.to_owned());
+    check.cause = (!first_server.is_empty()).then_some(InconclusiveCause::FinalReads);
 }

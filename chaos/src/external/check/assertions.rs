@@ -10,7 +10,9 @@ use paxosctl_text::{count, sanitize};
 use super::context::Context;
 use crate::check::Findings;
 use crate::external::{AssertionRecord, UnreadAssertions};
-use crate::result::{AssertionKind, AssertionRow, AssertionStatus, CheckResult};
+use crate::result::{
+    AssertionKind, AssertionRow, AssertionStatus, CheckResult, Violation, ViolationKind,
+};
 
 /// Each record with the time at which it was read.
 fn records<'a>(context: &'a Context) -> impl Iterator<Item = (u64, AssertionRecord)> + 'a {
@@ -52,7 +54,15 @@ pub(super) fn check(context: &Context, rows: &[AssertionRow]) -> Option<CheckRes
     let mut evaluated = BTreeSet::new();
     for (at_us, record) in records(context) {
         if record.status() == AssertionStatus::Violated {
-            findings.violate_by(&sanitize(&record.node), at_us, describe(&record));
+            findings.violate(|| Violation {
+                message: describe(&record),
+                kind: ViolationKind::Assertion {
+                    id: sanitize(&record.id),
+                },
+                servers: vec![sanitize(&record.node)],
+                at_us: Some(at_us),
+                ..Violation::default()
+            });
         }
         if record.kind.is_invariant() && record.condition.is_some() {
             evaluated.insert((record.kind, record.id));

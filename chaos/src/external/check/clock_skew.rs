@@ -64,19 +64,11 @@ pub(super) fn check(context: &Context, others: &[CheckResult]) -> Option<CheckRe
         return None;
     }
     let is_violated = |check: &CheckResult| check.outcome == Outcome::Violated;
-    let check = CheckResult {
-        property: "clock-skew".to_owned(),
-        outcome: match missed.is_empty() || others.iter().any(is_violated) {
-            true => Outcome::NotJudged,
-            false => Outcome::Inconclusive,
-        },
-        evidence: sentences.join("; "),
-        violations: Vec::new(),
-        more_violations: 0,
-        comparisons: None,
-        title: None,
-        damage: None,
+    let outcome = match missed.is_empty() || others.iter().any(is_violated) {
+        true => Outcome::NotJudged,
+        false => Outcome::Inconclusive,
     };
+    let check = CheckResult::new("clock-skew", outcome, sentences.join("; "));
     Some(check.with_comparisons(missed.len() as u64))
 }
 

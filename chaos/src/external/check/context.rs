@@ -11,8 +11,7 @@ use crate::check::{self, AckGaps, CheckBase, OpenRequest};
 use crate::external::history::OpHistory;
 use crate::history::Connectivity;
 use crate::plan::Plan;
-use crate::report::timeline::OpDamage;
-use crate::result::{CheckResult, OperationRow, Violation};
+use crate::result::{CheckResult, InconclusiveCause, OpDamage, OperationRow, Violation};
 use crate::system::{Claim, Description};
 use crate::workload::{OpKind, Outcome};
 
@@ -81,6 +80,7 @@ impl<'a> Context<'a> {
         if let Some(impact) = checked.impact() {
             self.record_impact(impact, &mut findings);
         }
+        findings.cause = (checked.lacks_final_reads()).then_some(InconclusiveCause::FinalReads);
         let found = checked.into_findings();
         for violation in found.violations {
             findings.list(None, || self.to_violation(violation));

@@ -6,8 +6,7 @@ use paxosctl_judge::workloads::{Impact, NEVER, Operation};
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::report::timeline::OpDamage;
-use crate::result::{Outcome, RunResult};
+use crate::result::{OpDamage, Outcome, RunResult};
 use crate::workload::OpKind;
 
 impl Context<'_> {

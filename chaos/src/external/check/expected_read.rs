@@ -5,8 +5,7 @@ use paxosctl_text::{count, truncate};
 use super::context::Context;
 use crate::check::Findings;
 use crate::plan::TrafficAction;
-use crate::report::timeline::OpDamage;
-use crate::result::CheckResult;
+use crate::result::{CheckResult, OpDamage, Violation};
 use crate::workload::Outcome;
 
 pub(crate) fn check(context: &Context) -> Option<CheckResult> {
@@ -36,12 +35,18 @@ pub(crate) fn check(context: &Context) -> Option<CheckResult> {
         let line = format!("(line {} of the plan)", traffic.line);
         let Some(&index) = context.history.planned.get(&number) else {
             let name = truncate(client, 40);
-            findings.undecided(format!("{name} never invoked `{operation}` {line}"));
+            findings.undecided_at(
+                traffic.line,
+                format!("{name} never invoked `{operation}` {line}"),
+            );
             continue;
         };
         let read = context.workload.operation(index);
         if read.outcome != Outcome::Ok {
-            findings.undecided(format!("{} {line}", context.workload.describe_op(read)));
+            findings.undecided_at(
+                traffic.line,
+                format!("{} {line}", context.workload.describe_op(read)),
+            );
             continue;
         }
         comparisons += 1;
@@ -53,7 +58,10 @@ pub(crate) fn check(context: &Context) -> Option<CheckResult> {
                     "{}; the plan expects {wanted} {line}",
                     context.workload.describe_op(read)
                 );
-                context.violation(message, &[index])
+                Violation {
+                    plan_line: Some(traffic.line),
+                    ..context.violation(message, &[index])
+                }
             });
         }
     }

@@ -32,8 +32,7 @@ use crate::check::{
 };
 use crate::history::HistoryEnding;
 use crate::plan::{Plan, TrafficAction};
-use crate::report::timeline::OpDamage;
-use crate::result::{CheckResult, Outcome, RunResult};
+use crate::result::{CheckResult, InconclusiveCause, OpDamage, Outcome, RunResult};
 use crate::system::Claim;
 use crate::workload::{Model, Workload};
 
@@ -84,12 +83,17 @@ fn reject_vacuous_pass(context: &Context, keys: &KeyAvailability, checks: &mut [
     claimed::require(checks, context.workload.model, context.claim);
     let traffic = checks.iter_mut().find(|check| check.property == "traffic");
     let faults_us = context.history.fault_intervals_us();
-    let reason = error_rate::excess(context, faults_us)
-        .or_else(|| reads_observed::unanswered_final_reads(context))
-        .or_else(|| reads_observed::unread_registers(context))
-        .or_else(|| keys.never_written());
-    if let Some((traffic, reason)) = traffic.zip(reason) {
+    let without_cause = |reason| (reason, None);
+    let shortfall = (error_rate::excess(context, faults_us).map(without_cause))
+        .or_else(|| {
+            let reason = reads_observed::unanswered_final_reads(context)?;
+            Some((reason, Some(InconclusiveCause::FinalReads)))
+        })
+        .or_else(|| reads_observed::unread_registers(context).map(without_cause))
+        .or_else(|| keys.never_written().map(without_cause));
+    if let Some((traffic, (reason, cause))) = traffic.zip(shortfall) {
         traffic.downgrade(Outcome::Inconclusive, reason);
+        traffic.cause = cause;
     }
 }
 

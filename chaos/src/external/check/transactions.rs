@@ -9,9 +9,9 @@ use serde_json::{Value as Json, json};
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::report::timeline::OpDamage;
-use crate::report::{anomaly_amount, explain_example};
-use crate::result::{CheckResult, Violation};
+use crate::result::anomalies::{anomaly_amount, explain_example};
+use crate::result::{CheckResult, OpDamage, Violation, ViolationKind};
+use crate::stored::operation_error::transaction_mismatch;
 use crate::system::Claim;
 use crate::workload::{Model, Outcome};
 
@@ -33,9 +33,8 @@ pub(crate) fn check(context: &Context) -> Vec<CheckResult> {
         Ok(history) => history,
         Err(error) => {
             // A node's response is not a valid transaction.
-            findings.violate_with(None, || {
-                format!("a response is not a valid transaction: {error}")
-            });
+            let message = format!("a response is not a valid transaction: {error}");
+            findings.violate(|| invalid_response(message, None));
             return vec![findings.finish(0, String::new())];
         }
     };
@@ -68,10 +67,7 @@ pub(crate) fn check(context: &Context) -> Vec<CheckResult> {
 fn report_mismatches(context: &Context, findings: &mut Findings) {
     let values = &context.history.asked.values;
     let reason = |operation: &Operation| match values.json(operation.error) {
-        // A prefix may name the node that responded.
-        Json::String(reason) => reason
-            .find(txn::MISMATCH_PREFIX)
-            .map(|at| reason[at..].to_owned()),
+        Json::String(error) => transaction_mismatch(&error).map(str::to_owned),
         _ => None,
     };
     let operations = context.history.asked.operations.iter();
@@ -89,7 +85,7 @@ fn report_mismatches(context: &Context, findings: &mut Findings) {
     let message = format!("{client} got {}{others}", sanitize(&reason));
     match context.plan.system.maelstrom() {
         Some(_) => {
-            findings.violate_with(Some(first.returned_us), || message);
+            findings.violate(|| invalid_response(message, Some(first.returned_us)));
             findings.set_amount(Amount::new(
                 more + 1,
                 "response",
@@ -97,6 +93,15 @@ fn report_mismatches(context: &Context, findings: &mut Findings) {
             ));
         }
         None => findings.undecided(message),
+    }
+}
+
+fn invalid_response(message: String, at_us: Option<u64>) -> Violation {
+    Violation {
+        message,
+        kind: ViolationKind::InvalidResponse,
+        at_us,
+        ..Violation::default()
     }
 }
 
@@ -226,7 +231,12 @@ fn to_violation(context: &Context, found: &AnomalyReport, events: &[Event]) -> V
         summary.join("\n")
     );
     context.mark(&indexes, OpDamage::Other);
-    context.violation(message, &indexes)
+    Violation {
+        kind: ViolationKind::Anomaly {
+            name: found.anomaly.name(),
+        },
+        ..context.violation(message, &indexes)
+    }
 }
 
 #[cfg(test)]

@@ -342,7 +342,7 @@ fn plan_passes_with_exactly_its_expected_violations() {
         assert_eq!(result.exit_code, code, "{script}: {:?}", result.reasons);
         assert_eq!(result.expected, is_expected, "{script}");
         assert!(
-            result.reasons[0].starts_with(reason),
+            result.reason_texts()[0].starts_with(reason),
             "{:?}",
             result.reasons
         );

@@ -5,8 +5,8 @@ use super::{SyntheticRun, outcome, synthetic_run};
 use crate::external::check::{Context, judge_context};
 use crate::fault::tests::parse_spec;
 use crate::history::{FaultStep, Line};
-use crate::report::{self, TerminalStyle};
-use crate::result::{Outcome, RunResult, Verdict};
+use crate::report::TerminalStyle;
+use crate::result::{FailureSignature, InconclusiveCause, Outcome, RunResult, Verdict};
 use crate::system::Claim;
 use crate::under_test::{Action, NodeChange};
 use crate::workload::{Model, Return};
@@ -57,7 +57,12 @@ fn counts_are_in_the_json_and_in_the_verbose_table() {
 
 #[test]
 fn a_result_without_counts_is_read_and_written_unchanged() {
-    let old = report::json(&synthetic_run(Model::Set, Claim::Durable, TWO_ADDS).check());
+    let mut result = synthetic_run(Model::Set, Claim::Durable, TWO_ADDS).check();
+    for check in &mut result.checks {
+        check.comparisons = None;
+    }
+    let old = result.json();
+    assert!(!old.contains("\"title\""), "{old}");
     let read = RunResult::from_json(&old).expect("a result");
     assert_eq!(read.comparisons("lost"), None);
     assert_eq!(read.json(), old);
@@ -158,11 +163,11 @@ fn over_ninety_percent_of_errors_are_inconclusive() {
     assert_eq!(result.verdict, Verdict::Inconclusive);
     let reason = "traffic: 19 of 21 operations outside faults";
     assert!(
-        result.reasons[0].starts_with(reason),
+        result.reason_texts()[0].starts_with(reason),
         "{:?}",
         result.reasons
     );
-    assert!(result.reasons[0].ends_with(&format!("18 times: {moved}")));
+    assert!(result.reason_texts()[0].ends_with(&format!("18 times: {moved}")));
 }
 
 #[test]
@@ -237,4 +242,25 @@ fn errors_during_a_fault_do_not_count() {
     );
     let result = run.check();
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+}
+
+#[test]
+fn typed_data_is_the_same_from_a_check_and_from_its_stored_text() {
+    let duplicate = "ann 10..40 txn [[\"append\",\"x\",1]]\nbob 50..60 txn [[\"r\",\"x\",[1,1]]]";
+    let anomaly = synthetic_run(Model::ListAppend, Claim::Durable, duplicate).check();
+    let signature = FailureSignature::of_run(&anomaly, Some("isolation")).expect("violated");
+    assert_eq!(signature.to_string(), "isolation: duplicate-elements");
+    let unread = synthetic_run(Model::Set, Claim::Durable, "ann 10..20 add 1").check();
+    let cause = unread.check("lost").and_then(|check| check.cause);
+    assert_eq!(cause, Some(InconclusiveCause::FinalReads));
+
+    for mut result in [anomaly, unread] {
+        // Without counts, only the text is written.
+        for check in &mut result.checks {
+            check.comparisons = None;
+        }
+        let read = RunResult::from_json(&result.json()).expect("a result");
+        assert_eq!(read.reasons, result.reasons);
+        assert!(read.violations().eq(result.violations()));
+    }
 }

@@ -62,7 +62,11 @@ fn loss_hidden_by_later_writes_is_inconclusive() {
             (Verdict::Inconclusive, 4)
         );
         let expected = "no key that was written before f1 (kill s1), firing 1, stayed unchanged";
-        assert!(result.reasons[0].contains(expected), "{:?}", result.reasons);
+        assert!(
+            result.reason_texts()[0].contains(expected),
+            "{:?}",
+            result.reasons
+        );
     }
     // An untouched key decides the check, whether it survived or not.
     for (found, wanted) in [("7", &[][..]), ("", &["lost"])] {
@@ -213,7 +217,7 @@ fn a_run_in_which_nothing_was_read_proves_nothing() {
                 (Verdict::Inconclusive, 4),
                 "{model:?}"
             );
-            let reason = result.reasons.join("\n");
+            let reason = result.reason_texts().join("\n");
             assert!(
                 reason
                     .contains("no read was answered, so nothing verifies 1 acknowledged operation"),

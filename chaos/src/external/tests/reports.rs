@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use super::{SyntheticRun, synthetic_run, violated};
 use crate::external::{check, timeline};
 use crate::history::Line;
-use crate::report::{TerminalStyle, Timeline, html, json as as_json, junit, markdown, tables};
+use crate::report::{TerminalStyle, Timeline};
 use crate::result::RunResult;
 use crate::system::Claim;
 use crate::under_test::LinkHits;
@@ -52,14 +52,14 @@ fn errors_are_listed_per_client() {
     let errors = result.errors.iter();
     let errors: Vec<_> = errors.map(|row| (row.client.as_str(), row.times)).collect();
     assert_eq!(errors, [("ann", 2), ("bob", 1)]);
-    let text = tables(&result, PLAIN);
+    let text = result.tables(PLAIN);
     assert!(text.contains(" ann          2   no\n"), "{text}");
 }
 
 #[test]
 fn violation_operations_are_rendered() {
     let (result, _) = reported(&stale());
-    let text = tables(&result, PLAIN);
+    let text = result.tables(PLAIN);
     let rendered = [
         "  client\n",
         "  ann     ├1 write x 1┤├2 write x 2┤\n",
@@ -73,7 +73,7 @@ fn violation_operations_are_rendered() {
         text.contains("writes 3 · acked 2 · failed 0 · unknown 1 · reads 1"),
         "{text}"
     );
-    let text = markdown(&result);
+    let text = result.markdown();
     assert!(text.contains("```text\nclient\nann "), "{text}");
 }
 
@@ -103,7 +103,7 @@ fn client_data_is_escaped_in_every_report() {
     let (result, timeline) = reported(&run);
     assert_eq!(violated(&result), ["linearizable"]);
 
-    let text = tables(&result, PLAIN);
+    let text = result.tables(PLAIN);
     assert!(!text.contains('\u{1b}') && text.contains("<img"), "{text}");
     assert!(
         text.lines().all(|line| !line.trim().starts_with("::")),
@@ -112,7 +112,7 @@ fn client_data_is_escaped_in_every_report() {
 
     // A code block may contain anything except its closing fence.
     let mut fence = None;
-    for line in markdown(&result).lines() {
+    for line in result.markdown().lines() {
         let ticks = line.len() - line.trim_start_matches('`').len();
         match fence {
             None if ticks >= 3 => fence = Some(ticks),
@@ -123,9 +123,9 @@ fn client_data_is_escaped_in_every_report() {
     }
     assert_eq!(fence, None);
 
-    let page = html(&result, Some(&timeline), None);
+    let page = result.html(Some(&timeline), None);
     assert!(!page.contains("<img") && page.contains("\\u003cimg"));
-    let xml = junit(std::slice::from_ref(&result));
+    let xml = RunResult::junit_of([(&*result.plan, &result)]);
     let document = Document::parse(&xml).expect("XML");
     let failure = document
         .descendants()
@@ -135,7 +135,7 @@ fn client_data_is_escaped_in_every_report() {
         text.contains("<img src=x>") && text.contains("client"),
         "{text}"
     );
-    let read: RunResult = serde_json::from_str(&as_json(&result)).expect("a result");
+    let read: RunResult = serde_json::from_str(&result.json()).expect("a result");
     assert_eq!(read, result);
 }
 
@@ -145,12 +145,12 @@ fn expected_violation_is_no_ci_failure() {
     run.plan.expect.violated = vec!["linearizable".to_owned()];
     let (result, _) = reported(&run);
     assert_eq!(result.exit_code, 0, "{:?}", result.reasons);
-    let xml = junit(std::slice::from_ref(&result));
+    let xml = RunResult::junit_of([(&*result.plan, &result)]);
     assert!(xml.contains("failures=\"0\" errors=\"0\""), "{xml}");
     assert!(xml.contains("violated, as the plan expects: "), "{xml}");
-    assert!(markdown(&result).starts_with("### ✅ VIOLATED AS EXPECTED"));
-    assert!(tables(&result, PLAIN).contains("VIOLATED AS EXPECTED  "));
-    let json: Json = serde_json::from_str(&as_json(&result)).expect("JSON");
+    assert!(result.markdown().starts_with("### ✅ VIOLATED AS EXPECTED"));
+    assert!(result.tables(PLAIN).contains("VIOLATED AS EXPECTED  "));
+    let json: Json = serde_json::from_str(&result.json()).expect("JSON");
     assert_eq!(
         (&json["verdict"], &json["expected"]),
         (&json!("violated"), &json!(true))

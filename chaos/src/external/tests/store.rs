@@ -279,7 +279,7 @@ proptest! {
             let lost = outcome(&result, "lost");
             // A very short run cannot test the claim if it has no acknowledged write, or if indeterminate dequeues may
             // have taken every element.
-            let is_untested = result.reasons.iter().any(|reason| {
+            let is_untested = result.reason_texts().iter().any(|reason| {
                 reason.ends_with("tested: nothing was acknowledged")
                     || MODELS[index] == Model::Queue && reason.ends_with("had to be in a final read")
             });

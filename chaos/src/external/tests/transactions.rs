@@ -90,7 +90,11 @@ fn a_plan_passes_if_exactly_its_anomalies_are_found() {
         let reason = format!(
             "anomalies: 1 anomaly type differed from `expect: anomalies`; example: {reason}"
         );
-        assert!(result.reasons.contains(&reason), "{:?}", result.reasons);
+        assert!(
+            result.reason_texts().contains(&reason),
+            "{:?}",
+            result.reasons
+        );
     }
 }
 
@@ -105,7 +109,7 @@ fn process_may_call_in_the_microsecond_of_its_last_response() {
     }
     let result = run.check();
     assert!(
-        result.reasons[0].contains("G2-item"),
+        result.reason_texts()[0].contains("G2-item"),
         "{:?}",
         result.reasons
     );

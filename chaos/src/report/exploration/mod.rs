@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::text::{count, truncate};
 use crate::result::{SCHEMA_VERSION, Verdict};
+use crate::stored::finding::have_same_signature;
 
 /// A pass needs this many faults that took effect.
 const MIN_EFFECTIVE_FAULTS: u64 = 10;
@@ -251,7 +252,8 @@ impl Exploration {
         let Some([_, runs]) = source.rate else {
             return;
         };
-        // An exit or an assertion is identified by more than its check, and a single fault kind is a cause of its own.
+        // An exit, an assertion or an anomaly is identified by more than its check, and a single fault kind is a cause
+        // of its own.
         let is_open = |other: &&mut Finding| {
             other.plan.is_none() && other.origin == Origin::Search && other.signature == other.check
         };
@@ -434,7 +436,7 @@ impl Exploration {
         other.notes.into_iter().for_each(|note| self.add_note(note));
         for mut finding in other.findings {
             let is_same = |known: &&mut Finding| {
-                (&known.signature, known.origin) == (&finding.signature, finding.origin)
+                known.origin == finding.origin && have_same_signature(known, &finding)
             };
             let Some(known) = self.findings.iter_mut().find(is_same) else {
                 self.findings.push(finding);

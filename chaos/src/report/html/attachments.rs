@@ -234,6 +234,8 @@ mod tests {
             comparisons: None,
             title: None,
             damage: None,
+            cause: None,
+            plan_line: None,
         }];
         result
     }

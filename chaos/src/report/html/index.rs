@@ -8,17 +8,14 @@ use super::tables::{HtmlCell, HtmlTables};
 use crate::report::phrases;
 use crate::report::real_vs_sim::{COMPARISON_HEADER, compare_modes};
 use crate::report::text::count;
-use crate::result::{RunResult, Verdict};
+use crate::result::{Reason, RunResult, Verdict};
 
 /// Renders one row per run, failures first, each with a link to its own page.
 pub fn html_index<'a>(runs: impl IntoIterator<Item = (&'a RunResult, &'a str)>) -> String {
     let mut runs: Vec<(&RunResult, &str)> = runs.into_iter().collect();
     runs.order_by(|(result, _)| (result.passed(), result.verdict == Verdict::Pass));
     let rows = runs.iter().map(|(result, file)| {
-        let reason = result
-            .reasons
-            .first()
-            .and_then(|reason| reason.lines().next());
+        let reason = result.reasons.first().map(Reason::first_line);
         let cells = vec![
             HtmlCell::text(result.verdict_label()),
             HtmlCell::link(&result.plan, Path::new(file)),

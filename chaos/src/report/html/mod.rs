@@ -51,49 +51,38 @@ const WIDTH: usize = 140;
 pub const STYLE: &str = include_str!("page/page.css");
 const PAGE: &str = include_str!("page/page.html");
 
-/// Renders the page of one run. A run that never began has no timeline and gets no charts. `sequence` is markup to put
-/// below the violations: the sequence diagram of a traced run.
-///
-/// A [`RunResult`] knows only the number of its violations; [`RunResult::html`] states the damage.
-pub fn html(result: &RunResult, timeline: Option<&Timeline>, sequence: Option<&str>) -> String {
-    page(&result.clone().into(), timeline, sequence)
-}
-
 impl RunResult {
-    /// As [`html`], with the damage that each violated check found.
+    /// Renders the page of one run. A run that never began has no timeline and gets no charts. `sequence` is markup to
+    /// put below the violations: the sequence diagram of a traced run.
     pub fn html(&self, timeline: Option<&Timeline>, sequence: Option<&str>) -> String {
-        page(self, timeline, sequence)
+        let data = PageData::new(self, timeline);
+        let data = serde_json::to_string(&data)
+            .expect("the data has string keys only, and no maps or floats")
+            // Inside a script element only `<` can start markup.
+            .replace('<', "\\u003c");
+        let script = SCRIPT.concat();
+        // Authors of the embedded texts cannot predict the hash of the whole data.
+        let nonce = format!("{:016x}", fnv1a(data.bytes()));
+        let mut page = String::with_capacity(data.len() + script.len() + STYLE.len() + PAGE.len());
+        let title = format!(
+            "{} {}",
+            self.verdict_label(),
+            phrases::facts(self).join(" · ")
+        );
+        fill(
+            &mut page,
+            PAGE,
+            &[
+                ("nonce", &nonce),
+                ("title", &escaped(&sanitize(&title))),
+                ("style", STYLE),
+                ("data", &data),
+                ("script", &script),
+                ("sequence", sequence.unwrap_or_default()),
+            ],
+        );
+        page
     }
-}
-
-fn page(result: &RunResult, timeline: Option<&Timeline>, sequence: Option<&str>) -> String {
-    let data = PageData::new(result, timeline);
-    let data = serde_json::to_string(&data)
-        .expect("the data has string keys only, and no maps or floats")
-        // Inside a script element only `<` can start markup.
-        .replace('<', "\\u003c");
-    let script = SCRIPT.concat();
-    // Authors of the embedded texts cannot predict the hash of the whole data.
-    let nonce = format!("{:016x}", fnv1a(data.bytes()));
-    let mut page = String::with_capacity(data.len() + script.len() + STYLE.len() + PAGE.len());
-    let title = format!(
-        "{} {}",
-        result.verdict_label(),
-        phrases::facts(result).join(" · ")
-    );
-    fill(
-        &mut page,
-        PAGE,
-        &[
-            ("nonce", &nonce),
-            ("title", &escaped(&sanitize(&title))),
-            ("style", STYLE),
-            ("data", &data),
-            ("script", &script),
-            ("sequence", sequence.unwrap_or_default()),
-        ],
-    );
-    page
 }
 
 /// Substitutes values for `{{name}}` in a template. Substituted text is not scanned again.
@@ -200,10 +189,6 @@ impl<'a> PageData<'a> {
         let displayed = damage.iter().flat_map(|damage| &damage.violations);
         let displayed: Vec<_> = displayed.map(|&index| (index, violations[index])).collect();
         let printed = output_excerpts(result, &displayed);
-        let is_damage = |reason: &str| {
-            let check = reason.split_once(": ").map(|(check, _)| check);
-            check.is_some_and(|check| result.damage(check).is_some())
-        };
         PageData {
             plan: sanitize(&result.plan),
             verdict: result.effective_verdict(),
@@ -213,10 +198,8 @@ impl<'a> PageData<'a> {
                 .map(|f| sanitize(f))
                 .collect(),
             reasons: result
-                .reasons
-                .iter()
-                .filter(|reason| !is_damage(reason))
-                .map(|reason| sanitize(reason.lines().next().unwrap_or_default()))
+                .reasons_without_damage()
+                .map(|reason| sanitize(&reason.first_line()))
                 .collect(),
             damage,
             writes: match result.system.is_none() && result.servers > 0 {

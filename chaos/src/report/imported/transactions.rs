@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
-use paxosctl_judge::txn::{AnomalyReport, Example, Judgement, TxnSummary, Verdict};
-use paxosctl_judge::workloads::Amount;
+use paxosctl_judge::txn::{AnomalyReport, Judgement, TxnSummary, Verdict};
+
 use serde::{Serialize, Serializer};
 
 use super::cycle::cycle_svg;
@@ -13,8 +13,9 @@ use super::{Render, WithDamage};
 use crate::report::annotations::Annotation;
 use crate::report::markdown::{code_block, escaped};
 use crate::report::render::pretty_json;
-use crate::report::text::{count, escape_ci_commands, grouped, lines, sanitize, time};
+use crate::report::text::{count, escape_ci_commands, lines, sanitize, time};
 use crate::result::Damage;
+use crate::result::anomalies::{anomaly_amount, explain_example};
 
 /// The result of an isolation check, with its input.
 #[derive(Debug, Clone, Serialize)]
@@ -131,25 +132,6 @@ impl TransactionsReport {
     }
 }
 
-/// Counts the forbidden anomalies; `None` if there are none. Only the shortest cycle of each type is searched for, so
-/// a count that includes cycles is a lower bound.
-pub(crate) fn anomaly_amount(judgement: &Judgement) -> Option<Amount> {
-    let forbidden = || judgement.anomalies.iter().filter(|found| found.forbidden);
-    let names: Vec<String> = forbidden().map(|found| found.anomaly.name()).collect();
-    let first = forbidden().next()?;
-    let transactions = grouped(judgement.transactions as u64);
-    let predicate = match &names[..] {
-        [name] => format!(
-            "among {transactions} transactions: {name}, {}",
-            first.meaning
-        ),
-        _ => format!("among {transactions} transactions: {}", names.join(", ")),
-    };
-    let instances = forbidden().map(|found| found.count.unwrap_or(1)).sum();
-    let amount = Amount::new(instances, "isolation violation", &predicate);
-    Some(amount.at_least(forbidden().any(|found| found.count.is_none())))
-}
-
 /// The widely known isolation levels.
 const COMMON_LEVELS: [&str; 5] = [
     "read-committed",
@@ -176,53 +158,11 @@ fn headline(found: &AnomalyReport) -> String {
     )
 }
 
-/// Describes the transactions and why each precedes the next. `locate` gives each transaction's location.
-pub(crate) fn explain_example(
-    example: &Example,
-    locate: &dyn Fn(&TxnSummary) -> String,
-) -> Vec<String> {
-    let transactions = example.transactions.iter();
-    let mut lines: Vec<String> = transactions
-        .map(|txn| describe_txn(txn, &locate(txn)))
-        .collect();
-    lines.extend(example.what.iter().map(|summary| format!("{summary}.")));
-    for (index, link) in example.cycle.iter().enumerate() {
-        let name = |index: usize| &example.transactions[index].name;
-        let but = match index + 1 == example.cycle.len() && example.left_out == 0 {
-            true => "but ",
-            false => "",
-        };
-        lines.push(format!(
-            "{but}{} precedes {}: {}.",
-            name(link.from),
-            name(link.to),
-            link.because
-        ));
-    }
-    if example.left_out > 0 {
-        lines.push(format!(
-            "After {} more, the cycle returns to T1.",
-            example.left_out
-        ));
-    }
-    lines
-}
-
 /// The location of a transaction in its history file.
 fn file_location(txn: &TxnSummary) -> String {
     let called = txn.called_line;
     let lines = lines(called.into(), txn.returned_line.unwrap_or(called).into());
     format!("process {}, {lines}", txn.process)
-}
-
-fn describe_txn(txn: &TxnSummary, location: &str) -> String {
-    let ended = match txn.ended {
-        "ok" => "",
-        "fail" => ", failed",
-        _ => ", unknown",
-    };
-    let steps = txn.steps.join("; ");
-    format!("{} ({location}{ended}): {steps}", txn.name)
 }
 
 impl WithDamage<'_, TransactionsReport> {

@@ -24,6 +24,10 @@ fn number(node: Node, name: &str) -> usize {
     value.parse().expect("a number")
 }
 
+fn junit(results: &[RunResult]) -> String {
+    RunResult::junit_of(results.iter().map(|result| (&*result.plan, result)))
+}
+
 #[test]
 fn every_check_is_a_case_and_counts_as_what_it_is() {
     let result = every_outcome();
@@ -86,7 +90,7 @@ fn violation_is_explained_and_escaped() {
         assert!(text.contains(part), "{part} is missing in\n{text}");
     }
     let message = failure.attribute("message").expect("a message");
-    assert!(message.starts_with("agreement: 3 violations"), "{message}");
+    assert!(message.starts_with("agreement: 3 of 16 slots"), "{message}");
     assert!(!message.contains('\n'));
     let undecided = document
         .descendants()
@@ -103,7 +107,7 @@ fn unfinished_run_is_an_error_and_never_green() {
     let mut stopped = result(&passing());
     stopped.set_verdict(Verdict::Interrupted);
     let mut cut = result(&passing());
-    cut.reasons = vec!["the history is truncated".to_string()];
+    cut.reasons = vec![Reason::Aborted("the history is truncated".to_string())];
     cut.set_verdict(Verdict::Inconclusive);
     let checks = cut.checks.len();
     let xml = junit(&[failed, stopped, cut, result(&passing())]);
@@ -154,7 +158,7 @@ fn cases_have_names_of_their_own_that_do_not_depend_on_the_seed() {
             ("story", run(0, ExecutionMode::Processes)),
             ("story again 2", run(0, ExecutionMode::Processes)),
         ];
-        let xml = junit_of(runs.iter().map(|(title, run)| (*title, run)));
+        let xml = RunResult::junit_of(runs.iter().map(|(title, run)| (*title, run)));
         let document = Document::parse(&xml).expect("sound XML");
         let cases = document
             .descendants()

@@ -4,10 +4,10 @@ use super::*;
 
 #[test]
 fn failures_come_first_and_the_rest_is_collapsed() {
-    let text = markdown(&every_outcome());
+    let text = every_outcome().markdown();
     let offsets: Vec<usize> = [
         "### ❌ VIOLATED · a \"plan\" &lt;&amp;&gt; · seed 7",
-        "- agreement: 3 violations",
+        "- agreement: 3 of 16 slots differed",
         "  - example: slot 5 holds different values",
         "| agreement (replicas agree) | ❌ VIOLATED |",
         "| traffic (enough traffic around faults) | ⚠️ inconclusive |",
@@ -29,7 +29,7 @@ fn failures_come_first_and_the_rest_is_collapsed() {
 
 #[test]
 fn no_text_is_markup_and_no_cell_ends_early() {
-    let text = markdown(&every_outcome());
+    let text = every_outcome().markdown();
     assert!(!text.contains("<img") && !text.contains('\u{1b}'), "{text}");
     assert!(text.contains("\\|\\`\\*&lt;img src=x&gt;"), "{text}");
     let mut columns = 0;
@@ -49,7 +49,7 @@ fn no_text_is_markup_and_no_cell_ends_early() {
 fn a_command_cannot_end_its_block() {
     let mut result = result(&passing());
     result.command = "paxosctl run ```\n# x".to_string();
-    let text = markdown(&result);
+    let text = result.markdown();
     assert!(
         text.contains("````sh\npaxosctl run ```\\n# x\n````\n"),
         "{text}"
@@ -71,7 +71,7 @@ fn several_runs_have_a_line_each_and_stay_within_the_bytes_allowed() {
             run
         })
         .collect();
-    let whole = markdown_of_all(&runs, usize::MAX);
+    let whole = RunResult::markdown_of_all(&runs, usize::MAX);
     assert!(whole.starts_with("## 20 of 40 runs passed\n"), "{whole}");
     assert_eq!(whole.matches("\n| ❌ |").count(), 20);
     assert_eq!(whole.matches("\n| ✅ |").count(), 20);
@@ -82,10 +82,13 @@ fn several_runs_have_a_line_each_and_stay_within_the_bytes_allowed() {
     );
     let first_pass = whole.find("| ✅ |").expect("a pass");
     assert!(whole.rfind("| ❌ |").expect("a failure") < first_pass);
-    let short = markdown_of_all(&runs, 20_000);
+    let short = RunResult::markdown_of_all(&runs, 20_000);
     assert!(short.len() < 20_100, "{}", short.len());
     assert!(short.contains("Omitted for size: "), "{short}");
-    assert_eq!(markdown_of_all(&runs[..1], usize::MAX), markdown(&runs[0]));
+    assert_eq!(
+        RunResult::markdown_of_all(&runs[..1], usize::MAX),
+        runs[0].markdown()
+    );
 }
 
 #[test]
@@ -96,7 +99,7 @@ fn repeated_failure_is_shown_once_with_its_seeds() {
         run
     };
     let runs: Vec<RunResult> = (7..27).map(run).collect();
-    let text = markdown_of_all(&runs, usize::MAX);
+    let text = RunResult::markdown_of_all(&runs, usize::MAX);
     assert_eq!(text.matches("\n| ❌ |").count(), 20);
     assert_eq!(text.matches("\n### ❌ VIOLATED").count(), 1, "{text}");
     let others = "\nstory, seed 7: the same in 19 more runs: the seeds 8 to 26\n";
@@ -107,9 +110,9 @@ fn repeated_failure_is_shown_once_with_its_seeds() {
 fn of_thousands_of_passes_a_summary_lists_a_hundred() {
     let mut runs = vec![result(&passing()).without_details(); 1_000];
     runs.push(result(&failing()));
-    let whole = markdown_of_all(&runs, usize::MAX);
+    let whole = RunResult::markdown_of_all(&runs, usize::MAX);
     assert_eq!(whole.matches("\n| ✅ |").count(), 1_000);
-    let summary = markdown_of_all(&runs, 1_000_000);
+    let summary = RunResult::markdown_of_all(&runs, 1_000_000);
     assert!(summary.starts_with("## 1000 of 1001 runs passed\n"));
     assert_eq!(summary.matches("\n| ✅ |").count(), 100);
     assert!(summary.contains("\n900 more runs passed.\n"), "{summary}");
@@ -123,9 +126,9 @@ fn one_long_run_stays_within_the_bytes_allowed_too() {
     let fault = run.faults[0].clone();
     run.faults = vec![fault; 20_000];
     let runs = [run];
-    assert!(markdown(&runs[0]).len() > 1_100_000);
+    assert!(runs[0].markdown().len() > 1_100_000);
     for max_bytes in [1_000_000, 100_000, 3_000, 400] {
-        let text = markdown_of_all(&runs, max_bytes);
+        let text = RunResult::markdown_of_all(&runs, max_bytes);
         assert!(text.len() <= max_bytes, "{} of {max_bytes}", text.len());
         assert!(text.starts_with("### ❌ VIOLATED · "), "{text}");
         assert!(text.contains("Omitted for size: "));
@@ -133,7 +136,7 @@ fn one_long_run_stays_within_the_bytes_allowed_too() {
         let opened = text.matches("<details>").count();
         assert_eq!(opened, text.matches("</details>").count());
     }
-    assert_eq!(markdown_of_all(&runs, 100), "");
+    assert_eq!(RunResult::markdown_of_all(&runs, 100), "");
 }
 
 #[test]
@@ -148,7 +151,7 @@ fn annotations_name_failed_checks_on_one_line_each() {
             check.outcome = Outcome::Inconclusive;
         }
     }
-    let (lines, omitted) = workflow_commands(annotations(&result, &story.plan, "plans/story.yaml"));
+    let (lines, omitted) = workflow_commands(result.annotations(&story.plan, "plans/story.yaml"));
     assert_eq!(omitted, 0);
     let is_failure = |outcome| matches!(outcome, Outcome::Violated | Outcome::Inconclusive);
     let expected = result
@@ -162,7 +165,7 @@ fn annotations_name_failed_checks_on_one_line_each() {
             .iter()
             .all(|line| !line.contains(['\n', '\r', '\u{1b}']))
     );
-    let start = "::error file=plans/story.yaml,line=1,title=a \"plan\" <&>%3A acked-present::acked-present: 2 violations, under f1";
+    let start = "::error file=plans/story.yaml,line=1,title=a \"plan\" <&>%3A acked-present::acked-present: 2 of 16 acknowledged messages are not at the acknowledged position, under f1";
     assert!(lines[0].starts_with(start), "{}", lines[0]);
     assert!(lines[0].ends_with("%0Arun again: paxosctl run plans/story.yaml --seed 7"));
     let bit = lines
@@ -173,9 +176,9 @@ fn annotations_name_failed_checks_on_one_line_each() {
         bit.starts_with("::error file=plans/story.yaml,line=12,"),
         "{bit}"
     );
-    assert_eq!(annotations(&self::result(&passing()), &story.plan, "x"), []);
+    assert_eq!(self::result(&passing()).annotations(&story.plan, "x"), []);
     let failed = RunResult::could_not_run("story", 7, "x", "no port".to_string());
-    let lines = workflow_commands(annotations(&failed, &story.plan, "x.yaml")).0;
+    let lines = workflow_commands(failed.annotations(&story.plan, "x.yaml")).0;
     assert_eq!(
         lines,
         ["::error file=x.yaml,line=1,title=story%3A COULD NOT RUN::no port%0Arun again: x"]
@@ -191,17 +194,17 @@ fn ten_annotations_are_made_and_violations_come_first() {
         check.outcome = Outcome::Inconclusive;
     }
     undecided.set_verdict(Verdict::Inconclusive);
-    let mut marks = annotations(&undecided, &story.plan, "a.yaml");
+    let mut marks = undecided.annotations(&story.plan, "a.yaml");
     assert!(marks.len() > 10);
     for seed in 7..10 {
         let mut violated = result(&failing());
         violated.seed = seed;
-        marks.extend(annotations(&violated, &story.plan, "b.yaml"));
+        marks.extend(violated.annotations(&story.plan, "b.yaml"));
     }
     let all = marks.len();
     let (lines, omitted) = workflow_commands(marks);
     assert_eq!(lines.len(), 10);
-    let of_one = annotations(&result(&failing()), &story.plan, "b.yaml").len();
+    let of_one = result(&failing()).annotations(&story.plan, "b.yaml").len();
     assert_eq!(omitted, all - 2 * of_one - 10);
     let offsets = lines.iter().map(|line| line.contains("file=a.yaml"));
     assert!(offsets.is_sorted(), "{lines:#?}");

@@ -13,7 +13,8 @@ use crate::chat::check::support::*;
 use crate::fault::tests::parse_spec;
 use crate::fault::{FaultSpec, Partition};
 use crate::history::{FaultStep, Line};
-use crate::result::{ErrorRow, Outcome, RunResult, Verdict, WindowRow};
+use crate::result::{ErrorRow, Outcome, Reason, RunResult, Verdict, WindowRow};
+use crate::stored::result::{parse_reason, restore};
 use crate::under_test::{Action, NodeChange};
 
 const PLAIN: TerminalStyle = TerminalStyle {
@@ -143,7 +144,7 @@ fn manual_look() {
             println!(
                 "{}\n{}",
                 "=".repeat(width.into()),
-                tables(&result(&story), look)
+                result(&story).tables(look)
             );
         }
     }
@@ -151,8 +152,8 @@ fn manual_look() {
         width: Some(100),
         colour: true,
     };
-    println!("{}", tables(&result(&failing()), colour));
-    println!("{}", json(&result(&failing())));
+    println!("{}", result(&failing()).tables(colour));
+    println!("{}", result(&failing()).json());
 }
 
 #[test]
@@ -164,7 +165,7 @@ fn no_line_is_wider_than_asked_for_but_a_command_and_a_path() {
                 width: Some(width),
                 colour: false,
             };
-            let text = tables(&result, look);
+            let text = result.tables(look);
             let (text, copied) = text.split_at(text.find("run directory: ").expect("the end"));
             assert_eq!(
                 copied,
@@ -185,13 +186,13 @@ fn no_line_is_wider_than_asked_for_but_a_command_and_a_path() {
 #[test]
 fn without_colour_there_is_no_escape_and_with_it_the_text_is_the_same() {
     let result = result(&failing());
-    let plain = tables(&result, PLAIN);
+    let plain = result.tables(PLAIN);
     assert!(!plain.contains('\u{1b}'));
     let colour = TerminalStyle {
         colour: true,
         ..PLAIN
     };
-    let coloured = tables(&result, colour);
+    let coloured = result.tables(colour);
     let mut bare = String::new();
     let mut rest = coloured.as_str();
     while let Some(start) = rest.find('\u{1b}') {
@@ -215,7 +216,7 @@ fn the_parts_come_in_their_order_and_say_what_happened() {
         width: Some(130),
         colour: false,
     };
-    let text = tables(&result(&passing()), wide);
+    let text = result(&passing()).tables(wide);
     let order = [
         "Checks",
         "Replicas",
@@ -251,7 +252,7 @@ fn a_violation_is_explained_in_full() {
         width: Some(200),
         colour: false,
     };
-    let text = tables(&result(&failing()), wide);
+    let text = result(&failing()).tables(wide);
     for fact in [
         "VIOLATED  story",
         "slot 5 holds different values on s1, s2, s3",
@@ -286,7 +287,7 @@ fn the_chat_counts_its_damage_in_slots_and_messages() {
 #[test]
 fn json_round_trips() {
     let result = result(&failing());
-    let text = json(&result);
+    let text = result.json();
     assert!(text.ends_with("}\n"));
     assert_eq!(
         serde_json::from_str::<RunResult>(&text).expect("readable"),
@@ -306,7 +307,7 @@ fn a_cluster_that_could_not_run_says_why() {
     let reason = "s2 was not ready within 5 s: address in use: 127.0.0.1:21002".to_string();
     let result = RunResult::could_not_run("story", 7, "paxosctl run story.yaml --seed 7", reason);
     assert_eq!(
-        tables(&result, PLAIN),
+        result.tables(PLAIN),
         "COULD NOT RUN  story · seed 7\n  s2 was not ready within 5 s: address in use: 127.0.0.1:21002\n\
          run again: paxosctl run story.yaml --seed 7\n"
     );
@@ -330,21 +331,21 @@ fn ack_gap_is_reported_with_its_reason() {
         width: Some(120),
         colour: false,
     };
-    let text = tables(&result, wide);
+    let text = result.tables(wide);
     for line in [
         "periods of 500 ms or more without an acknowledgement:",
         "  1.000 s to 1.700 s, during f1: a stall, a quorum was available",
         "  3.000 s to 3.700 s, during f1: excused, no quorum was available",
     ] {
         assert!(text.contains(line), "{line} is missing in\n{text}");
-        assert!(markdown(&result).contains(line.trim_start()), "{line}");
+        assert!(result.markdown().contains(line.trim_start()), "{line}");
     }
 }
 
 #[test]
 fn checks_that_hold_are_folded_into_one_line() {
     let passed = result(&passing());
-    let text = details(&passed, false, PLAIN);
+    let text = passed.details(false, PLAIN);
     let holds = passed.checks.iter();
     let holds = holds
         .filter(|check| check.outcome == Outcome::Holds)
@@ -356,8 +357,9 @@ fn checks_that_hold_are_folded_into_one_line() {
     );
     assert!(line.ends_with(", …") && !text.contains("Checks"), "{text}");
 
-    let text = details(&result(&failing()), false, PLAIN);
-    assert!(text.starts_with("acked-present: 2 violations"), "{text}");
+    let text = result(&failing()).details(false, PLAIN);
+    let damage = "acked-present: 2 of 16 acknowledged messages";
+    assert!(text.starts_with(damage), "{text}");
     assert!(text.contains(" agreement ") && !text.contains(" no-duplicates "));
 }
 
@@ -365,6 +367,8 @@ fn checks_that_hold_are_folded_into_one_line() {
 fn footer_lists_failures_and_the_repro_command() {
     let mut result = result(&failing());
     let mut agreement = result.checks.swap_remove(0);
+    // Without measured damage, the footer counts the violations.
+    agreement.damage = None;
     assert_eq!(agreement.property, "agreement");
     agreement.violations.truncate(2);
     agreement.more_violations = 0;
@@ -380,7 +384,10 @@ fn footer_lists_failures_and_the_repro_command() {
     };
     let others = ["prefix", "reads", "pages", "voters"].map(also);
     result.checks = [vec![agreement], others.to_vec()].concat();
-    result.reasons = vec!["agreement: slot 5".to_string(), "stopped early".to_string()];
+    result.reasons = ["agreement: slot 5", "stopped early"]
+        .map(parse_reason)
+        .into();
+    restore(&mut result);
     let errors = ["timed out", "malformed answer of n1: no `type`: {}"];
     let error = |client: &str, error: &str| ErrorRow {
         client: client.to_string(),
@@ -397,7 +404,7 @@ fn footer_lists_failures_and_the_repro_command() {
         colour: false,
     };
     assert_eq!(
-        footer(&result, Some("run/report.html"), wide),
+        result.footer(Some("run/report.html"), wide),
         "\
 VIOLATED  story · seed 7 · 3 servers · 16 acknowledged · 3 faults · 3.23 s
   agreement: 2 violations (replicas agree)

@@ -192,8 +192,7 @@ fn the_page_holds_its_data_and_nothing_of_it_is_markup() {
     let history = crate::chat::history::read(&story.bytes()[..]).expect("a readable history");
     let mut result = result(&story);
     result.plan = "</title><img src=x>".to_string();
-    let page = html(
-        &result,
+    let page = result.html(
         Some(&crate::chat::timeline(
             &ChatContext::new(&history, &story.plan),
             &result,
@@ -211,7 +210,7 @@ fn the_page_holds_its_data_and_nothing_of_it_is_markup() {
     assert_eq!(data["plan"], "</title><img src=x>");
     let message = &data["timeline"]["operations"]["texts"][0];
     assert_eq!(message, "</script><script>alert(1)</script><!--");
-    let without = html(&result, None, None);
+    let without = result.html(None, None);
     assert!(without.contains("\"timeline\":null"));
 }
 

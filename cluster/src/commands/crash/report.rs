@@ -8,7 +8,7 @@ use paxosctl_judge::workloads::Amount;
 use paxosctl_text::sanitize;
 
 use super::super::event_format::count;
-use crate::program::crash::{Cause, CrashFinding, Exploration};
+use crate::program::crash::{Cause, CrashFinding, Exploration, FailureKind};
 
 /// The check's name.
 const POWER_CUTS: &str = "power-cuts";
@@ -56,7 +56,7 @@ impl Exploration {
         let tried = (self.tried + self.of_recoveries) as u64;
         let kinds = whole
             .iter()
-            .map(|(_, found)| (found.failure.kind.as_str(), found.occurrences));
+            .map(|(_, found)| (&found.failure.kind, found.occurrences));
         let amount = Amount::new(
             failing as u64,
             "tested crash state",
@@ -65,17 +65,11 @@ impl Exploration {
         let mut damage = Damage::new(&amount.of(tried));
         damage.faults = vec!["simulated power loss".to_owned()];
         let check = CheckResult {
-            property: POWER_CUTS.into(),
-            outcome,
-            evidence: summary,
             violations: whole
                 .into_iter()
                 .map(|(number, found)| found.violation(&reproduce_command(number)))
                 .collect(),
-            more_violations: 0,
-            comparisons: None,
-            title: None,
-            damage: None,
+            ..CheckResult::new(POWER_CUTS, outcome, summary)
         };
         // Each crash state counts as one comparison with the acknowledged operations.
         check.with_comparisons(tried).with_damage(damage)
@@ -188,18 +182,12 @@ impl CrashFinding {
 }
 
 /// Says how the crash states failed, given the number of states for each kind of failure. Lost writes come first.
-fn describe_failures<'a>(kinds: impl Iterator<Item = (&'a str, usize)>) -> String {
+fn describe_failures<'a>(kinds: impl Iterator<Item = (&'a FailureKind, usize)>) -> String {
     let mut states: BTreeMap<(bool, String), usize> = BTreeMap::new();
     for (kind, number) in kinds {
-        let phrase = match (kind, kind.split_once(' ')) {
-            ("lost", _) => "lost acknowledged writes".to_owned(),
-            ("data changes without writes", _) => "changed data without a write".to_owned(),
-            (_, Some(("does", rest))) => format!("did {rest}"),
-            (_, Some(("accepts", rest))) => format!("accepted {rest}"),
-            (_, Some(("serves", rest))) => format!("served {rest}"),
-            _ => format!("failed the `{kind}` check"),
-        };
-        *states.entry((kind != "lost", phrase)).or_default() += number;
+        *states
+            .entry((!kind.is_loss(), kind.past_tense()))
+            .or_default() += number;
     }
     if states.len() == 1 {
         return states.into_keys().map(|(_, phrase)| phrase).collect();
@@ -226,11 +214,12 @@ fn describe(condition: Condition) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use super::describe_failures;
+    use super::{FailureKind, describe_failures};
 
     #[test]
     fn failures_are_counted_by_kind() {
-        let kinds = [("does not start", 1), ("lost", 3), ("lost", 2)];
+        let lost = FailureKind::Violated("lost".to_owned());
+        let kinds = [(&FailureKind::NoStart, 1), (&lost, 3), (&lost, 2)];
         assert_eq!(
             describe_failures(kinds.into_iter().take(1)),
             "did not start"

@@ -1,7 +1,9 @@
 //! Pass counts and failed runs per plan.
 
+use std::collections::BTreeSet;
+
 use paxosctl_engine::report::describe_repeats;
-use paxosctl_engine::result::{RunResult, Verdict};
+use paxosctl_engine::result::{Reason, RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_engine::wilson;
 use paxosctl_text::sanitize;
@@ -36,6 +38,9 @@ pub struct FailedRun {
     /// First line of the first reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The failure signature of each violated check. A shard of an earlier release has none.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub signatures: BTreeSet<String>,
     /// The damage of each violated check, the gravest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub damage: Vec<CheckDamage>,
@@ -44,6 +49,13 @@ pub struct FailedRun {
 }
 
 impl FailedRun {
+    /// Whether the same checks failed in both runs, and with the same signatures if both runs have them.
+    fn fails_like(&self, other: &FailedRun) -> bool {
+        let lacks_signatures = self.signatures.is_empty() || other.signatures.is_empty();
+        (self.verdict, &self.why) == (other.verdict, &other.why)
+            && (lacks_signatures || self.signatures == other.signatures)
+    }
+
     /// What went wrong, one sentence for each violated check. A shard of an earlier release has only a reason.
     pub fn findings(&self) -> Vec<String> {
         match &self.damage[..] {
@@ -74,8 +86,10 @@ impl PassCounts {
                         .reasons
                         .first()
                         .filter(|_| note.earlier.is_none())
-                        .and_then(|reason| reason.lines().next())
-                        .map(str::to_owned),
+                        .map(Reason::first_line),
+                    signatures: (result.reasons.iter())
+                        .filter_map(|reason| Some(reason.signature()?.to_string()))
+                        .collect(),
                     damage: note.damage.clone(),
                     command: result.command.clone(),
                 }),
@@ -90,14 +104,10 @@ impl PassCounts {
             let known = PassCounts::entry(all, &counts.plan, counts.world);
             known.passed += counts.passed;
             for mut run in counts.failed {
-                // Across shards, failures are the same if the same checks failed. A run that repeats an earlier one
-                // joins that run's group.
+                // A run that repeats an earlier one joins that run's group.
                 let is_similar = |first: &&FailedRun| match run.earlier {
                     Some(seed) => first.seed == seed,
-                    None => {
-                        first.earlier.is_none()
-                            && (first.verdict, &first.why) == (run.verdict, &run.why)
-                    }
+                    None => first.earlier.is_none() && first.fails_like(&run),
                 };
                 if let Some(first) = known.failed.iter().find(is_similar) {
                     run.earlier = first.earlier.or(Some(first.seed));
@@ -230,9 +240,7 @@ mod tests {
 
     fn counts_of(results: &[RunResult]) -> Vec<PassCounts> {
         let mut alike = FailureGroups::default();
-        let notes = results
-            .iter()
-            .map(|run| FailureNote::new(&run.clone().into(), &mut alike));
+        let notes = results.iter().map(|run| FailureNote::new(run, &mut alike));
         PassCounts::from_results(results, &notes.collect::<Vec<FailureNote>>())
     }
 
@@ -270,7 +278,7 @@ once: 0 of 1 passed, 1 violated
     fn many_failures_are_named_by_their_seeds() {
         let failed = |seed: u64| {
             let mut failed = result("small", seed, Verdict::Violated);
-            failed.reasons = vec!["x".repeat(seed as usize + 1)];
+            failed.reasons = vec![Reason::Aborted("x".repeat(seed as usize + 1))];
             failed
         };
         let results: Vec<RunResult> = (0..12).map(failed).collect();
@@ -293,5 +301,20 @@ once: 0 of 1 passed, 1 violated
         let text = format_rates(&all, 80);
         let same = "    the same in 6 more runs: the seeds 1, 2, 5 to 8\n";
         assert!(text.ends_with(&format!("{command}{same}")), "{text}");
+    }
+
+    #[test]
+    fn shards_are_merged_by_signature_if_both_have_one() {
+        let shard = |seed, signatures: &[&str]| {
+            let mut counts = counts_of(&[result("small", seed, Verdict::Violated)]);
+            counts[0].failed[0].signatures = signatures.iter().map(|&it| it.to_owned()).collect();
+            counts
+        };
+        let mut all = shard(1, &["assertions: a"]);
+        PassCounts::merge(&mut all, shard(2, &["assertions: b"]));
+        PassCounts::merge(&mut all, shard(3, &["assertions: b"]));
+        PassCounts::merge(&mut all, shard(4, &[]));
+        let earlier: Vec<_> = all[0].failed.iter().map(|run| run.earlier).collect();
+        assert_eq!(earlier, [None, None, Some(2), Some(1)]);
     }
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 use nix::fcntl::posix_fallocate;
 use paxosctl_engine::history::{HistoryWriter, Line};
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::Verdict;
+use paxosctl_engine::result::{Reason, Verdict};
 
 use super::super::check_run::CheckedRun;
 use super::super::reporting::page;
@@ -162,8 +162,8 @@ pub(in crate::program::commands) fn finish(
     if let Some(truncated) = truncated {
         let reasons = &mut checked.result.reasons;
         // Replace the checker's guess, made from the file alone, with the actual reason.
-        reasons.retain(|reason| !reason.starts_with("history.jsonl ends early"));
-        reasons.insert(0, truncated);
+        reasons.retain(|reason| *reason != Reason::HistoryEndsEarly);
+        reasons.insert(0, Reason::Aborted(truncated));
     }
     checked.result.run_dir = Some(dir.path().display().to_string());
     for (path, text) in [

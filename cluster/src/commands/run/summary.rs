@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use paxosctl_engine::report::{self, FailureGroups, fit, wrap_text};
-use paxosctl_engine::result::{Damage, Outcome, RunResult, Verdict, mode_name};
+use paxosctl_engine::result::{Damage, Outcome, Reason, RunResult, Verdict, mode_name};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
@@ -217,8 +217,9 @@ fn reason(result: &RunResult) -> String {
 }
 
 fn first_reason(result: &RunResult) -> String {
-    let reason = result.reasons.first().map_or("-", String::as_str);
-    reason.lines().next().unwrap_or("-").to_owned()
+    let line = result.reasons.first().map(Reason::first_line);
+    line.filter(|line| !line.is_empty())
+        .unwrap_or_else(|| "-".to_owned())
 }
 
 /// Exit status of a series. Precedence: interrupted, violated, could not run, inconclusive. Runs that were not started
@@ -246,7 +247,7 @@ pub(super) fn series_exit(
             results.len(),
             first.plan,
             first.seed,
-            first.reasons.join("; ")
+            first.reason_texts().join("; ")
         )
     })
 }
@@ -284,9 +285,7 @@ mod tests {
 
     fn table(results: &[RunResult], columns: usize) -> String {
         let mut groups = FailureGroups::default();
-        let notes = results
-            .iter()
-            .map(|run| FailureNote::new(&run.clone().into(), &mut groups));
+        let notes = results.iter().map(|run| FailureNote::new(run, &mut groups));
         super::table(results, &notes.collect::<Vec<FailureNote>>(), columns)
     }
 

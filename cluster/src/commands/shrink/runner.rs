@@ -77,7 +77,7 @@ impl<'a> SubprocessRunner<'a> {
             self.violated.entry(source).or_default().push(checks);
         }
         match (result.verdict, trace(self.signature, &result, &dir)) {
-            (Verdict::CouldNotRun, _) => Err(Failure::Cluster(result.reasons.join("; "))),
+            (Verdict::CouldNotRun, _) => Err(Failure::Cluster(result.reason_texts().join("; "))),
             (Verdict::Interrupted, _) => Ok(Trial::Void),
             (_, Some(trace)) => Ok(Trial::Failed(trace)),
             (verdict, None) => {

@@ -3,6 +3,7 @@
 use paxosctl_engine::chat::trace::{MessageOutcome, TraceEvent, TraceStep};
 use paxosctl_engine::history::{ActionLine, FaultStep, HEAL, Line, Phase};
 use paxosctl_engine::name::parse_link;
+use paxosctl_engine::stored::trace::message_type;
 use paxosctl_engine::under_test::{Action, NodeChange, clock_offset};
 use paxosctl_engine::workload::{Call, Outcome, Return};
 use paxosctl_node::event::{Acceptance, Event};
@@ -142,7 +143,7 @@ impl ViewModel {
                 quiet,
                 fate,
             } => {
-                let kind = message.split([' ', ',', ':']).next().unwrap_or_default();
+                let kind = message_type(message);
                 let text = self.is_stepping.then(|| truncate(message, 300));
                 // A message dropped on arrival was already counted when it was sent.
                 let count = u64::from(*fate != MessageOutcome::DroppedArriving);

@@ -79,8 +79,8 @@ impl Dashboard {
         };
         let saved = RunDir::open(Path::new(dir)).ok();
         let saved = saved.as_ref().and_then(saved_result);
-        let counted = saved.unwrap_or_else(|| result.clone().into());
-        lock(&self.state.frames).update_about(|about| about.set_result(&counted));
+        let detailed = saved.as_ref().unwrap_or(result);
+        lock(&self.state.frames).update_about(|about| about.set_result(detailed));
         let serve = || -> Result<(), Failure> {
             if let Some(clusters) = live_clusters
                 && clusters.any(&result.plan)?.is_some()

@@ -7,7 +7,7 @@ use paxosctl_tables::ServerId;
 use crate::chat::check::support::*;
 use crate::chat::check::{DiskLog, check_run, disks};
 use crate::history::{Line, Phase};
-use crate::report::{TerminalStyle, tables};
+use crate::report::TerminalStyle;
 use crate::result::{Outcome, Verdict};
 use crate::under_test::{LogSource, ReplicaLog};
 
@@ -53,7 +53,7 @@ fn interrupted_run_skips_liveness_checks() {
     assert_eq!(result.verdict, Verdict::Interrupted);
     assert_eq!(result.exit_code, 130);
     let reason = "interrupted after 1.23 s, with 2 messages acknowledged; the run has no verdict";
-    assert_eq!(result.reasons, [reason]);
+    assert_eq!(result.reason_texts(), [reason]);
     assert!(
         result
             .checks
@@ -69,7 +69,7 @@ fn a_history_that_is_cut_short_never_passes_and_can_still_be_violated() {
     let result = story.check();
     assert_eq!(result.verdict, Verdict::Inconclusive);
     assert_eq!(
-        result.reasons,
+        result.reason_texts(),
         ["history.jsonl ends early: the run was killed, or the file was truncated"]
     );
 
@@ -118,7 +118,7 @@ fn log_checks_are_skipped_without_logs() {
             width: None,
             colour: false,
         };
-        let rendered = tables(&result, look);
+        let rendered = result.tables(look);
         for expected in ["unknown 1\n", "log not read       –          –   –"] {
             assert!(rendered.contains(expected), "{rendered}");
         }

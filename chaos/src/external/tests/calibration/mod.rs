@@ -213,7 +213,7 @@ fn a_correct_store_that_ignores_keys_is_neither_accused_nor_passed() {
             let case = format!("{}, {kind:?}", model.as_str());
             let run = simulate_keys(kind, (model, Keys::Ignored), Network::Unreliable, &[], seed);
             for (claim, result) in errors.check(&case, &run, &kind.satisfied(model)) {
-                let is_explained = result.reasons.concat().contains("ignores `key`");
+                let is_explained = result.reason_texts().concat().contains("ignores `key`");
                 if result.verdict != Verdict::Inconclusive || !is_explained {
                     errors.add(&case, claim, result.verdict_label(), &result);
                 }

@@ -18,7 +18,7 @@ pub(super) fn check(
 ) {
     let text = operations.replace(", ", "\n");
     let result = check_text(&text, workload, claim);
-    let reasons = result.reasons.join("\n");
+    let reasons = result.reason_texts().join("\n");
     let messages = result.violations().map(|one| one.message.as_str());
     let all = messages.fold(reasons, |all, message| all + "\n" + message);
     assert_eq!(result.verdict, wanted, "{operations}: {all}");

@@ -1,0 +1,124 @@
+//! The typed details of a violation: its kind and subject, its time span, and its storage note.
+
+use serde::{Deserialize, Serialize};
+
+use super::Violation;
+use crate::history::output_index::{literal_text, starts_stack_trace};
+use crate::workload;
+
+/// Words of an output line that gives the cause of a crash.
+const CRASH_WORDS: [&str; 5] = ["panic", "fatal", "assert", "exception", "guru meditation"];
+/// Words that are common in any log, and give the cause only in a process's last line.
+const ERROR_WORDS: [&str; 5] = ["error", "fail", "cannot", "corrupt", "abort"];
+
+/// The kind of a violation, with its subject.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "type", rename_all = "kebab-case")]
+pub enum ViolationKind {
+    /// An assertion of the system failed.
+    Assertion { id: String },
+    /// The transactions show an isolation anomaly, such as `G1c`.
+    Anomaly { name: String },
+    /// A response does not answer its transaction.
+    InvalidResponse,
+    /// A process exited unexpectedly.
+    Exit {
+        /// `exit 2`, `signal 11`
+        status: String,
+        /// The source location or the constant text of the output line that explains the exit; null if no line does.
+        cause: Option<String>,
+    },
+    /// The check's property is violated, and there is no further distinction.
+    #[default]
+    #[serde(other)]
+    Property,
+}
+
+impl Violation {
+    /// Appends the evidence of the `storage` check to the message, unless that has been done.
+    pub(crate) fn add_storage_note(&mut self, note: &str) {
+        if self.storage_note.as_deref() != Some(note) {
+            self.message += &format!("\nnote: {note}");
+            self.storage_note = Some(note.to_owned());
+        }
+    }
+
+    /// The time from the first to the last relevant operation. For a lost write it starts with the acknowledgement.
+    pub(crate) fn interval_us(&self) -> Option<(u64, u64)> {
+        let is_loss = self.property == "lost";
+        let starts_us = self.operations.iter().map(|row| {
+            let is_acked = row.typed_outcome() == Some(workload::Outcome::Ok);
+            let acked_us = row.returned_us.filter(|_| is_loss && is_acked);
+            acked_us.unwrap_or(row.called_us)
+        });
+        let ends_us = self.operations.iter();
+        let ends_us = ends_us.map(|row| row.returned_us.unwrap_or(row.called_us));
+        let of_operations = starts_us.min().zip(ends_us.max());
+        of_operations.or(self.at_us.zip(self.at_us))
+    }
+}
+
+impl ViolationKind {
+    /// An unexpected exit. `output` is the process's last lines, sanitized.
+    pub(crate) fn exit(status: &str, output: &[&str]) -> ViolationKind {
+        ViolationKind::Exit {
+            status: status.to_owned(),
+            cause: fatal_line(output).and_then(constant_part),
+        }
+    }
+
+    pub(super) fn is_property(&self) -> bool {
+        *self == ViolationKind::Property
+    }
+}
+
+/// The line of a process's output that explains its exit.
+fn fatal_line<'a>(output: &[&'a str]) -> Option<&'a str> {
+    // A stack frame may name an assertion helper, but does not say what failed. Sanitizing has escaped its tab.
+    let is_frame = |line: &&str| line.trim_start_matches("\\t").starts_with("at ");
+    let lines = || (output.iter().map(|line| line.trim())).filter(|line| !is_frame(line));
+    let mentions = |line: &str, words: &[&str]| {
+        let line = line.to_lowercase();
+        words.iter().any(|word| line.contains(word))
+    };
+    (lines().find(|line| starts_stack_trace(line)))
+        .or_else(|| lines().find(|line| mentions(line, &CRASH_WORDS)))
+        .or_else(|| (lines().next_back()).filter(|line| mentions(line, &ERROR_WORDS)))
+}
+
+/// The part of a fatal line that is the same in every run. A source location tells panics apart whose text is the same.
+fn constant_part(line: &str) -> Option<String> {
+    let location = line.split(' ').find(|word| word.contains(".rs:"));
+    location.or_else(|| literal_text(line)).map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cause_of_an_exit_is_its_most_specific_line() {
+        let cases: [(&[&str], Option<&str>); 6] = [
+            (
+                &["assertions enabled", "panic: gap at index 7", "bye"],
+                Some("panic: gap at index"),
+            ),
+            (
+                &["thread 'main' (71) panicked at src/log.rs:4:9:"],
+                Some("src/log.rs:4:9:"),
+            ),
+            (
+                &["\\tat Preconditions.assertTrue(P.java:7)", "FATAL bad term"],
+                Some("FATAL bad term"),
+            ),
+            (&["cannot open segment 12"], Some("cannot open segment")),
+            (&["cannot reach the leader", "applied entry 7"], None),
+            (&[], None),
+        ];
+        for (output, expected) in cases {
+            let cause = fatal_line(output).and_then(constant_part);
+            assert_eq!(cause.as_deref(), expected, "{output:?}");
+        }
+    }
+}
