@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use paxosctl_engine::chat::sim::{self, PlantedBug, SimOptions};
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::RunResult;
+use paxosctl_engine::result::{FailureSignature, RunResult};
 use paxosctl_engine::shrink::{Budget, ShrinkResult, StopReason, shrink};
 use paxosctl_engine::under_test::ExecutionMode;
 
@@ -43,7 +43,7 @@ impl ShrinkRequest {
         let dir = RunDir::open(&args.run_dir)?;
         let plan = check_run::saved_plan(&dir)?;
         let result = saved_result(&dir)?;
-        if first_violated(&result).is_none() {
+        if result.violated().next().is_none() {
             return Err(Failure::Usage(format!(
                 "{} is not a violated run: {}; only a failing run can be shrunk",
                 args.run_dir.display(),
@@ -122,7 +122,7 @@ pub(super) fn simulated(
     runs: u32,
     interrupt: &Interrupt,
 ) -> Result<ShrinkReport, Failure> {
-    let Some(check_name) = first_violated(result) else {
+    let Some(signature) = FailureSignature::of_run(result, None) else {
         return Ok(ShrinkReport::default());
     };
     let stop = || interrupt.is_set();
@@ -131,7 +131,7 @@ pub(super) fn simulated(
             plant,
             ..SimOptions::default()
         };
-        violates(&sim::run_and_check(plan, seed, setting), &check_name)
+        signature.occurs_in(&sim::run_and_check(plan, seed, setting))
     };
     let budget = Budget {
         runs,
@@ -140,7 +140,7 @@ pub(super) fn simulated(
     };
     let shrunk = shrink(plan, result.seed, &budget, &mut oracle, &mut |_| {});
     let plant = plant.map_or_else(String::new, |plant| format!(" --plant {plant}"));
-    save(dir, &shrunk, &check_name, &format!(" --sim{plant}"))
+    save(dir, &shrunk, signature.check(), &format!(" --sim{plant}"))
 }
 
 /// Saves the shrunk plan and describes it.
@@ -185,15 +185,6 @@ fn describe_plan(plan: &Plan, outcome: &str, path: &Path, options: &str) -> Stri
 
 fn indented(text: &str) -> String {
     text.lines().map(|line| format!("    {line}\n")).collect()
-}
-
-/// Name of the first failed check.
-fn first_violated(result: &RunResult) -> Option<String> {
-    result.violated().next().map(str::to_owned)
-}
-
-fn violates(result: &RunResult, property: &str) -> bool {
-    result.violated().any(|violated| violated == property)
 }
 
 pub(super) fn saved_result(dir: &RunDir) -> Result<RunResult, Failure> {
