@@ -16,6 +16,7 @@ pub(crate) struct ParseError {
     /// Length of the span in characters.
     pub length: usize,
     pub message: String,
+    /// Empty if the message says what to do.
     pub help: String,
 }
 

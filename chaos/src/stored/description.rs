@@ -1,11 +1,11 @@
 //! The stored form of [`Description`], [`ServerSpec`] and [`Overrides`].
 //!
-//! Some settings are stored as JSON in an `env` map, under their name with the prefix `=`, which no environment variable
-//! can have: a node's [`NodeOptions`] in its own `env`, and the [`DescriptionSettings`] in that of `servers`.
+//! Some settings are stored as JSON in an `env` map, under their name with the prefix `=`, which no environment
+//! variable can have: a node's [`NodeOptions`] in its own `env`, and the [`DescriptionSettings`] in that of `servers`.
 //!
-//! The types derive their serde code with `remote = "Self"`, which makes it inherent functions, and skip those settings.
-//! The trait implementations here move the settings and call the derived functions. Any other field is therefore stored
-//! as its serde attributes say, and a new field needs no change here.
+//! The types derive their serde code with `remote = "Self"`, which makes it inherent functions, and skip those
+//! settings. The trait implementations here move the settings and call the derived functions. Any other field is
+//! therefore stored as its serde attributes say, and a new field needs no change here.
 
 use std::collections::BTreeMap;
 

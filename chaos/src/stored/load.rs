@@ -1,5 +1,5 @@
-//! The stored form of a [`Load`]. A load on an external system stores its [`KafkaOptions`] in two weights of `mix`, which
-//! only the chat uses otherwise. [`super::description`] explains `remote = "Self"`.
+//! The stored form of a [`Load`]. A load on an external system stores its [`KafkaOptions`] in two weights of `mix`,
+//! which only the chat uses otherwise. [`super::description`] explains `remote = "Self"`.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

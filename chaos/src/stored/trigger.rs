@@ -1,7 +1,7 @@
 //! The stored form of a [`Trigger`].
 //!
-//! A trigger with an arming or a [`Match`] is stored as JSON in the text of a [`StoredTrigger::Prints`]. The four highest
-//! server ids, which no cluster has, mark such a trigger and stand for the roles of [`WatchedServer`].
+//! A trigger with an arming or a [`Match`] is stored as JSON in the text of a [`StoredTrigger::Prints`]. The four
+//! highest server ids, which no cluster has, mark such a trigger and stand for the roles of [`WatchedServer`].
 
 use paxosctl_tables::ServerId;
 use serde::{Deserialize, Serialize};
