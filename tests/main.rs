@@ -58,6 +58,8 @@ mod planted_store;
 mod processes;
 mod public_api;
 mod published_ports;
+mod released_behaviour;
+mod released_paths;
 mod report_html;
 mod reports;
 mod robustness;

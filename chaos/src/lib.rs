@@ -1,4 +1,7 @@
-//! Plans, schedules, the run loop, history, checks and reports.
+//! The engine of paxosctl: plans, schedules, the run loop, history, checks and reports.
+//!
+//! **This crate is internal and offers no API.** Any item may change in any release, and dependents must pin its exact
+//! version. The released API is `paxosctl-chaos`.
 //!
 //! Nothing here knows whether the cluster under test runs as processes or in simulation: it is reached through
 //! [`under_test::Backend`] alone.
@@ -7,6 +10,7 @@ pub mod bench;
 pub mod chat;
 pub mod check;
 pub mod checker;
+mod compat;
 pub mod explore;
 pub mod external;
 pub mod fault;

@@ -1,4 +1,4 @@
-//! The paxosctl command line, and the backends that run clusters of real processes.
+//! The program: its modules and its entry point. `lib.rs` keeps all of it private.
 
 pub mod backend;
 pub mod chat_ui;
@@ -10,7 +10,7 @@ mod crash;
 pub mod exit;
 pub mod images;
 pub mod interrupt;
-mod link_counters;
+pub(crate) mod link_counters;
 pub mod membership;
 pub mod output;
 pub mod plans;
@@ -49,7 +49,7 @@ pub fn main() -> ExitCode {
 }
 
 /// Prints a failure to stderr and converts the result to an exit code. After Ctrl-C, re-raises SIGINT instead.
-fn exit_code(result: Result<Exit, Failure>) -> ExitCode {
+pub(crate) fn exit_code(result: Result<Exit, Failure>) -> ExitCode {
     match result {
         Ok(outcome) => ExitCode::from(outcome.code()),
         Err(failure) => {

@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use super::{FaultKind, FaultSpec, LinkSelector, NodeSelector, ParamValue, Selector};
 
 /// The random source and the cluster state from which a fault is generated.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct FaultGenerator {
     pub rng: ChaCha8Rng,
     /// The kind of fault to generate.

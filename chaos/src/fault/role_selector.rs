@@ -6,7 +6,6 @@ use crate::name;
 
 /// Selects servers by role, shard or key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum RoleSelector {
     /// Some servers of a role, such as `data`, or of a shard, such as `data.2`.
     Of { pick: Pick, group: String },

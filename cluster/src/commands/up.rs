@@ -245,7 +245,7 @@ pub(super) fn register(
         nodes,
     );
     running.formed_with = Some(backend.formed_with());
-    clusters.begin_record(&RecordHeader::now(&running))?;
+    clusters.begin_fault_records(&RecordHeader::now(&running))?;
     clusters.write(&running)?;
     Ok(running)
 }

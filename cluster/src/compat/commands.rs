@@ -9,8 +9,10 @@ pub use crate::program::commands::serve_in_host;
 #[doc(hidden)]
 pub use super::cli::Cli as Command;
 #[doc(hidden)]
+pub use super::run_request::RunRequest;
+#[doc(hidden)]
 pub use crate::program::commands::{
-    RunRequest, SelftestRequest, ShrinkRequest, UpRequest, inject::InjectRequest as BreakRequest,
+    SelftestRequest, ShrinkRequest, UpRequest, inject::InjectRequest as BreakRequest,
     node::NodeRequest,
 };
 

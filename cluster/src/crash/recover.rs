@@ -156,7 +156,7 @@ impl<'a> RecoveryTester<'a> {
             interrupt,
             ..
         } = self.context;
-        Ok(SmokeCluster::for_plan(
+        Ok(SmokeCluster::from_plan(
             &self.plan,
             description,
             &dir,
@@ -324,7 +324,7 @@ impl<'a> RecoveryTester<'a> {
             ..self.plan.clone()
         };
         let mut trial =
-            SmokeCluster::from_snapshots(&plan, description, &dir, disks, interrupt.clone())?;
+            SmokeCluster::with_snapshots(&plan, description, &dir, disks, interrupt.clone())?;
         let failed = |error| Failure::file("record", &dir, error);
         trial.record().map_err(failed)?;
         let read =

@@ -212,7 +212,7 @@ impl RawFault {
             ),
         };
         let options = self.options.as_deref().unwrap_or_default();
-        let kind = self.kind();
+        let kind = self.fault_kind();
         let target = kind.map(|kind| kind.target);
         if let (Some(SelectorKind::Modes | SelectorKind::Step), [(_, value)]) = (target, options) {
             let value = quoted(value);
@@ -239,7 +239,7 @@ impl RawFault {
     }
 
     /// `None` for a fault kind from a later release.
-    pub fn kind(&self) -> Option<&'static FaultKind> {
+    pub(crate) fn fault_kind(&self) -> Option<&'static FaultKind> {
         FaultKind::by_name(&self.verb)
     }
 }
@@ -353,7 +353,7 @@ impl Clusters {
     ///
     /// # Errors
     /// The files cannot be written.
-    pub fn begin_record(&self, header: &RecordHeader) -> Result<(), Failure> {
+    pub(crate) fn begin_fault_records(&self, header: &RecordHeader) -> Result<(), Failure> {
         let dir = self.cluster_dir(&header.name);
         self.clear_active_faults(&header.name)?;
         let path = dir.join(RECORD_FILE);
@@ -363,7 +363,11 @@ impl Clusters {
 
     /// # Errors
     /// The file cannot be written.
-    pub fn record(&self, name: &str, record: &FaultRecord) -> Result<(), Failure> {
+    pub(crate) fn append_fault_record(
+        &self,
+        name: &str,
+        record: &FaultRecord,
+    ) -> Result<(), Failure> {
         append(&self.cluster_dir(name).join(RECORD_FILE), record)
     }
 
@@ -371,7 +375,10 @@ impl Clusters {
     ///
     /// # Errors
     /// The file cannot be read.
-    pub fn records(&self, name: &str) -> Result<Option<(RecordHeader, Vec<FaultRecord>)>, Failure> {
+    pub(crate) fn fault_records(
+        &self,
+        name: &str,
+    ) -> Result<Option<(RecordHeader, Vec<FaultRecord>)>, Failure> {
         let path = self.cluster_dir(name).join(RECORD_FILE);
         let text = match fs::read_to_string(&path) {
             Ok(text) => text,
@@ -485,7 +492,7 @@ mod tests {
     fn records_round_trip_and_reset_with_the_cluster() {
         let home = tempfile::tempdir().expect("temp dir");
         let clusters = Clusters::new(home.path());
-        assert_eq!(clusters.records("chat").expect("readable"), None);
+        assert_eq!(clusters.fault_records("chat").expect("readable"), None);
         fs::create_dir_all(clusters.cluster_dir("chat")).expect("directory");
         let header = RecordHeader {
             version: VERSION,
@@ -498,7 +505,7 @@ mod tests {
             ready_ms: 8,
             subject: None,
         };
-        clusters.begin_record(&header).expect("begun");
+        clusters.begin_fault_records(&header).expect("begun");
         let record = FaultRecord::Heal {
             at_us: 1,
             done_us: 2,
@@ -506,17 +513,19 @@ mod tests {
             links: vec!["h1".into()],
             changes: vec![NodeChange::Resumed { node: "s1".into() }],
         };
-        clusters.record("chat", &record).expect("recorded");
+        clusters
+            .append_fault_record("chat", &record)
+            .expect("recorded");
         let mut active = ActiveFaults::default();
         assert_eq!(active.next_fault_id(), "h1");
         clusters
             .write_active_faults("chat", &active)
             .expect("written");
         assert_eq!(clusters.active_faults("chat").expect("readable").faults, 1);
-        let read = clusters.records("chat").expect("readable");
+        let read = clusters.fault_records("chat").expect("readable");
         assert_eq!(read, Some((header.clone(), vec![record])));
-        clusters.begin_record(&header).expect("begun");
-        let read = clusters.records("chat").expect("readable");
+        clusters.begin_fault_records(&header).expect("begun");
+        let read = clusters.fault_records("chat").expect("readable");
         assert_eq!(read, Some((header, Vec::new())));
         assert_eq!(clusters.active_faults("chat").expect("none").faults, 0);
     }

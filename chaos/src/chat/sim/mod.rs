@@ -48,7 +48,7 @@ use paxosctl_tables::ServerId;
 use rand::RngExt;
 
 pub use plant::{PlantError, PlantedBug};
-pub use run::{SimulatedRun, run, run_and_check};
+pub use run::{SimulatedRun, check_with_disks, run, run_and_check};
 pub use step::SimStep;
 pub use tamper::Tamper;
 

@@ -1,8 +1,10 @@
 //! Runs a plan in simulation and checks it, entirely in memory.
 
 use paxosctl_node::planted;
+use paxosctl_tables::ServerId;
 
 use super::{PlantedBug, SimBackend, SimOptions};
+use crate::chat::check::DiskLog;
 use crate::chat::history::{ChatHistory, HistoryBuilder};
 use crate::chat::{ChatRunState, check};
 use crate::history::Line;
@@ -71,12 +73,19 @@ pub fn run(
 impl SimulatedRun {
     /// Checks the run, including the servers' disks.
     pub fn check(&self, plan: &Plan) -> RunResult {
-        let context = check::ChatContext::new(&self.evidence, plan);
-        let mut result = check::check_timed(&context, &mut |_, _| {});
-        let disks = check::disks(&self.evidence, &self.target.disks());
-        result.add(disks, &self.evidence.course, plan);
-        result
+        check_with_disks(&self.evidence, &self.target.disks(), plan)
     }
+}
+
+/// Checks a simulated history, and the logs that its servers left on their disks.
+pub fn check_with_disks(
+    history: &ChatHistory,
+    disks: &[(ServerId, DiskLog)],
+    plan: &Plan,
+) -> RunResult {
+    let mut result = check::check_run(history, plan);
+    result.add(check::disks(history, disks), &history.course, plan);
+    result
 }
 
 /// Simulates `plan` and checks the run; nothing is saved.

@@ -87,7 +87,6 @@ impl Limits {
 
 /// The result of [`minimize`].
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Minimization {
     /// The best plan, parsed from its own `source`. It has failed at least once. `None` if no run failed.
     pub plan: Option<Plan>,

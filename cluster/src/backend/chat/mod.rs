@@ -380,7 +380,7 @@ impl ChatBackend {
     }
 
     fn join_load(&mut self, name: &str, load: &Load) {
-        let spec = self.spec.load(name, load, &self.ports);
+        let spec = self.spec.load_node(name, load, &self.ports);
         self.join(spec);
     }
 

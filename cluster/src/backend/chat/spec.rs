@@ -105,7 +105,7 @@ impl ClusterSpec {
         self.node(name, arguments, true)
     }
 
-    pub fn load(&self, name: &str, load: &Load, ports: &Ports) -> NodeSpec {
+    pub(crate) fn load_node(&self, name: &str, load: &Load, ports: &Ports) -> NodeSpec {
         let mut spec = self.client(name, ports);
         let json = serde_json::to_string(&load.to_chat_load()).expect("plain numbers are JSON");
         push(&mut spec.arguments, "--load", json);
@@ -224,7 +224,7 @@ mod tests {
             seed: 9,
             work: None,
         };
-        let NodeCommand::Client(client) = parse(&spec.load("load1", &load, &ports)) else {
+        let NodeCommand::Client(client) = parse(&spec.load_node("load1", &load, &ports)) else {
             panic!("not a client");
         };
         assert_eq!(client.name, "load1");

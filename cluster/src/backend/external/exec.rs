@@ -35,14 +35,24 @@ pub struct Exec {
 /// Exit status and output of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExecResult {
-    pub status: ExitStatus,
+    /// The text of the exit status, for messages.
+    pub status: String,
     /// The tail of its stdout and stderr.
     pub printed: String,
+    is_success: bool,
 }
 
 impl ExecResult {
+    pub(super) fn new(status: &ExitStatus, printed: String) -> ExecResult {
+        ExecResult {
+            status: status.to_string(),
+            printed,
+            is_success: status.is_success(),
+        }
+    }
+
     pub fn is_well(&self) -> bool {
-        self.status.is_success()
+        self.is_success
     }
 
     /// The last line of output, or the reason for the failure.
@@ -121,10 +131,8 @@ impl Exec {
         if !status.is_success() {
             redact::mask_bytes(&mut self.printed);
         }
-        Some(ExecResult {
-            status,
-            printed: String::from_utf8_lossy(&self.printed).into_owned(),
-        })
+        let printed = String::from_utf8_lossy(&self.printed).into_owned();
+        Some(ExecResult::new(&status, printed))
     }
 
     /// Takes the complete lines that a running command has printed since the last call.

@@ -60,11 +60,8 @@ impl Server {
         match self.start_hook(&hook, map) {
             Ok(exec) => self.hooks.running = Some(exec),
             Err(error) => {
-                let (status, printed) = (
-                    ExitStatus::Other("not started".to_owned()),
-                    format!("{error}\n"),
-                );
-                self.finish_hook(ExecResult { status, printed }, map);
+                let status = ExitStatus::Other("not started".to_owned());
+                self.finish_hook(ExecResult::new(&status, format!("{error}\n")), map);
             }
         }
     }

@@ -51,19 +51,19 @@ impl SmokeCluster {
     ///
     /// # Errors
     /// A program is not installed, or hosts cannot be created.
-    pub fn new(
+    pub(crate) fn from_description(
         description: &Description,
         dir: &Path,
         interrupt: Interrupt,
     ) -> Result<SmokeCluster, StartError> {
-        SmokeCluster::for_plan(&minimal_plan(description), description, dir, interrupt)
+        SmokeCluster::from_plan(&minimal_plan(description), description, dir, interrupt)
     }
 
-    /// Like [`SmokeCluster::new`], for the servers of a plan.
+    /// Like [`SmokeCluster::from_description`], for the servers of a plan.
     ///
     /// # Errors
     /// A program is not installed, or hosts cannot be created.
-    pub fn for_plan(
+    pub(crate) fn from_plan(
         plan: &Plan,
         description: &Description,
         dir: &Path,
@@ -84,11 +84,11 @@ impl SmokeCluster {
         })
     }
 
-    /// Like [`SmokeCluster::for_plan`], with these snapshots as the servers' data from an earlier run.
+    /// Like [`SmokeCluster::from_plan`], with these snapshots as the servers' data from an earlier run.
     ///
     /// # Errors
-    /// Those of [`SmokeCluster::for_plan`], or the files cannot be written.
-    pub fn from_snapshots(
+    /// Those of [`SmokeCluster::from_plan`], or the files cannot be written.
+    pub(crate) fn with_snapshots(
         plan: &Plan,
         description: &Description,
         dir: &Path,
@@ -101,7 +101,7 @@ impl SmokeCluster {
             let written = private_fs::make_dir(&data).and_then(|()| files.write(&data));
             written.map_err(|error| StartError::File(data, error))?;
         }
-        let mut trial = SmokeCluster::for_plan(plan, description, dir, interrupt)?;
+        let mut trial = SmokeCluster::from_plan(plan, description, dir, interrupt)?;
         trial.system.mark_recovering();
         Ok(trial)
     }

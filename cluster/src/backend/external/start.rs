@@ -125,7 +125,7 @@ impl ExternalBackend {
     ///
     /// # Errors
     /// The system did not come up. Everything that was started is killed.
-    pub fn start(
+    pub(crate) fn start_cluster(
         plan: &Plan,
         description: &Description,
         dir: &Path,

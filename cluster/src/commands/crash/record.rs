@@ -122,7 +122,7 @@ impl Recorder<'_> {
             sanitize(&self.description.name),
             self.seed
         ));
-        let mut target = ExternalBackend::start(
+        let mut target = ExternalBackend::start_cluster(
             plan,
             self.description,
             &nodes,

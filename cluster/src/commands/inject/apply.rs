@@ -72,7 +72,7 @@ pub fn inject_fault(request: &InjectRequest) -> Result<Exit, Failure> {
 fn require_quoted(fault: &RawFault) -> Result<(), Failure> {
     let takes_arrow =
         |kind: &&FaultKind| matches!(kind.target, SelectorKind::Links | SelectorKind::Groups);
-    match fault.kind().filter(takes_arrow) {
+    match fault.fault_kind().filter(takes_arrow) {
         Some(kind) if fault.on.ends_with('-') && !fault.on.contains(['<', '>', '|']) => {
             Err(Failure::Usage(format!(
                 "`{}` is not a link\n  = help: {}\n  = note: the shell has probably created a file named after \

@@ -78,7 +78,7 @@ impl<'a> ClusterHandle<'a> {
             }
             Some(AnyCluster::Kept(cluster)) => {
                 let (external, in_force) = ExternalControl::open(clusters, &cluster, interrupt)?;
-                let Some((beginning, _)) = clusters.records(name)? else {
+                let Some((beginning, _)) = clusters.fault_records(name)? else {
                     return Err(Failure::Cluster(format!(
                         "the fault log of the cluster `{name}` was deleted; restart the cluster with \
                          `paxosctl down {name}` and `paxosctl up`"
@@ -305,7 +305,7 @@ impl<'a> ClusterHandle<'a> {
         if let Some(name) = words.find(runs_once) {
             return format!("`{name}` is a sidecar that runs once, so no fault can target it");
         }
-        match raw.kind() {
+        match raw.fault_kind() {
             // `partition s1 | s2` without quotes passes only `s1`.
             Some(kind)
                 if kind.target == SelectorKind::Groups
@@ -322,7 +322,7 @@ impl<'a> ClusterHandle<'a> {
     /// # Errors
     /// The log cannot be read.
     pub fn records(&self) -> Result<Vec<FaultRecord>, Failure> {
-        let log = self.clusters.records(&self.name)?;
+        let log = self.clusters.fault_records(&self.name)?;
         Ok(log.map(|(_, records)| records).unwrap_or_default())
     }
 
@@ -378,7 +378,7 @@ impl<'a> ClusterHandle<'a> {
                 .write_active_faults(&self.name, &self.in_force)?,
             ClusterControl::External(external) => external.save_active_faults(&self.in_force)?,
         }
-        self.clusters.record(&self.name, record)
+        self.clusters.append_fault_record(&self.name, record)
     }
 
     pub fn now_us(&self) -> u64 {
@@ -406,11 +406,11 @@ fn record_header(
     name: &str,
     now: impl FnOnce() -> RecordHeader,
 ) -> Result<RecordHeader, Failure> {
-    if let Some((beginning, _)) = clusters.records(name)? {
+    if let Some((beginning, _)) = clusters.fault_records(name)? {
         return Ok(beginning);
     }
     let beginning = now();
-    clusters.begin_record(&beginning)?;
+    clusters.begin_fault_records(&beginning)?;
     Ok(beginning)
 }
 #[cfg(test)]

@@ -122,7 +122,7 @@ fn isolated_nodes(injection: Option<&FaultRecord>) -> Vec<&str> {
 }
 
 fn target_kind(fault: &RawFault) -> Option<SelectorKind> {
-    fault.kind().map(|kind| kind.target)
+    fault.fault_kind().map(|kind| kind.target)
 }
 
 fn touches(rule: &Rule, nodes: &[String]) -> bool {

@@ -45,7 +45,7 @@ pub(super) fn from_records(
         else {
             continue;
         };
-        let Some(kind) = raw.kind() else {
+        let Some(kind) = raw.fault_kind() else {
             continue;
         };
         let effect = kind.default_effect();
@@ -140,7 +140,7 @@ pub(super) fn from_records(
 /// faults also name their resolved links.
 fn links_item(raw: &RawFault, resolved: &[String], names: &ServerRenames) -> String {
     let resolved: Vec<String> = resolved.iter().map(|one| names.target(one)).collect();
-    let target = raw.kind().map(|kind| kind.target);
+    let target = raw.fault_kind().map(|kind| kind.target);
     if matches!(target, Some(SelectorKind::Groups | SelectorKind::Alone)) {
         let text = raw
             .on

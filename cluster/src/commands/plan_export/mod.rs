@@ -26,7 +26,7 @@ pub fn export(
     output: Option<&Path>,
 ) -> Result<Exit, Failure> {
     let name = cluster.map_or_else(|| default_cluster(clusters), Ok)?;
-    let Some((header, records)) = clusters.records(&name)? else {
+    let Some((header, records)) = clusters.fault_records(&name)? else {
         return Err(Failure::Usage(format!(
             "there is no record of a cluster `{name}`; `paxosctl up PLAN -d` starts one"
         )));

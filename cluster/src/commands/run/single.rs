@@ -189,7 +189,7 @@ impl SingleRun<'_> {
             // Enable clock control: a kept cluster may get manual clock faults later.
             to_start.cluster.clocks.get_or_insert_default();
         }
-        let started = ExternalBackend::start(
+        let started = ExternalBackend::start_cluster(
             &to_start,
             description,
             &dir.nodes(),

@@ -54,7 +54,7 @@ pub fn attempt(description: &Description) -> Result<Exit, Failure> {
     let interrupt = Interrupt::install()?;
     let dir = tempfile::Builder::new().prefix("paxosctl-try-").tempdir();
     let dir = dir.map_err(|error| Failure::file("make", &std::env::temp_dir(), error))?;
-    let trial = SmokeCluster::new(description, dir.path(), interrupt)?;
+    let trial = SmokeCluster::from_description(description, dir.path(), interrupt)?;
     let mut test = SmokeTest {
         description,
         trial,

@@ -78,7 +78,7 @@ fn start(
         count(servers.into(), "server"),
         sanitize(&description.name)
     ));
-    let started = ExternalBackend::start(
+    let started = ExternalBackend::start_cluster(
         &plan,
         description,
         &dir,
@@ -150,7 +150,7 @@ pub(in crate::program::commands) fn supervise(
         cluster.init_processes(),
     );
     let header = RecordHeader::for_external(&state, plan);
-    clusters.begin_record(&header)?;
+    clusters.begin_fault_records(&header)?;
     Supervisor::start(Supervised {
         cluster,
         publisher,

@@ -93,7 +93,7 @@ impl LiveCluster {
             )?),
             None => return Err(Failure::Cluster(clusters.nothing_up(Some(name))?)),
         };
-        let header = clusters.records(name)?.map(|(header, _)| header);
+        let header = clusters.fault_records(name)?.map(|(header, _)| header);
         Ok(LiveCluster {
             clusters: clusters.clone(),
             name: name.to_owned(),
@@ -156,7 +156,7 @@ impl LiveCluster {
         dashboard: &DashboardState,
         in_force: &ActiveFaults,
     ) -> Result<(), Failure> {
-        let records = self.clusters.records(&self.name)?;
+        let records = self.clusters.fault_records(&self.name)?;
         let records = records.map(|(header, records)| (header.ready_us, records));
         let (ready_us, records) = records.unwrap_or_default();
         let mut view = lock(&dashboard.view);

@@ -5,8 +5,9 @@
 use std::path::PathBuf;
 
 use clap::{ArgMatches, Args, Command, FromArgMatches, Id, ValueEnum};
-use paxosctl_engine::system::Claim;
-use paxosctl_engine::workload::Workload;
+use paxosctl_chaos::internal::{Convert, released};
+use paxosctl_chaos::system::Claim;
+use paxosctl_chaos::workload::Workload;
 use paxosctl_judge::linearizability::ModelOptions;
 
 use super::{Report, TransactionArgs};
@@ -155,7 +156,7 @@ impl CheckArgs {
 
     /// The system's consistency claim. As in Jepsen, stale reads in `set-full` are violations only if requested.
     pub fn claim_for(&self, workload: &Workload) -> Claim {
-        self.clone().into_working().claim_for(workload) // FACADE
+        released(self.clone().into_working().claim_for(workload))
     }
 
     /// # Errors
@@ -238,7 +239,7 @@ impl CheckArgs {
             verbose,
             model,
             transactions,
-            claims, // FACADE
+            claims: claims.into_engine(),
             jepsen: foreign,
             initial,
             nil_read,
@@ -273,7 +274,7 @@ impl CheckArgs {
             verbose,
             model,
             transactions,
-            claims, // FACADE
+            claims: released(claims),
             foreign: jepsen,
             initial,
             nil_read,

@@ -1,7 +1,8 @@
 //! The manual fault commands, which the working type parses.
 
 use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
-use paxosctl_engine::fault::FaultKind;
+use paxosctl_chaos::fault::FaultKind;
+use paxosctl_chaos::internal::{Convert, released};
 
 use super::ClusterArg;
 use crate::program::cli as working;
@@ -29,7 +30,7 @@ impl FaultCommand {
             on_cluster,
         } = self;
         working::FaultCommand {
-            kind, // FACADE
+            kind: kind.into_engine(),
             selector: on,
             parameters: says,
             duration: lasts,
@@ -62,7 +63,7 @@ impl FromArgMatches for FaultCommand {
             on,
         } = working::FaultCommand::from_arg_matches(matches)?;
         Ok(FaultCommand {
-            kind, // FACADE
+            kind: released(kind),
             on: selector,
             says: parameters,
             lasts: duration,

@@ -1,0 +1,209 @@
+//! The interface between the run loop and a cluster.
+
+use std::time::Duration;
+
+use paxosctl_engine as engine;
+
+use crate::internal::{Convert, released};
+use crate::plan::Watch;
+use crate::under_test::{
+    Action, BackendError, Effect, ExecutionMode, Observation, Op, ScheduledOp, ServerQuery,
+};
+
+/// A running cluster. Implemented by real processes and by the simulation.
+pub trait Backend {
+    /// Whether the cluster runs as processes, in isolated hosts or in simulation.
+    fn world(&self) -> ExecutionMode {
+        ExecutionMode::Processes
+    }
+
+    /// Name of the bug deliberately planted in the cluster, if any.
+    fn planted(&self) -> Option<String> {
+        None
+    }
+
+    /// The time since the run began.
+    fn now(&self) -> Duration;
+
+    /// Executes `action` and returns the observed changes, as soon as they are observed or the backend's own timeout
+    /// expires. A no-op is not an error: the effect reports it, and the run becomes inconclusive.
+    fn apply(&mut self, action: &Action) -> Result<Effect, BackendError>;
+
+    /// Submits an operation to a client. Its results arrive through `Backend::poll`.
+    fn submit(&mut self, op: Op);
+
+    /// Takes operations that the backend submits on schedule while an action blocks it. A backend whose actions are all
+    /// short takes none.
+    fn begin_meanwhile(&mut self, _due: &mut dyn Iterator<Item = ScheduledOp>) {}
+
+    /// Returns the background operations that were submitted, in order, and discards the rest.
+    fn end_meanwhile(&mut self) -> Vec<ScheduledOp> {
+        Vec::new()
+    }
+
+    /// Waits for an observation, at most until `until`, and returns all observations not yet returned.
+    fn poll(&mut self, until: Duration) -> Vec<Observation>;
+
+    /// Like `Backend::poll`, but fills `observed`, an empty buffer that the caller reuses.
+    fn poll_into(&mut self, until: Duration, observed: &mut Vec<Observation>) {
+        observed.append(&mut self.poll(until));
+    }
+
+    /// Like `Backend::poll_into`, for a caller that does nothing before `until`: node events may be batched.
+    fn gather_into(&mut self, until: Duration, observed: &mut Vec<Observation>) {
+        self.poll_into(until, observed);
+    }
+
+    /// The most advanced server by the system's own measure. Queried when a fault with the `ahead()` selector is
+    /// injected.
+    fn ahead(&mut self) -> Option<String> {
+        None
+    }
+
+    /// Asks the system's probes for the server that a selector such as `leader of brokers` means.
+    ///
+    /// # Errors
+    /// The reason that the server is not known.
+    fn locate(&mut self, query: &ServerQuery) -> Result<String, String> {
+        Err(query.unknown())
+    }
+
+    /// Whether the server printed this text since the run began, which some fault of the plan waits for. The server
+    /// is a name, or a role: `leader`, `follower` or `any`.
+    fn has_printed(&mut self, _server: &str, _text: &str) -> bool {
+        false
+    }
+
+    /// The likely reason why `Backend::has_printed` never held.
+    fn why_not_printed(&mut self, _server: &str, _text: &str) -> Option<String> {
+        None
+    }
+
+    /// Arms a trigger. When it fires at a file operation, the operation is held until `Backend::end_watch`.
+    fn watch(&mut self, _id: usize, _watch: &Watch) {}
+
+    /// The server on which an armed trigger has fired, if it has.
+    fn watch_fired_on(&mut self, _id: usize) -> Option<String> {
+        None
+    }
+
+    /// The likely reason why an armed trigger never fired.
+    fn why_watch_not_fired(&mut self, _id: usize) -> Option<String> {
+        None
+    }
+
+    /// Disarms a trigger, if it is armed, and releases the file operation that it holds.
+    fn end_watch(&mut self, _id: usize) {}
+
+    /// The longest time that a client process has taken to become ready.
+    fn client_startup(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// The condition that the pending membership change waits for, if the backend knows.
+    fn awaits(&self) -> Option<String> {
+        None
+    }
+
+    /// The fatal error that keeps the cluster from running, if any. The run then ends without a verdict.
+    fn failure(&self) -> Option<BackendError> {
+        None
+    }
+}
+
+/// A caller's backend, with the engine's interface.
+pub(crate) struct UserBackend<'a>(pub &'a mut dyn Backend);
+
+impl engine::under_test::Backend for UserBackend<'_> {
+    fn world(&self) -> ExecutionMode {
+        self.0.world()
+    }
+
+    fn planted(&self) -> Option<String> {
+        self.0.planted()
+    }
+
+    fn now(&self) -> Duration {
+        self.0.now()
+    }
+
+    fn ahead(&mut self) -> Option<String> {
+        self.0.ahead()
+    }
+
+    fn locate(&mut self, query: &ServerQuery) -> Result<String, String> {
+        self.0.locate(query)
+    }
+
+    fn has_printed(&mut self, server: &str, text: &str) -> bool {
+        self.0.has_printed(server, text)
+    }
+
+    fn why_not_printed(&mut self, server: &str, text: &str) -> Option<String> {
+        self.0.why_not_printed(server, text)
+    }
+
+    fn watch(&mut self, id: usize, watch: &Watch) {
+        self.0.watch(id, watch)
+    }
+
+    fn watch_fired_on(&mut self, id: usize) -> Option<String> {
+        self.0.watch_fired_on(id)
+    }
+
+    fn why_watch_not_fired(&mut self, id: usize) -> Option<String> {
+        self.0.why_watch_not_fired(id)
+    }
+
+    fn end_watch(&mut self, id: usize) {
+        self.0.end_watch(id)
+    }
+
+    fn client_startup(&self) -> Duration {
+        self.0.client_startup()
+    }
+
+    fn awaits(&self) -> Option<String> {
+        self.0.awaits()
+    }
+
+    fn failure(&self) -> Option<BackendError> {
+        self.0.failure()
+    }
+
+    fn apply(&mut self, action: &Action) -> Result<engine::under_test::Effect, BackendError> {
+        self.0.apply(action).map(Effect::into_engine)
+    }
+
+    fn submit(&mut self, op: engine::under_test::Op) {
+        self.0.submit(released(op));
+    }
+
+    fn begin_meanwhile(&mut self, due: &mut dyn Iterator<Item = engine::under_test::ScheduledOp>) {
+        self.0.begin_meanwhile(&mut due.map(released));
+    }
+
+    fn end_meanwhile(&mut self) -> Vec<engine::under_test::ScheduledOp> {
+        self.0.end_meanwhile().into_engine()
+    }
+
+    fn poll(&mut self, until: Duration) -> Vec<engine::under_test::Observation> {
+        self.0.poll(until).into_engine()
+    }
+
+    fn poll_into(&mut self, until: Duration, observed: &mut Vec<engine::under_test::Observation>) {
+        let mut buffer = Vec::new();
+        self.0.poll_into(until, &mut buffer);
+        observed.extend(buffer.into_engine());
+    }
+
+    fn gather_into(
+        &mut self,
+        until: Duration,
+        observed: &mut Vec<engine::under_test::Observation>,
+    ) {
+        let mut buffer = Vec::new();
+        self.0.gather_into(until, &mut buffer);
+        observed.extend(buffer.into_engine());
+    }
+}
