@@ -6,6 +6,7 @@ use paxosctl_engine as engine;
 use paxosctl_engine::stored;
 use rand_chacha::ChaCha8Rng;
 
+use crate::convert_struct;
 use crate::fault::FaultSpec;
 use crate::internal::{Convert, released};
 use crate::plan::Plan;
@@ -40,64 +41,15 @@ pub struct ClusterView {
     pub ahead: Option<String>,
 }
 
-impl Convert for ClusterView {
-    type Engine = engine::schedule::ClusterView;
-
-    fn into_engine(self) -> Self::Engine {
-        let ClusterView {
-            servers,
-            clients,
-            loads,
-            leader,
-            down,
-            paused,
-            ahead,
-            others,
-            mut server_of,
-        } = self;
-        let trigger = server_of.remove(stored::selector::TRIGGER_CLIENT);
-        Self::Engine {
-            servers,
-            clients,
-            loads,
-            leader,
-            down,
-            paused,
-            ahead,
-            others,
-            server_of,
-            trigger,
-        }
-    }
-
-    fn from_engine(value: Self::Engine) -> ClusterView {
-        let Self::Engine {
-            servers,
-            clients,
-            loads,
-            leader,
-            down,
-            paused,
-            ahead,
-            others,
-            mut server_of,
-            trigger,
-        } = value;
-        server_of
-            .extend(trigger.map(|server| (stored::selector::TRIGGER_CLIENT.to_owned(), server)));
-        ClusterView {
-            servers,
-            clients,
-            loads,
-            leader,
-            down,
-            paused,
-            ahead,
-            others,
-            server_of,
-        }
-    }
-}
+convert_struct!(ClusterView = engine::schedule::ClusterView {
+    servers, clients, loads, leader, down, paused, others, ahead
+} into_engine(server_of) {
+    let mut server_of = server_of;
+    let trigger = server_of.remove(stored::selector::TRIGGER_CLIENT);
+} from_engine(server_of, trigger) {
+    let mut server_of = server_of;
+    server_of.extend(trigger.map(|server| (stored::selector::TRIGGER_CLIENT.to_owned(), server)));
+});
 
 impl ClusterView {
     /// Initial view of a plan's nodes, before anything is observed.

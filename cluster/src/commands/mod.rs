@@ -33,7 +33,7 @@ mod shrink;
 mod subprocess_run;
 mod system;
 mod timeline;
-mod up;
+pub(crate) mod up;
 mod validate;
 mod watch;
 

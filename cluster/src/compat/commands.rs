@@ -9,11 +9,10 @@ pub use crate::program::commands::serve_in_host;
 #[doc(hidden)]
 pub use super::cli::Cli as Command;
 #[doc(hidden)]
-pub use super::run_request::RunRequest;
+pub use super::requests::{RunRequest, UpRequest};
 #[doc(hidden)]
 pub use crate::program::commands::{
-    SelftestRequest, ShrinkRequest, UpRequest, inject::InjectRequest as BreakRequest,
-    node::NodeRequest,
+    SelftestRequest, ShrinkRequest, inject::InjectRequest as BreakRequest, node::NodeRequest,
 };
 
 /// Executes the parsed command. Errors in the arguments and plans are reported before anything starts. Arguments for

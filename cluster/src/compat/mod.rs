@@ -9,7 +9,7 @@ pub mod cli;
 pub mod commands;
 mod fault_records;
 mod renamed_methods;
-mod run_request;
+mod requests;
 
 #[doc(hidden)]
 pub use aliases::root::*;

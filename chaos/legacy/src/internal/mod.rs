@@ -102,25 +102,28 @@ impl<T: Convert> Convert for (T, u32) {
 }
 
 /// Implements [`Convert`] for a struct. The fields before `;` are moved, and those after it converted; `as` gives the
-/// engine's name of a field.
+/// engine's name of a field. Each of the two optional blocks takes the remaining fields of one side as variables, and
+/// binds those of the other side.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! convert_struct {
     ($name:ident = $engine:ty {
         $($same:ident $(as $same_to:ident)?),* $(; $($other:ident $(as $other_to:ident)?),*)?
-    }) => {
+    } $(into_engine($($old:ident),*) { $($into:tt)* } from_engine($($new:ident),*) { $($from:tt)* })?) => {
         impl $crate::internal::Convert for $name {
             type Engine = $engine;
 
             fn into_engine(self) -> $engine {
-                let $name { $($same,)* $($($other,)*)? } = self;
+                let $name { $($same,)* $($($other,)*)? $($($old,)*)? } = self;
                 $($(let $other = $other.into_engine();)*)?
-                Self::Engine { $($($same_to:)? $same,)* $($($($other_to:)? $other,)*)? }
+                $($($into)*)?
+                Self::Engine { $($($same_to:)? $same,)* $($($($other_to:)? $other,)*)? $($($new,)*)? }
             }
 
             fn from_engine(value: $engine) -> $name {
-                let Self::Engine { $($($same_to:)? $same,)* $($($($other_to:)? $other,)*)? } = value;
-                $name { $($same,)* $($($other: $crate::internal::released($other),)*)? }
+                let Self::Engine { $($($same_to:)? $same,)* $($($($other_to:)? $other,)*)? $($($new,)*)? } = value;
+                $($($from)*)?
+                $name { $($same,)* $($($other: $crate::internal::released($other),)*)? $($($old,)*)? }
             }
         }
     };

@@ -46,87 +46,21 @@ pub struct Plan {
     pub time_scale: f64,
 }
 
-impl Convert for Plan {
-    type Engine = engine::plan::Plan;
-
-    fn into_engine(self) -> Self::Engine {
-        let Plan {
-            path,
-            source,
-            name,
-            seed,
-            workload,
-            cluster,
-            settle,
-            expect,
-            time_scale,
-            claims,
-            traffic,
-            faults,
-            system,
-            random,
-        } = self;
-        let mut random = random.into_engine();
-        for block in &mut random {
-            block.ports = system.random_ports(&block.id);
-        }
-        Self::Engine {
-            path,
-            source,
-            name,
-            seed,
-            workload,
-            cluster,
-            settle,
-            expect,
-            time_scale,
-            claims: claims.into_engine(),
-            traffic: traffic.into_engine(),
-            faults: faults.into_engine(),
-            system: system.into_engine(),
-            random,
-        }
+convert_struct!(Plan = engine::plan::Plan {
+    path, source, name, seed, workload, cluster, settle, expect, time_scale; claims, traffic, faults
+} into_engine(system, random) {
+    let mut random = random.into_engine();
+    for block in &mut random {
+        block.ports = system.random_ports(&block.id);
     }
-
-    fn from_engine(value: Self::Engine) -> Plan {
-        let Self::Engine {
-            path,
-            source,
-            name,
-            seed,
-            workload,
-            cluster,
-            settle,
-            expect,
-            time_scale,
-            claims,
-            traffic,
-            faults,
-            system,
-            random,
-        } = value;
-        let mut system: System = released(system);
-        for block in &random {
-            system.set_random_ports(&block.id, &block.ports);
-        }
-        Plan {
-            path,
-            source,
-            name,
-            seed,
-            workload,
-            cluster,
-            settle,
-            expect,
-            time_scale,
-            claims: released(claims),
-            traffic: released(traffic),
-            faults: released(faults),
-            system,
-            random: released(random),
-        }
+    let system = system.into_engine();
+} from_engine(system, random) {
+    let mut system: System = released(system);
+    for block in &random {
+        system.set_random_ports(&block.id, &block.ports);
     }
-}
+    let random = released(random);
+});
 
 impl Plan {
     /// Whether servers get breakable disks, because the plan requests them or its faults need them. Only a breakable
@@ -291,59 +225,11 @@ pub struct RandomFaults {
     pub swarm: bool,
 }
 
-impl Convert for RandomFaults {
-    type Engine = engine::plan::RandomFaults;
-
-    fn into_engine(self) -> Self::Engine {
-        let RandomFaults {
-            id,
-            line,
-            at,
-            lasts,
-            every,
-            each_lasts,
-            spare_majority,
-            swarm,
-            pick,
-        } = self;
-        Self::Engine {
-            id,
-            line,
-            at,
-            lasts,
-            every,
-            each_lasts,
-            spare_majority,
-            swarm,
-            pick: pick.into_engine(),
-            // The conversion of the plan sets them.
-            ports: Vec::new(),
-        }
-    }
-
-    fn from_engine(value: Self::Engine) -> RandomFaults {
-        let Self::Engine {
-            id,
-            line,
-            at,
-            lasts,
-            every,
-            each_lasts,
-            spare_majority,
-            swarm,
-            pick,
-            ports: _,
-        } = value;
-        RandomFaults {
-            id,
-            line,
-            at,
-            lasts,
-            every,
-            each_lasts,
-            spare_majority,
-            swarm,
-            pick: released(pick),
-        }
-    }
-}
+convert_struct!(RandomFaults = engine::plan::RandomFaults {
+    id, line, at, lasts, every, each_lasts, spare_majority, swarm; pick
+} into_engine() {
+    // The conversion of the plan carries the ports.
+    let ports = Vec::new();
+} from_engine(ports) {
+    drop(ports);
+});

@@ -37,62 +37,13 @@ pub struct Load {
     pub seed: u64,
 }
 
-impl Convert for Load {
-    type Engine = engine::plan::Load;
-
-    fn into_engine(self) -> Self::Engine {
-        let Load {
-            clients,
-            rate,
-            arrivals,
-            burst,
-            work,
-            bytes,
-            lasts,
-            seed,
-            mix,
-        } = self;
-        let (mix, kafka) = stored::load::decode_mix(mix, work.is_some());
-        Self::Engine {
-            clients,
-            rate,
-            arrivals,
-            burst,
-            work,
-            bytes,
-            lasts,
-            seed,
-            mix,
-            kafka,
-        }
-    }
-
-    fn from_engine(value: Self::Engine) -> Load {
-        let Self::Engine {
-            clients,
-            rate,
-            arrivals,
-            burst,
-            work,
-            bytes,
-            lasts,
-            seed,
-            mix,
-            kafka,
-        } = value;
-        Load {
-            clients,
-            rate,
-            arrivals,
-            burst,
-            work,
-            bytes,
-            lasts,
-            seed,
-            mix: stored::load::encode_mix(mix, kafka),
-        }
-    }
-}
+convert_struct!(Load = engine::plan::Load {
+    clients, rate, arrivals, burst, work, bytes, lasts, seed
+} into_engine(mix) {
+    let (mix, kafka) = stored::load::decode_mix(mix, work.is_some());
+} from_engine(mix, kafka) {
+    let mix = stored::load::encode_mix(mix, kafka);
+});
 
 impl Load {
     /// The arrival pattern of the load's operations.

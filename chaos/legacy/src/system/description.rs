@@ -8,6 +8,7 @@ use paxosctl_engine::stored::description as codec;
 use paxosctl_engine::stored::description::DescriptionSettings;
 use serde::{Deserialize, Serialize};
 
+use crate::convert_struct;
 use crate::internal::{Convert, edit, released};
 use crate::system::{
     Claim, ClientAccess, Command, CrashSettings, Host, Layout, LeaderProbe, ListTemplate,
@@ -59,121 +60,17 @@ pub struct Description {
     pub maelstrom: Option<MaelstromConfig>,
 }
 
-impl Convert for Description {
-    type Engine = engine::system::Description;
-
-    fn into_engine(self) -> Self::Engine {
-        let Description {
-            name,
-            about,
-            used,
-            here,
-            needs,
-            lists,
-            once_ready,
-            leader,
-            position,
-            steps,
-            client,
-            workloads,
-            crash,
-            sessions,
-            only,
-            beside,
-            claims,
-            maelstrom,
-            servers,
-        } = self;
-        let DescriptionSettings {
-            server_groups,
-            list_scopes,
-            survives,
-            client_access,
-        } = DescriptionSettings::decode(&servers.env);
-        Self::Engine {
-            name,
-            about,
-            used,
-            here,
-            needs,
-            lists,
-            once_ready,
-            leader,
-            position,
-            steps,
-            client,
-            workloads,
-            crash,
-            sessions,
-            only: only.into_engine(),
-            sidecars: beside.into_engine(),
-            claims: claims.into_engine(),
-            maelstrom: maelstrom.into_engine(),
-            servers: servers.into_engine(),
-            server_groups,
-            list_scopes,
-            survives,
-            client_access,
-        }
-    }
-
-    fn from_engine(value: Self::Engine) -> Description {
-        let Self::Engine {
-            name,
-            about,
-            used,
-            here,
-            needs,
-            lists,
-            once_ready,
-            leader,
-            position,
-            steps,
-            client,
-            workloads,
-            crash,
-            sessions,
-            only,
-            sidecars,
-            claims,
-            maelstrom,
-            servers,
-            server_groups,
-            list_scopes,
-            survives,
-            client_access,
-        } = value;
-        let mut servers: ServerSpec = released(servers);
-        let settings = DescriptionSettings {
-            server_groups,
-            list_scopes,
-            survives,
-            client_access,
-        };
-        settings.encode(&mut servers.env);
-        Description {
-            name,
-            about,
-            used,
-            here,
-            needs,
-            lists,
-            once_ready,
-            leader,
-            position,
-            steps,
-            client,
-            workloads,
-            crash,
-            sessions,
-            only: released(only),
-            beside: released(sidecars),
-            claims: released(claims),
-            maelstrom: released(maelstrom),
-            servers,
-        }
-    }
-}
+convert_struct!(Description = engine::system::Description {
+    name, about, used, here, needs, lists, once_ready, leader, position, steps, client, workloads,
+    crash, sessions; only, beside as sidecars, claims, maelstrom
+} into_engine(servers) {
+    let DescriptionSettings { server_groups, list_scopes, survives, client_access } =
+        DescriptionSettings::decode(&servers.env);
+    let servers = servers.into_engine();
+} from_engine(servers, server_groups, list_scopes, survives, client_access) {
+    let mut servers: ServerSpec = released(servers);
+    DescriptionSettings { server_groups, list_scopes, survives, client_access }.encode(&mut servers.env);
+});
 
 impl Description {
     pub fn client_access(&self) -> ClientAccess {

@@ -9,7 +9,7 @@ use paxosctl_engine::stored::description as codec;
 use serde::{Deserialize, Serialize};
 
 use crate::convert_struct;
-use crate::internal::{Convert, released};
+use crate::internal::Convert;
 use crate::system::{
     Command, FileTemplate, MountMode, NodeOptions, Process, ReadinessProbe, SidecarLifetime,
     StartCondition, StopSignal, UidMode,
@@ -128,73 +128,15 @@ pub struct ServerSpec {
     pub container: Container,
 }
 
-impl Convert for ServerSpec {
-    type Engine = engine::system::ServerSpec;
-
-    fn into_engine(self) -> Self::Engine {
-        let ServerSpec {
-            prepare,
-            files_once,
-            files,
-            start,
-            restart,
-            after,
-            waits_for,
-            ready,
-            ready_within,
-            stop,
-            container,
-            env,
-        } = self;
-        Self::Engine {
-            prepare,
-            files_once,
-            files,
-            start,
-            restart,
-            after,
-            waits_for,
-            ready,
-            ready_within,
-            stop,
-            container: container.into_engine(),
-            options: codec::decode_options(&env),
-            env: codec::variables(env),
-        }
-    }
-
-    fn from_engine(value: Self::Engine) -> ServerSpec {
-        let Self::Engine {
-            prepare,
-            files_once,
-            files,
-            start,
-            restart,
-            after,
-            waits_for,
-            ready,
-            ready_within,
-            stop,
-            container,
-            env,
-            options,
-        } = value;
-        ServerSpec {
-            prepare,
-            files_once,
-            files,
-            start,
-            restart,
-            after,
-            waits_for,
-            ready,
-            ready_within,
-            stop,
-            container: released(container),
-            env: codec::encode_options(env, &options),
-        }
-    }
-}
+convert_struct!(ServerSpec = engine::system::ServerSpec {
+    prepare, files_once, files, start, restart, after, waits_for, ready, ready_within, stop;
+    container
+} into_engine(env) {
+    let options = codec::decode_options(&env);
+    let env = codec::variables(env);
+} from_engine(env, options) {
+    let env = codec::encode_options(env, &options);
+});
 
 impl ServerSpec {
     /// The nodes that this server waits for.
@@ -236,69 +178,14 @@ pub struct Overrides {
     pub container: Container,
 }
 
-impl Convert for Overrides {
-    type Engine = engine::system::Overrides;
-
-    fn into_engine(self) -> Self::Engine {
-        let Overrides {
-            prepare,
-            files_once,
-            files,
-            start,
-            restart,
-            after,
-            waits_for,
-            ready,
-            stop,
-            container,
-            env,
-        } = self;
-        Self::Engine {
-            prepare,
-            files_once,
-            files,
-            start,
-            restart,
-            after,
-            waits_for,
-            ready,
-            stop,
-            container: container.into_engine(),
-            options: env.as_ref().map(codec::decode_options).unwrap_or_default(),
-            env: codec::override_variables(env),
-        }
-    }
-
-    fn from_engine(value: Self::Engine) -> Overrides {
-        let Self::Engine {
-            prepare,
-            files_once,
-            files,
-            start,
-            restart,
-            after,
-            waits_for,
-            ready,
-            stop,
-            container,
-            env,
-            options,
-        } = value;
-        Overrides {
-            prepare,
-            files_once,
-            files,
-            start,
-            restart,
-            after,
-            waits_for,
-            ready,
-            stop,
-            container: released(container),
-            env: codec::encode_override_options(env, &options),
-        }
-    }
-}
+convert_struct!(Overrides = engine::system::Overrides {
+    prepare, files_once, files, start, restart, after, waits_for, ready, stop; container
+} into_engine(env) {
+    let options = env.as_ref().map(codec::decode_options).unwrap_or_default();
+    let env = codec::override_variables(env);
+} from_engine(env, options) {
+    let env = codec::encode_override_options(env, &options);
+});
 
 impl Overrides {
     pub fn options(&self) -> NodeOptions {

@@ -1,5 +1,6 @@
-//! The shape of a validated `run` command. No released function takes or returns one, so it needs no conversion.
+//! The validated `run` and `up` commands. No released function takes or returns one, so they need no conversion.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use paxosctl_chaos::under_test::ExecutionMode;
 use super::cli::{ProgressKind, Shard};
 use crate::program::commands::reporting::Reports;
 use crate::program::commands::run::Keep;
+use crate::program::commands::up::AfterWatch;
 use crate::program::state::{Clusters, RunLocation};
 
 #[derive(Debug)]
@@ -44,4 +46,21 @@ pub struct PlannedRun {
     pub mode: ExecutionMode,
     pub number: u64,
     pub label: Arc<str>,
+}
+
+#[derive(Debug)]
+#[allow(
+    clippy::manual_non_exhaustive,
+    reason = "the released type has a private field"
+)]
+pub struct UpRequest {
+    pub plan: Plan,
+    pub name: String,
+    pub detach: bool,
+    pub watch: Option<AfterWatch>,
+    pub fresh: bool,
+    pub on: Option<PathBuf>,
+    pub restored: bool,
+    pub clusters: Clusters,
+    _private: (),
 }
