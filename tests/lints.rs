@@ -152,6 +152,20 @@ fn shared_types_are_not_imported_through_the_chat() {
     );
 }
 
+/// Only the facades know the released types. In the program, they are the public paths at the root of the crate.
+#[apply(fast!)]
+fn the_product_does_not_use_the_facades() {
+    let mut program = without_tests("cluster/src");
+    program.retain(|(path, _)| path != "cluster/src/lib.rs");
+    for (_, text) in &mut program {
+        *text = text.replace("crate::program", "").replace("(crate)", "");
+    }
+    assert_none(
+        &offences(&program, &["paxosctl_chaos", "crate::"]),
+        "use paxosctl_engine and crate::program",
+    );
+}
+
 /// The YAML crate is archived, so it must be easy to replace.
 #[apply(fast!)]
 fn the_yaml_crate_is_named_in_one_file() {

@@ -19,11 +19,11 @@ use serde_json::json;
 
 const KILLS: &str = "version: 1
 cluster: {servers: 3, clients: [ann]}
-traffic: [{at: 0s, for: 4s, load: {clients: 2, rate: 20/s}}]
+traffic: [{at: 0s, for: 6s, load: {clients: 2, rate: 20/s}}]
 faults:
   - {at: 1s, kill: leader, restart_after: 500ms}
   - {at: 2s, for: 200ms, pause: s2}
-  - {at: 2500ms, for: 1s, random: {every: 300ms, pick: [kill]}}
+  - {at: 3s, for: 2s, random: {every: 300ms, lasts: 100ms, pick: [pause]}}
 ";
 
 fn parse(text: &str) -> Plan {
@@ -52,7 +52,7 @@ fn every_valid_plan_survives_conversion_and_has_one_stored_form() {
         .filter_map(|path| paxosctl_engine::plan::load(path).ok())
         .collect();
     assert!(plans.len() > 80, "{} plans", plans.len());
-    let ports = "version: 1\nsystem: etcd\ntraffic: [{at: 0s, for: 9s, load: {clients: 1}}]\n\
+    let ports = "version: 1\nsystem: etcd\ncluster: {servers: 3}\ntraffic: [{at: 0s, for: 9s, load: {clients: 1}}]\n\
         faults: [{at: 1s, for: 5s, random: {every: 1s, pick: [drop], port: 2380}}]";
     for text in [plan::EXAMPLE_EXTERNAL, ports] {
         let plan = paxosctl_engine::plan::parse(Path::new("plan.yaml"), text);

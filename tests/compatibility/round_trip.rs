@@ -60,6 +60,7 @@ fn assert_round_trip<T: Serialize + DeserializeOwned>(stored: &str, file: &str) 
 fn plans_are_written_as_stored() {
     for (file, text) in stored("plan.json", SAVED_RUNS) {
         assert_round_trip::<Plan>(&text, &file);
+        assert_round_trip::<paxosctl_engine::plan::Plan>(&text, &file);
     }
 }
 
@@ -76,6 +77,7 @@ fn history_lines_are_written_as_stored() {
     for (file, text) in stored("history.jsonl", SAVED_RUNS) {
         for stored in text.lines() {
             assert_round_trip::<Line>(stored, &file);
+            assert_round_trip::<paxosctl_engine::history::Line>(stored, &file);
             // A run's own reader and writer bypass serde for some lines.
             let mut writer = HistoryWriter::new(Vec::new());
             let line = Line::read(stored.as_bytes()).expect("a line");
@@ -156,8 +158,11 @@ fn stored_plans_keep_their_settings() {
     let workdir = unpack_release("819984cc");
     for (run, settings) in SETTINGS {
         let json = fs::read(workdir.path().join(format!("runs/{run}/plan.json")));
-        let plan: Plan = serde_json::from_slice(&json.expect("a plan")).expect(run);
+        let json = json.expect("a plan");
+        let plan: Plan = serde_json::from_slice(&json).expect(run);
         let yaml = emit::yaml(&plan);
+        let working = serde_json::from_slice(&json).expect(run);
+        assert_eq!(paxosctl_engine::plan::emit::yaml(&working), yaml);
         for setting in settings {
             assert!(yaml.contains(setting), "no `{setting}` in\n{yaml}");
         }

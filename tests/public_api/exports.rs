@@ -6,6 +6,14 @@ use serde_json::Value;
 
 use super::rustdoc::{ItemId, Target, Workspace, elements, text, variant};
 
+/// The hidden conversions that one facade lends to the other. They are documented as no part of the API.
+const INTERNAL: [&str; 4] = [
+    "paxosctl_chaos::internal",
+    "paxosctl_chaos::convert_enum",
+    "paxosctl_chaos::convert_struct",
+    "paxosctl_chaos::forward_backend",
+];
+
 /// A name in a module.
 struct Export<'a> {
     name: &'a str,
@@ -49,6 +57,9 @@ impl<'a> Exports<'a> {
                 assert!(parent.depth < 16, "{} contains itself", parent.path);
                 for export in exports_of(workspace, module) {
                     let path = format!("{}::{}", parent.path, export.name);
+                    if INTERNAL.contains(&path.as_str()) {
+                        continue;
+                    }
                     let item = match export.target {
                         Target::Workspace(item) => item,
                         Target::Foreign(definition) => {

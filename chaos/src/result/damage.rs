@@ -130,7 +130,7 @@ impl Damage {
     }
 
     /// `faults: f1 (wipe s1)`. `without_faults` stands in if no fault is known.
-    fn fault_line(&self, without_faults: Option<&str>) -> Option<String> {
+    pub(crate) fn fault_line(&self, without_faults: Option<&str>) -> Option<String> {
         let faults = match (&self.faults[..], &self.earlier_faults[..]) {
             ([], []) => without_faults.map(str::to_owned),
             ([], earlier) => Some(format!("none active, after {}", list(earlier, MAX_NAMED))),

@@ -145,6 +145,19 @@ impl Convert for CountedResult {
 }
 
 impl CountedResult {
+    /// The engine's result without the fields that the release did not write.
+    fn to_stored(&self) -> engine::result::RunResult {
+        let mut result = self.to_engine();
+        for check in &mut result.checks {
+            (check.cause, check.plan_line) = (None, None);
+            for violation in &mut check.violations {
+                violation.kind = engine::result::ViolationKind::Property;
+                (violation.plan_line, violation.storage_note) = (None, None);
+            }
+        }
+        result
+    }
+
     /// As `add`, and keeps the count of the check.
     pub fn add(&mut self, check: CountedCheck, record: &RunRecord, plan: &Plan) {
         edit(self, |this| {
@@ -256,12 +269,12 @@ impl CountedResult {
 
     /// As `json`.
     pub fn json(&self) -> String {
-        self.to_engine().json()
+        self.to_stored().json()
     }
 
     /// As `json_of_all`.
     pub fn json_of_all<'a>(results: impl IntoIterator<Item = &'a CountedResult>) -> String {
-        let results: Vec<_> = results.into_iter().map(Convert::to_engine).collect();
+        let results: Vec<_> = results.into_iter().map(Self::to_stored).collect();
         engine::result::RunResult::json_of_all(&results)
     }
 
@@ -299,6 +312,6 @@ impl From<RunResult> for CountedResult {
 
 impl Serialize for CountedResult {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.to_engine().serialize(serializer)
+        self.to_stored().serialize(serializer)
     }
 }

@@ -120,7 +120,7 @@ impl HistoryReport {
 
     /// The report with this version of its [damage](Self::damage), such as one with [faults](Damage::attribute).
     pub fn with_damage(&self, damage: Option<&Damage>) -> impl Render + use<'_> {
-        let lead = damage.map(|damage| damage.lines("linearizable", None));
+        let lead = damage.map(|damage| damage.lines("linearizable", damage.fault_line(None)));
         WithDamage {
             report: self,
             lead: lead.unwrap_or_default(),

@@ -64,7 +64,7 @@ impl TransactionsReport {
 
     /// The report with this version of its [damage](Self::damage), such as one with [faults](Damage::attribute).
     pub fn with_damage(&self, damage: Option<&Damage>) -> impl Render + use<'_> {
-        let lead = damage.map(|damage| damage.lines("isolation", None));
+        let lead = damage.map(|damage| damage.lines("isolation", damage.fault_line(None)));
         WithDamage {
             report: self,
             lead: lead.unwrap_or_default(),
