@@ -135,7 +135,7 @@ fn series_markdown(results: &[RunResult], max_bytes: usize) -> String {
         .iter()
         .any(|result| result.world != results[0].world);
     let plain = results.iter().filter(|_| has_both_modes);
-    let plain: Vec<RunResult> = plain.map(|result| RunResult::clone(result)).collect();
+    let plain: Vec<RunResult> = plain.map(RunResult::clone).collect();
     page.rows(
         &format!("| {} |\n|---|---|---|---|\n", COMPARISON_HEADER.join(" | ")),
         compare_modes(&plain).iter().map(|row| {

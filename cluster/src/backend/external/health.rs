@@ -55,7 +55,7 @@ impl HealthGate {
         let mut configs = server.rootfs.iter().map(|rootfs| &rootfs.image.config);
         let is_awaited = map.description.server_specs().any(waits);
         Some(HealthGate {
-            first_check: first_check(&options),
+            first_check: first_check(options),
             is_awaited,
             is_optional: options.service.is_some() && !is_awaited,
             exposes_port: configs.any(|config| !config.tcp_ports.is_empty()),
