@@ -33,10 +33,21 @@ impl ResponsePool {
         };
         let response = std::mem::replace(&mut operation.response, empty);
         operation.interned = Some(intern(&mut self.values, &response));
-        if !self.may_have_keys {
+        if !self.may_have_keys && !is_kafka_transaction(&operation.request) {
             operation.request = Value::Nil;
         }
     }
+}
+
+/// Whether a request begins with a `send` or a `poll`. Such a request is kept, to be compared with its response.
+fn is_kafka_transaction(request: &Value) -> bool {
+    let Value::List(steps) = request else {
+        return false;
+    };
+    let Some(Value::List(step)) = steps.first() else {
+        return false;
+    };
+    matches!(step.first().and_then(Value::as_name), Some("send" | "poll"))
 }
 
 /// Interns the result of [`Value::json`], without building it for numbers and lists.

@@ -1,10 +1,12 @@
 //! Imports a workload's history from a file.
 
+use std::fmt::Display;
 use std::io::BufRead;
 
 use super::context::FinalReads;
 use super::history::{History, NEVER, NO_SERVER, Operation, Origin, Process};
-use super::workload::{OpKind, Outcome, Workload};
+use super::kafka;
+use super::workload::{Model, OpKind, Outcome, Workload};
 use crate::clip::elide_middle;
 use crate::format::{Completion, ImportError, PairedOp, Value, intern};
 use crate::interner::{ValueId, Values};
@@ -90,7 +92,7 @@ pub fn import_with_end(
         last.record(event, op);
         if event.is_return {
             let index = index_of[event.operation];
-            record_response(&mut history, index, event.at_us, op);
+            record_response(&mut history, workload.model(), index, event.at_us, op);
             continue;
         }
         let lines = [op.called_line, op.last_line()];
@@ -160,8 +162,22 @@ fn new_operation(values: &mut Values, process: u32, called_us: u64, op: &PairedO
     }
 }
 
-fn record_response(history: &mut History, index: u32, at_us: u64, op: &PairedOp) {
-    let mismatch = response_mismatch(op);
+fn record_response(history: &mut History, model: Model, index: u32, at_us: u64, op: &PairedOp) {
+    let function = history.operations[index as usize].function;
+    let value = match function.returns_value() {
+        true => (op.interned).unwrap_or_else(|| intern(&mut history.values, &op.response)),
+        false => ValueId::NOTHING,
+    };
+    let mismatch = match function {
+        _ if op.outcome != Completion::Ok => None,
+        OpKind::Send | OpKind::Poll | OpKind::Txn if model == Model::Stream => {
+            let response = history.values.json(value);
+            kafka::contradicts(function, &op.request.json(), &response)
+                .then(|| mismatch_error(op, &response))
+        }
+        _ if function.returns_value() || [&Value::Nil, &op.request].contains(&&op.response) => None,
+        _ => Some(mismatch_error(op, &op.response)),
+    };
     let outcome = match op.outcome {
         Completion::Ok if mismatch.is_some() => Outcome::Unknown,
         Completion::Ok => Outcome::Ok,
@@ -170,23 +186,14 @@ fn record_response(history: &mut History, index: u32, at_us: u64, op: &PairedOp)
     };
     let error = mismatch.or_else(|| Some(op.error.as_ref()?.to_string()));
     let error = error.map_or(ValueId::NOTHING, |error| history.values.text(&error));
-    let value = match history.operations[index as usize].function.returns_value() {
-        true => (op.interned).unwrap_or_else(|| intern(&mut history.values, &op.response)),
-        false => ValueId::NOTHING,
-    };
     history.complete(index, at_us, outcome, value, error);
 }
 
-/// An error message if a write's response names a different value than its request.
-fn response_mismatch(op: &PairedOp) -> Option<String> {
-    let (request, response) = (&op.request, &op.response);
-    let is_repeated = [&Value::Nil, request].contains(&response);
-    let reads = OpKind::from_name(&op.function).is_some_and(OpKind::returns_value);
-    (op.outcome == Completion::Ok && !reads && !is_repeated).then(|| {
-        let quoted = |value: &Value| elide_middle(&value.to_string(), MAX_QUOTED_CHARS);
-        let (request, response) = (quoted(request), quoted(response));
-        format!("no answer to {} {request}: {response}", op.function)
-    })
+/// The error of an operation whose response names other values than its request.
+fn mismatch_error(op: &PairedOp, response: &dyn Display) -> String {
+    let quoted = |value: &dyn Display| elide_middle(&value.to_string(), MAX_QUOTED_CHARS);
+    let (request, response) = (quoted(&op.request), quoted(response));
+    format!("no answer to {} {request}: {response}", op.function)
 }
 
 /// Determines when the final reads began.

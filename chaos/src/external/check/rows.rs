@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use paxosctl_judge::OrderBy;
+use paxosctl_judge::workloads::{Operation, kafka};
 use paxosctl_text::sanitize;
 
 use super::broadcast_cost::stable;
@@ -82,7 +83,7 @@ pub(super) fn traffic(context: &Context) -> TrafficSummary {
         if context.workload.is_final(operation) {
             continue;
         }
-        if operation.function == OpKind::Read {
+        if is_read(context, operation) {
             traffic.reads += 1;
             continue;
         }
@@ -103,6 +104,18 @@ pub(super) fn traffic(context: &Context) -> TrafficSummary {
             .collect(),
     });
     traffic
+}
+
+/// Whether an operation is a read, a poll, or a transaction of polls.
+fn is_read(context: &Context, operation: &Operation) -> bool {
+    match operation.function {
+        OpKind::Read | OpKind::Poll => true,
+        OpKind::Txn if context.workload.model == Model::Stream => {
+            let steps = context.history.asked.values.json(operation.value);
+            kafka::sent_keys(&steps).next().is_none()
+        }
+        _ => false,
+    }
 }
 
 /// One row per client that sent a request, in the plan's order, followed by those that the plan does not name.

@@ -1,10 +1,11 @@
 //! The `lost` check: every committed record is in the final reads.
 //!
 //! A record is committed if its send was acknowledged, if a consumer received it, or if a consumer received another
-//! record of its transaction. A record is missing if a scan from the beginning of its partition reaches the end without
-//! it, or passes over its offset.
+//! record of its transaction. A record is missing if a scan from the beginning of its partition passes over its offset,
+//! or reaches the end without it after the record was known to be committed. An earlier scan proves nothing: the send
+//! may have taken effect after it.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap};
 
 use paxosctl_text::{count, sanitize};
 
@@ -14,16 +15,9 @@ use crate::workloads::{Checked, Context};
 
 pub(super) fn check(context: &Context, index: &Index) -> Checked {
     let mut findings = OpFindings::new("lost");
-    let is_seen = |send: &Send| {
-        let record = &index.records[send.record];
-        !record.seen_at.is_empty() && index.possible_sends(send.record).count() == 1
-    };
-    let indeterminate = index.sends.iter().filter(|send| send.fate == Fate::Unknown);
-    let observed: HashSet<u32> = (indeterminate.filter(|send| is_seen(send)))
-        .map(|send| send.op)
-        .collect();
+    let committed_us = commit_times(context, index);
     let mut committed: Vec<&Send> = (index.sends.iter())
-        .filter(|send| send.fate == Fate::Acked || observed.contains(&send.op))
+        .filter(|send| committed_us.contains_key(&send.op))
         .collect();
     // Of several sends of one value, those that are still at their offsets claim the copies first.
     committed.sort_by_key(|send| {
@@ -32,24 +26,33 @@ pub(super) fn check(context: &Context, index: &Index) -> Checked {
             .is_some_and(|at| index.survives(at, send.record))
     });
     let is_conclusive = has_majority(context);
-    let mut needed: HashMap<usize, usize> = HashMap::new();
-    let (mut compared, mut unconfirmed, mut are_all_acked) = (0, 0, true);
+    // By record: the commit times of its sends so far. Each of these sends needs a copy of its own.
+    let mut needed: HashMap<usize, Vec<u64>> = HashMap::new();
+    let (mut compared, mut unconfirmed, mut late, mut are_all_acked) = (0, 0, 0, true);
     for &send in &committed {
         let partition = &index.partitions[partition(index, send)];
         let (scans, partial_scans) = (&partition.scans, &partition.partial_scans);
         compared += u64::from(!scans.is_empty());
         let needed = needed.entry(send.record).or_default();
-        *needed += 1;
+        needed.push(committed_us[&send.op]);
         let seen_at = &index.records[send.record].seen_at;
-        let lacks = |scan: &&Scan| {
+        let copies = |scan: &Scan| {
             let copies = seen_at.keys().filter(|&&at| scan.holds(at, send.record));
-            copies.count() < *needed
+            copies.count()
         };
-        let passed_over = partial_scans
-            .iter()
-            .filter(|scan| passes_over(index, scan, send));
-        let lacking: Vec<&Scan> = scans.iter().chain(passed_over).filter(lacks).collect();
+        let skips = |scan: &Scan| passes_over(index, scan, send) && copies(scan) < needed.len();
+        let ends_without = |scan: &Scan| {
+            let read_us = context.operation(scan.last_op).called_us;
+            let due = needed.iter().filter(|&&at_us| at_us <= read_us);
+            committed_us[&send.op] <= read_us && copies(scan) < due.count()
+        };
+        let lacking: Vec<&Scan> = (scans.iter())
+            .filter(|scan| skips(scan) || ends_without(scan))
+            .chain(partial_scans.iter().filter(|scan| skips(scan)))
+            .collect();
         let Some(scan) = lacking.first() else {
+            let most_copies = scans.iter().map(copies).max();
+            late += u64::from(most_copies.is_some_and(|copies| copies < needed.len()));
             continue;
         };
         if !is_conclusive {
@@ -88,6 +91,12 @@ pub(super) fn check(context: &Context, index: &Index) -> Checked {
             count(unconfirmed, "committed record")
         ));
     }
+    if late > 0 {
+        findings.lack_final_reads(format!(
+            "{} may have taken effect after the final reads",
+            count(late, "committed record")
+        ));
+    }
     if let Some(reason) = incomplete_scans(context, index) {
         findings.lack_final_reads(reason);
     }
@@ -95,6 +104,24 @@ pub(super) fn check(context: &Context, index: &Index) -> Checked {
     summary.extend(incomplete_replicas(context, index));
     let findings = findings.finish(summary);
     findings.or_skipped(compared, "nothing was acknowledged")
+}
+
+/// By operation: the time by which its sends were known to be committed, from its acknowledgement or from a consumer.
+fn commit_times(context: &Context, index: &Index) -> HashMap<u32, u64> {
+    let mut times = HashMap::new();
+    let sends = index.sends.iter();
+    for send in sends.filter(|send| matches!(send.fate, Fate::Acked | Fate::Unknown)) {
+        let is_sole_send = index.possible_sends(send.record).count() == 1;
+        let readers = index.records[send.record].seen_at.values();
+        let witnesses = (readers.filter(|_| is_sole_send))
+            .chain((send.fate == Fate::Acked).then_some(&send.op));
+        for &witness in witnesses {
+            let at_us = context.operation(witness).returned_us;
+            let earliest = times.entry(send.op).or_insert(at_us);
+            *earliest = at_us.min(*earliest);
+        }
+    }
+    times
 }
 
 /// Whether most servers were running. Otherwise, those that answered need not know the end of a log.

@@ -24,6 +24,7 @@ use super::context::Context;
 use super::history::{History, Operation};
 use super::workload::OpKind;
 use index::Index;
+pub(super) use protocol::contradicts;
 
 pub use protocol::{
     FUNCTIONS, is_binding, is_transaction, next_offset, record, request, sent_keys,

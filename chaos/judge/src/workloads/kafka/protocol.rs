@@ -171,6 +171,31 @@ pub fn request(function: OpKind, recorded: &Json) -> Json {
     }
 }
 
+/// Whether a recorded response belongs to another request than `asked`. A response that has the wrong shape altogether is
+/// left to the checks, which report it as malformed.
+pub(in crate::workloads) fn contradicts(function: OpKind, asked: &Json, recorded: &Json) -> bool {
+    let differ = |one: &Json, other: &Json| canonicalize(one) != canonicalize(other);
+    match (function, recorded.as_array().map(Vec::as_slice)) {
+        _ if asked.is_null() || asked == recorded => false,
+        (OpKind::Send, Some([_, value])) => differ(asked, value),
+        (OpKind::Poll, _) => {
+            (binding(asked).zip(binding(recorded))).is_some_and(|(one, other)| one != other)
+        }
+        (OpKind::Txn, Some(results)) => {
+            let steps = asked.as_array().map_or(&[][..], Vec::as_slice);
+            let is_other = |(step, result): (&Json, &Json)| match step[0].as_str() {
+                _ if step[0] != result[0] => true,
+                Some("send") => {
+                    step[1] != result[1] || contradicts(OpKind::Send, &step[2], &result[2])
+                }
+                _ => contradicts(OpKind::Poll, &step[1], &result[1]),
+            };
+            steps.len() != results.len() || steps.iter().zip(results).any(is_other)
+        }
+        _ => false,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

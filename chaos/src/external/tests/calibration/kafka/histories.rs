@@ -54,6 +54,13 @@ impl Script {
         self.op(event, Json::Null, "ok", page)
     }
 
+    /// Adds a complete final read of `k1`.
+    fn other_log(self, records: Json, end: u64) -> Script {
+        let event = json!({"f": "read", "key": "k1", "final": true});
+        let page = json!({"from": 0, "records": records, "next": end, "end": end});
+        self.op(event, Json::Null, "ok", page)
+    }
+
     /// Adds a complete final read of these values, at offsets from 0.
     fn log(self, values: &[u64]) -> Script {
         let records = (0..).zip(values).map(|(at, value)| json!([at, value]));
@@ -196,4 +203,63 @@ fn a_partition_that_reaches_no_consumer_is_inconclusive() {
     starved("subscribe").assert_inconclusive("poll-skip", "none of 21 polls of k0");
     // An assigned consumer may have started at the end of the log.
     starved("assign").assert_violates(&[]);
+}
+
+#[test]
+fn a_completion_that_differs_from_its_invocation_is_indeterminate() {
+    let start = || script().send(1, Some(0)).send(2, Some(1));
+    let send = json!({"f": "send", "key": "k0"});
+    let other_value = start().op(send, json!(3), "ok", json!([2, 4]));
+    other_value.log(&[1, 2, 4]).assert_violates(&["invented"]);
+
+    let steps = json!([["send", "k0", 3], ["send", "k1", 4]]);
+    let first = json!(["send", "k0", [2, 3]]);
+    for results in [
+        json!([first]),
+        json!([first, ["send", "k1", [0, 5]]]),
+        json!([first, ["send", "k2", [0, 4]]]),
+        json!([first, ["poll", {"assign": ["k1"], "records": {}}]]),
+    ] {
+        let history = start().op(json!({"f": "txn"}), steps.clone(), "ok", results);
+        let torn = history.log(&[1, 2, 3]).other_log(json!([]), 0);
+        assert_eq!(torn.assert_violates(&["lost"]).traffic.unknown, 1);
+    }
+}
+
+#[test]
+fn a_read_that_precedes_the_evidence_of_a_commit_loses_nothing() {
+    const LATE: &str = "1 committed record may have taken effect after the final reads";
+    let start = || script().send(1, Some(0)).send(2, Some(1));
+    let between_reads = || {
+        start()
+            .txn("info", json!([["send", "k0", 3], ["send", "k1", 4]]))
+            .log(&[1, 2])
+            .other_log(json!([[0, 4]]), 1)
+    };
+    between_reads().assert_inconclusive("lost", LATE);
+    between_reads().log(&[1, 2, 3]).assert_violates(&[]);
+    between_reads().log(&[1, 2]).assert_violates(&["lost"]);
+
+    let unknown = || start().unknown_send(3);
+    unknown().log(&[1, 2]).log(&[1, 2, 3]).assert_violates(&[]);
+    let vanished = unknown().log(&[1, 2, 3]).log(&[1, 2]);
+    vanished.assert_violates(&["lost"]);
+    let passed_over = unknown().read("s1", json!([[0, 1], [1, 2]]), 3, 3);
+    passed_over.log(&[1, 2, 3]).assert_violates(&["lost"]);
+
+    let acked_later = start().log(&[1, 2]).send(3, Some(2));
+    acked_later.assert_inconclusive("lost", LATE);
+}
+
+#[test]
+fn polls_count_as_reads() {
+    let polled = json!([["poll", {"assign": ["k0"], "records": {}}]]);
+    let poll = json!([["poll", {"assign": ["k0"]}]]);
+    let history = script()
+        .send(1, Some(0))
+        .send(2, Some(1))
+        .poll("assign", json!({"k0": [[0, 1], [1, 2]]}))
+        .op(json!({"f": "txn"}), poll, "ok", polled);
+    let traffic = history.log(&[1, 2]).check().traffic;
+    assert_eq!((traffic.sent, traffic.acked, traffic.reads), (2, 2, 2));
 }
