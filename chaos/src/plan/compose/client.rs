@@ -8,27 +8,30 @@ use std::path::Path;
 use serde_json::json;
 
 use crate::plan::files;
-use crate::system::{ClientAccess, MountSource, NodeOptions, Overrides, escape_braces};
+use crate::system::{
+    Claim, ClientAccess, MountSource, NodeOptions, Overrides, ProtocolSpec, builtins, escape_braces,
+};
+use crate::workload::Model;
 
-/// Substrings of image names for which paxosctl has a built-in client, with the protocol and a supported workload.
-const KNOWN_IMAGES: [(&str, &str, &str); 17] = [
-    ("etcd", "etcd", "register"),
-    ("redis", "redis", "set"),
-    ("valkey", "redis", "set"),
-    ("keydb", "redis", "set"),
-    ("dragonfly", "redis", "set"),
-    ("nats", "nats", "log"),
-    ("postgres", "postgres", "set"),
-    ("patroni", "postgres", "set"),
-    ("spilo", "postgres", "set"),
-    ("timescale", "postgres", "set"),
-    ("citus", "postgres", "set"),
-    ("postgis", "postgres", "set"),
-    ("pgvector", "postgres", "set"),
-    ("mariadb", "mariadb", "set"),
-    ("galera", "mariadb", "set"),
-    ("zookeeper", "zookeeper", "register"),
-    ("rabbitmq", "rabbitmq", "queue"),
+/// Substrings of image names for which paxosctl has a built-in client, with the protocol.
+const KNOWN_IMAGES: [(&str, &str); 17] = [
+    ("etcd", "etcd"),
+    ("redis", "redis"),
+    ("valkey", "redis"),
+    ("keydb", "redis"),
+    ("dragonfly", "redis"),
+    ("nats", "nats"),
+    ("postgres", "postgres"),
+    ("patroni", "postgres"),
+    ("spilo", "postgres"),
+    ("timescale", "postgres"),
+    ("citus", "postgres"),
+    ("postgis", "postgres"),
+    ("pgvector", "postgres"),
+    ("mariadb", "mariadb"),
+    ("galera", "mariadb"),
+    ("zookeeper", "zookeeper"),
+    ("rabbitmq", "rabbitmq"),
 ];
 
 /// Variables with the login of a system that has no built-in client. A custom client gets them under the same names.
@@ -48,11 +51,18 @@ const CLIENT_PROGRAMS: &str = "redis-cli valkey-cli keydb-cli psql pg_isready pg
 /// Limit for a mounted configuration file or secret.
 const MAX_CONFIG_BYTES: u64 = 1 << 20;
 
-/// The protocol and a workload for the first of `names` that is a known image.
-pub(super) fn protocol(names: &[&str]) -> Option<(&'static str, &'static str)> {
-    let known = |name: &&str| KNOWN_IMAGES.iter().find(|(part, ..)| name.contains(part));
-    let (_, protocol, workload) = names.iter().find_map(known)?;
-    Some((protocol, workload))
+/// The protocol of the first of `names` that is a known image.
+pub(super) fn protocol(names: &[&str]) -> Option<&'static str> {
+    let known = |name: &&str| KNOWN_IMAGES.iter().find(|(part, _)| name.contains(part));
+    names.iter().find_map(known).map(|(_, protocol)| *protocol)
+}
+
+/// The default workload and its claim, from the first built-in description whose client speaks `protocol`.
+pub(super) fn default_workload(protocol: &str) -> Option<(Model, Claim)> {
+    let mut systems = builtins().iter().filter_map(|it| it.description().ok());
+    let spec = ProtocolSpec::find(protocol)?;
+    let system = systems.find(|it| ProtocolSpec::from_command(&it.client) == Some(spec))?;
+    Some((*system.workloads.first()?, system.claims))
 }
 
 /// The places where a server's settings may be.

@@ -444,3 +444,21 @@ fn servers_may_listen_on_different_ports() {
         Ok("10.0.0.1:6379,10.0.0.2:7002 10.0.0.2:7002 10.0.0.2:7002 10.0.0.2:16379 10.0.0.1:1 10.0.0.2:".into())
     );
 }
+
+#[test]
+fn a_known_image_gets_the_workload_and_claim_of_its_built_in_description() {
+    for (image, workload, claim) in [
+        ("etcd", "register", "linearizable"),
+        ("valkey", "set", "durable"),
+        ("nats", "log", "durable"),
+        ("postgres", "set", "durable"),
+        ("mariadb", "rw-register", "read-committed"),
+        ("zookeeper", "register", "sequential"),
+        ("rabbitmq", "queue", "at-least-once"),
+    ] {
+        let compose = format!("services: {{kv: {{image: {image}}}}}");
+        let (description, _) = scaffold(&compose).expect(image);
+        let wanted = format!("\nworkloads: [{workload}]\nclaims: {claim}\n");
+        assert!(description.contains(&wanted), "{description}");
+    }
+}

@@ -153,7 +153,7 @@ impl ComposeProject {
         }
         let protocol = client::protocol(&hints);
         let passwords = nodes.servers.values().filter_map(|server| {
-            let login = ServerSettings::new(server).login(protocol.map(|(name, _)| name));
+            let login = ServerSettings::new(server).login(protocol);
             login.password
         });
         if passwords.collect::<BTreeSet<_>>().len() > 1 {
@@ -170,7 +170,7 @@ impl ComposeProject {
         if given.is_empty()
             && servers.len() > 1
             && !servers.iter().any(is_built)
-            && protocol.is_some_and(|(protocol, _)| !nodes.has_primary(protocol))
+            && protocol.is_some_and(|protocol| !nodes.has_primary(protocol))
             && !nodes.are_servers_linked()
         {
             let options: Vec<_> = servers
@@ -248,13 +248,8 @@ fn built_in_client(keys: &[String], needs_tls: bool) -> String {
     }
 }
 
-/// The part of the description that is guessed. `known` is the protocol of the servers' image, with a workload.
-fn servers_and_clients(
-    servers: &[&str],
-    nodes: &ComposeNodes,
-    known: Option<(&str, &str)>,
-) -> String {
-    let protocol = known.map(|(protocol, _)| protocol);
+/// The part of the description that is guessed. `protocol` is that of the servers' image.
+fn servers_and_clients(servers: &[&str], nodes: &ComposeNodes, protocol: Option<&str>) -> String {
     let settings: Vec<_> = nodes.servers.values().map(ServerSettings::new).collect();
     let logins = settings.iter().map(|server| server.login(protocol));
     // A replica may have only some of the primary's variables.
@@ -275,12 +270,9 @@ fn servers_and_clients(
         "" => String::new(),
         others => format!("# These servers listen on another port than s1.\nonly: {{{others}}}\n"),
     };
-    let (clients, probe) = match known {
-        Some((protocol, workload)) => {
-            let claims = match protocol {
-                "etcd" => "linearizable",
-                _ => "durable",
-            };
+    let (clients, probe) = match protocol.zip(protocol.and_then(client::default_workload)) {
+        Some((protocol, (workload, claim))) => {
+            let (workload, claims) = (workload.as_str(), claim.as_str());
             let port = ports[0].filter(|_| ports[0] != usual_port);
             let mut keys = vec![format!("speaks: {protocol}")];
             keys.extend(port.map(|port| format!("port: {port}")));
