@@ -160,7 +160,10 @@ class Attempts(threading.local, monitoring.CommandListener):
         self.server = event.connection_id[0]
 
     def failed(self, event: monitoring.CommandFailedEvent) -> None:
-        if not self.is_write:
+        # A write concern error undoes nothing, whatever its code. For a commit, the driver
+        # reports the inner error document as the failure, which has no `ok`.
+        is_error_reply = event.failure.get("ok") == 0 and "writeConcernError" not in event.failure
+        if not (self.is_write and is_error_reply):
             return
         if "TransientTransactionError" in event.failure.get("errorLabels", ()):
             self.writes -= 1
