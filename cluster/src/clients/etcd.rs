@@ -67,7 +67,7 @@ struct EtcdResponse {
     response_range: Option<Box<EtcdResponse>>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 struct Header {
     member_id: String,
@@ -393,7 +393,12 @@ async fn call(
             RANGE => error.into_definite(),
             _ => error,
         })?;
-    serde_json::from_slice(&body).map_err(|_| protocol_error("etcd", &body))
+    // Absent fields have defaults, so without its header any JSON object would pass for a failed comparison.
+    let is_whole = |response: &EtcdResponse| {
+        !method.starts_with("kv/") || response.header != Header::default()
+    };
+    let response = serde_json::from_slice(&body).ok().filter(is_whole);
+    response.ok_or_else(|| protocol_error("etcd", &body))
 }
 
 /// Range of all keys with the prefix `folder`, which ends with a slash.

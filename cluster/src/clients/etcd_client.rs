@@ -168,7 +168,7 @@ pub fn classify_error(response: &HttpResponse) -> OpError {
 #[cfg(test)]
 mod tests {
     use super::super::address::Address;
-    use super::super::stream::played::with_recording_server;
+    use super::super::stream::played::with_responding_server;
     use super::*;
 
     /// The outcome of a put to which the server gives these responses, and the number of times that it was sent.
@@ -177,8 +177,8 @@ mod tests {
             let length = body.len();
             format!("HTTP/1.1 {status} -\r\nContent-Length: {length}\r\n\r\n{body}")
         });
-        let script = script.collect::<String>();
-        let (outcome, sent) = with_recording_server(script.as_bytes(), async |wire| {
+        let script = script.collect::<Vec<_>>();
+        let (outcome, sent) = with_responding_server(&script, async |wire| {
             let address = Address::resolve("127.0.0.1", 2379).expect("an address");
             let mut client = EtcdClient {
                 http: HttpConnection::new(wire, &address),
@@ -193,7 +193,7 @@ mod tests {
                 .replace(Some("Authorization: old\r\n".into()));
             client.call("kv/put", &json!({})).await
         });
-        let sent = String::from_utf8_lossy(&sent).matches("kv/put").count();
+        let sent = sent.concat().matches("kv/put").count();
         (outcome, sent)
     }
 

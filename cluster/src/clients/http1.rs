@@ -62,7 +62,7 @@ impl HttpConnection {
         )
         .into_bytes();
         request.extend_from_slice(body);
-        self.wire.send(&request).await?;
+        self.wire.send_request(&request).await?;
         self.read_response(method == "HEAD").await
     }
 

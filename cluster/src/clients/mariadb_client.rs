@@ -151,7 +151,12 @@ impl MariaDbClient {
         let mut packet = (content.len() as u32).to_le_bytes();
         packet[3] = self.sequence_id;
         self.sequence_id = self.sequence_id.wrapping_add(1);
-        self.wire.send(&[&packet, content].concat()).await
+        let bytes = [&packet, content].concat();
+        // Only a command has the sequence id 0.
+        match packet[3] {
+            0 => self.wire.send_request(&bytes).await,
+            _ => self.wire.send(&bytes).await,
+        }
     }
 
     async fn packet(&mut self) -> Result<Bytes, OpError> {

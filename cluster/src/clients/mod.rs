@@ -35,6 +35,8 @@ mod rabbitmq;
 mod redis;
 mod relay;
 mod resp;
+#[cfg(test)]
+mod response_tests;
 mod sql;
 mod stdio_store;
 mod stream;
@@ -119,7 +121,7 @@ pub fn speak(args: SpeakCommand) -> Result<Exit, Failure> {
                 let reason = "`speak lines` supports --ready, but not --who-leads or --position";
                 return Err(Failure::Usage(reason.into()));
             }
-            run_client(stdio_store::StdioStore, args)
+            run_client(stdio_store::StdioStore::default(), args)
         }
         SpeakCommand::Http(args) => {
             if args.speak.who_leads || args.speak.position {

@@ -205,11 +205,7 @@ impl Nats {
         subject: &str,
     ) -> Result<Option<StoredMessage>, OpError> {
         let last = json!({ "last_by_subj": subject });
-        match api(client, "STREAM.MSG.GET", self.stream(), &last).await {
-            Ok(response) => Ok(response.message),
-            Err(OpError::Rejected(reason)) if reason.contains(&NO_MESSAGE.to_string()) => Ok(None),
-            Err(error) => Err(error),
-        }
+        stored_message(api(client, "STREAM.MSG.GET", self.stream(), &last).await)
     }
 
     /// Fetches all messages published to `subject`, in order.
@@ -233,29 +229,19 @@ impl Nats {
     ) -> Result<Vec<Entry>, OpError> {
         let get = format!("$JS.API.STREAM.MSG.GET.{}", self.stream());
         let mut out = Vec::new();
-        let mut pending = BTreeMap::new();
+        let (mut pending, mut found) = (BTreeSet::new(), BTreeMap::new());
         for seq in sequences {
             let seq = json!({ "seq": seq }).to_string();
-            let number = client.encode_request(&mut out, &get, "", seq.as_bytes())?;
-            pending.insert(number, None);
+            pending.insert(client.encode_request(&mut out, &get, "", seq.as_bytes())?);
         }
         client.send(&out).await?;
-        let mut missing = pending.len();
-        while missing > 0 {
+        while !pending.is_empty() {
             let message = client.message().await?;
-            if let Some(slot) = message
-                .request_id
-                .and_then(|number| pending.get_mut(&number))
-            {
-                match parse_response(&message.payload) {
-                    Ok(response) => *slot = response.message,
-                    Err(OpError::Rejected(_)) => {}
-                    Err(error) => return Err(error),
-                }
-                missing -= 1;
+            if let Some(number) = message.request_id.filter(|number| pending.remove(number)) {
+                found.insert(number, stored_message(parse_response(&message.payload))?);
             }
         }
-        let entries = pending.into_values().flatten();
+        let entries = found.into_values().flatten();
         let entries = entries.filter(|entry| entry.subject == subject);
         entries
             .map(|entry| Ok((data(&entry)?, entry.hdrs.into())))
@@ -276,18 +262,21 @@ impl Nats {
             "mem_storage": true, "num_replicas": 1, "inactive_threshold": ACK_WAIT_NS,
         }});
         let create = format!("$JS.API.CONSUMER.CREATE.{stream}");
-        client.encode_request(&mut out, &create, "", consumer.to_string().as_bytes())?;
+        let number =
+            client.encode_request(&mut out, &create, "", consumer.to_string().as_bytes())?;
         client.send(&out).await?;
-        let mut entries = Vec::new();
+        let mut entries = BTreeMap::new();
         while (entries.len() as u64) < count {
             let message = client.message().await?;
-            match message.request_id {
-                Some(_) => drop(parse_response(&message.payload)?),
-                None => entries.push((decode_value(&message.payload), message.headers)),
+            let position = message.delivery_number(subject);
+            if message.request_id == Some(number) {
+                parse_response(&message.payload)?;
+            } else if let Some(at) = position.filter(|at| message.is_subscribed && *at <= count) {
+                entries.insert(at, (decode_value(&message.payload), message.headers));
             }
         }
         client.unsubscribe().await?;
-        Ok(entries)
+        Ok(entries.into_values().collect())
     }
 
     /// Fetches the first entry and acknowledges it, which removes it.
@@ -302,12 +291,8 @@ impl Nats {
             api(client, &method, key, &consumer).await?;
             self.consumers.borrow_mut().insert(key.to_owned());
         }
-        let mut out = Vec::new();
         let next = format!("$JS.API.CONSUMER.MSG.NEXT.{stream}.{key}");
-        client.encode_request(&mut out, &next, "", br#"{"batch":1,"no_wait":true}"#)?;
-        client.send(&out).await?;
-        let message = client.message().await?;
-        if message.status.is_none() {
+        if let Some(message) = client.fetch(&next, &subject).await? {
             client.is_fetching = false;
             client.call(&message.reply, "", b"+ACK").await?;
             return Ok(Some(decode_value(&message.payload)));
@@ -431,9 +416,13 @@ impl Protocol for Nats {
             &mut out,
             &format!("$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED.{stream}"),
         );
-        client.encode_request(&mut out, &format!("$JS.API.STREAM.INFO.{stream}"), "", b"")?;
+        let info = format!("$JS.API.STREAM.INFO.{stream}");
+        let number = client.encode_request(&mut out, &info, "", b"")?;
         client.send(&out).await?;
-        let message = client.message().await?;
+        let mut message = client.message().await?;
+        while message.request_id.is_some_and(|id| id != number) {
+            message = client.message().await?;
+        }
         let leader = match message.request_id {
             None => serde_json::from_slice(&message.payload)
                 .ok()
@@ -504,6 +493,16 @@ fn parse_response(payload: &Bytes) -> Result<JetStreamResponse, OpError> {
                 _ => OpError::Indeterminate(reason),
             })
         }
+    }
+}
+
+/// The message in a response to `STREAM.MSG.GET`; `None` if the stream has no such message.
+fn stored_message(
+    response: Result<JetStreamResponse, OpError>,
+) -> Result<Option<StoredMessage>, OpError> {
+    match response {
+        Err(OpError::Rejected(reason)) if reason.contains(&NO_MESSAGE.to_string()) => Ok(None),
+        response => Ok(response?.message),
     }
 }
 

@@ -1,5 +1,7 @@
 //! Minimal client for the NATS wire protocol: <https://docs.nats.io/reference/reference-protocols/nats-protocol>.
 
+use std::collections::HashSet;
+
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::json;
@@ -9,10 +11,10 @@ use super::login::{LOGIN_REFUSED, Login, TLS_REFUSED};
 use super::stream::{BufferedStream, OpError, protocol_error};
 use super::tls;
 
-/// Subscription ids.
-const RESPONSES_SID: u32 = 1;
-const DELIVERIES_SID: u32 = 2;
-const UNSUBSCRIBE: &str = "UNSUB 2\r\n";
+/// Id of the subscription for responses. Delivery subscriptions have the following ids.
+const RESPONSES_SID: u64 = 1;
+/// Prefix of the reply subject of a message that a consumer delivers.
+const ACK_PREFIX: &str = "$JS.ACK.";
 
 /// A connection with separate subscriptions for responses and deliveries.
 pub struct NatsClient {
@@ -23,6 +25,10 @@ pub struct NatsClient {
     last_request_id: u64,
     /// Subject of the delivery subscription.
     subscription: Option<String>,
+    /// Id of the latest delivery subscription. Messages for earlier ones are dropped.
+    last_sid: u64,
+    /// Reply subjects of the messages fetched on this connection. A redelivery has a new one.
+    fetched: HashSet<String>,
     /// Whether the current operation is a dequeue that has not sent its acknowledgement.
     pub is_fetching: bool,
 }
@@ -45,12 +51,25 @@ pub struct ServerInfo {
 pub struct NatsMessage {
     /// Id of the request that this message responds to; `None` for a delivery.
     pub request_id: Option<u64>,
+    /// Whether the message arrived on the delivery subscription.
+    pub is_subscribed: bool,
+    subject: String,
     /// Reply subject, used to acknowledge the message.
     pub reply: String,
     /// Status of a response without payload: 503 for no responders, 404 for no messages.
     pub status: Option<u16>,
     pub headers: Bytes,
     pub payload: Bytes,
+}
+
+impl NatsMessage {
+    /// If a consumer delivered this message from `subject`, the number of that delivery, counted from 1.
+    pub fn delivery_number(&self, subject: &str) -> Option<u64> {
+        let tokens: Vec<&str> = self.reply.strip_prefix(ACK_PREFIX)?.split('.').collect();
+        // `STREAM.CONSUMER.DELIVERED.STREAM_SEQ.CONSUMER_SEQ.TIME.PENDING`; the longer form begins with `DOMAIN.ACCOUNT`.
+        let number = tokens.get(if tokens.len() < 9 { 4 } else { 6 })?;
+        number.parse().ok().filter(|_| self.subject == subject)
+    }
 }
 
 impl NatsClient {
@@ -70,6 +89,8 @@ impl NatsClient {
             inbox: format!("_INBOX.{name}."),
             last_request_id: 0,
             subscription: None,
+            last_sid: RESPONSES_SID,
+            fetched: HashSet::new(),
             is_fetching: false,
         };
         client.negotiate_tls(address).await?;
@@ -138,6 +159,32 @@ impl NatsClient {
         }
     }
 
+    /// Requests the next message of `subject` from the pull consumer at `consumer`. Returns `None` if it has none.
+    pub async fn fetch(
+        &mut self,
+        consumer: &str,
+        subject: &str,
+    ) -> Result<Option<NatsMessage>, OpError> {
+        let mut out = Vec::new();
+        let number =
+            self.encode_request(&mut out, consumer, "", br#"{"batch":1,"no_wait":true}"#)?;
+        self.send(&out).await?;
+        loop {
+            let message = self.message().await?;
+            if message.request_id == Some(number) {
+                let refusal = || protocol_error("NATS", &message.payload);
+                return message.status.map(|_| None).ok_or_else(refusal);
+            }
+            // A delivery has the subject under which it was published, and so does not name the request.
+            if !message.is_subscribed
+                && message.delivery_number(subject).is_some()
+                && self.fetched.insert(message.reply.clone())
+            {
+                return Ok(Some(message));
+            }
+        }
+    }
+
     /// Appends a request to `out` and returns its id. Each line of `headers` must end with CRLF.
     pub fn encode_request(
         &mut self,
@@ -184,16 +231,19 @@ impl NatsClient {
     /// Subscribes to `subject` for deliveries, replacing the previous subscription.
     pub fn subscribe(&mut self, out: &mut Vec<u8>, subject: &str) {
         if self.subscription.as_deref() != Some(subject) {
-            let end = self.subscription.replace(subject.to_owned());
-            let end = end.map_or("", |_| UNSUBSCRIBE);
-            out.extend_from_slice(format!("{end}SUB {subject} {DELIVERIES_SID}\r\n").as_bytes());
+            if self.subscription.replace(subject.to_owned()).is_some() {
+                out.extend_from_slice(format!("UNSUB {}\r\n", self.last_sid).as_bytes());
+            }
+            self.last_sid += 1;
+            out.extend_from_slice(format!("SUB {subject} {}\r\n", self.last_sid).as_bytes());
         }
     }
 
     /// Ends the delivery subscription.
     pub async fn unsubscribe(&mut self) -> Result<(), OpError> {
         self.subscription = None;
-        self.send(UNSUBSCRIBE.as_bytes()).await
+        self.send(format!("UNSUB {}\r\n", self.last_sid).as_bytes())
+            .await
     }
 
     /// Reads the next response or delivery.
@@ -209,14 +259,14 @@ impl NatsClient {
     async fn read_next(&mut self) -> Result<Option<NatsMessage>, OpError> {
         let line = self.read_line().await?;
         match line.starts_with(b"MSG ") || line.starts_with(b"HMSG ") {
-            true => self.read_message(&line).await.map(Some),
+            true => self.read_message(&line).await,
             false => Ok(None),
         }
     }
 
     /// Reads the message announced by `MSG subject sid [reply] length`, or by `HMSG`, which has the header length
-    /// before the total length.
-    async fn read_message(&mut self, line: &Bytes) -> Result<NatsMessage, OpError> {
+    /// before the total length. Returns `None` if it belongs to an earlier subscription.
+    async fn read_message(&mut self, line: &Bytes) -> Result<Option<NatsMessage>, OpError> {
         let malformed = || protocol_error("NATS", line);
         let text = std::str::from_utf8(line).map_err(|_| malformed())?;
         let mut fields: Vec<&str> = text.split_ascii_whitespace().collect();
@@ -234,7 +284,14 @@ impl NatsClient {
         let status = std::str::from_utf8(&headers).ok();
         let status = status.and_then(|headers| headers.strip_prefix("NATS/1.0 ")?.get(..3));
         let subject = fields.get(1).copied().unwrap_or_default();
-        Ok(NatsMessage {
+        let sid = fields.get(2).and_then(|sid| sid.parse().ok());
+        let sid: u64 = sid.ok_or_else(malformed)?;
+        if sid != RESPONSES_SID && sid != self.last_sid {
+            return Ok(None);
+        }
+        Ok(Some(NatsMessage {
+            is_subscribed: sid != RESPONSES_SID,
+            subject: subject.to_owned(),
             request_id: subject
                 .strip_prefix(&self.inbox)
                 .and_then(|number| number.parse().ok()),
@@ -242,14 +299,16 @@ impl NatsClient {
             status: status.and_then(|status| status.parse().ok()),
             headers,
             payload,
-        })
+        }))
     }
 
     /// Reads the next control line, and responds if it is a `PING`.
     async fn read_line(&mut self) -> Result<Bytes, OpError> {
         let line = self.wire.read_line().await?;
         if line == b"PING"[..] {
-            self.wire.send(b"PONG\r\n").await?;
+            // A request may be in flight.
+            let sent = self.wire.send(b"PONG\r\n").await;
+            sent.map_err(OpError::into_indeterminate)?;
         }
         let Some(reason) = line.strip_prefix(b"-ERR ") else {
             return Ok(line);

@@ -138,7 +138,7 @@ impl PostgresClient {
         // Fails if the text contains a NUL byte.
         frontend::query(statements, &mut out)
             .map_err(|error| OpError::Rejected(error.to_string()))?;
-        self.wire.send(&out).await?;
+        self.wire.send_request(&out).await?;
         let mut rows = Rows::default();
         let mut failure = None;
         loop {
@@ -153,9 +153,17 @@ impl PostgresClient {
                     let tag = body.tag()?;
                     let count = tag.rsplit(' ').next().unwrap_or_default();
                     rows.count = count.parse().unwrap_or(0);
-                    // The server responds with this tag to the commit of an aborted transaction.
-                    if tag == "ROLLBACK" && statements == "commit" {
-                        failure = Some(OpError::Rejected("the transaction was rolled back".into()));
+                    match (statements, tag) {
+                        // The server responds with this tag to the commit of an aborted transaction.
+                        ("commit", "ROLLBACK") => {
+                            let reason = "the transaction was rolled back";
+                            failure = Some(OpError::Rejected(reason.into()));
+                        }
+                        // The response belongs to another statement.
+                        ("commit", tag) if tag != "COMMIT" => {
+                            return Err(protocol_error("PostgreSQL", tag.as_bytes()));
+                        }
+                        _ => {}
                     }
                 }
                 Message::ErrorResponse(body) => {
@@ -336,6 +344,7 @@ mod tests {
         for lost in [
             &[][..],
             &[DONE],
+            &[(b'C', "UPDATE 1\0"), READY],
             &[(b'E', "SFATAL\0C57P01\0Mbye\0\0"), READY],
         ] {
             assert!(

@@ -35,6 +35,7 @@ const GET: Method = (60, 70);
 const GET_OK: Method = (60, 71);
 const GET_EMPTY: Method = (60, 72);
 const ACK: Method = (60, 80);
+const NACK: Method = (60, 120);
 const CONFIRM: Method = (85, 10);
 
 /// Reply code for a wrong login or a missing permission.
@@ -68,6 +69,12 @@ pub struct Channel {
     declared: BTreeSet<String>,
     /// Whether the current operation has begun to send a message or an acknowledgement.
     has_sent_change: bool,
+    /// Number of messages published on the channel, which is the delivery tag in the confirm of the last.
+    published: u64,
+    /// The highest delivery tag of a confirm that was read.
+    confirmed: u64,
+    /// The delivery tag of the last message fetched.
+    fetched: Option<u64>,
 }
 
 fn short_string(text: &str) -> Vec<u8> {
@@ -103,10 +110,14 @@ impl Channel {
             wire,
             declared: BTreeSet::new(),
             has_sent_change: false,
+            published: 0,
+            confirmed: 0,
+            fetched: None,
         }
     }
 
     async fn open(&mut self) -> Result<(), OpError> {
+        (self.published, self.confirmed, self.fetched) = (0, 0, None);
         self.call(OPEN_CHANNEL, &[&[0]]).await?;
         self.call(CONFIRM, &[&[0]]).await
     }
@@ -120,8 +131,25 @@ impl Channel {
         Ok(self.wire.read_exact(length + 1).await?.slice(..length))
     }
 
-    /// Reads the next method and its arguments. Fails if the server closes the channel or the connection.
+    /// Reads the next method and its arguments, skipping repeated confirms.
     async fn read_method(&mut self) -> Result<(Method, Bytes), OpError> {
+        loop {
+            let (method, arguments) = self.read_any_method().await?;
+            if method == ACK || method == NACK {
+                match arguments.clone().try_get_u64()? {
+                    tag if tag > self.published => {
+                        return Err(protocol_error("RabbitMQ", &arguments));
+                    }
+                    tag if tag <= self.confirmed => continue,
+                    tag => self.confirmed = tag,
+                }
+            }
+            return Ok((method, arguments));
+        }
+    }
+
+    /// Fails if the server closes the channel or the connection.
+    async fn read_any_method(&mut self) -> Result<(Method, Bytes), OpError> {
         let mut payload = self.read_frame(METHOD).await?;
         let method = (payload.try_get_u16()?, payload.try_get_u16()?);
         if method == CLOSE || method == CLOSE_CHANNEL {
@@ -202,6 +230,7 @@ impl Channel {
                 .flat_map(|chunk| frame(BODY, 1, chunk)),
         );
         self.has_sent_change = true;
+        self.published += 1;
         self.wire.send(&out).await?;
         match self.read_method().await?.0 {
             ACK => Ok(()),
@@ -220,9 +249,13 @@ impl Channel {
             .await?;
         let tag = match self.read_method().await? {
             (GET_EMPTY, _) => return Ok(None),
-            (GET_OK, mut arguments) => take_bytes(&mut arguments, 8)?,
+            (GET_OK, mut arguments) => arguments.try_get_u64()?,
             (_, arguments) => return Err(protocol_error("RabbitMQ", &arguments)),
         };
+        // Even a redelivery has a new tag.
+        if self.fetched.replace(tag) >= Some(tag) {
+            return Err(protocol_error("RabbitMQ", b"a repeated delivery tag"));
+        }
         let mut header = self.read_frame(HEADER).await?;
         let (_class, length) = (header.try_get_u32()?, header.try_get_u64()? as usize);
         self.wire.check_length(length)?;
@@ -231,7 +264,9 @@ impl Channel {
             body.extend(self.read_frame(BODY).await?);
         }
         self.has_sent_change = true;
-        self.wire.send(&method(ACK, &[&tag, &[0]])).await?;
+        self.wire
+            .send(&method(ACK, &[&tag.to_be_bytes(), &[0]]))
+            .await?;
         Ok(Some(decode_value(&body)))
     }
 }
@@ -334,6 +369,10 @@ mod tests {
         Channel::new(wire)
     }
 
+    fn confirm(kind: Method, tag: u64) -> Vec<u8> {
+        method(kind, &[&tag.to_be_bytes(), &[0]])
+    }
+
     fn contains(bytes: &[u8], part: &[u8]) -> bool {
         bytes.windows(part.len()).any(|window| window == part)
     }
@@ -403,13 +442,13 @@ mod tests {
                 new_channel(wire).publish(&short_string("q"), b"1").await
             })
         };
-        assert!(published(&method(ACK, &[])).is_ok());
+        assert!(published(&confirm(ACK, 1)).is_ok());
         assert!(matches!(
             published(&method(RETURN, &[])),
             Err(OpError::Failed(_))
         ));
         let (nack, close) = (
-            method((60, 120), &[]),
+            confirm(NACK, 1),
             method(CLOSE, &[&[1, 64], &short_string("forced")]),
         );
         for script in [&nack, &close, &close[..9], b"HTTP/1.1 400", b""] {
@@ -433,5 +472,33 @@ mod tests {
             new_channel(wire).dequeue(&short_string("q")).await
         });
         assert_eq!(taken.ok(), Some(Some(123.into())));
+    }
+
+    #[test]
+    fn a_confirm_counts_only_for_the_message_with_its_tag() {
+        let is_second_confirmed = |rest: &[Vec<u8>]| {
+            let script = [confirm(ACK, 1), rest.concat()].concat();
+            with_mock_server(&script, async |wire| {
+                let (mut channel, queue) = (new_channel(wire), short_string("q"));
+                channel.publish(&queue, b"1").await.expect("a confirm");
+                channel.publish(&queue, b"2").await.is_ok()
+            })
+        };
+        assert!(is_second_confirmed(&[confirm(NACK, 1), confirm(ACK, 2)]));
+        assert!(!is_second_confirmed(&[confirm(ACK, 1), confirm(NACK, 2)]));
+        assert!(!is_second_confirmed(&[confirm(ACK, 3)]));
+    }
+
+    #[test]
+    fn a_repeated_response_is_not_a_second_delivery() {
+        let header = frame(HEADER, 1, &[0, 60, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
+        let get_ok = method(GET_OK, &[&1_u64.to_be_bytes()]);
+        let script = [get_ok, header, frame(BODY, 1, b"7")].concat().repeat(2);
+        let taken = with_mock_server(&script, async |wire| {
+            let (mut channel, queue) = (new_channel(wire), short_string("q"));
+            let first = channel.dequeue(&queue).await.is_ok();
+            (first, channel.dequeue(&queue).await.is_ok())
+        });
+        assert_eq!(taken, (true, false));
     }
 }

@@ -178,7 +178,8 @@ impl Redis {
         }
         // `WAIT` covers only the writes of its own connection, so it must follow any redirect.
         let (wanted, wait_ms) = (self.wait.to_string(), self.wait_ms.to_string());
-        let have = exchange(wire.current(), &["WAIT", &wanted, &wait_ms]).await?;
+        let have = exchange(wire.current(), &["WAIT", &wanted, &wait_ms]).await;
+        let have = have.map_err(OpError::into_indeterminate)?;
         match have.number() {
             Some(have) if have >= i64::from(self.wait) => Ok(written),
             Some(have) => {
@@ -242,8 +243,8 @@ impl Protocol for Redis {
             Action::Write(None) => self.write(wire, &["DEL", key]).await.map(|_| None),
             Action::Cas { from, to } => {
                 let cas = ["EVAL", CAS_SCRIPT, "1", key, &text(from), &text(to)];
-                match self.write(wire, &cas).await?.number() {
-                    Some(1) => Ok(None),
+                match number(&self.write(wire, &cas).await?)? {
+                    1.. => Ok(None),
                     _ => Err(OpError::Rejected(
                         "cas mismatch: the current value differs".into(),
                     )),
@@ -266,11 +267,9 @@ impl Protocol for Redis {
             }
             Action::Transfer(transfer) => bank::transfer(self, wire, *transfer).await,
             Action::Balances => bank::balances(self, wire).await,
-            Action::Generate => Ok(self
-                .write(wire, &["INCR", key])
-                .await?
-                .number()
-                .map(Value::from)),
+            Action::Generate => Ok(Some(
+                number(&self.write(wire, &["INCR", key]).await?)?.into(),
+            )),
             Action::Acquire => {
                 let key = self.hash_tag(wire, key).await?.unwrap_or(key.clone());
                 let (lock, tokens) = (format!("lock-{key}"), format!("tokens-{key}"));
@@ -283,8 +282,8 @@ impl Protocol for Redis {
                     &self.owner,
                     &self.ttl_ms,
                 ];
-                match self.write(wire, &acquire).await?.number() {
-                    Some(token @ 1..) => Ok(Some(token.into())),
+                match number(&self.write(wire, &acquire).await?)? {
+                    token @ 1.. => Ok(Some(token.into())),
                     _ => Err(OpError::lock_taken()),
                 }
             }
@@ -298,8 +297,8 @@ impl Protocol for Redis {
                     &self.owner,
                     "",
                 ];
-                match self.write(wire, &release).await?.number() {
-                    Some(1) => Ok(None),
+                match number(&self.write(wire, &release).await?)? {
+                    1.. => Ok(None),
                     _ => Err(OpError::lock_not_held()),
                 }
             }
@@ -488,7 +487,7 @@ async fn call(wire: &mut BufferedStream, args: &[&str]) -> Result<Reply, OpError
 async fn exchange(wire: &mut BufferedStream, args: &[&str]) -> Result<Reply, OpError> {
     let mut out = Vec::new();
     encode_command(&mut out, args);
-    wire.send(&out).await?;
+    wire.send_request(&out).await?;
     reply(wire).await
 }
 
@@ -496,11 +495,23 @@ fn value(reply: &Reply) -> Result<Option<Value>, OpError> {
     match reply {
         Reply::Nil => Ok(None),
         Reply::Text(text) => Ok(Some(decode_value(text))),
-        other => Err(protocol_error("Redis", format!("{other:?}").as_bytes())),
+        other => Err(unexpected(other)),
     }
 }
 
+fn number(reply: &Reply) -> Result<i64, OpError> {
+    reply.number().ok_or_else(|| unexpected(reply))
+}
+
+/// Error for a reply whose type does not fit the command.
+fn unexpected(reply: &Reply) -> OpError {
+    protocol_error("Redis", format!("{reply:?}").as_bytes())
+}
+
 fn list(reply: &Reply) -> Result<Option<Value>, OpError> {
+    if let Reply::Text(_) = reply {
+        return Err(unexpected(reply));
+    }
     let items = reply.items().iter().map(value);
     let items: Vec<Option<Value>> = items.collect::<Result<_, _>>()?;
     Ok(Some(items.into_iter().flatten().collect()))

@@ -1,5 +1,7 @@
 //! Client for a store behind `paxosctl serve`, using the JSON-lines client protocol over TCP.
 
+use std::cell::Cell;
+
 use serde_json::{Value, json};
 
 use super::address::Address;
@@ -9,7 +11,10 @@ use super::protocol::Protocol;
 use super::stream::{BufferedStream, OpError, protocol_error};
 use super::transaction::TxnStep;
 
-pub struct StdioStore;
+#[derive(Default)]
+pub struct StdioStore {
+    last_id: Cell<u64>,
+}
 
 impl StdioStore {
     /// Sends a request and waits for its response.
@@ -21,20 +26,25 @@ impl StdioStore {
         value: Option<&Value>,
     ) -> Result<Option<Value>, OpError> {
         let mut line = Vec::new();
-        // The id can be constant: a connection has one request in flight at a time.
-        write_request(&mut line, 1, function, key, value);
+        let id = self.last_id.get() + 1;
+        self.last_id.set(id);
+        write_request(&mut line, id, function, key, value);
         wire.send(&line).await?;
-        let response = wire.read_line().await?;
-        let (mut reader, mut parsed) = (Reader::new(), Vec::new());
-        reader.feed(&response, &mut parsed);
-        reader.end(&mut parsed);
-        match parsed.pop() {
-            Some(ClientLine::Answer(response)) => match response.outcome {
-                Outcome::Ok { value } => Ok(value),
-                Outcome::Fail { error } => Err(OpError::Rejected(error)),
-                Outcome::Info { error } => Err(OpError::Indeterminate(error)),
-            },
-            _ => Err(protocol_error("a store", &response)),
+        loop {
+            let line = wire.read_line().await?;
+            let (mut reader, mut parsed) = (Reader::new(), Vec::new());
+            reader.feed(&line, &mut parsed);
+            reader.end(&mut parsed);
+            let Some(ClientLine::Answer(response)) = parsed.pop() else {
+                return Err(protocol_error("a store", &line));
+            };
+            if response.id == id {
+                return match response.outcome {
+                    Outcome::Ok { value } => Ok(value),
+                    Outcome::Fail { error } => Err(OpError::Rejected(error)),
+                    Outcome::Info { error } => Err(OpError::Indeterminate(error)),
+                };
+            }
         }
     }
 }

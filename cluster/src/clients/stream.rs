@@ -56,6 +56,11 @@ impl OpError {
             known => known,
         }
     }
+
+    /// Makes any error indeterminate, for a step that follows a request that may have taken effect.
+    pub fn into_indeterminate(self) -> OpError {
+        OpError::Indeterminate(self.to_string())
+    }
 }
 
 /// An I/O error is indeterminate by default, since the request may have been sent.
@@ -99,6 +104,7 @@ pub struct BufferedStream {
     stream: TcpStream,
     tls: Option<Box<TlsSession>>,
     pub buffer: BytesMut,
+    has_sent_request: bool,
 }
 
 impl BufferedStream {
@@ -125,6 +131,7 @@ impl BufferedStream {
             stream,
             tls: None,
             buffer: BytesMut::new(),
+            has_sent_request: false,
         })
     }
 
@@ -170,6 +177,19 @@ impl BufferedStream {
             }
         }
         Ok(())
+    }
+
+    /// Sends a request of a protocol without request ids, in which only their order matches responses to requests.
+    ///
+    /// # Errors
+    /// The connection is closed, or data has arrived since the last response and would pass for the next one.
+    pub async fn send_request(&mut self, bytes: &[u8]) -> Result<(), OpError> {
+        // A server that refuses a connection may say why before the first request.
+        if std::mem::replace(&mut self.has_sent_request, true) && !self.is_idle() {
+            let reason = "the server closed the connection or sent an unsolicited response";
+            return Err(OpError::Failed(reason.into()));
+        }
+        self.send(bytes).await
     }
 
     /// Reads at least one more byte into the buffer.
@@ -286,13 +306,7 @@ pub mod played {
         script: &[u8],
         client: impl AsyncFnOnce(BufferedStream) -> T,
     ) -> (T, Vec<u8>) {
-        let runtime = Builder::new_current_thread().enable_all().build();
-        runtime.expect("a runtime").block_on(async {
-            let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-            let address = listener.local_addr().expect("an address").to_string();
-            let address = Address::resolve(&address, 0).expect("it is one");
-            let wire = BufferedStream::connect(&address).await.expect("it listens");
-            let (mut server, _) = listener.accept().await.expect("a connection");
+        with_connection(async |wire, mut server| {
             server.write_all(script).await.expect("it is open");
             server.shutdown().await.expect("it is open");
             let result = client(wire).await;
@@ -300,6 +314,40 @@ pub mod played {
             // A client that leaves a response unread resets the connection.
             let _ = server.read_to_end(&mut received).await;
             (result, received)
+        })
+    }
+
+    /// Runs `client` against a server that answers each request with the next of `responses`, and closes the connection
+    /// at the request after the last. Also returns the requests. `client` must drop the connection.
+    pub fn with_responding_server<T>(
+        responses: &[impl AsRef<[u8]>],
+        client: impl AsyncFnOnce(BufferedStream) -> T,
+    ) -> (T, Vec<String>) {
+        with_connection(async |wire, mut server| {
+            let serve = async move {
+                let (mut requests, mut request) = (Vec::new(), [0; 1 << 14]);
+                while let Ok(length @ 1..) = server.read(&mut request).await {
+                    let response = responses.get(requests.len());
+                    requests.push(String::from_utf8_lossy(&request[..length]).into_owned());
+                    let Some(response) = response else { break };
+                    let _ = server.write_all(response.as_ref()).await;
+                }
+                requests
+            };
+            tokio::join!(client(wire), serve)
+        })
+    }
+
+    /// Runs `test` with the client's and the server's end of a connection on loopback.
+    pub fn with_connection<T>(test: impl AsyncFnOnce(BufferedStream, TcpStream) -> T) -> T {
+        let runtime = Builder::new_current_thread().enable_all().build();
+        runtime.expect("a runtime").block_on(async {
+            let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+            let address = listener.local_addr().expect("an address").to_string();
+            let address = Address::resolve(&address, 0).expect("it is one");
+            let wire = BufferedStream::connect(&address).await.expect("it listens");
+            let (server, _) = listener.accept().await.expect("a connection");
+            test(wire, server).await
         })
     }
 }

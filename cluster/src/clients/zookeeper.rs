@@ -160,7 +160,7 @@ impl Protocol for ZooKeeper {
                     .ok_or_else(OpError::lock_taken)?;
                 // The lock has been created, so no error of this read is a definite failure.
                 let lock = owned_node(client, path).await;
-                let lock = lock.map_err(|error| OpError::Indeterminate(error.to_string()))?;
+                let lock = lock.map_err(OpError::into_indeterminate)?;
                 let lock = lock
                     .ok_or_else(|| OpError::Indeterminate("the lock expired immediately".into()))?;
                 return Ok(Some(lock.created.into()));

@@ -145,9 +145,9 @@ impl ZooKeeperClient {
         put_text(&mut out, b"digest");
         let identity = format!("{}:{}", login.user_or(""), login.password_or(""));
         put_text(&mut out, identity.as_bytes());
-        let mut response = self.exchange(&out).await?;
-        // Skip the xid and the zxid.
-        take_bytes(&mut response, 12)?;
+        let mut response = self.request(&out).await?;
+        // Skip the zxid.
+        take_bytes(&mut response, 8)?;
         match response.try_get_i32()? {
             0 => Ok(()),
             code => Err(classify_error(code)),
@@ -164,10 +164,19 @@ impl ZooKeeperClient {
     /// Sends a ping and returns the error code of the response.
     async fn ping(&mut self) -> Result<i32, OpError> {
         let request = [PING_XID, PING].map(i32::to_be_bytes).concat();
-        let mut response = self.exchange(&request).await?;
-        // Skip the xid and the zxid.
-        take_bytes(&mut response, 12)?;
+        let mut response = self.request(&request).await?;
+        // Skip the zxid.
+        take_bytes(&mut response, 8)?;
         Ok(response.try_get_i32()?)
+    }
+
+    /// Sends a request that begins with its xid, and returns what follows the same xid in the response.
+    async fn request(&mut self, request: &[u8]) -> Result<Bytes, OpError> {
+        let mut response = self.exchange(request).await?;
+        match take_bytes(&mut response, 4)? == request[..4] {
+            true => Ok(response),
+            false => Err(protocol_error("ZooKeeper", &response)),
+        }
     }
 
     async fn exchange(&mut self, request: &[u8]) -> Result<Bytes, OpError> {
@@ -192,10 +201,7 @@ impl ZooKeeperClient {
         out.put_i32(opcode);
         put_text(&mut out, path.as_bytes());
         out.put_slice(rest);
-        let mut response = self.exchange(&out).await?;
-        if response.try_get_i32()? != self.last_xid {
-            return Err(protocol_error("ZooKeeper", &response));
-        }
+        let mut response = self.request(&out).await?;
         self.session.zxid = self.session.zxid.max(response.try_get_i64()?);
         match response.try_get_i32()? {
             0 => Ok(Some(response)),
