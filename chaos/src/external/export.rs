@@ -8,11 +8,11 @@ use paxosctl_judge::workloads::{NEVER, Operation, kafka};
 use serde_json::{Value as Json, json};
 
 use super::history::OpHistory;
+use crate::history::IntMap;
 use crate::history::export::{
     Format, Function as Name, Kind, Line, LineNumberer, Process, TimedEvent, Value, action, blank,
     died, merge_by_time,
 };
-use crate::history::{IntMap, Phase};
 use crate::system::Layout;
 use crate::workload::{OpKind, Outcome};
 
@@ -50,7 +50,7 @@ pub(crate) fn write_in(
             "servers": end.servers,
             "running": end.running,
             "complete": end.is_complete,
-            "final_reads_ns": history.phase(Phase::FinalReads).map(|us| us.saturating_mul(1000)),
+            "final_reads_ns": ns(end.last_reads_us),
         });
         add_field(&mut pending, format, "run", &run)?;
     }
@@ -233,10 +233,9 @@ fn completion_line(history: &OpHistory, index: u32, process: u32) -> Line<'_> {
 
 fn line<'a>(history: &'a OpHistory, operation: &Operation, process: u32) -> Line<'a> {
     let key = (!operation.key.is_null()).then(|| history.asked.values.json(operation.key));
-    let last_reads_us = history.phase(Phase::FinalReads).unwrap_or(NEVER);
     Line {
         key,
-        is_final: operation.called_us >= last_reads_us,
+        is_final: operation.called_us >= history.final_reads_us(),
         client: Some(history.asked.client(operation)),
         ..blank(
             Process::Client(process),

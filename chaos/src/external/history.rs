@@ -61,6 +61,14 @@ impl OpHistory {
         )
     }
 
+    /// Start of the reads that must show the final state; [`NEVER`] unless the run completed. The last reads of an
+    /// unfinished run may have met replicas that were still catching up, so they count as ordinary reads.
+    pub(super) fn final_reads_us(&self) -> u64 {
+        let began_us = self.phase(Phase::FinalReads);
+        let is_complete = self.ending == HistoryEnding::Complete;
+        began_us.filter(|_| is_complete).unwrap_or(NEVER)
+    }
+
     /// The final phase of the run.
     pub(super) fn end(&self, reach: &Connectivity) -> FinalReads {
         let layout = &reach.layout;
@@ -70,7 +78,7 @@ impl OpHistory {
         // However many servers answer, a write may survive in a shard that has lost its quorum.
         let are_groups_up = !layout.is_structured || layout.has_quorums(runs);
         FinalReads {
-            last_reads_us: self.phase(Phase::FinalReads).unwrap_or(NEVER),
+            last_reads_us: self.final_reads_us(),
             is_complete: self.ending == HistoryEnding::Complete,
             servers: servers.len(),
             running: servers

@@ -108,7 +108,8 @@ fn invalid_response(message: String, at_us: Option<u64>) -> Violation {
 /// Checks that the anomalies found are exactly those in `expect: anomalies`.
 fn check_expected_anomalies(context: &Context, result: &Judgement) -> Option<CheckResult> {
     let wanted = &context.plan.expect.anomalies;
-    if wanted.is_empty() {
+    // In an unfinished run, an expected anomaly could still have occurred.
+    if wanted.is_empty() || !context.workload.end.is_complete {
         return None;
     }
     let mut findings = Findings::new(context, "anomalies");

@@ -126,6 +126,17 @@ fn run_settling(
     settling: Vec<Observation>,
     read: impl FnMut(u64, &str) -> Value,
 ) -> RunSummary {
+    run_until(workload, more, startup, settling, &|| false, read)
+}
+
+fn run_until(
+    workload: &str,
+    more: &str,
+    startup: Duration,
+    settling: Vec<Observation>,
+    stop: &dyn Fn() -> bool,
+    read: impl FnMut(u64, &str) -> Value,
+) -> RunSummary {
     let (write, function, key, value) = match workload {
         "register" => ("write: {x: 1}", OpKind::Read, Some(json!("x")), None),
         "set" | "counter" => ("add: 1", OpKind::Read, None, None),
@@ -180,7 +191,7 @@ fn run_settling(
         &mut store,
         &mut sink,
         &mut |_| {},
-        &|| false,
+        stop,
     );
     let bytes = writer.finish().expect("into memory");
     let history = external::read(&bytes[..]).expect("a history");
@@ -369,4 +380,65 @@ fn a_crashed_server_is_not_awaited_but_a_starting_survivor_is() {
         (silent.seconds, silent.violated),
         (20, vec!["settled".into()])
     );
+}
+
+/// The violated checks of a run that is interrupted in its first round of final reads, in which the `lagging` servers
+/// return `stale`.
+fn interrupt_reads(
+    (workload, claim): (&str, &str),
+    lagging: &[&str],
+    [stale, fresh]: [&Value; 2],
+) -> Vec<String> {
+    let has_read = std::cell::Cell::new(false);
+    let read = |_, server: &str| {
+        has_read.set(true);
+        if lagging.contains(&server) {
+            stale
+        } else {
+            fresh
+        }
+        .clone()
+    };
+    let (claims, settling) = (format!("claims: {claim}"), vec![Observation::Settled]);
+    let stop = || has_read.get();
+    run_until(workload, &claims, Duration::ZERO, settling, &stop, read).violated
+}
+
+#[test]
+fn an_interruption_does_not_turn_lag_into_a_violation() {
+    let txn = |list: Value| json!([["r", "x", list]]);
+    for (subject, stale, fresh) in [
+        (("register", "durable"), json!(null), json!(1)),
+        (("register", "session"), json!(null), json!(1)),
+        (("set", "durable"), json!([]), json!([1])),
+        (("log", "sequential"), json!([]), json!([1])),
+        (("counter", "durable"), json!(0), json!(1)),
+        (("queue", "at-least-once"), json!(null), json!(1)),
+        (
+            ("bank", "linearizable"),
+            json!({"0": 0, "1": 0}),
+            json!({"0": -1, "1": 1}),
+        ),
+        (
+            ("list-append", "serializable"),
+            txn(json!([])),
+            txn(json!([1])),
+        ),
+    ] {
+        for lagging in [&SERVERS[..], &SERVERS[2..]] {
+            let violated = interrupt_reads(subject, lagging, [&stale, &fresh]);
+            assert!(violated.is_empty(), "{subject:?} {lagging:?}: {violated:?}");
+        }
+    }
+}
+
+#[test]
+fn an_interrupted_run_keeps_violations_that_waiting_cannot_undo() {
+    for (claim, wrong, check) in [
+        ("durable", json!([1, 7]), "invented"),
+        ("linearizable", json!([]), "stale"),
+    ] {
+        let violated = interrupt_reads(("set", claim), &["s3"], [&wrong, &json!([1])]);
+        assert_eq!(violated, [check]);
+    }
 }
