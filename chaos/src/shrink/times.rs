@@ -9,7 +9,7 @@ use crate::units::{format_duration, micros};
 
 /// Granularity of the search, and the minimum duration.
 const TIME_STEP: Duration = Duration::from_millis(100);
-/// With less time a correct cluster might not converge, which would be a different failure.
+/// With less time a correct cluster of the chat might not converge, which would be a different failure.
 const MIN_SETTLE: Duration = Duration::from_secs(5);
 /// Units that times are rounded down to, coarsest first.
 const ROUNDING_UNITS: [Duration; 4] = [
@@ -25,6 +25,9 @@ impl Shrinker<'_> {
         self.shorter_faults();
         self.remove_gaps();
         self.earlier_faults();
+        if !may_shorten_settle(&self.best) {
+            return;
+        }
         self.minimize_time(self.best.settle, MIN_SETTLE, &|plan, settle| {
             let plan = Plan {
                 settle,
@@ -197,9 +200,15 @@ fn without_time(plan: &Plan, from: Duration, by: Duration) -> Plan {
     plan
 }
 
+/// An external system may need all of `settle` to converge: with less, its replication lag would pass for lost writes.
+fn may_shorten_settle(plan: &Plan) -> bool {
+    plan.system.description().is_none()
+}
+
 /// All start times, durations and delays in the plan.
 fn times(plan: &mut Plan) -> Vec<&mut Duration> {
-    let mut times: Vec<&mut Duration> = vec![&mut plan.settle];
+    let settle = may_shorten_settle(plan).then_some(&mut plan.settle);
+    let mut times: Vec<&mut Duration> = settle.into_iter().collect();
     for traffic in &mut plan.traffic {
         times.push(&mut traffic.at);
         if let TrafficAction::Load { load, .. } = &mut traffic.what {
@@ -220,5 +229,28 @@ fn round_down(time: &mut Duration, to: Duration) {
     let rounded = *time - Duration::from_micros(micros(*time) % micros(to));
     if !rounded.is_zero() {
         *time = rounded;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::shrink::{Budget, shrink};
+
+    #[test]
+    fn an_external_system_keeps_its_settle() {
+        let text = "version: 1\nsystem: redis\nworkload: set\ncluster: {servers: 3}\nsettle: 40500ms\n\
+            traffic: [{at: 0s, for: 5s, load: {clients: 1, rate: 10/s}}]\n";
+        let plan = crate::plan::parse(Path::new("plan.yaml"), text).unwrap();
+        let budget = Budget {
+            runs: 1000,
+            seeds: 1,
+            stop: &|| false,
+        };
+        let shrunk = shrink(&plan, 1, &budget, &mut |_: &Plan, _| true, &mut |_| {});
+        assert!(shrunk.kept > 0);
+        assert_eq!(shrunk.plan.settle, plan.settle);
     }
 }
