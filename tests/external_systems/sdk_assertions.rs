@@ -20,17 +20,24 @@ fn sdk_line(kind: &str, id: &str, condition: bool) -> String {
 /// a restart with those in `LATER`.
 #[track_caller]
 fn run(env: &Value, rest: &str, code: i32) -> Value {
-    let start = |lines: &str| {
-        let write =
-            format!("[ -z \"${lines}\" ] || printenv {lines} > \"$ANTITHESIS_SDK_LOCAL_OUTPUT\"");
+    let overwrite = |lines: &str| {
+        format!("[ -z \"${lines}\" ] || printenv {lines} > \"$ANTITHESIS_SDK_LOCAL_OUTPUT\"")
+    };
+    run_scripts([&overwrite("FIRST"), &overwrite("LATER")], env, rest, code)
+}
+
+/// Runs the register, whose server runs one shell script before its first start and the other before a restart.
+#[track_caller]
+fn run_scripts([first, later]: [&str; 2], env: &Value, rest: &str, code: i32) -> Value {
+    let start = |write: &str| {
         json!(format!(
             "sh -c '{write}; exec \"$@\"' sh {}",
             role("abd_register")
         ))
     };
     let mut system = description();
-    system["servers"]["start"] = start("FIRST");
-    system["servers"]["restart"] = start("LATER");
+    system["servers"]["start"] = start(first);
+    system["servers"]["restart"] = start(later);
     for (name, lines) in env.as_object().expect("variables") {
         let lines = lines.as_str().expect("text");
         system["servers"]["env"][name] = escape_braces(lines).into();
@@ -100,4 +107,25 @@ fn program_without_an_sdk_has_no_such_check() {
     require(&[Need::Hosts]);
     let result = run(&json!({}), "", 0);
     assert_eq!((check(&result), result.get("assertions")), (None, None));
+}
+
+#[apply(slow!)]
+fn no_process_of_a_node_erases_the_violation_of_another() {
+    require(&[Need::Hosts, Need::Disks]);
+    let env = json!({
+        "BAD": sdk_line("always", "a", false),
+        "GOOD": sdk_line("always", "b", true) + &sdk_line("always", "c", true),
+    });
+    for script in [
+        "printenv BAD > $F; printenv GOOD > $F",
+        "exec 3> $F 4> $F; printenv BAD >&3; printenv GOOD >&4",
+        "printenv BAD >> $F; rm $F; printenv GOOD >> $F",
+        "exec 3> $F; printenv BAD | head -c 40 >&3; printenv GOOD >> $F; printenv BAD | tail -c +41 >&3",
+    ] {
+        let script = format!("F=$ANTITHESIS_SDK_LOCAL_OUTPUT; {script}");
+        let result = run_scripts([&script, "true"], &env, "", 1);
+        let rows = result["assertions"].as_array().expect("assertions").iter();
+        let statuses: Vec<&Value> = rows.map(|row| &row["status"]).collect();
+        assert_eq!(statuses, ["violated", "holds", "holds"], "{script}");
+    }
 }

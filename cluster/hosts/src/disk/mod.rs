@@ -7,6 +7,7 @@
 //! Every request is executed in the backing directory before the response is sent, and nothing is buffered in memory.
 //! If this process is killed, only the knowledge of what could have been lost is gone.
 
+pub(crate) mod append_only;
 mod damage;
 mod data_ops;
 mod diff;

@@ -59,7 +59,7 @@ pub(crate) fn make(
         bind(dir, dir)?;
     }
     if setup.has_disk {
-        serve(mount_disk(writable[0])?)?;
+        serve(mount_fuse(writable[0], "default_permissions,allow_other")?)?;
     }
     remount_read_only(&writable)?;
 
@@ -176,14 +176,14 @@ fn expose(machine: &Path, target: &Path) -> Result<(), SetupFailure> {
     }
 }
 
-/// Mounts the FUSE file system that the owner serves.
-fn mount_disk(dir: &Path) -> Result<File, SetupFailure> {
+/// Mounts a FUSE file system that the owner serves.
+pub(super) fn mount_fuse(dir: &Path, access: &str) -> Result<File, SetupFailure> {
     const FUSE: &str = "/dev/fuse";
     let failure = |error: io::Error| SetupFailure::io(SetupStep::Disk, FUSE, &error);
     let fuse = File::options().read(true).write(true).open(FUSE);
     let fuse = fuse.map_err(failure)?;
     let options = format!(
-        "fd={},rootmode=40000,user_id={},group_id={},default_permissions,allow_other",
+        "fd={},rootmode=40000,user_id={},group_id={},{access}",
         fuse.as_raw_fd(),
         geteuid(),
         getegid()

@@ -8,6 +8,7 @@ use std::net::{Ipv4Addr, SocketAddrV4, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::process::Child;
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use nix::errno::Errno;
@@ -22,7 +23,7 @@ use paxosctl_tables::monotonic;
 use super::channel::{Channel, Received};
 use super::init_protocol::{ProgramExit, ProgramSpec, Reply, Request, Setup};
 use super::reexec;
-use crate::disk::Disk;
+use crate::disk::{Disk, append_only};
 use crate::error::{HostError, KernelSettings, SetupFailure};
 use crate::net::dns::Zone;
 use crate::net::network::Network;
@@ -422,6 +423,27 @@ impl Host {
             return Err(HostError::Other(taken));
         }
         self.request(&Request::AddAddress(address), &[]).map(drop)
+    }
+
+    /// Makes a [writable](HostSpec::writable) directory append-only for the host's programs: each write is appended to
+    /// a file in `dir`, whatever they truncate, overwrite or remove. `in_image` is an existing directory of the image
+    /// at which it appears too. Returns the errors of writes that could not be stored.
+    ///
+    /// # Errors
+    /// The machine has no usable `/dev/fuse`.
+    pub fn mount_append_only(
+        &mut self,
+        dir: &Path,
+        in_image: Option<&Path>,
+    ) -> Result<Receiver<io::Error>, HostError> {
+        let request = Request::MountShared {
+            dir: dir.into(),
+            in_image: in_image.map(OsString::from),
+        };
+        let fuse = self.request(&request, &[])?.files.pop();
+        let served = append_only::serve(dir.to_owned(), fuse.ok_or_else(host_gone)?);
+        self.receive()?;
+        served.map_err(|error| HostError::Other(format!("cannot start a thread: {error}")))
     }
 
     /// Begins a TCP connection from inside the host. The non-blocking socket becomes writable when the attempt has

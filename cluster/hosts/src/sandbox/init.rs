@@ -213,6 +213,19 @@ impl Init<'_> {
                 let reply = Reply::ClockCoverage(coverage.unwrap_or_default());
                 return Ok(self.channel.send(&reply, &[])?);
             }
+            Request::MountShared { dir, in_image } => {
+                let dir = Path::new(&dir);
+                let fuse = filesystem::mount_fuse(dir, "allow_other")?;
+                self.channel.send(&Reply::Mounted, &[fuse.as_fd()])?;
+                drop(fuse);
+                // Until the kernel has fetched the root's attributes, its owner is unmapped and nothing can be created.
+                fs::metadata(dir).map_err(|error| {
+                    SetupFailure::io(SetupStep::Disk, dir.display().to_string(), &error)
+                })?;
+                if let Some(path) = in_image {
+                    super::mounts::bind(dir, &rootfs::path_of(Path::new(&path)))?;
+                }
+            }
             Request::Signal { pid, signal } => {
                 let signal = Signal::try_from(signal)
                     .map_err(|errno| SetupFailure::new(SetupStep::Channel, "", errno))?;

@@ -65,13 +65,18 @@ pub(crate) enum Request {
     AddAddress(Ipv4Addr),
     SetClock(ClockSetting),
     ClockCoverage,
+    /// Mounts a FUSE file system that every user may write, optionally also at a path in the image.
+    MountShared {
+        dir: OsString,
+        in_image: Option<OsString>,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Reply {
     /// Init has started and waits for [`Request::Live`].
     Born,
-    /// The host's directory is mounted, and blocks until the owner serves it. Carries the FUSE descriptor.
+    /// A directory is mounted, and blocks until the owner serves it. Carries the FUSE descriptor.
     Mounted,
     /// The host is ready. Carries its TUN device.
     Lives,

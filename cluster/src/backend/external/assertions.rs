@@ -1,8 +1,13 @@
 //! Collects the assertions that programs write through Antithesis's SDKs.
 //!
-//! Each start of a process gets a file of its own, because some SDKs truncate theirs when they open it. The files are
-//! outside the breakable disks, so that a power loss cannot take a violation with it. They are ordinary files, because
-//! an SDK that cannot truncate its output gives up. The SDK creates the file, so other programs leave nothing to read.
+//! Each start of a process gets a file name of its own, which its children inherit. Some SDKs truncate the file when
+//! they open it, give up if they cannot, and then write at their own offset. A pipe would silence them, and in an
+//! ordinary file they overwrite each other. Each host therefore sees the directory through an append-only file system.
+//! Without FUSE the files are ordinary ones, and [`plain_files`] detects a possible loss.
+//!
+//! The files are outside the breakable disks, so that a power loss cannot take a violation with it.
+
+mod plain_files;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -11,17 +16,20 @@ use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
 use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, TryRecvError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use nix::libc;
 use paxosctl_engine::name::client_dir_name;
 use paxosctl_engine::record::{AssertionRecord, Fact, UnreadAssertions};
 use paxosctl_engine::result::{AssertionKind, AssertionStatus};
-use paxosctl_hosts::{Access, HostSpec, Mount, RootFs, remove_all};
+use paxosctl_hosts::{Access, Host, HostSpec, Mount, RootFs, remove_all};
 use paxosctl_text::truncate;
 
+use self::plain_files::{MARKER, PlainFiles};
 use super::ExternalBackend;
-use super::node_map::NodeMap;
+use super::node_map::{NodeMap, OBSERVER, PROBER};
 use super::start::StartError;
 use crate::program::clock::monotonic;
 use crate::program::private_fs;
@@ -39,6 +47,51 @@ const ANCHOR_BYTES: usize = 512;
 
 /// Characters of a malformed line that the report quotes.
 const MAX_QUOTE: usize = 200;
+
+/// Why the assertions in an ordinary file are incomplete.
+const OVERWRITTEN: &str = "its processes may have overwritten each other's output; make /dev/fuse available, or use an SDK version that appends";
+
+/// The state of a cluster's output files, shared by the code that starts programs and the reader.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Outputs(Arc<Mutex<OutputState>>);
+
+#[derive(Debug, Default)]
+struct OutputState {
+    /// The nodes whose current host has an append-only directory.
+    protected: BTreeSet<String>,
+    /// The write errors of each append-only directory, with its node.
+    mounts: Vec<(String, Receiver<io::Error>)>,
+    plain: PlainFiles,
+    /// Nodes whose ordinary file cannot be watched, each with the reason.
+    unwatched: BTreeMap<String, String>,
+}
+
+impl Outputs {
+    fn lock(&self) -> MutexGuard<'_, OutputState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Whether the description turns the collection off, by an empty value of the variable.
+fn is_off(node: &str, map: &NodeMap) -> bool {
+    let spec = map.description.server_spec(node);
+    spec.env.get(OUTPUT_ENV).is_some_and(String::is_empty)
+}
+
+/// Makes the directory append-only in a node's new host, if the machine allows it.
+pub(super) fn protect(host: &mut Host, node: &str, has_image: bool, map: &NodeMap) {
+    if is_off(node, map) || [OBSERVER, PROBER].contains(&node) {
+        return;
+    }
+    let in_image = has_image.then_some(Path::new(DIR_IN_IMAGE));
+    let mounted = host.mount_append_only(&map.root().join(DIR), in_image);
+    let mut state = map.assertion_outputs.lock();
+    state.protected.remove(node);
+    if let Ok(failures) = mounted {
+        state.protected.insert(node.to_owned());
+        state.mounts.push((client_dir_name(node), failures));
+    }
+}
 
 /// Makes the directory writable in a node's host, and returns the node's image with the directory mounted.
 pub(super) fn mount(
@@ -71,14 +124,8 @@ pub(super) fn assign_file(
     map: &NodeMap,
 ) {
     static STARTS: AtomicU64 = AtomicU64::new(1);
-    let is_off = map
-        .description
-        .server_spec(node)
-        .env
-        .get(OUTPUT_ENV)
-        .is_some_and(String::is_empty);
     env.retain(|(name, _)| name != OUTPUT_ENV);
-    if is_off {
+    if is_off(node, map) {
         return;
     }
     let start = STARTS.fetch_add(1, Ordering::Relaxed);
@@ -86,14 +133,22 @@ pub(super) fn assign_file(
         true => PathBuf::from(DIR_IN_IMAGE),
         false => map.root().join(DIR),
     };
-    let path = dir.join(format!("{start}-{}.jsonl", client_dir_name(node)));
-    env.push((OUTPUT_ENV.into(), path.into()));
+    let name = format!("{start}-{}.jsonl", client_dir_name(node));
+    let mut state = map.assertion_outputs.lock();
+    if !state.protected.contains(node)
+        && let Err(error) = state.plain.create(&map.root().join(DIR), &name)
+    {
+        let reason = format!("its output file cannot be watched: {error}");
+        state.unwatched.insert(client_dir_name(node), reason);
+    }
+    env.push((OUTPUT_ENV.into(), dir.join(name).into()));
 }
 
 /// Reads the output files of one cluster as they grow.
 #[derive(Debug)]
 pub(super) struct Assertions {
     dir: PathBuf,
+    outputs: Outputs,
     files: BTreeMap<OsString, Tail>,
     /// The results already reported. Only a violation is reported for each node.
     reported: BTreeSet<(AssertionKind, String, Option<bool>, Option<String>)>,
@@ -110,6 +165,7 @@ impl Assertions {
         let _ = remove_all(&dir);
         Assertions {
             dir,
+            outputs: map.assertion_outputs.clone(),
             files: BTreeMap::new(),
             reported: BTreeSet::new(),
             unread: BTreeSet::new(),
@@ -120,10 +176,26 @@ impl Assertions {
     /// The results that no earlier call returned.
     fn read(&mut self) -> Vec<Fact> {
         let mut records = Vec::new();
+        let mut state = self.outputs.lock();
+        // Each node with the reason that some of its assertions are missing.
+        let mut unread = Vec::new();
+        state.mounts.retain(|(node, failures)| {
+            let failure = failures.try_recv();
+            if let Ok(error) = &failure {
+                unread.push((node.clone(), format!("a write failed: {error}")));
+            }
+            !matches!(failure, Err(TryRecvError::Disconnected))
+        });
         for entry in fs::read_dir(&self.dir).into_iter().flatten().flatten() {
             let tail = self.files.entry(entry.file_name()).or_default();
             let node = || node_of(&entry.file_name().to_string_lossy());
             let mut malformed = None;
+            // Intact lines may then be anywhere in the file.
+            let is_shared = state.plain.may_be_overwritten(&entry.file_name());
+            if is_shared {
+                (tail.offset, tail.anchor) = (0, Vec::new());
+            }
+            let opens = tail.opens;
             let read = tail.read(&entry.path(), |line| {
                 let Some(record) = AssertionRecord::from_sdk_line(&node(), line) else {
                     if line.ends_with(b"\n") && AssertionRecord::is_expected_in(line) {
@@ -145,13 +217,18 @@ impl Assertions {
             let error = read
                 .err()
                 .filter(|error| error.kind() != io::ErrorKind::NotFound);
-            if let Some(reason) = error.map(|error| error.to_string()).or(malformed)
-                && self.unread.insert(node())
-            {
-                records.push(Fact::UnreadAssertions(UnreadAssertions::new(
-                    node(),
-                    reason,
-                )));
+            if tail.opens > opens {
+                state.plain.record_own_open(&entry.file_name());
+            }
+            let reason = (error.map(|error| error.to_string()))
+                .or_else(|| (is_shared || tail.was_rewritten).then(|| OVERWRITTEN.to_owned()))
+                .or(malformed)
+                .or_else(|| state.unwatched.get(&node()).cloned());
+            unread.extend(reason.map(|reason| (node(), reason)));
+        }
+        for (node, reason) in unread {
+            if self.unread.insert(node.clone()) {
+                records.push(Fact::UnreadAssertions(UnreadAssertions::new(node, reason)));
             }
         }
         records
@@ -160,6 +237,7 @@ impl Assertions {
 
 impl Drop for Assertions {
     fn drop(&mut self) {
+        self.outputs.lock().plain.remove_unused();
         // Only an empty directory is removed.
         let _ = fs::remove_dir(&self.dir);
     }
@@ -180,6 +258,10 @@ struct Tail {
     anchor: Vec<u8>,
     /// Length and modification time at the last read.
     version: Option<(u64, std::time::SystemTime)>,
+    /// Number of times that this reader opened the file.
+    opens: u64,
+    /// Whether lines that had been read were replaced.
+    was_rewritten: bool,
 }
 
 impl Tail {
@@ -193,10 +275,11 @@ impl Tail {
         // A node controls the directory: follow no link, and wait for no pipe.
         let flags = libc::O_NOFOLLOW | libc::O_NONBLOCK;
         let mut file = File::options().read(true).custom_flags(flags).open(path)?;
-        // A child process inherits the variable, and its SDK may truncate the file.
+        self.opens += 1;
         let mut found = vec![0; self.anchor.len()];
         let anchor_at = self.offset - found.len() as u64;
         if file.read_exact_at(&mut found, anchor_at).is_err() || found != self.anchor {
+            self.was_rewritten |= self.offset > MARKER.len() as u64;
             (self.offset, self.anchor) = (0, Vec::new());
         }
         file.seek(SeekFrom::Start(self.offset))?;

@@ -137,6 +137,7 @@ pub struct NodeMap {
     /// The description's images, once they are fetched.
     pub(super) images: Images,
     pub(super) bundled: Option<BundledDir>,
+    pub(super) assertion_outputs: super::assertions::Outputs,
 }
 
 /// A node's data directory, next to its logs.
@@ -209,6 +210,7 @@ impl NodeMap {
             awaited: plan.awaited_texts(),
             own_servers: plan.cluster.own_servers.clone(),
             images: Images::new(),
+            assertion_outputs: Default::default(),
             bundled: BundledDir::new(plan, description, dir),
         }
     }

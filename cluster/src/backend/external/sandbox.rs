@@ -64,6 +64,7 @@ impl Sandbox {
         spec.disk = disk.cloned();
         let image = super::assertions::mount(map, &mut spec, image)?;
         let mut host = Host::start_with(network, &spec, image.as_ref())?;
+        super::assertions::protect(&mut host, node, image.is_some(), map);
         for address in map.description.server_spec(node).options.extra_addresses {
             host.add_address(address)?;
         }
