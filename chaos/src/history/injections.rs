@@ -20,8 +20,8 @@ pub struct Injection<'a> {
     /// The fault as written in the plan: `kill leader`.
     pub planned: &'a str,
     pub breaks: Vec<&'a ActionLine>,
-    /// The fault's own heal, or else the other faults' actions that restarted all its nodes, or else the final heal of
-    /// everything.
+    /// The fault's own heal, or else the final heal of everything. Other faults' actions that restarted its nodes
+    /// earlier precede that heal, or replace it if they restarted all of them.
     pub heals: Vec<&'a ActionLine>,
 }
 
@@ -59,13 +59,12 @@ impl Injection<'_> {
 
     /// Whether the plan heals the fault or it needs no heal, so that it does not last until the final heal.
     pub fn heals_itself(&self) -> bool {
-        self.only_starts() || self.heals.iter().any(|line| line.fault != HEAL)
+        self.only_starts() || self.heals.last().is_some_and(|line| line.fault != HEAL)
     }
 
     /// Whether other faults, such as `restart`, ended the injection.
     pub(crate) fn is_healed_by_others(&self) -> bool {
-        let mut heals = self.heals.iter();
-        heals.any(|line| line.fault != HEAL && line.fault != self.fault)
+        (self.heals.last()).is_some_and(|line| line.fault != HEAL && line.fault != self.fault)
     }
 
     /// Whether anything was attempted. An injection whose selector could not be resolved, or whose trigger never
@@ -146,27 +145,31 @@ pub fn injections(actions: &[ActionLine]) -> Vec<Injection<'_>> {
     injections.retain(|injection| !injection.breaks.is_empty());
     for injection in &mut injections {
         if injection.heals.is_empty() {
-            injection.heals = restarts(injection, actions).unwrap_or_default();
-        }
-        if injection.heals.is_empty() {
             let begun_us = injection.begun_us();
             injection.heals = actions
                 .iter()
                 .filter(|line| line.fault == HEAL && line.at_us >= begun_us)
                 .collect();
         }
+        let (mut restarts, is_complete) = restarts(injection, actions);
+        if !is_complete {
+            restarts.append(&mut injection.heals);
+        }
+        injection.heals = restarts;
     }
     injections.order_by(Injection::begun_us);
     injections
 }
 
-/// The actions of other faults that restarted the nodes which an injection terminated or paused. `None` if any node was
-/// not restarted before the final heal, or if the injection also installed rules, which outlast a restart.
-fn restarts<'a>(injection: &Injection, actions: &'a [ActionLine]) -> Option<Vec<&'a ActionLine>> {
+/// The actions of other faults that restarted the nodes which an injection terminated or paused, before its heal did,
+/// and whether they ended the injection. They do not if it also installed rules, which outlast a restart.
+fn restarts<'a>(injection: &Injection, actions: &'a [ActionLine]) -> (Vec<&'a ActionLine>, bool) {
+    let heal_us = injection.heals.iter().map(|line| line.at_us).min();
     let mut restarts: Vec<&ActionLine> = Vec::new();
+    let mut has_all = true;
     for line in &injection.breaks {
         if matches!(line.action, Action::Links { .. } | Action::Machine { .. }) {
-            return None;
+            return (Vec::new(), false);
         }
         for change in &line.changes {
             let (NodeChange::Exited { node, .. } | NodeChange::Paused { node }) = change else {
@@ -177,16 +180,20 @@ fn restarts<'a>(injection: &Injection, actions: &'a [ActionLine]) -> Option<Vec<
                     if started == node || started == name::server_of(node))
             };
             let mut later = actions.iter().filter(|other| other.at_us >= line.done_us);
-            let restart = later.find(|other| other.changes.iter().any(starts_node))?;
-            if restart.fault == HEAL || restart.fault == injection.fault {
-                return None;
-            }
-            if !restarts.iter().any(|known| std::ptr::eq(*known, restart)) {
-                restarts.push(restart);
+            let restart = later.find(|other| other.changes.iter().any(starts_node));
+            let restart = restart.filter(|restart| {
+                ![HEAL, injection.fault].contains(&&*restart.fault)
+                    && heal_us.is_none_or(|heal_us| restart.at_us < heal_us)
+            });
+            match restart {
+                Some(restart) if restarts.iter().any(|known| std::ptr::eq(*known, restart)) => {}
+                Some(restart) => restarts.push(restart),
+                None => has_all = false,
             }
         }
     }
-    Some(restarts)
+    let is_complete = has_all && !restarts.is_empty();
+    (restarts, is_complete)
 }
 
 #[cfg(test)]
@@ -257,6 +264,27 @@ mod tests {
             start("f3", 30, "s2"),
         ];
         assert_eq!(healed_us(&both), Some(31));
+    }
+
+    #[test]
+    fn a_restart_cuts_a_fault_with_a_duration_short() {
+        let own_heal = || start("f1", 80, "s2");
+        let all = [kill(10, "s1"), start("f2", 20, "s1"), own_heal()];
+        assert_eq!(healed_us(&all), Some(21));
+        let one_of_two = [
+            kill(10, "s1"),
+            kill(10, "s2"),
+            start("f2", 20, "s1"),
+            own_heal(),
+        ];
+        let first = &injections(&one_of_two)[0];
+        assert_eq!(
+            (first.heal_started_us(), first.healed_us()),
+            (Some(20), Some(81))
+        );
+        assert!(first.heals_itself() && !first.is_healed_by_others());
+        let too_late = [kill(10, "s1"), own_heal(), start("f2", 90, "s1")];
+        assert_eq!(healed_us(&too_late), Some(81));
     }
 
     #[test]
