@@ -2,20 +2,26 @@
 //! does. All keys then share one collection, and checking them separately would accuse a correct system.
 //!
 //! In a shared collection, a read of a key returns the elements of other keys as often as those were written. A server
-//! that misplaces an element now and then stays far below that share, and is still accused.
+//! that misplaces an element now and then stays far below that share, and is still accused. So is a server that
+//! mixes the keys up only at some point, because no shared collection explains the reads that keep them apart.
 
 use std::collections::{HashMap, HashSet};
 
+use paxosctl_judge::workloads::Operation;
 use paxosctl_text::count;
 
 use super::context::Context;
 use crate::check::Findings;
 use crate::result::CheckResult;
-use crate::workload::OpKind;
 use crate::workload::interner::ValueId;
+use crate::workload::{Model, OpKind};
 
 /// Keys count as ignored from this fraction of the foreign elements that a shared collection would return.
 const MIN_FRACTION: f64 = 0.25;
+/// Reads prove that keys are kept apart if a shared collection returns them with less than this probability.
+const MAX_CHANCE: f64 = 1e-6;
+/// Number of elements that a final read must lack to contradict another.
+const MIN_MISSING: usize = 10;
 
 /// The inconclusive check that replaces those of the workload; `None` unless the keys were ignored.
 pub(super) fn check(context: &Context) -> Option<CheckResult> {
@@ -37,10 +43,7 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
     let mut example = None;
     let reads = history.operations.iter();
     for read in reads.filter(|read| read.is_ok() && read.function.returns_value()) {
-        let values = match read.function {
-            OpKind::Dequeue => std::slice::from_ref(&read.value),
-            _ => history.values.list(read.value).unwrap_or_default(),
-        };
+        let values = returned_by(context, read);
         let own = elements_of.get(&read.key).copied().unwrap_or(0);
         for &element in values.iter().filter(|value| elements.contains(value)) {
             returned += 1;
@@ -52,6 +55,9 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
         }
     }
     let example = example.filter(|_| foreign as f64 >= MIN_FRACTION * if_shared)?;
+    if keeps_keys_apart(context, &written) {
+        return None;
+    }
     let mut findings = Findings::new(context, "invented");
     findings.undecided(format!(
         "the client or the server ignores `key`: {foreign} of {} read were written to another key, as in {}. \
@@ -61,4 +67,58 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
         model.as_str()
     ));
     Some(findings.finish(returned, String::new()))
+}
+
+fn returned_by<'a>(context: &'a Context, read: &'a Operation) -> &'a [ValueId] {
+    match read.function {
+        OpKind::Dequeue => std::slice::from_ref(&read.value),
+        _ => (context.history.asked.values.list(read.value)).unwrap_or_default(),
+    }
+}
+
+/// Whether some reads contradict a shared collection, however stale its replicas are. `written` holds each written key
+/// and element.
+fn keeps_keys_apart(context: &Context, written: &HashSet<(ValueId, ValueId)>) -> bool {
+    let operations = context.history.asked.operations.iter();
+    let (reads, writes): (Vec<&Operation>, Vec<&Operation>) =
+        operations.partition(|op| op.function.returns_value());
+    // For each element, its key's share of the writes so far: the chance that a shared collection has it there.
+    let mut chance_of: HashMap<ValueId, f64> = HashMap::new();
+    let mut writes_to: HashMap<ValueId, f64> = HashMap::new();
+    for (index, write) in writes.iter().enumerate() {
+        let own = writes_to.entry(write.key).or_default();
+        *own += 1.0;
+        chance_of.insert(write.value, *own / (index + 1) as f64);
+    }
+    // The chance that a read returns only its key's elements; `None` if it returned others.
+    let chance = |read: &Operation| -> Option<f64> {
+        let elements: HashSet<ValueId> = returned_by(context, read).iter().copied().collect();
+        let known = elements
+            .iter()
+            .filter_map(|it| Some((*it, *chance_of.get(it)?)));
+        known
+            .map(|(it, chance)| written.contains(&(read.key, it)).then_some(chance))
+            .product()
+    };
+    let reads: Vec<&Operation> = reads.into_iter().filter(|read| read.is_ok()).collect();
+    if context.workload.model == Model::Queue {
+        let mut streak = 1.0;
+        // A long history has more chances of a lucky streak.
+        return reads.iter().any(|read| {
+            streak = chance(read).map_or(1.0, |chance| streak * chance);
+            streak < MAX_CHANCE / reads.len() as f64
+        });
+    }
+    let finals = || reads.iter().filter(|read| context.workload.is_final(read));
+    let lacks_most_of = |read: &Operation, other: &Operation| {
+        let [own, all] = [read, other].map(|read| returned_by(context, read).len());
+        read.server == other.server && read.key != other.key && 2 * own + MIN_MISSING <= all
+    };
+    reads.iter().any(|read| {
+        chance(read).is_some_and(|chance| {
+            chance < MAX_CHANCE
+                || (context.workload.is_final(read)
+                    && finals().any(|other| lacks_most_of(read, other)))
+        })
+    })
 }

@@ -127,3 +127,31 @@ fn a_key_that_accepts_no_write_does_not_pass() {
         (Verdict::Pass, Verdict::Inconclusive)
     );
 }
+
+/// Adds the numbers to `k0` and `k1` in turn, and then makes these reads.
+fn two_keys(reads: &str) -> RunResult {
+    let adds = (0..60).map(|it| format!("ann {0}..{0} add k{1} {it}\n", 10 + it, it % 2));
+    let script = adds.collect::<String>() + "final 200\n" + reads;
+    let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+    for line in &mut run.lines {
+        if let Line::Return(response) = line {
+            response.server = Some("s1".to_owned());
+        }
+    }
+    run.servers = 1;
+    run.check()
+}
+
+#[test]
+fn keys_that_are_mixed_up_later_were_not_ignored() {
+    let all = serde_json::json!((0..60).collect::<Vec<u64>>());
+    let even = serde_json::json!((0..60).step_by(2).collect::<Vec<u64>>());
+    let shared = format!("bob 210..211 read k0 {all}\nbob 212..213 read k1 {all}");
+    assert_eq!(two_keys(&shared).verdict, Verdict::Inconclusive);
+    let apart_at_first = two_keys(&format!("bob 100..101 read k0 {even}\n{shared}"));
+    assert_eq!(violated(&apart_at_first), ["invented"]);
+    let moved = two_keys(&format!(
+        "bob 210..211 read k0 {all}\nbob 212..213 read k1 []"
+    ));
+    assert!(violated(&moved).contains(&"lost"), "{:?}", moved.reasons);
+}
