@@ -22,6 +22,8 @@ use crate::workload::interner::ValueId;
 const MIN_SUSPICIOUS: usize = 3;
 /// Number of consecutive failed writes to a key, outside faults, that violate a check.
 const MIN_CONCLUSIVE: usize = 20;
+/// Number of consecutive acknowledged writes, to any keys, which show that all shards serve.
+const MIN_RECOVERED: usize = 100;
 
 /// The writes to one key.
 struct KeyWrites<'a> {
@@ -94,17 +96,39 @@ impl<'a> KeyAvailability<'a> {
         }
     }
 
-    /// Describes a key that never acknowledged a write, although several were sent outside faults.
+    /// Describes a key that never acknowledged a write, although several were sent outside faults and restarts.
     pub fn never_written(&self) -> Option<String> {
+        let starting = &self.context.connectivity.lifetimes.starting;
+        let meets_restart = |write: &Operation| {
+            let mut spans = starting.values().flatten();
+            spans.any(|span| span.from_us <= write.returned_us && write.called_us <= span.to_us)
+        };
+        // A load retires keys, so a key may have been in use only while its shard recovered from a fault.
+        let first_fault_us = self.faults_us.first().map(|&(from_us, _)| from_us);
+        let transient_from_us = first_fault_us.filter(|_| self.has_recovered());
         let mut unwritten = self.keys.iter().filter(|writes| writes.acks_us.is_empty());
         unwritten.find_map(|writes| {
-            let write = (self.outside_faults(&writes.failures)).nth(MIN_SUSPICIOUS - 1)?;
+            let first_us = writes.failures.first()?.returned_us;
+            if transient_from_us.is_some_and(|from_us| from_us <= first_us) {
+                return None;
+            }
+            let write = (self.outside_faults(&writes.failures))
+                .filter(|write| !meets_restart(write))
+                .nth(MIN_SUSPICIOUS - 1)?;
             Some(error_rate::describe_unwritten(
                 self.context,
                 writes.key,
                 write,
             ))
         })
+    }
+
+    /// Whether so many writes succeeded after the last failure outside faults that every shard must be serving.
+    fn has_recovered(&self) -> bool {
+        let failures = (self.keys.iter()).flat_map(|writes| self.outside_faults(&writes.failures));
+        let last_us = failures.map(|write| write.called_us).max();
+        let acks = self.keys.iter().flat_map(|writes| &writes.acks_us);
+        acks.filter(|&&at_us| Some(at_us) > last_us).count() >= MIN_RECOVERED
     }
 
     /// Replaces an `unavailable` check that holds if some key's writes failed for longer than the limit.

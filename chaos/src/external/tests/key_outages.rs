@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use super::faults::kill;
 use super::{SyntheticRun, outcome, synthetic_run};
+use crate::history::Line;
 use crate::result::{Outcome, Verdict};
 use crate::system::{Claim, System};
+use crate::under_test::Readiness;
 use crate::workload::Model;
 
 fn make_sharded(run: &mut SyntheticRun) {
@@ -106,4 +108,37 @@ fn a_linearizable_register_without_a_final_read_does_not_pass() {
         }
         assert_eq!(run.check().verdict, expected, "{reads}, {is_sharded}");
     }
+}
+
+#[test]
+fn a_key_that_was_used_only_while_its_shard_recovered_is_no_dead_shard() {
+    // s1 restarts at 500 ms. The key k2 fails three times from `from`, and k0 succeeds until `until`.
+    let verdict = |from: u64, until: u64, ready_ms: u64| {
+        let acked = (10..=until).step_by(5);
+        let mut script: String = acked
+            .map(|at| format!("ann {at}..{at} write k0 {at}\n"))
+            .collect();
+        script.extend((from..from + 3).map(|at| format!("bob {at}..{at}! write k2 {at}\n")));
+        script += &format!(
+            "bob 291..292 read k0 290\nbob 591..592 read k0 590\nfinal 3000\nbob 3010..3011 read k0 {until}"
+        );
+        script += "\nbob 20..21 write k1 1\nbob 3020..3021 read k1 1";
+        let mut run = synthetic_run(Model::Register, Claim::Durable, &script);
+        kill(&mut run);
+        make_sharded(&mut run);
+        for (at_ms, is_ready) in [(500, false), (ready_ms, true)] {
+            let (at_us, server) = (at_ms * 1_000, "s1".to_owned());
+            run.lines.push(Line::Readiness(Readiness {
+                at_us,
+                server,
+                is_ready,
+            }));
+        }
+        let result = run.check();
+        outcome(&result, "traffic").expect("a check")
+    };
+    assert_eq!(verdict(600, 800, 700), Outcome::Holds);
+    assert_eq!(verdict(600, 800, 550), Outcome::Inconclusive);
+    assert_eq!(verdict(600, 2_000, 550), Outcome::Holds);
+    assert_eq!(verdict(100, 2_000, 550), Outcome::Inconclusive);
 }

@@ -164,6 +164,8 @@ impl SyntheticRun {
             Line::Action(action) => (action.at_us, 1),
             Line::Leader { at_us, .. } | Line::Died { at_us, .. } => (*at_us, 1),
             Line::Hits(hits) => (hits.at_us, 1),
+            Line::Readiness(readiness) => (readiness.at_us, 1),
+            Line::Record(record) => (record.at_us, 1),
             _ => (0, 0),
         });
         let header = RunHeader {
