@@ -49,7 +49,10 @@ pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
                 .injections
                 .iter()
                 .find(|injection| injection.fault == fault.id && injection.number == number);
-            if injected.is_none() && number > 1 && fault.rearms() {
+            let is_too_late = |injection| {
+                base.is_late_firing(injection) && why_ineffective(base, injection, impact).is_some()
+            };
+            if number > 1 && fault.rearms() && injected.is_none_or(is_too_late) {
                 break;
             }
             planned += 1;

@@ -11,6 +11,9 @@ use crate::name::server_of;
 use crate::result::CheckResult;
 use crate::under_test::NodeChange;
 
+/// Allowance for the pacing of a load, when two recoveries are compared.
+const RECOVERY_MARGIN_US: u64 = 500_000;
+
 /// Time until acknowledgements resumed after a heal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct AckRecovery {
@@ -59,6 +62,34 @@ impl CheckBase<'_> {
         readiness
     }
 
+    /// Whether a trigger fired again so shortly before the end of the traffic that no acknowledgement could be expected
+    /// afterwards, judging by the fault's other recoveries. A plan cannot prevent such a firing.
+    pub(super) fn is_late_firing(&self, injection: &Injection) -> bool {
+        let mut faults = self.plan.faults.iter();
+        let rearms = faults.any(|fault| fault.id == injection.fault && fault.rearms());
+        let is_unanswered = |at_us| self.gaps.next_ack_us(at_us).is_none();
+        if !rearms || !injection.healed_us().is_some_and(is_unanswered) {
+            return false;
+        }
+        let firings = || {
+            self.injections
+                .iter()
+                .filter(|it| it.fault == injection.fault)
+        };
+        let recoveries = firings().filter_map(|firing| self.ack_recovery(firing)?.took_us);
+        let (Some(slowest_us), Some(last)) = (recoveries.max(), firings().next_back()) else {
+            return false;
+        };
+        let usual_us = slowest_us.max(self.restart_readiness(last).ready_us.unwrap_or(0));
+        self.required_after_us(last) <= 2 * usual_us + RECOVERY_MARGIN_US
+    }
+
+    /// Time from an injection's heal until an acknowledgement was last required.
+    fn required_after_us(&self, injection: &Injection) -> u64 {
+        let last_us = self.gaps.ack_required.last().map_or(0, |span| span.1);
+        last_us.saturating_sub(injection.healed_us().unwrap_or(u64::MAX))
+    }
+
     /// Measures how acknowledgements resumed after an injection's heal. `None` if it was never healed.
     pub(crate) fn ack_recovery(&self, injection: &Injection) -> Option<AckRecovery> {
         let healed_us = injection.healed_us()?;
@@ -83,6 +114,9 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
         .iter()
         .filter(|injection| injection.was_attempted())
     {
+        if base.is_late_firing(injection) && base.required_after_us(injection) <= limit_us {
+            continue;
+        }
         let Some(recovery) = base.ack_recovery(injection) else {
             findings.undecided(format!("{} was never healed", injection.describe()));
             continue;

@@ -5,7 +5,8 @@
 //! sent or pending; after it something must be acknowledged. A fault injected in the first second counts as present
 //! from the start, and needs nothing before it. Nothing is needed after a fault that is healed only at the end of the
 //! run, when traffic has stopped, or after which no quorum may ever vote. For an instantaneous fault such as a restart,
-//! and for a fault that a restart ends, later traffic is what it may have harmed, and counts as during.
+//! and for a fault that a restart ends, later traffic is what it may have harmed, and counts as during. A trigger
+//! that fires again at the very end of the traffic is exempt.
 //!
 //! Every load must have an acknowledgement, unless that was impossible: a stalled load tests nothing, however much the
 //! others send. Neither does a run in which nothing was read.
@@ -49,7 +50,9 @@ pub(crate) fn check(
     let mut comparisons = 1;
     let expected = base.plan.expect.traffic;
     let quorum_lost_us = quorum_lost_us(base);
-    for injection in &base.injections {
+    let injections = base.injections.iter();
+    let injections: Vec<_> = injections.filter(|it| !base.is_late_firing(it)).collect();
+    for injection in &injections {
         let from_us = injection.begun_us();
         let healed_us = injection.healed_us().unwrap_or(u64::MAX);
         let momentary =
@@ -85,7 +88,7 @@ pub(crate) fn check(
     }
     let mut text = count(acks.len() as u64, "acknowledgement");
     if !base.injections.is_empty() {
-        let injection_count = count(base.injections.len() as u64, "firing");
+        let injection_count = count(injections.len() as u64, "firing");
         text.push_str(&format!("; traffic around each of {injection_count}"));
     }
     findings.finish(comparisons, text)
