@@ -14,6 +14,23 @@ pub(crate) fn windows(base: &CheckBase) -> Vec<WindowRow> {
         .collect()
 }
 
+/// The servers that were starting for most of the gap, if the others were no quorum.
+fn starting_quorum<'a>(base: &'a CheckBase, gap: Gap) -> Option<Vec<&'a str>> {
+    let connectivity = &base.connectivity;
+    let (states, at_us) = (&connectivity.lifetimes, gap.from_us + gap.length_us() / 2);
+    let serves =
+        |server: &str| !states.was_starting(server, at_us) && !states.maybe_out(server, at_us);
+    let has_quorum = match connectivity.layout.is_structured {
+        true => connectivity.layout.has_quorums(serves),
+        false => connectivity.are_majority(at_us, |index| serves(&connectivity.servers[index])),
+    };
+    let servers = connectivity.servers.iter().map(String::as_str);
+    let starting: Vec<&str> = servers
+        .filter(|it| states.was_starting(it, at_us))
+        .collect();
+    (!has_quorum && !starting.is_empty()).then_some(starting)
+}
+
 fn row(base: &CheckBase, gap: Gap, required: bool) -> WindowRow {
     let no_quorum = base
         .gaps
@@ -31,7 +48,12 @@ fn row(base: &CheckBase, gap: Gap, required: bool) -> WindowRow {
         "a quorum was available, if {} still took part: a write failed there, and no restart followed",
         failed.join(" and ")
     );
+    let starting = starting_quorum(base, gap).map(|servers| match servers[..] {
+        [server] => format!("{server} was starting"),
+        _ => format!("{} were starting", servers.join(", ")),
+    });
     let reason = match (required, no_quorum) {
+        (true, _) if starting.is_some() => starting.as_deref().unwrap_or_default(),
         (true, _) if !failed.is_empty() => &caveat,
         (true, _) => "a quorum was available",
         (false, true) => "no quorum was available",
@@ -50,7 +72,7 @@ fn row(base: &CheckBase, gap: Gap, required: bool) -> WindowRow {
                     && injection.begun_us() <= gap.to_us
                     && injection
                         .healed_us()
-                        .is_none_or(|healed| healed >= gap.from_us)
+                        .is_none_or(|healed| healed > gap.from_us)
             })
             .map(|injection| injection.describe())
             .collect(),

@@ -279,6 +279,7 @@ fn recovery_cell(row: &FaultRow) -> TableCell {
     match row.recovery_us.max(row.ready_us) {
         _ if row.never_fired() => cell("–"),
         _ if !row.never_ready.is_empty() => toned_cell("never ready", Tone::Doubt),
+        Some(took_us) if row.recovery_us.is_none() => cell(&format!("ready in {}", time(took_us))),
         Some(took_us) => cell(&time(took_us)),
         None => cell("–"),
     }
