@@ -9,7 +9,7 @@ use crate::plan::AckLatency;
 use crate::result::{CheckResult, Latency};
 
 /// Check names for the p50, p95, p99 and max limits.
-const PROPERTIES: [&str; 4] = [
+pub(crate) const PROPERTIES: [&str; 4] = [
     "ack-latency-p50",
     "ack-latency-p95",
     "ack-latency-p99",

@@ -31,6 +31,8 @@ pub struct Connectivity {
     non_voting: Vec<Vec<FaultSpan>>,
     voter_sets: Vec<VoterSet>,
     pub(crate) layout: Layout,
+    /// Spans in which some sidecar did not serve, besides those in which a fault kept it down.
+    sidecar_outages: Vec<(u64, u64)>,
     /// Times at which anything changes, ascending from 0.
     pub(crate) change_times: Vec<u64>,
 }
@@ -99,7 +101,9 @@ impl Connectivity {
         change_times.retain(|&at_us| at_us != u64::MAX);
         change_times.sort_unstable();
         change_times.dedup();
-        Connectivity {
+        let startups = groups::sidecar_startups(record, &layout.sidecars, &process_states);
+        let mut connectivity = Connectivity {
+            sidecar_outages: Vec::new(),
             lifetimes: process_states,
             cuts,
             servers: record.header.servers.clone(),
@@ -107,7 +111,9 @@ impl Connectivity {
             voter_sets,
             layout,
             change_times,
-        }
+        };
+        connectivity.add_sidecar_outages(&startups);
+        connectivity
     }
 
     /// Number of final members that may still vote at the end: their disk was not damaged, and they did not report that

@@ -35,7 +35,17 @@ pub struct Context<'a> {
 impl<'a> Context<'a> {
     /// Computes the derived data.
     pub fn new(history: &'a OpHistory, plan: &'a Plan) -> Context<'a> {
-        let reach = history.reach(plan.layout());
+        Context::with_sidecar_outages(history, plan, &[])
+    }
+
+    /// Like [`Context::new`], but requires no response in these spans.
+    pub(super) fn with_sidecar_outages(
+        history: &'a OpHistory,
+        plan: &'a Plan,
+        outages: &[(u64, u64)],
+    ) -> Context<'a> {
+        let mut reach = history.reach(plan.layout());
+        reach.add_sidecar_outages(outages);
         let end = history.end(&reach);
         let gaps = gaps(history, &reach, end.last_reads_us);
         let claim = Claim::for_plan(plan);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use paxosctl_tables::host::HostFault;
-use paxosctl_text::count;
+use paxosctl_text::{count, sanitize};
 
 use super::context::Context;
 use crate::check::{FaultImpact, other_ports, packets_hit};
@@ -12,6 +12,7 @@ use crate::external::OpHistory;
 use crate::fault::FaultEffect;
 use crate::history::{Injection, ProcessStates};
 use crate::plan::Plan;
+use crate::record::Fact;
 use crate::under_test::NodeChange;
 
 /// Measures impact by the packets that the virtual switch counted.
@@ -74,14 +75,30 @@ impl FaultImpact for Context<'_> {
             HostFault::FailSync => "failed sync",
             _ => "slow sync",
         };
-        let hit_counts = hit_counts.iter();
-        hit_counts
-            .map(|(server, times)| format!("{server}: {}", count(*times, noun)))
-            .collect()
+        let effects = hit_counts.iter().map(|(server, times)| {
+            let effect = self.cut_write(injection, server);
+            format!(
+                "{server}: {}",
+                effect.unwrap_or_else(|| count(*times, noun))
+            )
+        });
+        effects.collect()
     }
 }
 
 impl Context<'_> {
+    /// What remains of the write that a `torn_write` injection cut short, if the history records it.
+    fn cut_write(&self, injection: &Injection, server: &str) -> Option<String> {
+        let records = self.history.records.iter();
+        let mut later = records.filter(|record| record.at_us >= injection.begun_us());
+        later.find_map(|record| match &record.fact {
+            Fact::CutWrite(write) if write.fault == injection.fault && write.server == server => {
+                Some(sanitize(&write.description))
+            }
+            _ => None,
+        })
+    }
+
     /// The reason that a clock fault had no effect, if all of its servers were down while it lasted.
     fn unseen_skew(&self, injection: &Injection) -> Option<String> {
         let span = [injection.in_force_us(), injection.healed_us()?];

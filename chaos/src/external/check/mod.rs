@@ -16,6 +16,7 @@ mod ignored_keys;
 mod key_outages;
 mod reads_observed;
 mod rows;
+mod sidecar_exits;
 mod storage;
 mod transactions;
 
@@ -238,13 +239,15 @@ fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
 }
 
 fn liveness_checks(context: &Context, keys: &KeyAvailability) -> Vec<CheckResult> {
+    let [unavailable, recovered] = availability_checks(context, keys);
     let mut checks = vec![convergence::check(context)];
     checks.extend(expected_read::check(context));
     checks.extend(check_acked_share(context));
-    checks.extend(unavailable::check(context).map(|check| keys.refine_unavailable(check)));
+    checks.extend(unavailable);
     checks.extend(ack_latency::check(context, &context.latencies()));
     checks.extend(broadcast_cost::check(context));
-    checks.extend(recovery::check(context).map(|check| keys.refine_recovered(check)));
+    checks.extend(recovered);
+    sidecar_exits::withdraw_violations(context, &mut checks);
     checks.extend(no_ack_during(context));
     checks.push(fault_effective::check(context, context));
     let reasons = reads_observed::no_reads_reason(context).into_iter();
@@ -253,6 +256,14 @@ fn liveness_checks(context: &Context, keys: &KeyAvailability) -> Vec<CheckResult
     let requests = context.all_requests();
     checks.push(traffic::check(context, requests, &unanswered, reasons));
     checks
+}
+
+/// `unavailable` and `recovered`, which excuse the periods in which no response was required.
+fn availability_checks(context: &Context, keys: &KeyAvailability) -> [Option<CheckResult>; 2] {
+    [
+        unavailable::check(context).map(|check| keys.refine_unavailable(check)),
+        recovery::check(context).map(|check| keys.refine_recovered(check)),
+    ]
 }
 
 fn check_acked_share(context: &Context) -> Option<CheckResult> {

@@ -12,6 +12,7 @@ mod invariance;
 mod key_outages;
 mod keys;
 mod reading;
+mod recoveries;
 mod reference;
 mod reports;
 mod roles;

@@ -4,13 +4,42 @@
 //! fully connected set of servers, and that set reaches every sidecar.
 
 use super::Connectivity;
+use crate::history::{ProcessStates, RunRecord};
 use crate::system::Layout;
 
+/// The spans from the restart of a sidecar that a fault terminated until it was ready.
+pub(super) fn sidecar_startups(
+    record: &RunRecord,
+    sidecars: &[String],
+    states: &ProcessStates,
+) -> Vec<(u64, u64)> {
+    let mut startups = Vec::new();
+    for sidecar in sidecars {
+        for down in states.down.get(sidecar).into_iter().flatten() {
+            let mut later = record.readiness.iter().filter(|it| it.at_us >= down.to_us);
+            let ready = later.find(|it| it.is_ready && it.server == *sidecar);
+            startups.extend(ready.map(|ready| (down.to_us, ready.at_us)));
+        }
+    }
+    startups
+}
+
 impl Connectivity {
+    /// Requires no progress in these spans, in which a sidecar did not serve.
+    pub(crate) fn add_sidecar_outages(&mut self, spans: &[(u64, u64)]) {
+        self.sidecar_outages.extend(spans);
+        let times = spans.iter().flat_map(|&(from_us, to_us)| [from_us, to_us]);
+        (self.change_times).extend(times.filter(|&at_us| at_us != u64::MAX));
+        self.change_times.sort_unstable();
+        self.change_times.dedup();
+    }
+
     /// Whether the node certainly has two-way connectivity with every sidecar.
     pub(super) fn reaches_sidecars(&self, node: &str, at_us: u64) -> bool {
         let mut sidecars = self.layout.sidecars.iter();
+        let mut outages = self.sidecar_outages.iter();
         sidecars.all(|sidecar| self.surely_connected(node, sidecar, at_us))
+            && !outages.any(|&(from_us, to_us)| (from_us..to_us).contains(&at_us))
     }
 
     /// The servers through which clients are certainly served. Each is a set of its own, because a client may need any

@@ -6,6 +6,7 @@ use std::thread;
 
 use nix::sys::signal::Signal;
 use paxosctl_engine::fault::{DiskDamage, FilePattern, LogRegion, UnsyncedPolicy};
+use paxosctl_engine::record::{CutWrite, Fact, Record};
 use paxosctl_engine::under_test::{
     Flipped, LinkHits, LostData, NodeChange, Observation, ServerDisks, format_file_list,
 };
@@ -94,6 +95,14 @@ impl ExternalBackend {
             let before = server.fault_hits.insert(hit.rule.clone(), hit.hits);
             let new = hit.hits.saturating_sub(before.unwrap_or_default());
             if new > 0 {
+                if hit.kills {
+                    let fact = Fact::CutWrite(CutWrite {
+                        fault: hit.rule.clone(),
+                        server: server.name.clone(),
+                        description: hit.what,
+                    });
+                    self.inbox.push(Observation::Record(Record { at_us, fact }));
+                }
                 self.inbox.push(Observation::Hits(LinkHits {
                     at_us,
                     generation: hit.generation,

@@ -62,7 +62,7 @@ use std::time::Duration;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::Watch;
-use paxosctl_engine::record::{Fact, Record};
+use paxosctl_engine::record::{Fact, Record, SidecarState};
 use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Effect, HostFaultTables, Observation, Op, Readiness,
     ScheduledOp, ServerQuery,
@@ -206,14 +206,21 @@ impl ExternalBackend {
                 });
             }
         }
+        let at_us = self.now_us();
         for service in &mut self.sidecars {
+            let had_exited = service.has_exited();
             // A sidecar's own log shows why it fails, and the clients show whether that matters.
             let _ = service.advance(&self.map);
+            if service.has_exited() != had_exited {
+                let fact = Fact::SidecarState(SidecarState {
+                    sidecar: service.server.name.clone(),
+                    is_up: had_exited,
+                });
+                self.inbox.push(Observation::Record(Record { at_us, fact }));
+            }
             if service.take_recovered() {
                 self.inbox.push(Observation::Readiness(Readiness {
-                    at_us: self
-                        .ready
-                        .map_or(0, |ready| micros(monotonic().saturating_sub(ready))),
+                    at_us,
                     server: service.server.name.clone(),
                     is_ready: true,
                 }));

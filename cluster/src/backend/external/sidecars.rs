@@ -1,4 +1,4 @@
-//! Sidecar services (`beside:`). Faults affect them where they name them, and checks ignore their state. A sidecar that
+//! Sidecar services (`beside:`). Faults affect them where they name them, and they are not under test. A sidecar that
 //! fails is restarted; one that a fault terminated stays down until the fault heals.
 
 use std::fs;
@@ -40,6 +40,8 @@ pub struct Sidecar {
     has_reported_exit: bool,
     /// Whether a healing fault started it again, and it has not been reported as ready since.
     is_recovering: bool,
+    /// Whether it exited by itself after startup, and has not been ready since.
+    has_exited: bool,
 }
 
 #[derive(Debug)]
@@ -97,6 +99,7 @@ impl Sidecar {
             failures: 0,
             has_reported_exit: false,
             is_recovering: false,
+            has_exited: false,
         })
     }
 
@@ -145,6 +148,11 @@ impl Sidecar {
     /// Whether the sidecar has become ready since a fault restarted it. True only once per restart.
     pub fn take_recovered(&mut self) -> bool {
         self.is_ready() && std::mem::take(&mut self.is_recovering)
+    }
+
+    /// Whether the sidecar is out of service for a reason other than a fault.
+    pub fn has_exited(&self) -> bool {
+        self.has_exited
     }
 
     pub fn is_started(&self) -> bool {
@@ -228,11 +236,23 @@ impl Sidecar {
     /// # Errors
     /// The sidecar cannot be started.
     pub fn advance(&mut self, map: &NodeMap) -> Result<(), StartError> {
-        if let Some(ended) = self.step(map)? {
+        let was_ready = matches!(self.state, SidecarState::Ready);
+        let ended = self.step(map)?;
+        // A job ends successfully by design.
+        let is_service = match self.runs {
+            Some(runs) => runs == SidecarLifetime::Always,
+            None => self.grace_period().is_none(),
+        };
+        self.has_exited = match self.state {
+            SidecarState::Ready | SidecarState::Unhealthy => false,
+            SidecarState::Done => is_service && (was_ready || self.has_exited),
+            _ => self.has_exited || ended.is_some(),
+        };
+        if let Some(ended) = ended {
             if !std::mem::replace(&mut self.has_reported_exit, true) {
                 let (name, status) = (&self.server.name, &ended.status);
                 note(&format!(
-                    "warning: the sidecar {name} exited ({status}); checks ignore sidecars"
+                    "warning: the sidecar {name} exited ({status}); the servers are not blamed for an outage that it may cause"
                 ));
             }
             let restarts = u32::try_from(self.server.restarts).unwrap_or(u32::MAX);

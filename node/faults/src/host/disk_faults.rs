@@ -271,8 +271,12 @@ impl ActiveDiskFaults {
     pub fn report_short_write(&self, cut: &ShortWrite, all: usize) -> io::Error {
         let written = cut.bytes;
         let (message, error) = match cut.kills() {
+            true if written == 0 => (
+                format!("killed in the middle of a write: its {all} bytes were lost whole"),
+                EIO,
+            ),
             true => (
-                format!("killed in the middle of a write: {written} of {all} bytes written"),
+                format!("killed in the middle of a write: torn after {written} of {all} bytes"),
                 EIO,
             ),
             false => (

@@ -1,0 +1,80 @@
+//! Keeps the servers from being blamed for a sidecar that exited by itself.
+//!
+//! Whether the servers need the sidecar is unknown. A liveness violation that its outage can explain is therefore
+//! inconclusive: neither a violation nor a pass.
+
+use paxosctl_text::{sanitize, timestamp};
+
+use super::context::Context;
+use super::key_outages::KeyAvailability;
+use crate::check::ack_latency;
+use crate::external::OpHistory;
+use crate::history::Phase;
+use crate::record::Fact;
+use crate::result::{CheckResult, Outcome};
+
+/// The time from a sidecar's exit until it was ready again.
+struct Outage<'a> {
+    sidecar: &'a str,
+    from_us: u64,
+    to_us: u64,
+}
+
+fn outages(history: &OpHistory) -> Vec<Outage<'_>> {
+    let mut outages: Vec<Outage> = Vec::new();
+    for record in &history.records {
+        let Fact::SidecarState(state) = &record.fact else {
+            continue;
+        };
+        let mut own = outages.iter_mut().filter(|it| it.sidecar == state.sidecar);
+        match (state.is_up, own.next_back()) {
+            (true, Some(last)) => last.to_us = last.to_us.min(record.at_us),
+            (true, None) => {}
+            (false, _) => outages.push(Outage {
+                sidecar: &state.sidecar,
+                from_us: record.at_us,
+                to_us: u64::MAX,
+            }),
+        }
+    }
+    outages
+}
+
+/// Makes inconclusive the violated liveness `checks` that an outage can explain.
+pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult]) {
+    let history = context.history;
+    let outages = outages(history);
+    let is_violated = |check: &CheckResult| check.outcome == Outcome::Violated;
+    if outages.is_empty() || !checks.iter().any(is_violated) {
+        return;
+    }
+    let spans: Vec<(u64, u64)> = outages.iter().map(|it| (it.from_us, it.to_us)).collect();
+    let excused = Context::with_sidecar_outages(history, context.plan, &spans);
+    let excused = super::availability_checks(&excused, &KeyAvailability::new(&excused));
+    let phase_us = |phase| history.phase(phase).unwrap_or(history.end_us);
+    for check in checks.iter_mut().filter(|check| is_violated(check)) {
+        let is_same = |other: &&CheckResult| other.property == check.property;
+        let is_explained = match excused.iter().flatten().find(is_same) {
+            Some(excused) => !is_violated(excused),
+            // These checks excuse no period.
+            None => {
+                check.property == "acked" || ack_latency::PROPERTIES.contains(&&*check.property)
+            }
+        };
+        let cause = outages.iter().find(|outage| match &*check.property {
+            "settled" => {
+                outage.from_us < phase_us(Phase::Converged) && outage.to_us > phase_us(Phase::Heal)
+            }
+            _ => is_explained && outage.from_us < phase_us(Phase::FinalReads),
+        });
+        if let Some(outage) = cause {
+            let reason = format!(
+                "the limit was missed, possibly because the sidecar {} exited at {}",
+                sanitize(outage.sidecar),
+                timestamp(outage.from_us)
+            );
+            check.violations.clear();
+            check.downgrade(Outcome::Inconclusive, reason);
+        }
+    }
+}

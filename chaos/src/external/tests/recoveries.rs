@@ -1,0 +1,143 @@
+//! Tests of outages that the servers are not to blame for, and of the figures reported about them.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::faults::kill;
+use super::{SyntheticRun, outcome, synthetic_run};
+use crate::history::Line;
+use crate::record::{Fact, Record, SidecarState};
+use crate::report::TerminalStyle;
+use crate::result::{Outcome, Verdict};
+use crate::system::Claim;
+use crate::under_test::Readiness;
+use crate::workload::Model;
+
+/// Adds an element every 10 ms until `end`. The adds fail during `outage`.
+fn adds(outage: Range<u64>, end: u64) -> SyntheticRun {
+    let times = (10..end).step_by(10);
+    let mut script = String::new();
+    for at in times.clone() {
+        let mark = if outage.contains(&at) { "!" } else { "" };
+        script += &format!("ann {at}..{}{mark} add {at}\n", at + 1);
+    }
+    let acked: Vec<u64> = times.filter(|at| !outage.contains(at)).collect();
+    script += &format!("final 9000\nbob 9010..9020 read {}", json!(acked));
+    synthetic_run(Model::Set, Claim::Durable, &script)
+}
+
+fn parse_plan(rest: &str) -> crate::plan::Plan {
+    let system = "system: {servers: {start: kv, ready: {tcp: 1}}, clients: {run: client}, beside: {zk: {start: zk}}}";
+    let text = format!(
+        "version: 1\n{system}\ncluster: {{servers: 3}}\ntraffic: [{{at: 0s, for: 1s, load: {{clients: 1}}}}]\n{rest}"
+    );
+    let plan = crate::plan::parse("test.yaml".as_ref(), &text);
+    plan.unwrap_or_else(|errors| panic!("{errors}"))
+}
+
+fn readiness(server: &str, at_ms: u64, is_ready: bool) -> Line {
+    let (at_us, server) = (at_ms * 1_000, server.to_owned());
+    Line::Readiness(Readiness {
+        at_us,
+        server,
+        is_ready,
+    })
+}
+
+#[test]
+fn an_outage_that_a_sidecars_exit_explains_is_inconclusive() {
+    for (down, expected) in [
+        ([1_000, 2_900], Outcome::Inconclusive),
+        ([1_000, 1_200], Outcome::Violated),
+        ([3_200, 3_900], Outcome::Violated),
+    ] {
+        let mut run = adds(1_000..3_000, 4_000);
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
+        for (at_ms, is_up) in down.into_iter().zip([false, true]) {
+            let (at_us, sidecar) = (at_ms * 1_000, "zk".to_owned());
+            let fact = Fact::SidecarState(SidecarState { sidecar, is_up });
+            run.lines.push(Line::Record(Record { at_us, fact }));
+        }
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{down:?}"
+        );
+    }
+}
+
+#[test]
+fn a_killed_sidecar_is_out_until_it_is_ready() {
+    for (ready_ms, expected) in [(2_900, Outcome::Holds), (600, Outcome::Violated)] {
+        let mut run = adds(300..3_000, 4_000);
+        kill(&mut run);
+        for line in run
+            .lines
+            .iter_mut()
+            .filter(|it| matches!(it, Line::Action(_)))
+        {
+            let renamed = json!(line).to_string().replace("s1", "zk");
+            *line = serde_json::from_str(&renamed).expect("a line");
+        }
+        run.lines.push(readiness("zk", ready_ms, true));
+        run.plan.system = parse_plan("").system;
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
+        assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
+    }
+}
+
+#[test]
+fn a_trigger_may_fire_again_as_the_traffic_ends() {
+    // s1 is down from 300 to 500 ms, and from 1,300 to 1,500 ms. Nothing is acknowledged after that.
+    let check = |end| {
+        let mut run = adds(1_300..end, end);
+        kill(&mut run);
+        let mut again = run.lines.clone();
+        again.retain_mut(|line| {
+            let Line::Action(action) = line else {
+                return false;
+            };
+            (action.at_us, action.done_us) = (action.at_us + 1_000_000, action.done_us + 1_000_000);
+            action.firing = 2;
+            true
+        });
+        run.lines.extend(again);
+        let fault =
+            "faults: [{when: {prints: {any: added}}, times: 9, kill: s1, restart_after: 200ms}]";
+        run.plan.faults = parse_plan(fault).faults;
+        run.plan.expect.recovered_within = Some(Duration::from_secs(1));
+        run.check()
+    };
+    for end in [1_400, 1_700] {
+        let result = check(end);
+        assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    }
+    let never_recovers = check(5_000);
+    assert_eq!(
+        outcome(&never_recovers, "traffic"),
+        Some(Outcome::Inconclusive)
+    );
+    assert_eq!(
+        outcome(&never_recovers, "recovered"),
+        Some(Outcome::Violated)
+    );
+}
+
+#[test]
+fn a_restart_without_a_later_acknowledgement_has_no_recovery_time() {
+    let mut run = adds(300..2_000, 2_000);
+    run.servers = 1;
+    kill(&mut run);
+    run.lines
+        .extend([readiness("s1", 500, false), readiness("s1", 4_500, true)]);
+    let result = run.check();
+    let stall = result.windows.last().expect("a stall");
+    assert_eq!((&*stall.why, stall.faults.len()), ("s1 was starting", 0));
+    let tables = result.tables(TerminalStyle {
+        width: None,
+        colour: false,
+    });
+    assert!(tables.contains("ready in 4.00 s"), "{tables}");
+}
