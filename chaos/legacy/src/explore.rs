@@ -40,7 +40,7 @@ impl Explorer {
         self.0.unclaimed_trials()
     }
 
-    /// Whether a repetition is to run. One without strong evidence must fit into `time_left`.
+    /// Whether a repetition is to run, which it does if it is expected to end within `time_left`.
     pub fn confirm_retry(&mut self, retry: &Trial, time_left: Duration) -> bool {
         self.0.confirm_retry(retry, time_left)
     }

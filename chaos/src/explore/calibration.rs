@@ -5,6 +5,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::kinds::{is_destructive, profile};
+use super::modes::Mode;
 use super::schedule::Schedule;
 use super::strategies::TrialLayout;
 use super::traffic::Intensity;
@@ -28,7 +29,12 @@ impl Explorer {
     /// The first run: the default workload without faults.
     pub fn baseline(&self) -> Trial {
         let (workload, servers) = (self.workloads[0], self.sizes[0]);
-        self.without_faults("no-faults".to_owned(), Purpose::Baseline, workload, servers)
+        self.without_faults(
+            "no-faults".to_owned(),
+            Purpose::Baseline,
+            (workload, Mode::Plain),
+            servers,
+        )
     }
 
     /// The runs that measure the failover time. Each further `attempt` waits longer; there are none once the time is
@@ -50,33 +56,37 @@ impl Explorer {
             // Without a leader probe, one of the servers must be the leader at some point.
             let targets = match schedule.has_leader {
                 true => vec!["leader".to_owned(); if attempt == 0 { 2 } else { 1 }],
-                false => schedule.servers.clone(),
+                false => schedule.targets(),
             };
             for target in &targets {
                 let action = schedule.action(kind, target);
                 schedule.add_after_recovery(outage * 0.4, outage, action);
             }
             let length = targets.len() as f64 * outage * 1.4 + 1.0;
-            self.calibration_trial(name, Purpose::Failover(kind.name), schedule, length)
+            self.calibration_trial(name, Purpose::Failover(kind.name), None, schedule, length)
         });
         let fits = |trial: &Trial| attempt == 0 || trial.length < time_left;
         trials.filter(fits).collect()
     }
 
-    /// The runs that try each other workload, cluster size and claimed fault kind alone, the most important first.
+    /// The runs that try each other workload, mode, cluster size and claimed fault kind alone, the most important first.
     pub fn single_trials(&self) -> Vec<Trial> {
         let (workload, servers) = (self.workloads[0], self.sizes[0]);
         let workloads = self.subject.workloads[1..].iter().map(|other| {
             let name = format!("no-faults-{}", other.as_str());
-            self.without_faults(name, Purpose::Variant, *other, servers)
+            self.without_faults(name, Purpose::Variant, (*other, Mode::Plain), servers)
+        });
+        let modes = self.subject.modes().into_iter().map(|mode| {
+            let name = format!("no-faults-{}", mode.name());
+            self.without_faults(name, Purpose::Variant, (Model::Stream, mode), servers)
         });
         let sizes = self.subject.sizes[1..].iter().map(|other| {
             let name = format!("no-faults-{other}-servers");
-            self.without_faults(name, Purpose::Variant, workload, *other)
+            self.without_faults(name, Purpose::Variant, (workload, Mode::Plain), *other)
         });
         let mut trials = self.each_alone(KindStatus::Claimed);
         let essential = trials.len().min(3);
-        trials.splice(essential..essential, workloads.chain(sizes));
+        trials.splice(essential..essential, workloads.chain(modes).chain(sizes));
         trials
     }
 
@@ -91,7 +101,7 @@ impl Explorer {
             let coverage = self.report.kinds.get(kind.name);
             coverage.is_some_and(|coverage| coverage.status == status)
         });
-        kinds.map(|(kind, _)| self.alone(kind)).collect()
+        kinds.map(|(kind, _)| self.alone_with(kind, None)).collect()
     }
 
     /// Repeats a run without faults with longer traffic. A system that is slow to warm up would otherwise lose a workload.
@@ -100,11 +110,24 @@ impl Explorer {
         let length = trial.length.as_secs_f64() * RETRY_FACTOR;
         Trial {
             attempt: Attempt::MoreTime,
-            ..self.quiet_trial(name, trial.purpose, trial.workload, trial.servers, length)
+            first_name: trial.first_name.clone(),
+            ..self.quiet_trial(
+                name,
+                trial.purpose,
+                (trial.workload, trial.mode),
+                trial.servers,
+                length,
+            )
         }
     }
 
-    fn without_faults(&self, name: String, purpose: Purpose, workload: Model, size: u16) -> Trial {
+    fn without_faults(
+        &self,
+        name: String,
+        purpose: Purpose,
+        workload: (Model, Mode),
+        size: u16,
+    ) -> Trial {
         // A slow system may still be electing a leader when it first counts as ready.
         let length = QUIET_LENGTH.max(self.timing.pace().1 * 2.0);
         self.quiet_trial(name, purpose, workload, size, length)
@@ -114,13 +137,14 @@ impl Explorer {
         &self,
         name: String,
         purpose: Purpose,
-        workload: Model,
+        (workload, mode): (Model, Mode),
         size: u16,
         length: f64,
     ) -> Trial {
         let mut schedule = self.schedule(self.rng(&name), 1.0, size);
         let layout = TrialLayout {
             workload,
+            mode,
             intensity: Intensity::Moderate,
             length,
             own_faults: false,
@@ -129,12 +153,22 @@ impl Explorer {
         self.trial(name, purpose, schedule, layout)
     }
 
-    /// One kind on the leader, and then on as many servers as the search would give it.
-    fn alone(&self, kind: &'static FaultKind) -> Trial {
-        let name = format!("only-{}", kind.name.replace('_', "-"));
+    /// One kind on the leader, and then on as many servers as the search would give it. `workload` replaces the default.
+    pub(super) fn alone_with(
+        &self,
+        kind: &'static FaultKind,
+        workload: Option<(Model, Mode)>,
+    ) -> Trial {
+        let suffix = workload.map_or(String::new(), |(model, mode)| {
+            format!(" {}", mode.label(model))
+        });
+        let name = format!("only-{}{suffix}", kind.name).replace(['_', ' '], "-");
         let pace = self.timing.pace().1;
         let mut schedule = self.schedule(self.rng(&name), pace, self.sizes[0]);
         schedule.kinds = [kind.name].into();
+        if is_destructive(kind) {
+            self.spare_intolerant(&mut schedule);
+        }
         let on_all = profile(kind).calibrates_on_all && !self.subject.spares_majority();
         let second = (!is_destructive(kind)).then(|| match on_all {
             true => "servers".to_owned(),
@@ -153,18 +187,21 @@ impl Explorer {
             schedule.add_after_recovery(gap, 1.0, action);
         }
         let length = 8.0 * pace + 2.0 * self.timing.restart.as_secs_f64();
-        self.calibration_trial(name, Purpose::Alone(kind.name), schedule, length)
+        self.calibration_trial(name, Purpose::Alone(kind.name), workload, schedule, length)
     }
 
     fn calibration_trial(
         &self,
         name: String,
         purpose: Purpose,
+        workload: Option<(Model, Mode)>,
         mut schedule: Schedule,
         length: f64,
     ) -> Trial {
+        let (workload, mode) = workload.unwrap_or((self.workloads[0], Mode::Plain));
         let layout = TrialLayout {
-            workload: self.workloads[0],
+            workload,
+            mode,
             intensity: Intensity::Moderate,
             length,
             own_faults: false,

@@ -3,7 +3,7 @@
 use paxosctl_judge::OrderBy;
 
 use super::Explorer;
-use crate::fault::{FaultKind, SearchProfile};
+use crate::fault::{FaultKind, SearchProfile, SelectorKind};
 use crate::report::KindStatus;
 use crate::system::System;
 
@@ -46,10 +46,15 @@ impl Explorer {
     /// Enters every kind that can be injected into the report, and the claimed kinds into the search.
     pub(super) fn choose_kinds(&mut self) {
         let base = &self.subject.base;
+        let servers = base.cluster.servers;
+        let tolerates_any = self.subject.intolerant(servers).len() < usize::from(servers);
         for (kind, _) in FaultKind::explored() {
+            let needs_tolerance = is_destructive(kind)
+                || (self.subject.spares_majority() && kind.target != SelectorKind::Links);
             let is_claimed = is_claimed(&base.system, kind);
             let is_possible = kind.unsupported_hint(&base.system.classes()).is_none()
-                && kind.is_possible(base.cluster.servers, false);
+                && kind.is_possible(servers, false)
+                && (tolerates_any || !needs_tolerance);
             if !is_possible || (is_destructive(kind) && !is_claimed) {
                 continue;
             }

@@ -7,15 +7,18 @@
 //! fault kind alone. Whatever fails there is left out of the search, so that it does not drown everything else.
 //!
 //! The *search* generates plans from the seed, with all times in multiples of the failover time. Results do not steer
-//! it. They only add to the vocabulary of triggers: the lines that servers print, and the files that they write.
+//! its timed faults. They add to the vocabulary of triggers (the lines that servers print, and the files that they
+//! write), and call for further runs where a pass would lack evidence.
 //!
 //! No plan may demand more than the system claims. So liveness is required only after all faults are healed and with a
 //! generous limit, and an unclaimed fault kind is never combined with another.
 
 mod calibration;
+mod decisions;
 mod elections;
 mod failover;
 mod kinds;
+mod modes;
 mod quorums;
 mod recovery;
 mod scenarios;
@@ -28,7 +31,7 @@ mod tests;
 mod traffic;
 mod vocabulary;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 use std::time::Duration;
 
@@ -42,8 +45,13 @@ pub use vocabulary::Vocabulary;
 
 use crate::plan::{self, Plan, PlanErrors};
 use crate::report::Exploration;
+use crate::report::exploration::evidence::ModeStatus;
 use crate::workload::Model;
+use modes::Mode;
 use recovery::RecoveryProbes;
+
+/// The number of recent runs from which the duration of the next is estimated.
+const RECENT_RUNS: usize = 7;
 
 /// The state of one exploration: what is known about the system, and the results so far.
 #[derive(Debug)]
@@ -55,7 +63,17 @@ pub struct Explorer {
     /// The workloads and cluster sizes that passed without faults. The first of each is the default.
     workloads: Vec<Model>,
     sizes: Vec<u16>,
+    /// The optional modes that passed without faults.
+    modes: Vec<Mode>,
+    uses_cas: bool,
+    /// For each unrecorded trial whose mode the client did not serve, the reason.
+    unserved: BTreeMap<String, String>,
+    /// The labels of the workloads that have run with an effective fault, and of those that got a simpler trial.
+    faulted: BTreeSet<String>,
+    simplified: BTreeSet<String>,
     timing: Timing,
+    /// The time that each recent run took beyond its traffic.
+    overheads: VecDeque<Duration>,
     vocabulary: Vocabulary,
     probes: RecoveryProbes,
     /// Whether the report already says that some assertions could not be read.
@@ -75,6 +93,8 @@ struct Timing {
     overhead: Duration,
     /// The time that the description allows a server to start.
     start_limit: Duration,
+    /// The `settle` of the user's plan.
+    own_settle: Duration,
     /// Whether the user gave the failover time.
     is_given: bool,
 }
@@ -84,8 +104,13 @@ struct Timing {
 pub struct Trial {
     /// Unique within the exploration, and safe as a file name.
     name: String,
+    /// The name of the trial that this one repeats, or else its own.
+    first_name: String,
     purpose: Purpose,
     workload: Model,
+    mode: Mode,
+    /// The entries of a load that select the mode.
+    load_options: &'static str,
     servers: u16,
     /// The duration of the traffic.
     length: Duration,
@@ -102,10 +127,10 @@ enum Attempt {
     First,
     /// With more time to recover or to warm up, because the system may just have been slow.
     MoreTime,
-    /// With more traffic, to see acknowledgements resume. An optional probe is dropped if it does not fit into the time.
-    RecoveryProbe {
-        is_optional: bool,
-    },
+    /// With a little more traffic after its faults.
+    MoreTraffic,
+    /// With traffic for the whole limit of recovery, and the expectation that acknowledgements resume.
+    RecoveryProbe,
 }
 
 /// The reason for running a trial.
@@ -113,7 +138,7 @@ enum Attempt {
 enum Purpose {
     /// The first run, without faults.
     Baseline,
-    /// Another workload or cluster size, without faults.
+    /// Another workload, mode or cluster size, without faults.
     Variant,
     /// One fault kind alone, to measure the failover time.
     Failover(&'static str),
@@ -150,7 +175,8 @@ impl Timing {
         let paced = Duration::from_secs_f64(self.pace().1 * 20.0);
         let limit = (Self::MIN_SETTLE.max(paced)).max(self.restart * 10);
         let limit = limit.max(self.start_limit);
-        Duration::from_secs(limit.max(self.overhead * 4).as_secs().next_multiple_of(15))
+        let seconds = limit.max(self.overhead * 4).as_secs().next_multiple_of(15);
+        Duration::from_secs(seconds.max(self.own_settle.as_secs_f64().ceil() as u64))
     }
 }
 
@@ -161,7 +187,14 @@ impl Explorer {
             kinds: BTreeSet::new(),
             workloads: subject.workloads[..1].to_vec(),
             sizes: subject.sizes[..1].to_vec(),
+            modes: Vec::new(),
+            uses_cas: true,
+            unserved: BTreeMap::new(),
+            faulted: BTreeSet::new(),
+            simplified: BTreeSet::new(),
+            overheads: VecDeque::new(),
             timing: Timing {
+                own_settle: subject.base.settle,
                 after_crash: failover,
                 is_given: failover.is_some(),
                 start_limit: subject.start_limit(),
@@ -177,7 +210,23 @@ impl Explorer {
         explorer.choose_kinds();
         let others = explorer.subject.workloads[1..].iter();
         explorer.report.untried_workloads = others.map(|it| it.as_str().to_owned()).collect();
+        let modes = explorer.subject.modes().into_iter();
+        let modes = modes.map(|mode| (mode.label(Model::Stream), ModeStatus::Untried));
+        explorer.report.evidence.modes = modes.collect();
         explorer
+    }
+
+    /// The likely duration of a trial: its traffic, and the median of what recent runs took beyond theirs.
+    pub fn expected_duration(&self, trial: &Trial) -> Duration {
+        let mut overheads = Vec::from(self.overheads.clone());
+        overheads.sort();
+        let median = overheads.get(overheads.len().saturating_sub(1) / 2);
+        trial.length + median.copied().unwrap_or_default()
+    }
+
+    /// Enters the duration of the minimization into the report.
+    pub fn record_minimization(&mut self, took: Duration) {
+        self.report.minimization_us = Some(crate::history::micros(took));
     }
 
     /// The results so far.
@@ -248,6 +297,11 @@ impl Trial {
     /// Whether [`Explorer::record_failover`] needs this trial's measurements.
     pub fn measures_failover(&self) -> bool {
         matches!(self.purpose, Purpose::Failover(_))
+    }
+
+    /// The workload with its mode.
+    fn label(&self) -> String {
+        self.mode.label(self.workload)
     }
 
     fn describe(&self) -> String {

@@ -7,7 +7,11 @@
 //! several runs were silent for most of their time.
 //!
 //! In the search, a later restart often clears such a failure. A calibration run of a single fault kind has no such
-//! restart, so its silence is repeated regardless of that share, but not before the search has begun.
+//! restart, so its silence is repeated regardless of that share: first with a little more traffic, which clears most
+//! slow systems, and then in full, but not before the search has begun.
+//!
+//! Strong evidence is entered into the report as a *suspicion*, which only a repetition removes. A repetition that does
+//! not fit into the time, cannot be started or is cancelled therefore leaves the search inconclusive.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -15,6 +19,7 @@ use std::time::Duration;
 use super::{Attempt, Explorer, Purpose, Trial};
 use crate::fault::search::millis;
 use crate::history::micros;
+use crate::report::exploration::evidence::{Suspicion, Symptom};
 use crate::result::{InconclusiveCause, Outcome, RunResult};
 use crate::workload::Model;
 
@@ -26,14 +31,20 @@ const BUDGET_ONE_IN: u32 = 8;
 const MAX_UNREADABLE: u32 = 3;
 /// The number of mostly silent runs that forces a repetition, and the factor by which each such repetition raises it.
 const SILENT_RUNS: u32 = 3;
+/// Mostly silent runs are suspicious if they are at least one in this many runs of the search.
+const SUSPICIOUS_ONE_IN: u64 = 5;
+/// The least traffic that the first repetition of a calibration run adds. It outlasts a request's timeout.
+const MIN_EXTENSION: Duration = Duration::from_secs(10);
 
 /// Chooses the suspicious runs that are repeated.
 #[derive(Debug, Default)]
 pub(super) struct RecoveryProbes {
     budget: Duration,
-    /// Whether any run has acknowledged a write after a restart, or a repetition has passed.
+    /// Whether any run has acknowledged a write after a restart, or a repetition has finished.
     has_recovered: bool,
+    /// Whether a repetition of a run of the search is running, and whether one has passed.
     is_running: bool,
+    has_passed: bool,
     /// The runs whose final reads got no answer.
     unreadable: u32,
     /// The runs that acknowledged nothing after a heal in their first half, and the repetitions that they forced.
@@ -48,8 +59,9 @@ impl RecoveryProbes {
     pub fn note(&mut self, trial: &Trial, result: Option<&RunResult>) {
         let mut rows = result.into_iter().flat_map(|result| &result.faults);
         self.has_recovered |= rows.any(|row| row.ready_us.is_some() && row.recovery_us.is_some());
-        if matches!(trial.attempt, Attempt::RecoveryProbe { .. }) {
-            (self.is_running, self.has_recovered) = (false, true);
+        if trial.attempt == Attempt::RecoveryProbe {
+            self.is_running &= !trial.is_search();
+            self.has_recovered = true;
         } else if trial.is_search() {
             self.budget += trial.length / BUDGET_ONE_IN;
         }
@@ -57,77 +69,131 @@ impl RecoveryProbes {
 }
 
 impl Explorer {
-    /// Whether a repetition is to run. One without strong evidence must fit into `time_left`.
+    /// Whether a repetition is to run, which it does if it is expected to end within `time_left`.
     pub fn confirm_retry(&mut self, retry: &Trial, time_left: Duration) -> bool {
-        let is_optional = retry.attempt == Attempt::RecoveryProbe { is_optional: true };
-        let is_dropped = is_optional && retry.length > time_left;
-        self.probes.is_running &= !is_dropped;
-        if is_dropped && !retry.is_search() {
-            self.report.add_note(format!(
-                "no write was acknowledged after {}, and no time was left to run {}, which waits longer",
-                retry.describe(),
-                retry.name
-            ));
+        let fits = self.expected_duration(retry) <= time_left;
+        if retry.attempt == Attempt::RecoveryProbe && retry.is_search() {
+            self.probes.is_running &= fits;
         }
-        !is_dropped
+        fits
     }
 
-    /// The repetition that is due after a run without a violation: of that run, or of a calibration run.
-    pub(super) fn recovery_probe(
+    /// Takes the repetitions of calibration runs that wait for the search.
+    pub fn take_deferred(&mut self) -> Vec<Trial> {
+        self.probes.deferred.drain(..).collect()
+    }
+
+    /// Enters a suspicion about a trial's first run. `repetition` decides it; `None` if it has already run.
+    pub(super) fn suspect(&mut self, trial: &Trial, symptom: Symptom, repetition: Option<&Trial>) {
+        let suspicion = Suspicion {
+            run: Some(trial.first_name.clone()),
+            kind: match trial.purpose {
+                Purpose::Alone(kind) | Purpose::Failover(kind) => Some(kind.to_owned()),
+                _ => None,
+            },
+            symptom,
+            repetition_s: repetition.map(|it| self.expected_duration(it).as_secs()),
+        };
+        self.report.evidence.suspicions.push(suspicion);
+    }
+
+    /// The run that is due after a run without a violation: its repetition, or that of a calibration run.
+    pub(super) fn follow_up(
         &mut self,
         trial: &Trial,
         result: &RunResult,
         is_overloaded: bool,
     ) -> Option<Trial> {
-        let own = self.own_probe(trial, result, is_overloaded);
-        if own.is_some() || !trial.is_search() || self.probes.is_running {
-            return own;
+        if !self.is_claimed(trial) {
+            return None;
         }
-        let deferred = self.probes.deferred.pop_front();
-        self.probes.is_running = deferred.is_some();
-        deferred
+        let symptom = self.symptom(trial, result);
+        let probe = with_traffic_until_settled(trial, is_overloaded);
+        let own = match trial.purpose {
+            _ if trial.attempt == Attempt::RecoveryProbe => {
+                match symptom {
+                    Some(symptom) => self.suspect(trial, symptom, None),
+                    None => self.probes.has_passed |= trial.is_search(),
+                }
+                None
+            }
+            Purpose::Alone(kind) => return self.repeat_alone(trial, kind, symptom, probe),
+            Purpose::Search(_) if trial.attempt == Attempt::First => {
+                symptom.and_then(|symptom| self.repeat_search(trial, result, symptom, &probe))
+            }
+            _ => None,
+        };
+        if !trial.is_search() {
+            return None;
+        }
+        self.review_silent_runs(&probe);
+        own.or_else(|| self.simpler_trial(trial))
+            .or_else(|| self.probes.deferred.pop_front())
     }
 
-    fn own_probe(
-        &mut self,
-        trial: &Trial,
-        result: &RunResult,
-        is_overloaded: bool,
-    ) -> Option<Trial> {
-        let usual = Duration::from_secs_f64(self.timing.pace().1 * USUAL_PACES);
-        let latest_us = micros(trial.length.saturating_sub(usual + self.timing.restart));
-        let unanswered = result.faults.iter().filter(|row| row.recovery_us.is_none());
-        let silent_from_us = unanswered.filter_map(|row| row.healed_at_us).min();
-        let is_silent_before = |limit_us| silent_from_us.is_some_and(|at_us| at_us < limit_us);
-        let is_silent = is_silent_before(latest_us);
+    fn symptom(&mut self, trial: &Trial, result: &RunResult) -> Option<Symptom> {
         // The final reads have already waited for `settle`, so their failure is no matter of slowness.
         let is_unreadable = result.checks.iter().any(|check| {
             check.outcome == Outcome::Inconclusive
                 && check.cause == Some(InconclusiveCause::FinalReads)
         });
-        if is_unreadable && self.is_claimed(trial) {
+        if is_unreadable {
             let name = &trial.name;
             (self.report).add_note(format!("the final reads of {name} were incomplete"));
         }
         // The chat's clients retry until the end, and its checks require their acknowledgements.
         // A lock may stay taken for good after an indeterminate acquisition.
-        let is_exempt = result.is_chat() || trial.workload == Model::Mutex;
-        if !(is_silent || is_unreadable) || trial.attempt != Attempt::First || is_exempt {
+        if result.is_chat() || trial.workload == Model::Mutex {
             return None;
         }
-        let mut probe = with_traffic_until_settled(trial, is_overloaded);
-        if !trial.is_search() {
-            if is_silent && matches!(trial.purpose, Purpose::Alone(_)) && self.is_claimed(trial) {
-                self.probes.deferred.push_back(probe);
-            }
-            return None;
+        let usual = Duration::from_secs_f64(self.timing.pace().1 * USUAL_PACES);
+        let latest = trial.length.saturating_sub(usual + self.timing.restart);
+        let recovered = result.check("recovered");
+        let has_recovered = recovered.is_some_and(|check| check.outcome == Outcome::Holds);
+        match is_unreadable {
+            true => Some(Symptom::FinalReadsIncomplete),
+            false => (is_silent_before(result, latest) && !has_recovered)
+                .then_some(Symptom::WritesStopped),
+        }
+    }
+
+    fn repeat_alone(
+        &mut self,
+        trial: &Trial,
+        kind: &str,
+        symptom: Option<Symptom>,
+        probe: Trial,
+    ) -> Option<Trial> {
+        let is_first = trial.attempt == Attempt::First;
+        let extended = || with_more_traffic(trial, "extended", trial.length.max(MIN_EXTENSION));
+        let Some(symptom) = symptom else {
+            return (is_first && self.has_undecided_check(trial, Some(kind))).then(extended);
+        };
+        self.suspect(trial, symptom, Some(&probe));
+        if is_first && symptom == Symptom::WritesStopped {
+            return Some(extended());
+        }
+        self.probes.deferred.push_back(probe);
+        None
+    }
+
+    fn repeat_search(
+        &mut self,
+        trial: &Trial,
+        result: &RunResult,
+        symptom: Symptom,
+        probe: &Trial,
+    ) -> Option<Trial> {
+        let is_unreadable = symptom == Symptom::FinalReadsIncomplete;
+        if is_unreadable && self.probes.unreadable == 0 {
+            self.suspect(trial, symptom, Some(probe));
         }
         let (probes, length) = (&mut self.probes, probe.length);
-        let is_mostly_silent = is_silent_before(micros(trial.length / 2));
+        let is_mostly_silent = is_silent_before(result, trial.length / 2);
         probes.mostly_silent += u32::from(is_mostly_silent);
         let is_forced = is_mostly_silent
             && probes.mostly_silent >= SILENT_RUNS.saturating_pow(probes.forced + 1);
-        let is_optional = !is_unreadable && !is_forced && probes.has_recovered;
+        let is_optional = !is_forced && probes.has_recovered;
         probes.unreadable += u32::from(is_unreadable);
         let is_due = match is_unreadable {
             true => probes.unreadable <= MAX_UNREADABLE,
@@ -138,28 +204,59 @@ impl Explorer {
         }
         probes.forced += u32::from(is_forced);
         (probes.is_running, probes.budget) = (true, probes.budget.saturating_sub(length));
-        probe.attempt = Attempt::RecoveryProbe { is_optional };
-        Some(probe)
+        Some(probe.clone())
+    }
+
+    /// Keeps a suspicion while many runs of the search are mostly silent, and no repetition of one has passed.
+    fn review_silent_runs(&mut self, probe: &Trial) {
+        let silent = self.probes.mostly_silent;
+        let is_common = u64::from(silent) * SUSPICIOUS_ONE_IN >= self.report.runs.search;
+        let suspicion = Suspicion {
+            run: None,
+            kind: None,
+            symptom: Symptom::WritesStopped,
+            repetition_s: Some(self.expected_duration(probe).as_secs()),
+        };
+        self.report.evidence.clear_suspicion(None);
+        if silent >= SILENT_RUNS && is_common && !self.probes.has_passed {
+            self.report.evidence.suspicions.push(suspicion);
+        }
     }
 }
 
-/// An optional repetition of a trial, with traffic until its limit for recovery has passed.
+/// Whether nothing was acknowledged after some fault that was healed before `limit`.
+fn is_silent_before(result: &RunResult, limit: Duration) -> bool {
+    let unanswered = result.faults.iter().filter(|row| row.recovery_us.is_none());
+    (unanswered.filter_map(|row| row.healed_at_us)).any(|at_us| at_us < micros(limit))
+}
+
+/// A repetition of a trial, with a light load for `more` after its own traffic.
+fn with_more_traffic(trial: &Trial, suffix: &str, more: Duration) -> Trial {
+    let sessions = trial.servers.min(5) * 2;
+    let load = format!(
+        "\n  - {{at: {}, for: {}, load: {{clients: {sessions}, rate: 5/s{}}}}}\nfaults:\n",
+        millis(trial.length.as_secs_f64()),
+        millis(more.as_secs_f64()),
+        trial.load_options,
+    );
+    Trial {
+        name: format!("{}-{suffix}", trial.first_name),
+        body: trial.body.replacen("\nfaults:\n", &load, 1),
+        length: trial.length + more,
+        attempt: Attempt::MoreTraffic,
+        ..trial.clone()
+    }
+}
+
+/// A repetition of a trial, with traffic until its limit for recovery has passed.
 fn with_traffic_until_settled(trial: &Trial, is_overloaded: bool) -> Trial {
     let settle = trial.settle * if is_overloaded { 2 } else { 1 };
     // The limit applies to every heal, and other faults may follow the first.
     let limit = (trial.length + settle).as_secs_f64().ceil();
-    let (from, sessions) = (trial.length.as_secs_f64(), trial.servers.min(5) * 2);
-    let load = format!(
-        "\n  - {{at: {}, for: {}, load: {{clients: {sessions}, rate: 5/s}}}}\nfaults:\n",
-        millis(from),
-        millis(limit + 1.0),
-    );
-    let body = trial.body.replacen("\nfaults:\n", &load, 1);
+    let longer = with_more_traffic(trial, "longer", Duration::from_secs_f64(limit + 1.0));
     Trial {
-        name: format!("{}-longer", trial.name),
-        body: format!("{body}expect: {{recovered_within: {limit}s}}\n"),
-        length: trial.length + Duration::from_secs_f64(limit + 1.0),
-        attempt: Attempt::RecoveryProbe { is_optional: true },
-        ..trial.clone()
+        body: format!("{}expect: {{recovered_within: {limit}s}}\n", longer.body),
+        attempt: Attempt::RecoveryProbe,
+        ..longer
     }
 }

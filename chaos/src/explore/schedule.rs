@@ -64,6 +64,8 @@ pub(super) struct Schedule {
     /// The time by which every timed fault is healed.
     pub end: f64,
     pub servers: Vec<String>,
+    /// The servers that no fault may target.
+    pub spared: Vec<String>,
     pub has_leader: bool,
     /// Targets for the roles of a system that has several.
     pub role_targets: Vec<String>,
@@ -83,6 +85,7 @@ impl Schedule {
             pace,
             end: f64::INFINITY,
             servers,
+            spared: Vec::new(),
             has_leader: false,
             role_targets: Vec::new(),
             kinds,
@@ -118,9 +121,16 @@ impl Schedule {
         millis(self.between(low, high) * self.pace)
     }
 
-    /// All servers in a random order.
-    pub fn shuffled(&mut self) -> Vec<String> {
+    /// The servers that faults may target.
+    pub fn targets(&self) -> Vec<String> {
         let mut servers = self.servers.clone();
+        servers.retain(|server| !self.spared.contains(server));
+        servers
+    }
+
+    /// [`Schedule::targets`] in a random order.
+    pub fn shuffled(&mut self) -> Vec<String> {
+        let mut servers = self.targets();
         servers.shuffle(&mut self.rng);
         servers
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use rand::RngExt;
 
 use super::kinds::{profile, weighted};
+use super::modes::Mode;
 use super::scenarios::SCENARIOS;
 use super::schedule::{Action, PEER_LINKS, Schedule};
 use super::subject::weight;
@@ -78,7 +79,12 @@ impl Explorer {
         let workloads = self.subject.workloads.iter().copied();
         let workloads = workloads.filter(|model| self.workloads.contains(model));
         let workloads: Vec<(Model, u32)> = workloads.map(|model| (model, weight(model))).collect();
-        let workload = schedule.pick(&workloads);
+        let drawn = schedule.pick(&workloads);
+        let modes = self.modes_of(drawn);
+        let mode = modes[self
+            .rng(&format!("{name} mode"))
+            .random_range(0..modes.len())];
+        let (workload, mode) = self.unfaulted_workload(number).unwrap_or((drawn, mode));
         let intensity = schedule.pick(&match strategy {
             Strategy::Outage => [(Intensity::Heavy, 1); 3],
             // Most writes fail during the handovers, and a returning server should often need a snapshot.
@@ -127,7 +133,10 @@ impl Explorer {
                 schedule.dense(0.5, 4.0);
             }
             Strategy::Sequential => schedule.sequential(),
-            Strategy::Destructive => schedule.destructive(),
+            Strategy::Destructive => {
+                self.spare_intolerant(&mut schedule);
+                schedule.destructive();
+            }
         }
         // Triggers are drawn last, because the vocabulary grows during the search.
         if strategy == Strategy::Triggers || (strategy == Strategy::Outage && schedule.chance(0.6))
@@ -136,6 +145,7 @@ impl Explorer {
         }
         let layout = TrialLayout {
             workload,
+            mode,
             intensity,
             length: (schedule.end + TAIL) * pace,
             own_faults: strategy == Strategy::Variation,
@@ -185,9 +195,25 @@ impl Explorer {
     ) -> Schedule {
         let names = self.subject.servers(servers);
         let mut schedule = Schedule::new(rng, pace, names, self.kinds.clone());
-        schedule.role_targets = self.subject.role_targets(servers);
+        schedule.role_targets = self.subject.role_targets(servers, &[]);
         schedule.has_leader = self.subject.has_leader();
+        if self.subject.spares_majority() {
+            self.spare_intolerant(&mut schedule);
+        }
         schedule
+    }
+
+    /// Keeps the schedule's faults away from the servers whose group tolerates no failure. If that is every server, the
+    /// search has only link faults, which may go anywhere.
+    pub(super) fn spare_intolerant(&self, schedule: &mut Schedule) {
+        let servers = schedule.servers.len() as u16;
+        let intolerant = self.subject.intolerant(servers);
+        if !intolerant.is_empty() && intolerant.len() < schedule.servers.len() {
+            schedule.role_targets = self.subject.role_targets(servers, &intolerant);
+            // The leader might be one of them.
+            schedule.has_leader = false;
+            schedule.spared = intolerant;
+        }
     }
 
     /// Assembles a trial from its faults.
@@ -200,6 +226,7 @@ impl Explorer {
     ) -> Trial {
         let TrialLayout {
             workload,
+            mode,
             intensity,
             length,
             own_faults,
@@ -209,7 +236,9 @@ impl Explorer {
         let duration = Duration::from_millis((length * 1000.0).ceil() as u64);
         let mut rng = self.rng(&format!("{name} traffic"));
         let head = self.subject.head(workload, servers, duration, own_faults);
-        let traffic = (self.subject).traffic(workload, servers, intensity, length, &mut rng);
+        let load_options = self.load_options(workload, mode);
+        let traffic =
+            (self.subject).traffic(workload, load_options, servers, intensity, length, &mut rng);
         let (head, own) = head.split_at(head.find("\nfaults:\n").map_or(head.len(), |at| at + 1));
         let key = match own.is_empty() && !schedule.is_empty() {
             true => "faults:\n",
@@ -217,9 +246,12 @@ impl Explorer {
         };
         Trial {
             body: format!("{head}{traffic}{key}{}", schedule.into_text()),
+            first_name: name.clone(),
             name,
             purpose,
             workload,
+            mode,
+            load_options,
             servers,
             length: duration,
             settle: self.timing.settle(),
@@ -233,6 +265,7 @@ impl Explorer {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TrialLayout {
     pub workload: Model,
+    pub mode: Mode,
     pub intensity: Intensity,
     /// Seconds of traffic.
     pub length: f64,

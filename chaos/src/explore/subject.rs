@@ -61,7 +61,7 @@ impl Subject {
         }
     }
 
-    /// A plan as the starting point. Its system, workload, claim, cluster and loads are kept.
+    /// A plan as the starting point. Its system, workload, claim, cluster, loads and `settle` are kept.
     pub fn plan(mut base: Plan) -> Subject {
         base.name = "explore".to_owned();
         base.seed = None;
@@ -141,9 +141,27 @@ impl Subject {
         self.spares_majority() && self.sizes[0] == 1
     }
 
+    /// Whether faults can target the leader, which needs a probe, and that no server is spared.
     pub(super) fn has_leader(&self) -> bool {
         let description = self.base.system.description();
         description.is_none_or(|known| known.leader.is_some())
+            && self.spared(self.sizes[0]).is_empty()
+    }
+
+    /// The servers of the groups that tolerate no failure.
+    pub(super) fn intolerant(&self, servers: u16) -> Vec<String> {
+        let layout = self.base.system.layout(servers);
+        let mut names = self.servers(servers);
+        names.retain(|name| !layout.has_quorums(|server| server != name));
+        names
+    }
+
+    /// The servers that `spare: majority` excludes from faults.
+    pub(super) fn spared(&self, servers: u16) -> Vec<String> {
+        match self.spares_majority() {
+            true => self.intolerant(servers),
+            false => Vec::new(),
+        }
     }
 
     /// Whether servers have output and files that triggers can watch.
@@ -157,11 +175,14 @@ impl Subject {
         description.is_some_and(|known| known.survives.spare_majority)
     }
 
-    /// Targets within each role, if the servers have roles or shards.
-    pub(super) fn role_targets(&self, servers: u16) -> Vec<String> {
+    /// Targets within each role, if the servers have roles or shards. Groups with a `spared` server are left out.
+    pub(super) fn role_targets(&self, servers: u16, spared: &[String]) -> Vec<String> {
         let layout = self.base.system.layout(servers);
         let mut targets = Vec::new();
         for group in layout.groups.iter().filter(|_| layout.groups.len() > 1) {
+            if spared.iter().any(|server| group.contains(server)) {
+                continue;
+            }
             let selector = if group.has_leader {
                 "leader"
             } else {

@@ -2,13 +2,18 @@
 
 use std::time::Duration;
 
-use super::{Attempt, Explorer, Purpose, Trial};
+use paxosctl_text::sanitize;
+
+use super::modes::Mode;
+use super::{Attempt, Explorer, Purpose, RECENT_RUNS, Trial};
 use crate::history::micros;
 
 use crate::plan::Plan;
+use crate::report::exploration::evidence::Symptom;
 use crate::report::{Ending, Finding, KindStatus, Origin};
 use crate::result::{
-    AssertionKind, AssertionStatus, FailureSignature, Outcome, RunResult, Verdict,
+    AssertionKind, AssertionStatus, CheckResult, FailureSignature, Outcome, RunResult, Verdict,
+    ViolationKind,
 };
 
 /// Checks of the test and of the processes, as opposed to checks of the data.
@@ -35,11 +40,11 @@ const MAX_SAVED_FINDINGS: usize = 20;
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Recorded {
-    /// The index of the finding that the run shows for the first time.
+    /// The index of the first finding that the run shows for the first time.
     pub new_finding: Option<usize>,
     /// Whether the report refers to the run's directory.
     pub keeps_run: bool,
-    /// A trial that must run before the violation counts.
+    /// A trial that decides what the run left open.
     pub retry: Option<Trial>,
 }
 
@@ -67,6 +72,21 @@ impl Explorer {
         }
         self.note_tried(trial, Some(result));
         let has_evidence = self.count(trial, plan, result);
+        if self.is_claimed(trial) {
+            self.overheads.push_front(took.saturating_sub(trial.length));
+            self.overheads.truncate(RECENT_RUNS);
+        }
+        // A client may well exit on an operation that it does not know.
+        let servers = plan.servers();
+        let mut accused = result.violations().flat_map(|violation| &violation.servers);
+        if result.violated().all(|name| name == "nodes-alive")
+            && !accused.any(|node| servers.contains(node))
+            && let Some(recorded) = self.record_unserved(trial)
+        {
+            return recorded;
+        }
+        self.count_decisions(trial, plan, result);
+        (self.report.evidence).clear_suspicion(Some(&trial.first_name));
         let restarts = result.faults.iter().filter_map(|fault| fault.ready_us);
         match trial.purpose {
             Purpose::Baseline => self.timing.overhead = took.saturating_sub(trial.length),
@@ -75,6 +95,7 @@ impl Explorer {
                 self.timing.restart = self.timing.restart.max(fastest);
                 self.report.restart_us = Some(micros(self.timing.restart)).filter(|us| *us > 0);
             }
+            Purpose::Variant if trial.mode != Mode::Plain => self.record_mode(trial, !is_violated),
             Purpose::Variant if has_evidence && !is_violated => {
                 if !self.workloads.contains(&trial.workload) {
                     self.workloads.push(trial.workload);
@@ -85,9 +106,7 @@ impl Explorer {
         }
         let is_first = trial.attempt == Attempt::First;
         if !is_violated {
-            let is_other_workload =
-                trial.purpose == Purpose::Variant && trial.servers == self.sizes[0];
-            if is_other_workload && is_first && result.traffic.acked < MIN_ACKNOWLEDGED {
+            if self.tries_workload(trial) && is_first && result.traffic.acked < MIN_ACKNOWLEDGED {
                 return Recorded {
                     retry: Some(self.with_longer_traffic(trial)),
                     ..Recorded::default()
@@ -102,7 +121,7 @@ impl Explorer {
                 ));
             }
             return Recorded {
-                retry: self.recovery_probe(trial, result, is_overloaded),
+                retry: self.follow_up(trial, result, is_overloaded),
                 ..Recorded::default()
             };
         }
@@ -110,7 +129,8 @@ impl Explorer {
         let is_late = |check: &str| TIMED.contains(&check);
         let may_be_lag = |check: &str| is_late(check) || check == "agreement";
         let is_doubtful = result.violated().any(is_late) && result.violated().all(may_be_lag);
-        if is_doubtful && is_overloaded && is_first && self.is_claimed(trial) {
+        let has_usual_limit = is_first || trial.attempt == Attempt::MoreTraffic;
+        if is_doubtful && is_overloaded && has_usual_limit && self.is_claimed(trial) {
             self.report.add_note(format!(
                 "{} did not recover in time on an overloaded machine, and was repeated with a longer limit",
                 trial.name
@@ -121,6 +141,9 @@ impl Explorer {
                 attempt: Attempt::MoreTime,
                 ..trial.clone()
             };
+            if !self.tries_other_size(trial) {
+                self.suspect(trial, Symptom::LateRecovery, Some(&retry));
+            }
             return Recorded {
                 retry: Some(retry),
                 keeps_run: false,
@@ -139,7 +162,12 @@ impl Explorer {
             // Each measurement is an upper bound.
             true => times.iter().min().copied(),
             // Losing a follower costs no time. If one fault shows no failover, that server was the leader.
-            false if times.len() < usize::from(trial.servers) => None,
+            false
+                if times.len() + self.subject.spared(trial.servers).len()
+                    < usize::from(trial.servers) =>
+            {
+                None
+            }
             false => times.iter().max().copied(),
         };
         match kind {
@@ -168,7 +196,18 @@ impl Explorer {
                 self.report.ending = Ending::CouldNotRun;
                 return self.report.add_note(reason.to_owned());
             }
-            Purpose::Variant => format!("{} is left out: {first_line}", self.variant_name(trial)),
+            Purpose::Variant => {
+                if trial.mode != Mode::Plain {
+                    self.record_mode(trial, false);
+                }
+                format!("{} is left out: {first_line}", self.variant_name(trial))
+            }
+            // A kind that has been injected before is available.
+            Purpose::Alone(kind)
+                if self.report.kind_mut(kind).injected > 0 && trial.attempt != Attempt::First =>
+            {
+                format!("{} could not be started: {first_line}", trial.name)
+            }
             Purpose::Alone(kind) => {
                 self.kinds.remove(kind);
                 let coverage = self.report.kind_mut(kind);
@@ -187,18 +226,28 @@ impl Explorer {
 
     fn note_tried(&mut self, trial: &Trial, result: Option<&RunResult>) {
         self.probes.note(trial, result);
-        let untried = &mut self.report.untried_workloads;
-        untried.retain(|workload| workload != trial.workload.as_str());
+        let (untried, label) = (&mut self.report.untried_workloads, trial.label());
+        untried.retain(|workload| *workload != label);
     }
 
     /// Whether the system claims to survive the trial's faults.
-    pub(super) fn is_claimed(&self, trial: &Trial) -> bool {
+    pub fn is_claimed(&self, trial: &Trial) -> bool {
         !matches!(trial.purpose, Purpose::Alone(kind) if !self.kinds.contains(kind))
+    }
+
+    /// Whether the trial admits a workload or a mode to the search. A pass needs every such trial.
+    pub fn tries_workload(&self, trial: &Trial) -> bool {
+        trial.purpose == Purpose::Variant && trial.servers == self.sizes[0]
+    }
+
+    pub(super) fn tries_other_size(&self, trial: &Trial) -> bool {
+        trial.purpose == Purpose::Variant && trial.servers != self.sizes[0]
     }
 
     fn variant_name(&self, trial: &Trial) -> String {
         match trial.servers == self.sizes[0] {
             true if self.subject.base.system.description().is_none() => "the chat".to_owned(),
+            true if trial.mode != Mode::Plain => trial.label(),
             true => format!("the {} workload", trial.workload.as_str()),
             false => format!("a cluster of {} servers", trial.servers),
         }
@@ -293,7 +342,7 @@ impl Explorer {
         };
         let (origin, kind) = match trial.purpose {
             // A description may well be wrong for a size that its author never asked for.
-            Purpose::Variant if trial.servers != self.sizes[0] => (Origin::Unclaimed, None),
+            _ if self.tries_other_size(trial) => (Origin::Unclaimed, None),
             Purpose::Baseline | Purpose::Variant => (Origin::NoFaults, None),
             Purpose::Failover(kind) | Purpose::Alone(kind) => {
                 match self.report.kind_mut(kind).status {
@@ -312,25 +361,33 @@ impl Explorer {
                 "a violation without faults may come from the system description; test it with `paxosctl system check --try`".to_owned(),
             );
         }
-        let signature = FailureSignature::of_check(check).to_string();
-        let findings = &mut self.report.findings;
-        // A violation that also occurs without faults is not attributed to the fault kind.
-        let known = findings.iter().position(|finding| {
-            finding.signature == signature
-                && (finding.origin == origin
-                    || (finding.origin == Origin::NoFaults
-                        && finding.workload == trial.workload.as_str()))
-        });
-        let index = known.unwrap_or_else(|| {
-            let mut finding = Finding::new(&check.property, signature, origin);
-            finding.summary.clone_from(&damage.summary);
-            let example = check.violations.first();
-            finding.example = example.map_or(String::new(), |first| first.message.clone());
+        let mut recorded = Recorded::default();
+        for mut finding in findings_of(result, check, &damage.summary, origin) {
             if !result.is_chat() {
                 finding.workload = trial.workload.as_str().to_owned();
             }
             finding.servers = trial.servers;
-            findings.push(finding);
+            finding.kinds.extend(kind.map(str::to_owned));
+            let added = self.add_finding(trial, finding, kind);
+            recorded.new_finding = recorded.new_finding.or(added.new_finding);
+            recorded.keeps_run |= added.keeps_run;
+        }
+        recorded
+    }
+
+    /// Adds a run to the finding that it shows. `kind` is the run's only fault kind.
+    fn add_finding(&mut self, trial: &Trial, new: Finding, kind: Option<&'static str>) -> Recorded {
+        let origin = new.origin;
+        let findings = &mut self.report.findings;
+        // A violation that also occurs without faults is not attributed to the fault kind.
+        let known = findings.iter().position(|finding| {
+            finding.signature == new.signature
+                && (finding.has_same_origin(&new)
+                    || (finding.origin == Origin::NoFaults
+                        && finding.workload == trial.workload.as_str()))
+        });
+        let index = known.unwrap_or_else(|| {
+            findings.push(new);
             findings.len() - 1
         });
         let finding = &mut findings[index];
@@ -352,4 +409,46 @@ impl Explorer {
             retry: None,
         }
     }
+}
+
+/// The findings that a violated check stands for: one for each failed assertion, or else one.
+fn findings_of(
+    result: &RunResult,
+    check: &CheckResult,
+    damage: &str,
+    origin: Origin,
+) -> Vec<Finding> {
+    let listed = check
+        .violations
+        .iter()
+        .map(|violation| violation.kind.clone());
+    // A check lists only its first violations, but every assertion has a row.
+    let rows = result.assertions.iter();
+    let rows = rows
+        .filter(|row| check.property == "assertions" && row.status == AssertionStatus::Violated);
+    let rows = rows.map(|row| ViolationKind::Assertion {
+        id: sanitize(&row.id),
+    });
+    let mut kinds = Vec::new();
+    for kind in listed.chain(rows) {
+        let is_assertion = matches!(kind, ViolationKind::Assertion { .. });
+        if kinds.is_empty() || (is_assertion && !kinds.contains(&kind)) {
+            kinds.push(kind);
+        }
+    }
+    if kinds.is_empty() {
+        kinds.push(ViolationKind::Property);
+    }
+    let finding = |kind: &ViolationKind| {
+        let signature = FailureSignature::new(&check.property, kind).to_string();
+        let mut finding = Finding::new(&check.property, signature, origin);
+        finding.summary = match kind {
+            ViolationKind::Assertion { id } => format!("\"{id}\" failed"),
+            _ => damage.to_owned(),
+        };
+        let example = check.violations.iter().find(|it| it.kind == *kind);
+        finding.example = example.map_or_else(|| finding.summary.clone(), |it| it.message.clone());
+        finding
+    };
+    kinds.iter().map(finding).collect()
 }

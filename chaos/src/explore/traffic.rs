@@ -28,10 +28,12 @@ pub(super) enum Intensity {
 }
 
 impl Subject {
-    /// The `traffic` section for `length` seconds; empty if the user's plan has loads.
+    /// The `traffic` section for `length` seconds; empty if the user's plan has loads. `options` are
+    /// further entries of the main load.
     pub(super) fn traffic(
         &self,
         workload: Model,
+        options: &str,
         servers: u16,
         intensity: Intensity,
         length: f64,
@@ -55,10 +57,10 @@ impl Subject {
         let sessions = self.sessions(workload).map(|each| each * servers.min(5));
         let mut text = "traffic:\n".to_owned();
         if !self.is_observable() {
-            return text + &item(sessions[0], rate, "");
+            return text + &item(sessions[0], rate, options);
         }
         let keys = self.keys(workload, servers, rng);
-        text += &item(sessions[0], rate, &keys);
+        text += &item(sessions[0], rate, &format!("{keys}{options}"));
         let (read_rate, write) = match workload {
             Model::Register => (log_uniform(rng, 40.0, 120.0), "write"),
             Model::Counter => (log_uniform(rng, 40.0, 120.0), "add"),

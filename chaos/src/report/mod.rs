@@ -4,7 +4,7 @@
 
 mod annotations;
 mod ascii_timeline;
-mod exploration;
+pub(crate) mod exploration;
 mod footer;
 mod group_failures;
 mod html;

@@ -1,5 +1,6 @@
 //! Tests of plan generation and of its measurements.
 
+mod evidence;
 mod verdict;
 
 use std::path::Path;

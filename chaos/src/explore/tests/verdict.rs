@@ -155,6 +155,13 @@ fn a_pass_needs_each_workload() {
     for trial in explorer.single_trials() {
         record(&mut explorer, &trial, |plan| result(plan, Outcome::Holds));
     }
+    let reasons = explorer.report.reasons().concat();
+    assert!(
+        reasons.starts_with("no run of bank with faults decided `lost`"),
+        "{reasons}"
+    );
+    // Each further run takes a workload that has had no faults yet.
+    record_search(&mut explorer, 5, |plan| result(plan, Outcome::Holds));
     assert_eq!(explorer.report.verdict(), Verdict::Pass);
 }
 
@@ -195,7 +202,7 @@ fn a_run_that_acknowledges_nothing_after_a_heal_is_repeated_with_more_traffic() 
 }
 
 #[test]
-fn runs_that_are_mostly_silent_force_a_repetition_beyond_the_time_limit() {
+fn runs_that_are_mostly_silent_force_a_repetition() {
     let mut explorer = calibrated(described(3, ""), 1);
     let repeated = (1..=10).filter(|number| {
         let trial = explorer.search(*number).expect("kinds are left");
@@ -206,7 +213,7 @@ fn runs_that_are_mostly_silent_force_a_repetition_beyond_the_time_limit() {
         silent.faults[1].ready_us = Some(1000);
         let recorded = explorer.record(&trial, &plan, &silent, trial.length, false);
         recorded.retry.is_some_and(|retry| {
-            assert!(explorer.confirm_retry(&retry, Duration::ZERO));
+            assert!(explorer.confirm_retry(&retry, retry.length));
             explorer.record(&retry, &plan, &healthy, retry.length, false);
             true
         })
@@ -233,14 +240,15 @@ fn a_kind_that_alone_ends_acknowledgements_is_repeated_during_the_search() {
         retry_after(&search, false).is_none(),
         "`disk_full` is not claimed"
     );
-    assert!(retry_after(&|explorer| alone(explorer, "torn_write"), true).is_none());
+    let extended = retry_after(&|explorer| alone(explorer, "torn_write"), true);
+    let extended = extended.expect("a short repetition");
+    assert!(retry_after(&|_| extended.clone(), true).is_none());
     let probe = retry_after(&search, false).expect("a repetition");
     assert!(retry_after(&search, false).is_none());
     assert_eq!(probe.name, "only-torn-write-longer");
     assert!(plan_of(&explorer, &probe).expect.recovered_within.is_some());
 
     assert!(explorer.confirm_retry(&probe, probe.length));
-    assert!(!explorer.report.json().contains("only-torn-write"));
     assert!(!explorer.confirm_retry(&probe, probe.length / 2));
     assert!(explorer.report.json().contains("only-torn-write"));
     record(&mut explorer, &probe, |plan| {

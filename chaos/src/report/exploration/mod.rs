@@ -3,6 +3,7 @@
 //! A single run of dense faults is usually inconclusive, because some fault hit a server that was already down or some
 //! trigger never fired. The evidence for a pass is therefore judged over the whole search.
 
+pub(crate) mod evidence;
 mod render;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use super::text::{count, truncate};
 use crate::fault::FaultKind;
 use crate::result::{SCHEMA_VERSION, Verdict};
 use crate::stored::finding::have_same_signature;
+use evidence::{Evidence, ModeStatus, Suspicion};
 
 /// A pass needs this many faults that took effect.
 const MIN_EFFECTIVE_FAULTS: u64 = 10;
@@ -40,6 +42,9 @@ pub struct Exploration {
     pub ending: Ending,
     /// The duration of calibration and search, summed over shards.
     pub duration_us: u64,
+    /// The duration of the minimization that followed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) minimization_us: Option<u64>,
     /// `None` if the system did not fail over.
     pub failover_us: Option<u64>,
     pub restart_us: Option<u64>,
@@ -65,6 +70,8 @@ pub struct Exploration {
     pub missed_storage: Option<String>,
     /// Further reasons that the evidence is incomplete: missing shards, and assertions that could not be read.
     pub omissions: Vec<String>,
+    #[serde(skip_serializing_if = "Evidence::is_empty")]
+    pub(crate) evidence: Evidence,
     /// Remarks that do not affect the verdict.
     pub notes: Vec<String>,
 }
@@ -180,7 +187,8 @@ pub enum Origin {
     SingleKind,
     #[default]
     Search,
-    /// A fault kind or a cluster size that the system does not claim to support. It does not affect the verdict.
+    /// A fault kind or a cluster size that the system does not claim to support. A violation at another size
+    /// makes the search inconclusive; one under a fault kind does not affect the verdict.
     Unclaimed,
 }
 
@@ -199,6 +207,15 @@ impl Finding {
         self.origin != Origin::Unclaimed
     }
 
+    /// Whether the finding occurred without faults, at a cluster size that calibration tried on its own accord.
+    fn is_at_other_size(&self) -> bool {
+        self.origin == Origin::Unclaimed && self.kinds.is_empty()
+    }
+
+    pub(crate) fn has_same_origin(&self, other: &Finding) -> bool {
+        self.origin == other.origin && self.is_at_other_size() == other.is_at_other_size()
+    }
+
     /// The check, the damage and the circumstances on one line.
     pub fn headline(&self) -> String {
         let kinds = self.kinds.join(" or ");
@@ -206,7 +223,7 @@ impl Finding {
             Origin::NoFaults => ", without any fault".to_owned(),
             Origin::SingleKind => format!(", under {kinds} alone"),
             Origin::Search => String::new(),
-            Origin::Unclaimed if kinds.is_empty() => {
+            Origin::Unclaimed if self.is_at_other_size() => {
                 format!(", with {} servers and no fault", self.servers)
             }
             Origin::Unclaimed => format!(", under {kinds}, which is not claimed"),
@@ -327,6 +344,22 @@ impl Exploration {
                 self.untried_workloads.join(", ")
             ));
         }
+        if runs.search > 0 {
+            let untried = self.evidence.modes(ModeStatus::Untried).join(", ");
+            gaps.extend(
+                (!untried.is_empty())
+                    .then(|| format!("modes not tried: {untried}; allow more time with --for")),
+            );
+            gaps.extend(self.evidence.undecided_checks());
+        }
+        gaps.extend(self.evidence.suspicions.iter().map(Suspicion::describe));
+        for finding in self.findings.iter().filter(|it| it.is_at_other_size()) {
+            gaps.push(format!(
+                "{}; search that size with --servers {}, or rule it out with `count` under `servers`",
+                finding.headline(),
+                finding.servers
+            ));
+        }
         if runs.could_not_run * MIN_USEFUL_ONE_IN > runs.search + runs.calibration {
             gaps.push(format!(
                 "{} could not be started",
@@ -401,6 +434,12 @@ impl Exploration {
             }
         }
         self.duration_us += other.duration_us;
+        let minimizations = self
+            .minimization_us
+            .into_iter()
+            .chain(other.minimization_us);
+        self.minimization_us = minimizations.reduce(|sum, more| sum + more);
+        self.evidence.merge(other.evidence);
         (self.untried_workloads).retain(|workload| other.untried_workloads.contains(workload));
         self.failover_us = self.failover_us.or(other.failover_us);
         self.restart_us = self.restart_us.or(other.restart_us);
@@ -437,7 +476,7 @@ impl Exploration {
         other.notes.into_iter().for_each(|note| self.add_note(note));
         for mut finding in other.findings {
             let is_same = |known: &&mut Finding| {
-                known.origin == finding.origin && have_same_signature(known, &finding)
+                known.has_same_origin(&finding) && have_same_signature(known, &finding)
             };
             let Some(known) = self.findings.iter_mut().find(is_same) else {
                 self.findings.push(finding);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 
+use super::evidence::{ModeStatus, Suspicion};
 use super::{Exploration, Finding, KindStatus};
 use crate::report::html::{HtmlCell, HtmlTables};
 use crate::report::junit::{Suite, document};
@@ -44,7 +45,12 @@ impl Exploration {
         facts.push(count(self.runs.calibration + self.runs.search, "run"));
         facts.push(count(self.faults().1, "effective fault"));
         facts.push(count(self.violations().count() as u64, "finding"));
-        facts.push(format!("{} s", self.duration_us / 1_000_000));
+        let minimization_us = self.minimization_us.unwrap_or(0);
+        let total = (self.duration_us + minimization_us) / 1_000_000;
+        facts.push(match minimization_us / 1_000_000 {
+            0 => format!("{total} s"),
+            minimization => format!("{total} s, of which {minimization} s to minimize"),
+        });
         sanitize(&facts.join(" · "))
     }
 
@@ -86,6 +92,14 @@ impl Exploration {
         ] {
             lines.extend((!runs.is_empty()).then(|| format!("{label}: {}", shares(runs))));
         }
+        for (label, status) in [
+            ("modes used", ModeStatus::Used),
+            ("modes left out", ModeStatus::LeftOut),
+            ("modes not tried", ModeStatus::Untried),
+        ] {
+            let modes = self.evidence.modes(status).join(", ");
+            lines.extend((!modes.is_empty()).then(|| format!("{label}: {modes}")));
+        }
         if self.triggers.armed > 0 {
             let (fired, armed) = (self.triggers.fired, self.triggers.armed);
             lines.push(format!("triggers: {fired} of {armed} fired"));
@@ -124,7 +138,10 @@ impl Exploration {
             row(tone, [name.clone(), status.to_owned(), injected, effective])
         });
         let checks = self.checks.iter().map(|(name, check)| {
+            let mut decisions = self.evidence.decisions.iter();
+            let is_open = decisions.any(|it| it.check == *name && it.is_open());
             let (tone, outcome) = match check.violated {
+                0 if is_open => (Tone::Doubt, "undecided under some faults".to_owned()),
                 0 => (Tone::Good, "holds".to_owned()),
                 runs => (Tone::Bad, format!("VIOLATED in {}", count(runs, "run"))),
             };
@@ -187,11 +204,13 @@ impl Exploration {
         numbered.chain(unclaimed.map(|finding| ("Note".to_owned(), finding)))
     }
 
-    /// The notes, unless they are the reasons for the verdict.
-    fn remarks(&self) -> &[String] {
+    /// The notes and the open suspicions, unless they are the reasons for the verdict.
+    fn remarks(&self) -> Vec<String> {
+        let suspicions = self.evidence.suspicions.iter().map(Suspicion::describe);
         match self.verdict() {
-            Verdict::CouldNotRun => &[],
-            _ => &self.notes,
+            Verdict::CouldNotRun => Vec::new(),
+            Verdict::Inconclusive => self.notes.clone(),
+            _ => self.notes.iter().cloned().chain(suspicions).collect(),
         }
     }
 
@@ -274,7 +293,7 @@ impl Exploration {
             list(&mut out, &details);
         }
         out.push_str("### Coverage\n\n");
-        list(&mut out, &[&self.coverage_lines(), self.remarks()].concat());
+        list(&mut out, &[self.coverage_lines(), self.remarks()].concat());
         for table in self.tables() {
             let _ = writeln!(out, "| {} |\n|---|---|---:|---:|", table.header.join(" | "));
             for row in &table.rows {
@@ -320,7 +339,7 @@ impl Exploration {
         });
         let header = ["finding", "violation", "details", "runs"];
         page.add("Findings", &header, findings.collect(), "None.");
-        let coverage = [&self.coverage_lines(), self.remarks()].concat();
+        let coverage = [self.coverage_lines(), self.remarks()].concat();
         page.add(
             "Coverage",
             &["measure"],

@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
-use paxosctl_engine::report::Origin;
+use paxosctl_engine::report::{Finding, Origin};
+use paxosctl_engine::result::FailureSignature;
 use paxosctl_engine::shrink::FailureRate;
 
-use super::super::shrink::{MinimizeOptions, minimize_run, sample_rate};
+use super::super::shrink::{MinimizeOptions, minimize_run, sample_rate, saved_result};
 use super::session::Session;
 use crate::program::exit::Failure;
 use crate::program::state::RunDir;
@@ -28,7 +29,8 @@ impl Session<'_> {
     /// A plan cannot be run or saved.
     pub fn minimize(&mut self, time: Duration) -> Result<(), Failure> {
         self.progress.finish();
-        let deadline = Instant::now() + time;
+        let started = Instant::now();
+        let deadline = started + time;
         let mut tried = Vec::new();
         loop {
             let findings = self.explorer.report().findings.iter().enumerate();
@@ -52,6 +54,7 @@ impl Session<'_> {
                 self.screen_runs(index, start + share.mul_f64(SCREENING_SHARE))?;
             }
             self.minimize_finding(index, start + share, soft_time)?;
+            self.explorer.record_minimization(started.elapsed());
             self.save()?;
         }
     }
@@ -66,11 +69,24 @@ impl Session<'_> {
         }
     }
 
+    /// Whether minimizing this run preserves the finding. Minimization keeps the first violation of a check, and a run
+    /// may show several failed assertions.
+    fn shows_first(&self, finding: &Finding, run: &str) -> bool {
+        let dir = RunDir::open(&self.dir.join(run)).ok();
+        let result = dir.and_then(|dir| saved_result(&dir).ok());
+        let first = result.and_then(|it| FailureSignature::of_run(&it, Some(&finding.check)));
+        first.is_none_or(|first| first.to_string() == finding.signature)
+    }
+
     /// Moves the finding's most reliable run to the front. The plans of one bug differ severalfold in how often they
     /// fail, and minimization learns only from failures.
     fn screen_runs(&mut self, index: usize, deadline: Instant) -> Result<(), Failure> {
         let finding = self.explorer.report().findings[index].clone();
-        if finding.runs.len() < 2 || self.capacity.limit() < MIN_SCREENING_JOBS {
+        let is_comparable = finding
+            .runs
+            .iter()
+            .all(|run| self.shows_first(&finding, run));
+        if finding.runs.len() < 2 || !is_comparable || self.capacity.limit() < MIN_SCREENING_JOBS {
             return Ok(());
         }
         let best = most_reliable(&finding.runs, |run| {
@@ -101,6 +117,13 @@ impl Session<'_> {
             let time = deadline.saturating_duration_since(Instant::now());
             if time.is_zero() || self.interrupt.is_set() {
                 break;
+            }
+            if !self.shows_first(&finding, run) {
+                let reason =
+                    "not attempted, because another assertion fails first in the saved run";
+                let finding = &mut self.explorer.report_mut().findings[index];
+                finding.reproduction.get_or_insert(reason.to_owned());
+                continue;
             }
             let start = format!("minimizing the `{}` violation of {run}", finding.check);
             (self.progress).event(&format!("{start}, for up to {} s", time.as_secs()));

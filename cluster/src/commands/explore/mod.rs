@@ -2,6 +2,7 @@
 //!
 //! [`paxosctl_engine::explore`] writes the plans and judges the results. This module runs them.
 
+mod budget;
 mod capacity;
 mod minimize;
 mod progress;

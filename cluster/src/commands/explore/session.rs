@@ -15,6 +15,7 @@ use paxosctl_engine::report::{Ending, Exploration};
 
 use super::super::check_run::CheckedRun;
 use super::super::run::unattended;
+use super::budget::Budget;
 use super::capacity::{self, Capacity};
 use super::progress::Progress;
 use super::report;
@@ -44,7 +45,7 @@ pub(super) struct Session<'a> {
     pub interrupt: &'a Interrupt,
     pub storage: Storage,
     args: &'a ExploreArgs,
-    started: Instant,
+    budget: Budget,
     failures_in_a_row: u32,
 }
 
@@ -74,7 +75,7 @@ impl<'a> Session<'a> {
             interrupt,
             args,
             storage: Storage::new(dir),
-            started: Instant::now(),
+            budget: Budget::start(args.lasts),
             failures_in_a_row: 0,
         }
     }
@@ -89,7 +90,8 @@ impl<'a> Session<'a> {
         let report = self.explorer.report();
         let start = format!("exploring {} with seed {}", report.system, report.seed);
         self.progress.event(&format!("{start}: calibrating"));
-        self.run_each(vec![self.explorer.baseline()], Duration::MAX)?;
+        let mut baseline = Some(self.explorer.baseline());
+        self.run_all(Vec::new(), |_| baseline.take())?;
         if self.explorer.report().ending != Ending::CouldNotRun {
             let postponed = self.calibrate()?;
             self.search(postponed)?;
@@ -98,7 +100,7 @@ impl<'a> Session<'a> {
         if self.interrupt.is_set() {
             self.explorer.report_mut().ending = Ending::Interrupted;
         }
-        self.explorer.report_mut().duration_us = micros(self.started.elapsed());
+        self.explorer.report_mut().duration_us = micros(self.budget.elapsed());
         self.save()
     }
 
@@ -106,7 +108,7 @@ impl<'a> Session<'a> {
     fn calibrate(&mut self) -> Result<Vec<Trial>, Failure> {
         let limit = self.args.lasts.mul_f64(CALIBRATION_SHARE);
         for attempt in 0.. {
-            let time_left = limit.saturating_sub(self.started.elapsed());
+            let time_left = limit.saturating_sub(self.budget.elapsed());
             let trials = self.explorer.failover_trials(attempt, time_left);
             if trials.is_empty() {
                 break;
@@ -118,7 +120,7 @@ impl<'a> Session<'a> {
             (self.progress).event(&self.explorer.report().calibration_summary());
         }
         // A slow start must not cost the search the most important of these trials.
-        let limit = limit.max(self.started.elapsed() + limit / 3);
+        let limit = limit.max(self.budget.elapsed() + limit / 3);
         self.run_each(self.explorer.single_trials(), limit.min(self.args.lasts))
     }
 
@@ -130,28 +132,56 @@ impl<'a> Session<'a> {
         let (first, stride) = shard.map_or((1, 1), |shard| (shard.number, shard.of));
         let last = self.args.runs.unwrap_or(u64::MAX);
         let mut numbers = (u64::from(first)..=last).step_by(stride as usize);
-        let (started, lasts) = (self.started, self.args.lasts);
+        let budget = self.budget;
+        let fits = move |explorer: &Explorer, trial: &Trial| {
+            budget.admits(explorer.expected_duration(trial))
+        };
+        // A pass needs these runs, so they go first.
+        let is_required = |trial: &Trial| self.explorer.tries_workload(trial);
+        let (mut required, postponed): (Vec<_>, Vec<_>) =
+            postponed.into_iter().partition(is_required);
+        required.extend(self.explorer.take_deferred());
         let mut singles = postponed
             .into_iter()
             .chain(self.explorer.unclaimed_trials());
         let mut searches = std::iter::repeat([true, false, true]).flatten();
-        self.run_all(|explorer| {
+        self.run_all(required, |explorer| {
             // Every third run is one of those, and the rest of them follow when the search has no more.
-            let mut search = || explorer.search(numbers.next()?);
-            let trial = match searches.next()? {
-                true => search().or_else(|| singles.next())?,
-                false => singles.next().or_else(search)?,
+            let mut search = || {
+                explorer
+                    .search(numbers.next()?)
+                    .filter(|trial| fits(explorer, trial))
             };
-            // Half of the last runs overrun the budget, rather than all.
-            (started.elapsed() + trial.length() / 2 < lasts).then_some(trial)
-        })
+            let mut single = || singles.find(|trial| fits(explorer, trial));
+            match searches.next()? {
+                true => search().or_else(single),
+                false => single().or_else(search),
+            }
+        })?;
+        // The last runs may have left repetitions waiting.
+        let deferred = self.explorer.take_deferred();
+        self.run_all(deferred, |_| None)
     }
 
     /// Runs these trials, but starts none later than `limit` after the start of the exploration. Returns the rest.
     fn run_each(&mut self, trials: Vec<Trial>, limit: Duration) -> Result<Vec<Trial>, Failure> {
-        let (mut trials, started) = (trials.into_iter(), self.started);
-        self.run_all(|_| (started.elapsed() < limit).then(|| trials.next())?)?;
+        let (mut trials, budget) = (trials.into_iter().peekable(), self.budget);
+        self.run_all(Vec::new(), |explorer| {
+            trials.next_if(|trial| {
+                budget.elapsed() < limit && budget.admits(explorer.expected_duration(trial))
+            })
+        })?;
         Ok(trials.collect())
+    }
+
+    /// Takes the first of these trials that fits into the time, and drops those before it.
+    fn next_fitting(&mut self, trials: &mut VecDeque<Trial>) -> Option<Trial> {
+        std::iter::from_fn(|| trials.pop_front()).find(|trial| {
+            let allowance = self
+                .budget
+                .allowance(self.explorer.expected_duration(trial));
+            self.explorer.confirm_retry(trial, allowance)
+        })
     }
 
     fn is_over(&self) -> bool {
@@ -161,11 +191,16 @@ impl<'a> Session<'a> {
             || (self.args.fail_fast && has_finding)
     }
 
-    /// Runs trials until `next` has no more, and waits for them all.
-    fn run_all(&mut self, mut next: impl FnMut(&Explorer) -> Option<Trial>) -> Result<(), Failure> {
+    /// Runs the trials of `first` that fit into the time, then trials until `next` has no more, and waits for them all.
+    fn run_all(
+        &mut self,
+        first: Vec<Trial>,
+        mut next: impl FnMut(&Explorer) -> Option<Trial>,
+    ) -> Result<(), Failure> {
         let (sender, finished) = mpsc::channel();
-        let mut retries = VecDeque::new();
-        let cancellation = Interrupt::default();
+        let mut retries = VecDeque::from(first);
+        // A run of an unclaimed kind cannot change the verdict, and often waits in vain for a recovery.
+        let (cancellation, unclaimed) = (Interrupt::default(), Interrupt::default());
         let (mut running, mut is_exhausted, mut outcome) = (0, false, Ok(()));
         thread::scope(|scope| {
             loop {
@@ -173,9 +208,15 @@ impl<'a> Session<'a> {
                 if is_over {
                     cancellation.cancel();
                 }
+                if is_over || self.budget.is_spent() {
+                    unclaimed.cancel();
+                }
                 let has_work = !is_over && (!is_exhausted || !retries.is_empty());
                 if has_work && self.capacity.admits(running) {
-                    let Some(trial) = retries.pop_front().or_else(|| next(&self.explorer)) else {
+                    let retry = self.next_fitting(&mut retries);
+                    let Some(trial) =
+                        retry.or_else(|| (!is_exhausted).then(|| next(&self.explorer))?)
+                    else {
                         is_exhausted = true;
                         continue;
                     };
@@ -190,7 +231,11 @@ impl<'a> Session<'a> {
                     };
                     let dir = self.storage.work_dir(trial.name());
                     let learns = self.explorer.report().runs.search < LEARNING_RUNS;
-                    let (sender, interrupt) = (sender.clone(), &cancellation);
+                    let interrupt = match self.explorer.is_claimed(&trial) {
+                        true => &cancellation,
+                        false => &unclaimed,
+                    };
+                    let sender = sender.clone();
                     // Nodes die with the thread that spawned them, so each run has a thread for its whole duration.
                     scope.spawn(move || {
                         let run = || execute(trial, plan, dir, learns, interrupt);
@@ -216,8 +261,7 @@ impl<'a> Session<'a> {
                 self.capacity.sample(running);
                 self.storage.sample();
                 let report = self.explorer.report();
-                self.progress
-                    .update(report, self.started.elapsed(), running);
+                self.progress.update(report, self.budget.elapsed(), running);
             }
         });
         outcome
@@ -234,6 +278,11 @@ impl<'a> Session<'a> {
         let explorer = &mut self.explorer;
         let failures = explorer.report().runs.could_not_run;
         let is_overloaded = capacity::is_overloaded();
+        if explorer.needs_history(trial)
+            && let Ok(history) = fs::read(run.dir.join("history.jsonl"))
+        {
+            explorer.record_history(trial, &history);
+        }
         let recorded = explorer.record(trial, plan, &checked.result, run.took, is_overloaded);
         explorer.record_failover(trial, &run.failovers);
         explorer.learn(trial, run.vocabulary);
@@ -246,15 +295,14 @@ impl<'a> Session<'a> {
             false => storage::remove(&run.dir),
         }
         self.storage.move_to_memory(self.capacity.limit());
-        if let Some(index) = recorded.new_finding {
-            let finding = &mut explorer.report_mut().findings[index];
-            finding.found_after_us = micros(self.started.elapsed());
-            self.progress.finding(finding, trial.name());
+        if let Some(first) = recorded.new_finding {
+            for finding in &mut explorer.report_mut().findings[first..] {
+                finding.found_after_us = micros(self.budget.elapsed());
+                self.progress.finding(finding, trial.name());
+            }
             self.save()?;
         }
-        let time_left = self.args.lasts.saturating_sub(self.started.elapsed());
-        let retry = recorded.retry;
-        Ok(retry.filter(|retry| self.explorer.confirm_retry(retry, time_left)))
+        Ok(recorded.retry)
     }
 
     pub fn save(&self) -> Result<(), Failure> {

@@ -1,0 +1,109 @@
+//! Tracks whether each applicable check was decided under faults, and chooses the runs that decide the others.
+//!
+//! A check is applicable to a workload if some run of that workload decided it or left it inconclusive. It must then be
+//! decided in a run in which a fault took effect. It must also be decided under each essential fault kind in the default
+//! workload, and under any kind that left it inconclusive when injected alone: a system that is unreadable after every
+//! restart still decides its checks in the runs that only pause it.
+
+use std::collections::BTreeSet;
+
+use super::kinds::is_destructive;
+use super::modes::Mode;
+use super::{Explorer, Purpose, Trial};
+use crate::fault::FaultKind;
+use crate::plan::Plan;
+use crate::report::exploration::evidence::Decision;
+use crate::result::{Outcome, RunResult};
+use crate::workload::Model;
+
+/// Checks that are judged over the whole search by rules of their own, or that only repetitions have.
+const EXEMPT: [&str; 6] = [
+    "faults-bit",
+    "traffic",
+    "storage",
+    "clock-skew",
+    "assertions",
+    "recovered",
+];
+
+impl Explorer {
+    /// Adds the outcomes of a run's checks to the report.
+    pub(super) fn count_decisions(&mut self, trial: &Trial, plan: &Plan, result: &RunResult) {
+        if !self.is_claimed(trial) || self.tries_other_size(trial) {
+            return;
+        }
+        let took_effect = |id: &str| result.faults.iter().any(|row| row.fault == id && row.bit);
+        let faults = plan.faults.iter().filter(|fault| took_effect(&fault.id));
+        let kinds: BTreeSet<&str> = faults.map(|fault| fault.spec.kind.name).collect();
+        let has_faults = !kinds.is_empty();
+        self.faulted.extend(has_faults.then(|| trial.label()));
+        let workload = self.workload_key(trial);
+        let is_default = (trial.workload, trial.mode) == (self.workloads[0], Mode::Plain);
+        let explored = FaultKind::explored();
+        let is_essential = |name: &str| {
+            (explored.iter()).any(|(kind, profile)| kind.name == name && profile.is_essential)
+        };
+        let evidence = &mut self.report.evidence;
+        for check in &result.checks {
+            if check.outcome == Outcome::NotJudged || EXEMPT.contains(&check.property.as_str()) {
+                continue;
+            }
+            let is_open = check.outcome == Outcome::Inconclusive;
+            let decision = |kind: Option<&str>| Decision {
+                workload: workload.clone(),
+                kind: kind.map(str::to_owned),
+                check: check.property.clone(),
+                decided: u64::from(has_faults && !is_open),
+                undecided: u64::from(has_faults && is_open),
+                reason: is_open.then(|| check.evidence.clone()),
+            };
+            evidence.add_decision(decision(None));
+            for kind in &kinds {
+                let is_tracked = evidence.decisions.iter().any(|known| {
+                    (&known.workload, known.kind.as_deref(), &known.check)
+                        == (&workload, Some(*kind), &check.property)
+                });
+                let is_alone = matches!(trial.purpose, Purpose::Alone(_));
+                if is_tracked || (is_default && is_essential(kind)) || (is_alone && is_open) {
+                    evidence.add_decision(decision(Some(*kind)));
+                }
+            }
+        }
+    }
+
+    /// Whether a check of the trial's workload is still undecided under this kind, or under any faults.
+    pub(super) fn has_undecided_check(&self, trial: &Trial, kind: Option<&str>) -> bool {
+        let workload = self.workload_key(trial);
+        let mut decisions = self.report.evidence.decisions.iter();
+        decisions.any(|it| it.is_open() && it.workload == workload && it.kind.as_deref() == kind)
+    }
+
+    fn workload_key(&self, trial: &Trial) -> Option<String> {
+        (self.subject.base.system.description()).map(|_| trial.label())
+    }
+
+    /// For the search's run with this number, a workload that no run has combined with faults yet.
+    pub(super) fn unfaulted_workload(&self, number: u64) -> Option<(Model, Mode)> {
+        let workloads = self.workloads.iter().flat_map(|workload| {
+            let modes = self.modes_of(*workload).into_iter();
+            modes.map(move |mode| (*workload, mode))
+        });
+        let open: Vec<_> = workloads
+            .filter(|(workload, mode)| !self.faulted.contains(&mode.label(*workload)))
+            .collect();
+        let index = number.checked_rem(open.len() as u64)?;
+        Some(open[index as usize])
+    }
+
+    /// A run with a single fault kind, once for each workload whose runs in the search leave a check undecided. Dense
+    /// faults often leave a check too little to examine.
+    pub(super) fn simpler_trial(&mut self, trial: &Trial) -> Option<Trial> {
+        if !trial.is_search() || !self.has_undecided_check(trial, None) {
+            return None;
+        }
+        let mut kinds = FaultKind::explored().into_iter().map(|(kind, _)| kind);
+        let kind = kinds.find(|kind| self.kinds.contains(kind.name) && !is_destructive(kind))?;
+        let is_new = self.simplified.insert(trial.label());
+        is_new.then(|| self.alone_with(kind, Some((trial.workload, trial.mode))))
+    }
+}

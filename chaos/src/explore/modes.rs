@@ -1,0 +1,154 @@
+//! The modes of a workload that a client need not support: transactions and consumer groups of `kafka`, and `cas`.
+//!
+//! Calibration tries each without faults. A mode whose operation never succeeds there is left out of the search.
+
+use std::collections::BTreeSet;
+
+use super::{Attempt, Explorer, Purpose, Recorded, Subject, Trial};
+use crate::history::Line;
+use crate::report::exploration::evidence::ModeStatus;
+use crate::system::Claim;
+use crate::workload::{Model, OpKind, Outcome};
+
+/// A `cas` may fail on a correct system, so fewer failures than this say nothing about its support.
+const MIN_FAILED_CAS: usize = 10;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mode {
+    /// The workload's default load.
+    Plain,
+    Transactions,
+    Groups,
+}
+
+impl Mode {
+    pub fn name(self) -> &'static str {
+        match self {
+            Mode::Plain => "plain",
+            Mode::Transactions => "transactions",
+            Mode::Groups => "groups",
+        }
+    }
+
+    /// `set`, `kafka with groups`
+    pub fn label(self, workload: Model) -> String {
+        match self {
+            Mode::Plain => workload.as_str().to_owned(),
+            _ => format!("{} with {}", workload.as_str(), self.name()),
+        }
+    }
+}
+
+impl Subject {
+    /// The modes of the `kafka` workload, beside the plain one, under which the claim must hold.
+    pub(super) fn modes(&self) -> Vec<Mode> {
+        let writes_loads = self.base.traffic.is_empty() && self.is_observable();
+        match Claim::for_plan(&self.base) {
+            _ if !writes_loads || !self.workloads.contains(&Model::Stream) => Vec::new(),
+            // Transactions need an idempotent producer.
+            Claim::AtLeastOnce => vec![Mode::Groups],
+            _ => vec![Mode::Transactions, Mode::Groups],
+        }
+    }
+}
+
+impl Explorer {
+    /// Whether [`Explorer::record_history`] needs this trial's history.
+    pub fn needs_history(&self, trial: &Trial) -> bool {
+        self.probed_operation(trial).is_some()
+    }
+
+    /// Notes whether the client supports the operation that a trial tries. Call it before [`Explorer::record`].
+    pub fn record_history(&mut self, trial: &Trial, history: &[u8]) {
+        let Some(operation) = self.probed_operation(trial) else {
+            return;
+        };
+        let mut calls = BTreeSet::new();
+        let (mut has_others, mut error) = (false, None);
+        let lines = history.split(|byte| *byte == b'\n');
+        for line in lines.filter_map(|line| Line::read(line).ok()) {
+            match line {
+                Line::Call(call) if call.operation.function == operation => {
+                    calls.insert(call.id);
+                }
+                Line::Return(response) if calls.contains(&response.id) => {
+                    if response.outcome == Outcome::Ok {
+                        return;
+                    }
+                    error = error.or(response.error);
+                }
+                Line::Return(response) => has_others |= response.outcome == Outcome::Ok,
+                _ => {}
+            }
+        }
+        let error = error.map_or(String::new(), |error| format!(": {error}"));
+        let reason = format!("no `{}` succeeded{error}", operation.as_str());
+        if operation != OpKind::Cas {
+            self.unserved.insert(trial.name.clone(), reason);
+        } else if has_others && calls.len() >= MIN_FAILED_CAS {
+            self.uses_cas = false;
+            self.leave_out("register with cas".to_owned(), &reason);
+        }
+    }
+
+    fn probed_operation(&self, trial: &Trial) -> Option<OpKind> {
+        let is_probe = matches!(trial.purpose, Purpose::Baseline | Purpose::Variant)
+            && trial.servers == self.sizes[0]
+            && self.subject.base.traffic.is_empty();
+        match trial.mode {
+            _ if !is_probe => None,
+            Mode::Plain => (trial.workload == Model::Register).then_some(OpKind::Cas),
+            Mode::Transactions => Some(OpKind::Txn),
+            Mode::Groups => Some(OpKind::Poll),
+        }
+    }
+
+    /// Handles a trial whose mode was not served, after one longer attempt; `None` for any other trial.
+    pub(super) fn record_unserved(&mut self, trial: &Trial) -> Option<Recorded> {
+        let reason = self.unserved.remove(&trial.name)?;
+        let retry = (trial.attempt == Attempt::First).then(|| self.with_longer_traffic(trial));
+        if retry.is_none() {
+            self.leave_out(trial.label(), &reason);
+        }
+        Some(Recorded {
+            retry,
+            ..Recorded::default()
+        })
+    }
+
+    /// Enters the result of a mode's trial without faults.
+    pub(super) fn record_mode(&mut self, trial: &Trial, is_usable: bool) {
+        let status = match is_usable {
+            true => ModeStatus::Used,
+            false => ModeStatus::LeftOut,
+        };
+        self.report.evidence.modes.insert(trial.label(), status);
+        if is_usable && !self.modes.contains(&trial.mode) {
+            self.modes.push(trial.mode);
+        }
+    }
+
+    fn leave_out(&mut self, mode: String, reason: &str) {
+        (self.report).add_note(format!("{mode} is left out, because {reason}"));
+        self.report.evidence.modes.insert(mode, ModeStatus::LeftOut);
+    }
+
+    /// The modes of a workload that the search uses.
+    pub(super) fn modes_of(&self, workload: Model) -> Vec<Mode> {
+        let modes = [Mode::Plain, Mode::Transactions, Mode::Groups].into_iter();
+        let is_used = |mode: &Mode| workload == Model::Stream && self.modes.contains(mode);
+        (modes.filter(|mode| *mode == Mode::Plain || is_used(mode))).collect()
+    }
+
+    /// The further entries of a run's main load, each with a leading comma.
+    pub(super) fn load_options(&self, workload: Model, mode: Mode) -> &'static str {
+        match mode {
+            Mode::Plain if workload == Model::Register && !self.uses_cas => {
+                ", mix: {read: 1, write: 1}"
+            }
+            Mode::Plain => "",
+            Mode::Transactions => ", mix: {send: 1, poll: 2, txn: 1}, aborts: 25%",
+            Mode::Groups => ", consumers: subscribe",
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! The questions that an exploration must answer before it can pass: was each check decided under faults, was each
+//! suspicious run cleared by a repetition, and was each mode of a workload tried?
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::report::text::count;
+
+/// The open and the answered questions. Reports of earlier releases have none.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Evidence {
+    pub decisions: Vec<Decision>,
+    pub suspicions: Vec<Suspicion>,
+    /// The optional modes of the workloads, such as `kafka with transactions`.
+    pub modes: BTreeMap<String, ModeStatus>,
+}
+
+/// The outcomes of one applicable check in the runs in which a claimed fault took effect.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Decision {
+    /// The workload with its mode; `None` for the chat.
+    pub workload: Option<String>,
+    /// The fault kind to which the counts are restricted.
+    pub kind: Option<String>,
+    pub check: String,
+    pub decided: u64,
+    pub undecided: u64,
+    /// The evidence of the first inconclusive outcome, with or without faults.
+    pub reason: Option<String>,
+}
+
+/// A sign of a violation that no repetition has confirmed or cleared.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Suspicion {
+    /// The run that first showed the symptom; `None` if it is the share of such runs that is suspicious.
+    pub run: Option<String>,
+    /// The fault kind, if that run had only one.
+    pub kind: Option<String>,
+    pub symptom: Symptom,
+    /// The seconds that the deciding repetition takes; `None` if it has run, and showed the symptom again.
+    pub repetition_s: Option<u64>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Symptom {
+    WritesStopped,
+    FinalReadsIncomplete,
+    /// The servers missed the limit for recovery, but the machine was overloaded.
+    LateRecovery,
+}
+
+/// The result of trying a mode without faults. Among shards, the greatest counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum ModeStatus {
+    Untried,
+    LeftOut,
+    Used,
+}
+
+impl Decision {
+    pub fn is_open(&self) -> bool {
+        self.decided == 0
+    }
+
+    fn has_same_subject(&self, other: &Decision) -> bool {
+        (&self.workload, &self.kind, &self.check) == (&other.workload, &other.kind, &other.check)
+    }
+}
+
+impl Suspicion {
+    /// The symptom and the next step.
+    pub fn describe(&self) -> String {
+        let symptom = match self.symptom {
+            Symptom::WritesStopped => "no write was acknowledged",
+            Symptom::FinalReadsIncomplete => "the final reads were incomplete",
+            Symptom::LateRecovery => "the system recovered late on an overloaded machine",
+        };
+        let place = match (&self.kind, &self.run) {
+            (Some(kind), _) => format!("after `{kind}` alone"),
+            (None, Some(run)) => format!("at the end of {run}"),
+            (None, None) => "in the second half of many runs".to_owned(),
+        };
+        let step = match self.repetition_s {
+            Some(seconds) => format!(
+                "the repetition that decides this takes about {seconds} s; allow more time with --for"
+            ),
+            None => "a longer repetition showed the same; use `paxosctl run` on a plan with such faults, and read the servers' logs".to_owned(),
+        };
+        format!("{symptom} {place}: {step}")
+    }
+}
+
+impl Evidence {
+    pub fn is_empty(&self) -> bool {
+        *self == Evidence::default()
+    }
+
+    /// Adds these counts to those of the same workload, kind and check.
+    pub fn add_decision(&mut self, more: Decision) {
+        let mut decisions = self.decisions.iter_mut();
+        let Some(sum) = decisions.find(|known| known.has_same_subject(&more)) else {
+            return self.decisions.push(more);
+        };
+        sum.decided += more.decided;
+        sum.undecided += more.undecided;
+        sum.reason = sum.reason.take().or(more.reason);
+    }
+
+    pub fn clear_suspicion(&mut self, run: Option<&str>) {
+        (self.suspicions).retain(|suspicion| suspicion.run.as_deref() != run);
+    }
+
+    pub fn merge(&mut self, other: Evidence) {
+        for decision in other.decisions {
+            self.add_decision(decision);
+        }
+        for suspicion in other.suspicions {
+            if !self.suspicions.contains(&suspicion) {
+                self.suspicions.push(suspicion);
+            }
+        }
+        for (mode, status) in other.modes {
+            let known = self.modes.entry(mode).or_insert(status);
+            *known = status.max(*known);
+        }
+    }
+
+    /// The modes with this status.
+    pub fn modes(&self, status: ModeStatus) -> Vec<&str> {
+        let modes = self.modes.iter().filter(|(_, known)| **known == status);
+        modes.map(|(mode, _)| mode.as_str()).collect()
+    }
+
+    /// One sentence for each workload or fault kind with checks that were never decided under faults.
+    pub fn undecided_checks(&self) -> Vec<String> {
+        let mut groups: BTreeMap<_, Vec<&Decision>> = BTreeMap::new();
+        let open = || self.decisions.iter().filter(|it| it.is_open());
+        for decision in open() {
+            // A check that no run with faults decided need not be listed for each kind.
+            let is_implied = decision.kind.is_some()
+                && open().any(|all| {
+                    (&all.workload, &all.kind, &all.check)
+                        == (&decision.workload, &None, &decision.check)
+                });
+            if !is_implied {
+                let key = (&decision.workload, &decision.kind);
+                groups.entry(key).or_default().push(decision);
+            }
+        }
+        let sentences = groups.into_iter().map(|((workload, kind), decisions)| {
+            let checks: Vec<String> = (decisions.iter())
+                .map(|it| format!("`{}`", it.check))
+                .collect();
+            let faults = (kind.as_ref()).map_or("faults".to_owned(), |kind| format!("`{kind}`"));
+            let workload = (workload.as_ref()).map_or(String::new(), |it| format!(" of {it}"));
+            let runs = decisions.iter().map(|it| it.undecided).max().unwrap_or(0);
+            let step = match decisions.iter().find_map(|it| it.reason.as_ref()) {
+                Some(reason) if runs > 0 => format!(
+                    "inconclusive in {}: {reason}; use `paxosctl run` on a plan with one such fault",
+                    count(runs, "run")
+                ),
+                Some(reason) => format!(
+                    "inconclusive without faults: {reason}; test the client with `paxosctl system check --try`"
+                ),
+                None => "allow more time with --for, or choose a workload with --workload".to_owned(),
+            };
+            format!(
+                "no run{workload} with {faults} decided {}; {step}",
+                checks.join(", ")
+            )
+        });
+        sentences.collect()
+    }
+}
