@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use paxosctl_engine::chat::sim::{self, PlantedBug, SimOptions};
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::result::{FailureSignature, RunResult};
+use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::shrink::{Budget, ShrinkResult, StopReason, shrink};
 use paxosctl_engine::under_test::ExecutionMode;
 
@@ -140,12 +141,20 @@ pub(super) fn simulated(
     };
     let shrunk = shrink(plan, result.seed, &budget, &mut oracle, &mut |_| {});
     let plant = plant.map_or_else(String::new, |plant| format!(" --plant {plant}"));
-    save(dir, &shrunk, signature.check(), &format!(" --sim{plant}"))
+    let original = expand_random(plan, result.seed);
+    save(
+        dir,
+        &original,
+        &shrunk,
+        signature.check(),
+        &format!(" --sim{plant}"),
+    )
 }
 
 /// Saves the shrunk plan and describes it.
 fn save(
     dir: &RunDir,
+    original: &Plan,
     shrunk: &ShrinkResult,
     check_name: &str,
     options: &str,
@@ -166,15 +175,32 @@ fn save(
     };
     let outcome = format!("still {check_name} (after {runs}; {status})");
     Ok(ShrinkReport {
-        text: describe_plan(&shrunk.plan, &outcome, &path, options),
+        text: describe_plan(original, &shrunk.plan, &outcome, &path, options),
         is_reproduced: true,
     })
 }
 
+/// Whether a plan has fewer faults, traffic items or servers than the original, whose random faults are expanded.
+fn is_smaller(plan: &Plan, original: &Plan) -> bool {
+    plan.faults.len() < original.faults.len()
+        || plan.traffic.len() < original.traffic.len()
+        || plan.cluster.servers < original.cluster.servers
+}
+
 /// The size and text of a shrunk plan, and the command that runs it with these `options`.
-fn describe_plan(plan: &Plan, outcome: &str, path: &Path, options: &str) -> String {
+fn describe_plan(
+    original: &Plan,
+    plan: &Plan,
+    outcome: &str,
+    path: &Path,
+    options: &str,
+) -> String {
+    let change = match is_smaller(plan, original) {
+        true => "shrunk to",
+        false => "nothing was removed from",
+    };
     format!(
-        "\nshrunk to {}, {} and {}, {outcome}:\n\n{}\nsaved as {path}\nrun it: paxosctl run{options} {path}\n",
+        "\n{change} {}, {} and {}, {outcome}:\n\n{}\nsaved as {path}\nrun it: paxosctl run{options} {path}\n",
         count(plan.faults.len(), "fault"),
         count(plan.traffic.len(), "traffic item"),
         count(usize::from(plan.cluster.servers), "server"),
@@ -194,4 +220,21 @@ pub(super) fn saved_result(dir: &RunDir) -> Result<RunResult, Failure> {
     serde_json::from_slice(text.as_bytes()).map_err(|error| {
         Failure::Usage(format!("{} is not a valid result: {error}", path.display()))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plan_of_the_original_size_is_not_called_shrunk() {
+        let path = Path::new("plan.yaml");
+        let [small, large] = [3, 5].map(|servers| {
+            let text = format!("version: 1\ncluster: {{servers: {servers}}}\n");
+            paxosctl_engine::plan::parse(path, &text).expect("a plan")
+        });
+        let describe = |plan| describe_plan(&large, plan, "still lost", path, "");
+        assert!(describe(&small).starts_with("\nshrunk to 0 faults"));
+        assert!(describe(&large).starts_with("\nnothing was removed from 0 faults"));
+    }
 }

@@ -12,6 +12,7 @@
 //! A plan was selected for having failed, so its counts overstate its rate. The reported rate comes from fresh runs.
 
 mod candidates;
+mod claim;
 mod reliable;
 mod repeat;
 mod rewrite;
@@ -23,6 +24,7 @@ mod trace;
 
 use std::time::Duration;
 
+pub use claim::ClaimGuard;
 pub use reliable::reduce_reliable;
 pub use signature::Signature;
 pub use trace::Trace;

@@ -6,12 +6,13 @@ use std::path::PathBuf;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
-use paxosctl_engine::shrink::flaky::{self, Limits, Runner, Signature, Trial};
+use paxosctl_engine::schedule::expand_random;
+use paxosctl_engine::shrink::flaky::{self, ClaimGuard, Limits, Runner, Signature, Trial};
 use paxosctl_engine::shrink::{FailureRate, StopReason};
 use paxosctl_engine::under_test::ExecutionMode;
 
 use super::runner::{SubprocessRunner, trace};
-use super::{SHRUNK_FILE, describe_plan, saved_result};
+use super::{SHRUNK_FILE, describe_plan, is_smaller, saved_result};
 use crate::program::commands::check_run;
 use crate::program::commands::event_format::count;
 use crate::program::exit::Failure;
@@ -125,15 +126,9 @@ pub(in crate::program::commands) fn minimize_run(
     (limits.runs, limits.tries) = (options.runs, options.tries);
     limits.soft_time = options.soft_time;
     let mut runner = SubprocessRunner::new(&signature, result.world, &options.work_dir, stop);
-    let found = flaky::minimize(
-        &plan,
-        result.seed,
-        &original,
-        &limits,
-        &mut runner,
-        progress,
-    );
-    let found = flaky::reduce_reliable(found, &limits, &mut runner, progress);
+    let mut guard = ClaimGuard::new(&plan, result.seed, &original, &mut runner);
+    let found = flaky::minimize(&plan, result.seed, &original, &limits, &mut guard, progress);
+    let found = flaky::reduce_reliable(found, &limits, &mut guard, progress);
     if let Some(failure) = runner.failure.take().filter(|_| found.runs == 0 && !stop()) {
         return Err(failure);
     }
@@ -159,6 +154,17 @@ pub(in crate::program::commands) fn minimize_run(
     let Some(small) = found.plan else {
         return Ok(minimized);
     };
+    if found.rate.runs > 0 && found.rate.failed == 0 {
+        let fresh = count(found.rate.runs as usize, "fresh run");
+        minimized.summary =
+            format!("no plan was saved: the best failed in the search, but not in {fresh}");
+        minimized.text = format!(
+            "\nnot shrunk: {}\n{others}the saved run remains the evidence: {}\n",
+            minimized.summary,
+            dir.path().display()
+        );
+        return Ok(minimized);
+    }
     let rate = match found.rate {
         FailureRate { runs: 0, .. } => "failed at least once; its rate was not measured".to_owned(),
         FailureRate { failed, runs } => {
@@ -187,9 +193,14 @@ pub(in crate::program::commands) fn minimize_run(
         0 => rate.clone(),
         _ => found.rate.to_string(),
     };
-    minimized.text = describe_plan(&small, &outcome, &path, flags)
-        + &format!("{others}the shrunk plan {measured}\n");
-    minimized.summary = format!("{}, {rate}", count(small.faults.len(), "fault"));
+    let plan = expand_random(&plan, result.seed);
+    minimized.text = describe_plan(&plan, &small, &outcome, &path, flags)
+        + &format!("{others}the saved plan {measured}\n");
+    let faults = count(small.faults.len(), "fault");
+    minimized.summary = match is_smaller(&small, &plan) {
+        true => format!("{faults}, {rate}"),
+        false => format!("{faults} (nothing was removed), {rate}"),
+    };
     minimized.violations = runner.violations(&small, found.rate.runs);
     minimized.path = Some(path);
     Ok(minimized)
