@@ -23,7 +23,8 @@ pub const JOBS: &str = "--jobs=2";
 /// Explores all crash states of the store in `tests/crash/log.py`. Returns the exit code and the `power-cuts` check.
 fn crash_test_flaw(fault: &str) -> (i32, Json) {
     require(&[Need::Python]);
-    crash_test_store(&format!("python3 -S {{here}}/log.py {fault}"), 5, "2s")
+    let store = format!("python3 -S {{here}}/log.py {fault}");
+    crash_test_store(&store, 5, "2s", fault == "nothing")
 }
 
 /// Explores all crash states of any store that `paxosctl serve` can run, recorded at `rate` operations per second
@@ -31,7 +32,7 @@ fn crash_test_flaw(fault: &str) -> (i32, Json) {
 ///
 /// Operations fail while the server restarts, which takes up to two seconds on a busy machine. The load therefore runs
 /// for as long as `crash_test_flaw` allows: the first checkpoint precedes the kill, and acknowledgements follow the restart.
-fn crash_test_store(store: &str, rate: u32, kill_at: &str) -> (i32, Json) {
+fn crash_test_store(store: &str, rate: u32, kill_at: &str, is_correct: bool) -> (i32, Json) {
     require(&[Need::Disks]);
     let workdir = Workdir::new();
     workdir.write_file("log.py", include_str!("crash/log.py"));
@@ -50,8 +51,12 @@ faults: [{{at: {kill_at}, kill: s1, restart_after: 10ms}}]
 "
     );
     workdir.write_file("log.yaml", &plan);
+    let source = match is_correct {
+        true => record(&workdir, "log.yaml"),
+        false => "log.yaml",
+    };
     let arguments = [
-        "crash", "log.yaml", "--seed", "1", "--report", "json", "--for", "10m", JOBS,
+        "crash", source, "--seed", "1", "--report", "json", "--for", "10m", JOBS,
     ];
     let output = workdir.run(&arguments);
     let result: Json = serde_json::from_str(&output.stdout)
@@ -60,6 +65,15 @@ faults: [{{at: {kill_at}, kill: s1, restart_after: 10ms}}]
     let mut checks = result["checks"].as_array().expect("checks").iter();
     let cuts = checks.find(|check| check["property"] == "power-cuts");
     (output.code(), cuts.expect("a check").clone())
+}
+
+/// Saves a recording and returns its directory. The search of a saved recording ends with its last crash state, whereas a
+/// correct system would be recorded again until the time is over.
+fn record(workdir: &Workdir, system: &str) -> &'static str {
+    workdir.run(&[
+        "crash", system, "--seed", "1", "--for", "1ms", "--out", "saved", JOBS,
+    ]);
+    "saved"
 }
 
 /// The first two lines of the first violation: the symptom, and the minimal loss that causes it.
@@ -234,14 +248,16 @@ fn chat_wal_survives_every_crash_state() {
 fn assert_chat_wal_survives(rate: u32, kill_at: &str) {
     let program = std::env::current_exe().expect("this program");
     let store = format!("{} {ROLE_FLAG} log_role", program.display());
-    let (code, cuts) = crash_test_store(&store, rate, kill_at);
+    let (code, cuts) = crash_test_store(&store, rate, kill_at, true);
     assert_eq!((code, &cuts["outcome"]), (0, &"holds".into()), "{cuts}");
 }
 
 #[apply(slow!)]
 fn chat_is_crash_tested_like_an_external_system() {
     require(&[Need::Disks]);
-    let output = Workdir::new().run(&["crash", "chat", "--seed", "1", "--for", "10m", JOBS]);
+    let workdir = Workdir::new();
+    let saved = record(&workdir, "chat");
+    let output = workdir.run(&["crash", saved, "--seed", "1", "--for", "10m", JOBS]);
     let stdout = &output.expect_code(0).stdout;
     assert!(stdout.contains(" crash states tested, plus "), "{stdout}");
 }

@@ -58,7 +58,7 @@ fn buggy_store_role() {
             open("intent").expect("created");
             log.write_all(format!("{element:RECORD$}").as_bytes())
                 .expect("written");
-            if bug != "no-sync" {
+            if bug != "no-sync" && !(bug == "late-no-sync" && elements.len() >= 8) {
                 log.sync_data().expect("synced");
             }
             if bug == "overwrites" {
@@ -116,6 +116,13 @@ fn assert_reports(bug: &str, expected: &str) {
 #[apply(slow!)]
 fn a_missing_sync_needs_only_an_idle_disk() {
     assert_reports("no-sync", "needs only an idle disk\n");
+}
+
+/// The first recording has at most five writes, and the bug begins with the ninth.
+#[apply(slow!)]
+fn leftover_time_goes_to_longer_recordings() {
+    let check = check("late-no-sync", "power-cuts");
+    assert_eq!(check["outcome"], "violated", "{check:#}");
 }
 
 #[apply(slow!)]

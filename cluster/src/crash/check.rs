@@ -35,36 +35,49 @@ pub struct AckedState<'a> {
 }
 
 impl AckedState<'_> {
-    /// Whether writes were acknowledged, but even the last cut may lose them all.
-    pub fn may_lose_everything(&self) -> bool {
-        let (mut writes, mut first_ack_us, mut last_us) = (HashSet::new(), None, 0);
+    /// The time of each write's acknowledgement, since the start of the run.
+    pub fn write_acks(&self) -> Vec<Duration> {
+        let (mut writes, mut acks) = (HashSet::new(), Vec::new());
         for line in &self.recorded.lines {
             match line {
                 Line::Call(call) if !call.operation.only_reads() => {
                     writes.insert(call.id);
                 }
-                Line::Return(response) => {
-                    last_us = response.at_us;
-                    if response.outcome == Outcome::Ok && writes.contains(&response.id) {
-                        first_ack_us.get_or_insert(response.at_us);
-                    }
+                Line::Return(response)
+                    if response.outcome == Outcome::Ok && writes.contains(&response.id) =>
+                {
+                    acks.push(Duration::from_micros(response.at_us));
                 }
                 _ => {}
             }
         }
-        first_ack_us.is_some_and(|at_us| {
-            Duration::from_micros(last_us.saturating_sub(at_us)) < self.may_lose
-        })
+        acks
+    }
+
+    /// The time, on the recordings' clock, after which a cut must preserve some write. `None` if no cut has to, because
+    /// no write was acknowledged or `may_lose` covers them all.
+    pub fn first_durable(&self) -> Option<Duration> {
+        let due = self.write_acks().first()?.checked_add(self.may_lose)?;
+        (due <= Duration::from_micros(self.last_response_us())).then(|| self.recorded.ready + due)
+    }
+
+    fn last_response_us(&self) -> u64 {
+        let last_us = self
+            .recorded
+            .lines
+            .iter()
+            .rev()
+            .find_map(|line| match line {
+                Line::Return(completion) => Some(completion.at_us),
+                _ => None,
+            });
+        last_us.unwrap_or(0)
     }
 
     /// Checks the history up to the cut, followed by the operations in `after`, whose reads count as the final reads.
     pub fn check(&self, before: Duration, after: &[CompletedOp]) -> Option<FailedCheck> {
         let lines = &self.recorded.lines;
-        let last_us = lines.iter().rev().find_map(|line| match line {
-            Line::Return(completion) => Some(completion.at_us),
-            _ => None,
-        });
-        let end_us = last_us.unwrap_or(0) + 1;
+        let end_us = self.last_response_us() + 1;
         let since = |at: Duration| at.saturating_sub(self.recorded.ready).as_micros();
         let us = |at: Duration| since(at).min(end_us.into()) as u64;
         let cut_us = us(before);
@@ -233,7 +246,7 @@ mod tests {
     fn a_window_that_covers_every_write_is_noticed() {
         for (may_lose_ms, is_covered) in [(0, false), (4_000, false), (4_001, true)] {
             assert_eq!(
-                with_acked(may_lose_ms, |acked| acked.may_lose_everything()),
+                with_acked(may_lose_ms, |acked| acked.first_durable().is_none()),
                 is_covered
             );
             let lost = failed_check(u64::MAX >> 11, may_lose_ms, &[]);

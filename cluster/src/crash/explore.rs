@@ -52,10 +52,44 @@ pub struct Exploration {
     /// Number of states whose failure did not recur on retry.
     pub flaky: usize,
     pub findings: Vec<CrashFinding>,
-    /// Whether `may_lose` covers every write, so that no crash state can show a lost one.
-    pub may_lose_everything: bool,
+    pub loss_test: LossTest,
+    /// Number of earlier recordings, whose crash states were all tested and are included in the counts.
+    pub earlier_recordings: usize,
     /// A file outside the recorded disks whose absence from the crash states may explain the findings.
     pub unrecorded: Option<std::path::PathBuf>,
+}
+
+/// Whether a tested crash state could have shown a lost write, or else the reason.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LossTest {
+    /// No write was acknowledged.
+    #[default]
+    NoWrites,
+    /// `may_lose` covers every write of the recording.
+    WithinMayLose,
+    /// The time ran out before a state was tested in which a write must survive.
+    NotReached,
+    Tested,
+}
+
+impl Exploration {
+    /// Whether every crash state was tested.
+    pub fn is_exhaustive(&self) -> bool {
+        self.tried == self.total && !self.is_partial
+    }
+
+    /// Adds the exhaustive exploration of an earlier recording.
+    pub fn include(&mut self, earlier: Exploration) {
+        self.total += earlier.total;
+        self.tried += earlier.tried;
+        self.of_recoveries += earlier.of_recoveries;
+        self.flaky += earlier.flaky;
+        self.loss_test = self.loss_test.max(earlier.loss_test);
+        self.earlier_recordings = earlier.earlier_recordings + 1;
+        if self.findings.is_empty() {
+            self.findings = earlier.findings;
+        }
+    }
 }
 
 /// One failure mode, with its minimized crash state.
@@ -162,7 +196,13 @@ pub fn explore_crash_states(
         source: Arc::clone(&source),
         cut,
     });
-    let items: Vec<Candidate> = items.collect();
+    let mut items: Vec<Candidate> = items.collect();
+    let first_durable = context.acked.first_durable();
+    let can_show_loss = |item: &Candidate| first_durable.is_some_and(|at| item.before() > at);
+    if !context.acked.may_lose.is_zero() {
+        // Most of a recording may lie within the window.
+        items = alternate(items, can_show_loss);
+    }
     // Start the budget only now, because enumeration takes time too.
     let begun = Instant::now();
     let explorer = Explorer {
@@ -180,6 +220,12 @@ pub fn explore_crash_states(
         |tester, item| explorer.test(tester, item),
     )?;
     let tried = done.len();
+    let loss_test = match first_durable {
+        _ if done.iter().any(|(item, _)| can_show_loss(&items[*item])) => LossTest::Tested,
+        Some(_) => LossTest::NotReached,
+        None if context.acked.write_acks().is_empty() => LossTest::NoWrites,
+        None => LossTest::WithinMayLose,
+    };
     let (failing, passing): (Vec<_>, Vec<_>) =
         done.into_iter().partition(|(_, problem)| problem.is_some());
     let mut failing: Vec<FailedCandidate> = failing
@@ -220,9 +266,23 @@ pub fn explore_crash_states(
         of_recoveries,
         flaky,
         findings: found,
-        may_lose_everything: context.acked.may_lose_everything(),
+        loss_test,
+        earlier_recordings: 0,
         unrecorded: None,
     })
+}
+
+/// Reorders the items so that preferred and other items take turns, each in their own order.
+fn alternate<T>(items: Vec<T>, is_preferred: impl Fn(&T) -> bool) -> Vec<T> {
+    let mut ordered = Vec::with_capacity(items.len());
+    let (preferred, others): (Vec<T>, Vec<T>) = items.into_iter().partition(is_preferred);
+    let mut others = others.into_iter();
+    for item in preferred {
+        ordered.push(item);
+        ordered.extend(others.next());
+    }
+    ordered.extend(others);
+    ordered
 }
 
 /// Groups failures by kind. Within a group, states without a torn page or a second power cut come first, so those are

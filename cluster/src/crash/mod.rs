@@ -1,7 +1,7 @@
 //! Crash-consistency testing: enumerates the crash states that a power cut could leave at each point of a recorded run,
 //! and checks that the system recovers from them with every acknowledged write.
 //!
-//! [`workload`] defines the run whose disk operations are recorded, and [`crash_states`] enumerates the states to try.
+//! [`workload`] defines the run whose disk operations are recorded, [`length`] how long it lasts, and [`crash_states`] enumerates the states to try.
 //! [`recover`] starts the system on a crash state, and [`check`] compares its reads with the responses that clients
 //! received before the cut. [`minimize`] minimizes failing states, and [`kill`] checks whether a plain kill causes the
 //! same failure. [`explore`] runs the search within its time budget.
@@ -11,6 +11,7 @@ mod crash_states;
 mod explore;
 mod failure_kind;
 mod kill;
+mod length;
 mod minimize;
 mod recover;
 mod saved;
@@ -19,9 +20,12 @@ mod workload;
 
 pub use check::AckedState;
 pub use crash_states::RecordedRun;
-pub use explore::{Cause, CrashFinding, Exploration, ExploreBudget, explore_crash_states};
+pub use explore::{
+    Cause, CrashFinding, Exploration, ExploreBudget, LossTest, explore_crash_states,
+};
 pub use failure_kind::FailureKind;
 pub use kill::check_kills;
+pub use length::{extend_loads, further_length, load_end, min_writes, needed_length};
 pub use recover::CrashContext;
 pub use scratch::ScratchDir;
-pub use workload::{extend_loads, recording_plan};
+pub use workload::recording_plan;

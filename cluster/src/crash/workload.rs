@@ -9,6 +9,8 @@ use paxosctl_engine::plan::{
 };
 use paxosctl_engine::system::Claim;
 
+use super::length::{extend_loads, outlasting};
+
 /// Length of the plan's prefix that is recorded.
 const MAX_DURATION: Duration = Duration::from_secs(5);
 /// The limit for a plan without faults whose loads have rates, which may be written for a system that starts slowly.
@@ -50,6 +52,7 @@ pub fn recording_plan(plan: Plan, servers: Option<u16>) -> Plan {
         Claim::Ordered(_) => Some(Claim::Durable),
         _ => plan.claims,
     };
+    let may_lose = description.map_or(Duration::ZERO, |known| known.crash.may_lose);
     let duration = recording_duration(&plan);
     let begins = |at: Duration| at < duration;
     let mut traffic: Vec<Traffic> = plan.traffic.into_iter().collect();
@@ -92,7 +95,7 @@ pub fn recording_plan(plan: Plan, servers: Option<u16>) -> Plan {
     // The faults serve to record shutdown and recovery, and a restart may fall between two operations.
     let mut expect = Expect::default();
     expect.traffic.during = Some(0);
-    Plan {
+    let mut recording = Plan {
         claims,
         cluster: Cluster {
             servers,
@@ -107,27 +110,11 @@ pub fn recording_plan(plan: Plan, servers: Option<u16>) -> Plan {
         expect,
         settle: (plan.settle.max(SETTLE_TIMEOUT)).max(ready_within.unwrap_or_default()),
         ..plan
-    }
-}
-
-/// Makes the loads that end last go on until `end`. Returns whether that changed any.
-pub fn extend_loads(plan: &mut Plan, end: Duration) -> bool {
-    let loads = plan.traffic.iter_mut();
-    let loads = loads.filter_map(|traffic| match &mut traffic.what {
-        TrafficAction::Load { load, .. } => Some((traffic.at, &mut load.lasts)),
-        _ => None,
-    });
-    let loads: Vec<(Duration, &mut Duration)> = loads.collect();
-    let last = loads.iter().map(|(at, duration)| *at + **duration).max();
-    let Some(last) = last.filter(|last| *last < end) else {
-        return false;
     };
-    for (at, duration) in loads {
-        if at + *duration == last {
-            *duration = end - at;
-        }
+    if let Some(end) = outlasting(may_lose, Duration::ZERO) {
+        extend_loads(&mut recording, end);
     }
-    true
+    recording
 }
 
 /// Length of the plan's prefix to run.

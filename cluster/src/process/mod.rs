@@ -6,6 +6,7 @@
 //! The nodes are this same program: `paxosctl node server`, `balancer` or `client`. Each is its own process group.
 
 mod dir_lock;
+pub(crate) mod file_limit;
 mod handle;
 mod hosts;
 mod memory;

@@ -27,12 +27,14 @@ use crate::program::backend::external::{SmokeCluster, check_pinned, pin_images};
 use crate::program::cli::CrashArgs;
 use crate::program::crash::{
     AckedState, Cause, CrashContext, CrashFinding, Exploration, ExploreBudget, RecordedRun,
-    ScratchDir, check_kills, explore_crash_states, recording_plan,
+    ScratchDir, check_kills, explore_crash_states, extend_loads, further_length, load_end,
+    recording_plan,
 };
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::note;
 use crate::program::private_fs;
+use crate::program::process::file_limit;
 use crate::program::progress::ProgressBoard;
 use crate::program::randomness::random_u64;
 use crate::program::state::{RunDir, RunLocation, home};
@@ -99,27 +101,13 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
         }
     };
     let description = &description.clone();
-    let run = match dir.recorded().is_dir() {
-        true => Run {
-            recorded: RecordedRun::open(&dir)?,
-            hosts: None,
-            truncated: None,
-        },
-        false => Recorder {
-            description,
-            seed,
-            interrupt: &interrupt,
-            dir: &dir,
-            board: &board,
-        }
-        .record(&mut plan)?,
-    };
-    let crash = CrashTest {
-        plan: &plan,
+    file_limit::raise();
+    let recorder = Recorder {
         description,
+        seed,
         interrupt: &interrupt,
         dir: &dir,
-        system: &plan.path,
+        board: &board,
     };
     let cores = thread::available_parallelism().map_or(1, |cores| cores.get());
     let budget = ExploreBudget {
@@ -127,15 +115,8 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
         jobs: args.jobs.map_or(JOBS_PER_CORE * cores, usize::from),
         seed,
     };
-    let tried = crash.explore(&run.recorded, run.hosts, budget, &board);
-    if let Err(Failure::Interrupted { .. }) = tried {
-        let dir = shell_quote(&dir.path().display().to_string());
-        note(&format!(
-            "the recording is saved: `paxosctl crash {dir}` tests its crash states"
-        ));
-    }
-    let tried = tried?;
-    crash.save(&tried)?;
+    let (run, tried) = search(&recorder, &mut plan, budget)?;
+    CrashTest::new(&recorder, &plan).save(&tried)?;
     let servers = args.servers.map(|servers| format!(" --servers {servers}"));
     let duration = Some(args.lasts).filter(|duration| *duration != DEFAULT_DURATION);
     let duration = duration.map(|duration| format!(" --for {}s", duration.as_secs_f64()));
@@ -158,6 +139,48 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
     check_run::exit_status(&checked.result)
 }
 
+/// Tests the crash states of the saved recording, or of a new one. If they all pass and time remains, a longer recording
+/// replaces a new one. Returns the last recording, and the results of all.
+fn search(
+    recorder: &Recorder,
+    plan: &mut Plan,
+    mut budget: ExploreBudget,
+) -> Result<(Run, Exploration), Failure> {
+    let dir = recorder.dir;
+    let mut run = match dir.recorded().is_dir() {
+        true => Run::open(dir)?,
+        false => recorder.record(plan)?,
+    };
+    let (begun, limit) = (Instant::now(), budget.duration);
+    let time_left = || limit.saturating_sub(begun.elapsed());
+    let mut earlier = None;
+    loop {
+        let crash = CrashTest::new(recorder, plan);
+        let tried = crash.explore(&run.recorded, run.hosts.take(), budget, recorder.board);
+        if let Err(Failure::Interrupted { .. }) = tried {
+            let dir = shell_quote(&dir.path().display().to_string());
+            note(&format!(
+                "the recording is saved: `paxosctl crash {dir}` tests its crash states"
+            ));
+        }
+        let mut tried = tried?;
+        if let Some(earlier) = earlier {
+            tried.include(earlier);
+        }
+        let may_continue = tried.is_exhaustive() && !tried.has_failure() && run.truncated.is_none();
+        let overhead = run.overhead.filter(|_| may_continue);
+        match overhead.and_then(|overhead| further_length(load_end(plan), overhead, time_left())) {
+            Some(length) if check_run::saved_run(dir, plan)?.result.verdict == Verdict::Pass => {
+                extend_loads(plan, length);
+                let reason = format!("{}; time remains for a longer recording", tried.summary());
+                run = recorder.replace(run, plan, &reason)?;
+            }
+            _ => return Ok((run, tried)),
+        }
+        (earlier, budget.duration) = (Some(tried), time_left());
+    }
+}
+
 /// Total size of the files in a directory, in bytes.
 fn dir_size(dir: &Path) -> u64 {
     let files = fs::read_dir(dir).into_iter().flatten().flatten();
@@ -175,7 +198,17 @@ struct CrashTest<'a> {
     system: &'a Path,
 }
 
-impl CrashTest<'_> {
+impl<'a> CrashTest<'a> {
+    fn new(recorder: &Recorder<'a>, plan: &'a Plan) -> CrashTest<'a> {
+        CrashTest {
+            plan,
+            description: recorder.description,
+            interrupt: recorder.interrupt,
+            dir: recorder.dir,
+            system: &plan.path,
+        }
+    }
+
     fn explore(
         &self,
         recorded: &RecordedRun,

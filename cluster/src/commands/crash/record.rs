@@ -3,7 +3,7 @@
 use std::fs;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use paxosctl_engine::checker;
 use paxosctl_engine::history::{Line, Phase};
@@ -20,7 +20,9 @@ use super::super::run::save;
 use super::service::Service;
 use crate::program::backend::external::{ExternalBackend, InitialData, SmokeCluster};
 use crate::program::clock::monotonic;
-use crate::program::crash::{RecordedRun, extend_loads};
+use crate::program::crash::{
+    AckedState, RecordedRun, extend_loads, load_end, min_writes, needed_length,
+};
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
 use crate::program::progress::ProgressBoard;
@@ -41,6 +43,23 @@ pub struct Run {
     pub hosts: Option<SmokeCluster>,
     /// Reason that the history is truncated, if it is.
     pub truncated: Option<String>,
+    /// The time that recording took beyond the load. `None` for a saved recording.
+    pub overhead: Option<Duration>,
+    shortfall: Option<Shortfall>,
+}
+
+impl Run {
+    /// # Errors
+    /// The directory's recording is incomplete.
+    pub fn open(dir: &RunDir) -> Result<Run, Failure> {
+        Ok(Run {
+            recorded: RecordedRun::open(dir)?,
+            hosts: None,
+            truncated: None,
+            overhead: None,
+            shortfall: None,
+        })
+    }
 }
 
 /// A load that ended before the servers served it again after the last fault.
@@ -61,42 +80,74 @@ pub struct Recorder<'a> {
 }
 
 impl Recorder<'_> {
-    /// Records the plan, and extends its loads if they end before the servers are back from a restart.
+    /// Records the plan, and extends its loads while the recording is too short. A violation is never discarded.
     ///
     /// # Errors
     /// The system does not start, or cannot be recorded.
     pub fn record(&self, plan: &mut Plan) -> Result<Run, Failure> {
-        let (mut run, mut shortfall) = self.record_once(plan)?;
+        let min_writes = min_writes(plan);
+        let mut run = self.record_once(plan)?;
         for margin in MARGINS {
-            let Some(found) = shortfall.filter(|_| run.truncated.is_none()) else {
+            let Some((end, reason)) = self.extension(plan, &run, margin, min_writes)? else {
                 break;
             };
-            let end = found.settled + found.settled / 4 + margin;
-            if !self.lacks_traffic(plan, found)? || !extend_loads(plan, end) {
+            if !extend_loads(plan, end) {
                 break;
             }
-            drop(run);
-            self.start_over(plan)?;
-            (run, shortfall) = self.record_once(plan)?;
+            run = self.replace(run, plan, reason)?;
         }
         Ok(run)
     }
 
-    /// Whether the saved run has too little traffic. A violation is never discarded.
-    fn lacks_traffic(&self, plan: &Plan, shortfall: Shortfall) -> Result<bool, Failure> {
+    /// Replaces a recording by a new one of `plan`, and prints the reason.
+    ///
+    /// # Errors
+    /// The system does not start, or cannot be recorded.
+    pub fn replace(&self, run: Run, plan: &Plan, reason: &str) -> Result<Run, Failure> {
+        drop(run);
+        self.start_over(plan, reason)?;
+        self.record_once(plan)
+    }
+
+    /// The time until which the loads must last if the saved run is too short, and the reason.
+    fn extension(
+        &self,
+        plan: &Plan,
+        run: &Run,
+        margin: Duration,
+        min_writes: usize,
+    ) -> Result<Option<(Duration, &'static str)>, Failure> {
+        let may_lose = self.description.crash.may_lose;
+        let acked = AckedState {
+            recorded: &run.recorded,
+            plan,
+            may_lose,
+        };
+        let needed = needed_length(load_end(plan), &acked.write_acks(), min_writes, may_lose);
+        if run.truncated.is_some() || (needed.is_none() && run.shortfall.is_none()) {
+            return Ok(None);
+        }
         let result = check_run::saved_run(self.dir, plan)?.result;
-        let mut checks = result.checks.iter();
-        let lacks_traffic = checks
-            .any(|check| check.property == "traffic" && check.outcome == Outcome::Inconclusive);
-        Ok(match result.verdict {
-            Verdict::Inconclusive => lacks_traffic,
-            Verdict::Pass => shortfall.refuses_writes,
-            _ => false,
-        })
+        let traffic = result.check("traffic").map(|check| check.outcome);
+        let shortfall = match result.verdict {
+            Verdict::Inconclusive => {
+                (run.shortfall).filter(|_| traffic == Some(Outcome::Inconclusive))
+            }
+            Verdict::Pass => run.shortfall.filter(|found| found.refuses_writes),
+            _ => return Ok(None),
+        };
+        let for_recovery = shortfall.map(|found| {
+            (
+                found.settled + found.settled / 4 + margin,
+                "the load ended before the servers had recovered from a restart: extending it",
+            )
+        });
+        let reason = "too few writes were acknowledged in time: extending the load";
+        Ok(for_recovery.max(needed.map(|end| (end, reason))))
     }
 
     /// Replaces the saved run by the beginning of a new one.
-    fn start_over(&self, plan: &Plan) -> Result<(), Failure> {
+    fn start_over(&self, plan: &Plan, reason: &str) -> Result<(), Failure> {
         let dir = self.dir;
         let remove = || -> io::Result<()> {
             remove_all(&dir.nodes())?;
@@ -106,14 +157,13 @@ impl Recorder<'_> {
         remove().map_err(|error| Failure::file("empty", dir.path(), error))?;
         save::create_run_dir(&RunLocation::Out(dir.path().to_owned()), plan, self.seed)?;
         let mut display = self.board.run(None);
-        display.message(
-            "the load ended before the servers had recovered from a restart: extending it",
-        );
+        display.message(reason);
         display.finish();
         Ok(())
     }
 
-    fn record_once(&self, plan: &Plan) -> Result<(Run, Option<Shortfall>), Failure> {
+    fn record_once(&self, plan: &Plan) -> Result<Run, Failure> {
+        let begun = Instant::now();
         let nodes = self.dir.nodes();
         let mut display = self.board.run(None);
         display.message(&format!(
@@ -176,11 +226,12 @@ impl Recorder<'_> {
         let hosts = Some(SmokeCluster::after_run(target));
         recorded.save(self.dir)?;
         display.finish();
-        let run = Run {
+        Ok(Run {
             recorded,
             hosts,
             truncated: cut,
-        };
-        Ok((run, shortfall))
+            overhead: Some(begun.elapsed().saturating_sub(load_end(plan))),
+            shortfall,
+        })
     }
 }

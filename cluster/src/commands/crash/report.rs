@@ -8,7 +8,7 @@ use paxosctl_judge::workloads::Amount;
 use paxosctl_text::sanitize;
 
 use super::super::event_format::count;
-use crate::program::crash::{Cause, CrashFinding, Exploration, FailureKind};
+use crate::program::crash::{Cause, CrashFinding, Exploration, FailureKind, LossTest};
 
 /// The check's name.
 const POWER_CUTS: &str = "power-cuts";
@@ -18,6 +18,11 @@ const MAX_LOSSES_LISTED: usize = 5;
 const MIN_CRASH_STATES: usize = 50;
 
 impl Exploration {
+    /// Whether a crash state failed without a torn page.
+    pub fn has_failure(&self) -> bool {
+        self.findings.iter().any(|found| !found.needs_torn_page())
+    }
+
     /// The check of whether the system recovers from every crash state. `reproduce_command` maps an index into [`Exploration::findings`] to
     /// the command that starts the system on that state.
     pub fn check(&self, reproduce_command: impl Fn(usize) -> String) -> CheckResult {
@@ -32,15 +37,18 @@ impl Exploration {
         }
         let found = self.findings.iter().enumerate();
         let (whole, torn): (Vec<_>, Vec<_>) =
-            found.partition(|(_, found)| !found.conditions.contains(&Condition::TornPage));
-        let is_few = self.tried < MIN_CRASH_STATES && (self.is_partial || self.tried < self.total);
+            found.partition(|(_, found)| !found.needs_torn_page());
+        let is_few =
+            self.tried < MIN_CRASH_STATES && !self.is_exhaustive() && self.earlier_recordings == 0;
         let outcome = match whole.is_empty() {
             false => Outcome::Violated,
-            true if self.tried == 0 || is_few => Outcome::Inconclusive,
+            true if self.loss_test != LossTest::Tested || is_few => Outcome::Inconclusive,
             true => Outcome::Holds,
         };
         let mut summary = self.summary();
-        if is_few && whole.is_empty() {
+        if whole.is_empty()
+            && (is_few || self.loss_test == LossTest::NotReached && !self.is_exhaustive())
+        {
             summary += ": too few; allow more time with --for";
         }
         if self.flaky > 0 {
@@ -85,17 +93,31 @@ impl Exploration {
         };
         let all = count(self.total, "crash state");
         let more = if self.is_partial { "more than " } else { "" };
-        let caveat = match self.may_lose_everything {
-            true => {
-                "; the loss of writes was NOT tested, because `may_lose` is longer than the recording"
-            }
-            false => "",
+        let recordings = match self.earlier_recordings {
+            0 => String::new(),
+            earlier => format!(", in {} recordings", earlier + 1),
         };
-        format!("{} of {more}{all} tested{recoveries}{caveat}", self.tried)
+        let untested = match self.loss_test {
+            LossTest::Tested => None,
+            LossTest::NoWrites => Some("no write was acknowledged"),
+            LossTest::WithinMayLose => Some("`may_lose` is longer than the recording"),
+            LossTest::NotReached => Some("none of these states had to keep a write"),
+        };
+        let caveat = untested.map_or_else(String::new, |reason| {
+            format!("; the loss of writes was NOT tested, because {reason}")
+        });
+        format!(
+            "{} of {more}{all} tested{recoveries}{recordings}{caveat}",
+            self.tried
+        )
     }
 }
 
 impl CrashFinding {
+    fn needs_torn_page(&self) -> bool {
+        self.conditions.contains(&Condition::TornPage)
+    }
+
     /// Describes the loss that suffices to make the system fail.
     fn describe_loss(&self) -> String {
         let several = self.disks.len() > 1;
@@ -214,7 +236,46 @@ fn describe(condition: Condition) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use super::{FailureKind, describe_failures};
+    use super::*;
+
+    fn outcome(tried: &Exploration) -> Outcome {
+        tried.check(|_| String::new()).outcome
+    }
+
+    fn explored(tried: usize, total: usize, loss_test: LossTest) -> Exploration {
+        Exploration {
+            tried,
+            total,
+            loss_test,
+            ..Exploration::default()
+        }
+    }
+
+    #[test]
+    fn a_pass_needs_a_state_that_could_have_lost_a_write() {
+        assert_eq!(
+            outcome(&explored(80, 200, LossTest::Tested)),
+            Outcome::Holds
+        );
+        for untested in [
+            LossTest::NoWrites,
+            LossTest::WithinMayLose,
+            LossTest::NotReached,
+        ] {
+            assert_eq!(outcome(&explored(80, 200, untested)), Outcome::Inconclusive);
+        }
+    }
+
+    #[test]
+    fn an_unfinished_further_recording_does_not_undo_a_pass() {
+        let mut further = explored(2, 90, LossTest::NotReached);
+        further.include(explored(30, 30, LossTest::Tested));
+        assert_eq!(outcome(&further), Outcome::Holds);
+        assert_eq!(
+            further.summary(),
+            "32 of 120 crash states tested, in 2 recordings"
+        );
+    }
 
     #[test]
     fn failures_are_counted_by_kind() {
