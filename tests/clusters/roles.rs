@@ -145,6 +145,25 @@ settle: 60s
     );
 }
 
+#[apply(slow!)]
+fn concurrent_runs_raise_the_limit_on_open_files_but_not_for_their_servers() {
+    require(&[Need::Hosts, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    let plan = r#"version: 1
+system:
+  servers:
+    count: 3
+    start: "sh -c 'test $(ulimit -Sn) = 64 && exec redis-server --bind {ip} --protected-mode no'"
+    ready: {tcp: 6379}
+  clients: {speaks: redis, own: "{s1.ip}:6379"}
+  workloads: [set]
+traffic: [{at: 0s, as: ann, add: 1}, {at: 1s, as: ann, read: all}]
+"#;
+    workdir.write_file("plan.yaml", plan);
+    let mut shell = workdir.shell("ulimit -Sn 64; paxosctl run plan.yaml --runs 3 --jobs 3");
+    crate::support::wait_for_exit(shell.spawn().expect("a shell")).expect_code(0);
+}
+
 #[apply(fast!)]
 fn the_documented_example_is_valid() {
     let page = include_str!("../../docs/topologies.md");

@@ -10,6 +10,7 @@ use tempfile::TempDir;
 
 use super::shrink::saved_result;
 use crate::program::exit::Failure;
+use crate::program::process::file_limit;
 use crate::program::state::RunDir;
 
 /// A `paxosctl run` in progress. Dropping it removes its files.
@@ -49,6 +50,7 @@ impl SubprocessRun {
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(errors);
+        file_limit::restore_on_exec(&mut command);
         configure(&mut command);
         let child = command.spawn();
         let child = child.map_err(|error| Failure::file("run", &program, error))?;

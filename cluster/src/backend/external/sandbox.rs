@@ -13,8 +13,9 @@ use paxosctl_engine::under_test::ExitStatus;
 use paxosctl_hosts::{Disk, Host, HostError, Network, Program, RootFs};
 
 use super::node_map::NodeMap;
-use super::start::StartError;
+use super::start::{SMALL_CLUSTER, StartError};
 use crate::program::private_fs;
+use crate::program::process::file_limit;
 
 /// A node's host, initially without programs.
 #[derive(Debug)]
@@ -65,6 +66,9 @@ impl Sandbox {
         let image = super::assertions::mount(map, &mut spec, image)?;
         let mut host = Host::start_with(network, &spec, image.as_ref())?;
         super::assertions::protect(&mut host, node, image.is_some(), map);
+        if map.servers.len() <= SMALL_CLUSTER.into() {
+            file_limit::restore_in(host.init_pid());
+        }
         for address in map.description.server_spec(node).options.extra_addresses {
             host.add_address(address)?;
         }

@@ -29,6 +29,7 @@ use crate::program::clients::login::is_refusal;
 use crate::program::clock::monotonic;
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
+use crate::program::process::file_limit;
 use crate::program::process::wait::ProcessMonitor;
 
 /// Time allowed for clients to become ready.
@@ -36,7 +37,7 @@ pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time allowed for finding the first leader once all servers are ready.
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The largest cluster that the usual limit of 1024 open files is enough for. Servers inherit a raised limit.
-const SMALL_CLUSTER: u16 = 9;
+pub(super) const SMALL_CLUSTER: u16 = 9;
 /// Delay before the first progress message of a slow start.
 const PROGRESS_DELAY: Duration = Duration::from_secs(5);
 /// Bounds of the readiness polling interval. It starts short, because many servers are ready at once.
@@ -208,7 +209,7 @@ impl ExternalBackend {
             image::get(plan, description).map_err(|failure| StartError::Image(failure.into()))?;
         if plan.cluster.servers > SMALL_CLUSTER {
             // Each host, disk and client takes several descriptors.
-            paxosctl_node::io::raise_fd_limit();
+            file_limit::raise();
         }
         let assertions = super::assertions::Assertions::new(&map);
         let network = Network::start(seed)?;

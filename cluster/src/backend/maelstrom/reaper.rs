@@ -74,6 +74,7 @@ impl GuardedProcess {
                 Ok(())
             });
         }
+        crate::program::process::file_limit::restore_on_exec(&mut command);
         let mut guard = command.spawn()?;
         drop(other);
         control.set_nonblocking(true)?;

@@ -11,6 +11,8 @@ use std::time::{Duration, Instant};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
 
+use crate::program::process::file_limit;
+
 /// The share of the cores that the runs should use. The rest absorbs bursts, such as several clusters starting at once.
 const CPU_TARGET: f64 = 0.75;
 /// The busy share of the machine above which the limit falls, and below which it recovers.
@@ -56,7 +58,9 @@ struct CpuTicks {
 }
 
 impl Capacity {
+    /// Also raises the limit on open files, which would otherwise bound the concurrent runs.
     pub fn new(fixed: Option<usize>) -> Capacity {
+        file_limit::raise();
         Capacity {
             fixed,
             cpu_at_start: cpu_time(),

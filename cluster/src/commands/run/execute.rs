@@ -26,6 +26,7 @@ use crate::program::commands::{shrink, timeline};
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::{note, print, width};
+use crate::program::process::file_limit;
 use crate::program::progress::ProgressBoard;
 use crate::program::state::{RunDir, RunLocation};
 use crate::program::supervisor::SupervisorSlot;
@@ -49,6 +50,9 @@ pub(super) fn execute(
     }
     let runs = &request.runs;
     let is_series = runs.is_series();
+    if request.jobs > 1 {
+        file_limit::raise();
+    }
     if request.keep != Keep::Never {
         for planned in &runs.firsts {
             refuse_if_up(&request.clusters, &planned.written.name)?;
