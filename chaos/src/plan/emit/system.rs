@@ -176,7 +176,10 @@ fn emit_description(description: &Description) -> String {
     map.put("clients", clients_map(client, client_access).flow());
     let names: Vec<&str> = workloads.iter().map(|model| model.as_str()).collect();
     map.put("workloads", list(&names));
-    map.put("claims", claims.as_str());
+    // A description without `claims` has the default, which cannot be written for transactions.
+    if workloads.iter().any(|model| claims.applies_to(*model)) {
+        map.put("claims", claims.as_str());
+    }
     if *sessions == SessionScope::Client {
         map.put("sessions", "client");
     }
