@@ -303,9 +303,18 @@ fn gaps(history: &ChatHistory, connectivity: &Connectivity) -> AckGaps {
     AckGaps::new(requests, connectivity.maybe_no_majority(), exemptions)
 }
 
+/// An unfinished run may have read only replicas that lag.
+///
 /// The tail of the log may be lost if so many disks were damaged that no quorum remembers it. But if a running server's
 /// log is shorter than the chosen index that it reported, no fault is to blame, and nothing is excused.
 fn lost_tail(history: &ChatHistory, connectivity: &Connectivity) -> Option<String> {
+    let mut served = history.replicas.iter().map(ChatContext::readable);
+    if history.ending != HistoryEnding::Complete
+        && served.clone().any(|it| it)
+        && !served.all(|it| it)
+    {
+        return Some("the run ended before every log was read".to_owned());
+    }
     let (servers, left) = (connectivity.members_left(), connectivity.voters_left());
     let reads_us = history.phase(Phase::FinalReads).unwrap_or(u64::MAX);
     let forgot = |(replica, server): (&Replica, &ServerRecord)| {

@@ -81,6 +81,25 @@ fn a_history_that_is_cut_short_never_passes_and_can_still_be_violated() {
 }
 
 #[test]
+fn an_unfinished_run_that_read_only_a_lagging_log_is_not_violated() {
+    let mut story = TestHistory::new(3);
+    story.say("ann", "one");
+    story.say_to("ann", "two", &[0, 1]);
+    let mut story = story.finish();
+    story.remove(|line| match line {
+        Line::Log { server, .. } | Line::Slot { server, .. } => *server != ServerId(3),
+        line => matches!(line, Line::End { .. }),
+    });
+    let result = story.check();
+    assert_eq!(
+        result.verdict,
+        Verdict::Inconclusive,
+        "{:?}",
+        result.reasons
+    );
+}
+
+#[test]
 fn log_checks_are_skipped_without_logs() {
     for is_killed in [true, false] {
         let mut story = TestHistory::new(3);
