@@ -1,6 +1,6 @@
 //! Groups runs that failed in the same way, so that only the first is shown in full and the others by their seeds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::text::count;
 use crate::result::{FailureSignature, InconclusiveCause, Reason, RunResult, Verdict, mode_name};
@@ -8,8 +8,8 @@ use crate::result::{FailureSignature, InconclusiveCause, Reason, RunResult, Verd
 /// The distinct failures seen so far in a series of runs.
 #[derive(Debug, Default)]
 pub struct FailureGroups {
-    /// Seed of the first run with each combination of plan, execution mode, verdict and reason.
-    first_seeds: BTreeMap<(String, &'static str, &'static str, ReasonKey), u64>,
+    /// Position and seed of the first run with each combination of plan, execution mode, verdict and reason.
+    first_seeds: BTreeMap<(String, &'static str, &'static str, ReasonKey), (usize, u64)>,
 }
 
 /// The part of a [`Reason`] that is the same in every run with that failure.
@@ -61,16 +61,29 @@ impl FailureGroups {
             return None;
         }
         let (mode, verdict) = (mode_name(result.world), result.verdict_label());
-        let key = |reason| (result.plan.clone(), mode, verdict, ReasonKey::new(reason));
-        let keys: Vec<_> = result.reasons.iter().map(key).collect();
-        let seeds: Option<Vec<u64>> = keys
+        let failures = FailureSignature::all(result)
+            .into_iter()
+            .map(ReasonKey::Violated);
+        let reasons: BTreeSet<_> = result
+            .reasons
+            .iter()
+            .map(ReasonKey::new)
+            .chain(failures)
+            .collect();
+        let key = |reason| (result.plan.clone(), mode, verdict, reason);
+        let keys: Vec<_> = reasons.into_iter().map(key).collect();
+        let firsts: Option<Vec<(usize, u64)>> = keys
             .iter()
             .map(|key| self.first_seeds.get(key).copied())
             .collect();
+        let position = self.first_seeds.len();
         for key in keys {
-            self.first_seeds.entry(key).or_insert(result.seed);
+            self.first_seeds
+                .entry(key)
+                .or_insert((position, result.seed));
         }
-        seeds?.first().copied()
+        // The run is grouped with the one that introduced the newest of its reasons.
+        firsts?.into_iter().max().map(|(_, seed)| seed)
     }
 }
 
@@ -107,6 +120,7 @@ pub fn format_seeds(all: &[u64]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::result::{CheckResult, Outcome, Violation, ViolationKind};
     use crate::stored::result::parse_reason;
     use crate::under_test::ExecutionMode;
 
@@ -143,6 +157,30 @@ mod tests {
             groups.earlier_seed(&run("a", 3, Violated, &[&other])),
             Some(1)
         );
+    }
+
+    #[test]
+    fn every_failure_of_a_check_counts_in_any_order() {
+        let mut groups = FailureGroups::default();
+        let mut earlier = |seed, ids: &[&str]| {
+            let violations = ids.iter().map(|id| Violation {
+                kind: ViolationKind::Assertion {
+                    id: (*id).to_owned(),
+                },
+                ..Violation::default()
+            });
+            let mut result = run("a", seed, Verdict::Violated, &[]);
+            result.checks.push(CheckResult {
+                violations: violations.collect(),
+                ..CheckResult::new("assertions", Outcome::Violated, String::new())
+            });
+            groups.earlier_seed(&result)
+        };
+        assert_eq!(earlier(1, &["a"]), None);
+        assert_eq!(earlier(2, &["a", "b"]), None);
+        assert_eq!(earlier(3, &["b", "a"]), Some(2));
+        assert_eq!(earlier(4, &["b"]), Some(2));
+        assert_eq!(earlier(5, &["a"]), Some(1));
     }
 
     #[test]

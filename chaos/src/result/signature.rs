@@ -1,5 +1,6 @@
 //! The definition of "the same failure", by which explorations and series group runs and minimization accepts them.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use paxosctl_text::sanitize;
@@ -53,6 +54,29 @@ impl FailureSignature {
     pub fn of_run(result: &RunResult, check: Option<&str>) -> Option<FailureSignature> {
         let name = (result.violated()).find(|name| check.is_none_or(|check| check == *name))?;
         result.check(name).map(FailureSignature::of_check)
+    }
+
+    /// The failures of a run. A check may show several.
+    pub fn all(result: &RunResult) -> BTreeSet<FailureSignature> {
+        let checks = result.checks.iter();
+        let mut all = BTreeSet::new();
+        for check in checks.filter(|check| check.outcome == Outcome::Violated) {
+            let of = |kind: &ViolationKind| FailureSignature::new(&check.property, kind);
+            all.insert(FailureSignature::of_check(check));
+            all.extend(check.violations.iter().map(|violation| of(&violation.kind)));
+            // A check lists only its first violations, but every assertion has a row.
+            let rows = result
+                .assertions
+                .iter()
+                .filter(|_| check.property == "assertions");
+            let failed = rows.filter(|row| row.status == AssertionStatus::Violated);
+            all.extend(failed.map(|row| {
+                of(&ViolationKind::Assertion {
+                    id: sanitize(&row.id),
+                })
+            }));
+        }
+        all
     }
 
     pub fn check(&self) -> &str {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Violation;
-use crate::history::output_index::{literal_text, starts_stack_trace};
+use crate::history::output_index::starts_stack_trace;
 use crate::workload;
 
 /// Words of an output line that gives the cause of a crash.
@@ -26,7 +26,7 @@ pub enum ViolationKind {
     Exit {
         /// `exit 2`, `signal 11`
         status: String,
-        /// The source location or the constant text of the output line that explains the exit; null if no line does.
+        /// The words without digits of the output that explains the exit, after a Rust panic's source location; null if no line does.
         cause: Option<String>,
     },
     /// The check's property is violated, and there is no further distinction.
@@ -64,7 +64,7 @@ impl ViolationKind {
     pub(crate) fn exit(status: &str, output: &[&str]) -> ViolationKind {
         ViolationKind::Exit {
             status: status.to_owned(),
-            cause: fatal_line(output).and_then(constant_part),
+            cause: cause(output),
         }
     }
 
@@ -87,10 +87,26 @@ fn fatal_line<'a>(output: &[&'a str]) -> Option<&'a str> {
         .or_else(|| (lines().next_back()).filter(|line| mentions(line, &ERROR_WORDS)))
 }
 
-/// The part of a fatal line that is the same in every run. A source location tells panics apart whose text is the same.
-fn constant_part(line: &str) -> Option<String> {
-    let location = line.split(' ').find(|word| word.contains(".rs:"));
-    location.or_else(|| literal_text(line)).map(str::to_owned)
+/// The part of a process's fatal message that is the same in every run.
+fn cause(output: &[&str]) -> Option<String> {
+    let line = fatal_line(output)?;
+    let cause = match line.split(' ').find(|word| word.contains(".rs:")) {
+        // The message of a Rust panic follows the line with its location.
+        Some(location) if line.ends_with(location) => {
+            let mut later = output.iter().skip_while(|other| other.trim() != line);
+            format!("{location} {}", constant_words(later.nth(1).unwrap_or(&"")))
+        }
+        Some(location) => format!("{location} {}", constant_words(line)),
+        None => constant_words(line),
+    };
+    Some(cause.trim_end().to_owned())
+}
+
+/// The words of a line without those that have a digit, such as times, ids and addresses.
+fn constant_words(line: &str) -> String {
+    let words = line.split(|ch: char| !ch.is_alphanumeric() && ch != '-');
+    let is_constant = |word: &&str| !word.is_empty() && !word.contains(char::is_numeric);
+    words.filter(is_constant).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]
@@ -99,15 +115,23 @@ mod tests {
 
     #[test]
     fn the_cause_of_an_exit_is_its_most_specific_line() {
-        let cases: [(&[&str], Option<&str>); 6] = [
+        let cases: [(&[&str], Option<&str>); 8] = [
             (
                 &["assertions enabled", "panic: gap at index 7", "bye"],
-                Some("panic: gap at index"),
+                Some("panic gap at index"),
             ),
             (
-                &["thread 'main' (71) panicked at src/log.rs:4:9:"],
-                Some("src/log.rs:4:9:"),
+                &[
+                    "thread 'main' (71) panicked at src/log.rs:4:9:",
+                    "hole at 7",
+                ],
+                Some("src/log.rs:4:9: hole at"),
             ),
+            (
+                &["panic: cannot apply entry 17: log hole"],
+                Some("panic cannot apply entry log hole"),
+            ),
+            (&["panic: s1 gone"], Some("panic gone")),
             (
                 &["\\tat Preconditions.assertTrue(P.java:7)", "FATAL bad term"],
                 Some("FATAL bad term"),
@@ -117,8 +141,7 @@ mod tests {
             (&[], None),
         ];
         for (output, expected) in cases {
-            let cause = fatal_line(output).and_then(constant_part);
-            assert_eq!(cause.as_deref(), expected, "{output:?}");
+            assert_eq!(cause(output).as_deref(), expected, "{output:?}");
         }
     }
 }

@@ -274,7 +274,7 @@ mod tests {
         assert_eq!(
             signatures.map(|it| it.to_string()).collect::<Vec<_>>(),
             [
-                "nodes-alive: panic: gap at",
+                "nodes-alive: panic gap at",
                 r#"assertions: a "b" c"#,
                 "isolation: G1c",
                 "sees",

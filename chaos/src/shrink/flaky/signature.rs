@@ -41,6 +41,15 @@ impl Signature {
         })
     }
 
+    /// The signature of the failure with this key, if the run shows it.
+    pub fn with_key(result: &RunResult, key: &str) -> Option<Signature> {
+        Some(Signature {
+            failure: (FailureSignature::all(result).into_iter())
+                .find(|it| it.to_string() == key)?,
+            has_crash: has_crash(result),
+        })
+    }
+
     pub fn check(&self) -> &str {
         self.failure.check()
     }
@@ -96,6 +105,13 @@ mod tests {
             (vec![gap], vec![same], true),
             (vec![gap], vec![lost, same], true),
             (vec![gap], vec![other], false),
+            (
+                vec![gap],
+                vec![crash(
+                    "s1 exited unexpectedly: exit 2\n  panic: gap at index 7: no file",
+                )],
+                false,
+            ),
             (vec![gap], vec![signal], false),
             (vec![lost], vec![("lost", "4, 5 are missing")], true),
             (vec![lost], vec![("invented", "3 was never added")], false),
@@ -110,6 +126,16 @@ mod tests {
             let trace = signature.trace(&result(&second));
             assert_eq!(trace.is_some(), is_same, "{first:?} {second:?}");
         }
+    }
+
+    #[test]
+    fn a_key_selects_among_the_failures_of_one_check() {
+        let [first, second] = ["a", "b"].map(|id| format!("Always \"{id}\" was false on s1"));
+        let [first, second] = [first, second].map(|text| result(&[("assertions", &text)]));
+        let mut both = first.clone();
+        (both.checks[0].violations).extend(second.violations().cloned());
+        let signature = Signature::with_key(&both, "assertions: b").expect("violated");
+        assert!(signature.trace(&second).is_some() && signature.trace(&first).is_none());
     }
 
     #[test]

@@ -1,9 +1,12 @@
 //! Summary table and overall exit status of a series.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use paxosctl_engine::report::{self, FailureGroups, fit, wrap_text};
-use paxosctl_engine::result::{Damage, Outcome, Reason, RunResult, Verdict, mode_name};
+use paxosctl_engine::result::{
+    Damage, FailureSignature, Outcome, Reason, RunResult, Verdict, mode_name,
+};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
@@ -30,6 +33,8 @@ pub struct FailureNote {
     pub earlier: Option<u64>,
     /// The damage of each violated check, the gravest first, whether or not the plan expects it.
     pub damage: Vec<CheckDamage>,
+    /// The keys of its failures, which the result loses with its details.
+    pub signatures: BTreeSet<String>,
 }
 
 /// The damage that one check found.
@@ -58,6 +63,10 @@ impl FailureNote {
             });
         FailureNote {
             damage: damages.collect(),
+            signatures: FailureSignature::all(result)
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
             reason: reason(result),
             earlier: groups.earlier_seed(result),
         }
