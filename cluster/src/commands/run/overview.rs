@@ -178,7 +178,7 @@ fn change_row(change: &RateChange) -> Row {
 fn plan_row(tally: &PassCounts) -> Row {
     let verdicts = tally.failed.iter().map(|run| run.verdict);
     let worst = verdicts.max_by_key(|verdict| *verdict != Verdict::Inconclusive);
-    let rate = wilson::rate(tally.failed.len(), tally.runs());
+    let rate = (tally.failure_rate()).unwrap_or_else(|| "no run was decided".to_owned());
     let cells = [tally.name(), passed(std::slice::from_ref(tally)), rate];
     (
         worst.unwrap_or(Verdict::Pass),

@@ -38,7 +38,7 @@ pub struct FailedRun {
     /// First line of the first reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The failure signature of each violated check. A shard of an earlier release has none.
+    /// The signatures of its failures. A shard of an earlier release has none.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub signatures: BTreeSet<String>,
     /// The damage of each violated check, the gravest first.
@@ -49,11 +49,18 @@ pub struct FailedRun {
 }
 
 impl FailedRun {
-    /// Whether the same checks failed in both runs, and with the same signatures if both runs have them.
+    /// Whether the same checks failed in both runs, and `other` shows no further failure.
     fn fails_like(&self, other: &FailedRun) -> bool {
-        let lacks_signatures = self.signatures.is_empty() || other.signatures.is_empty();
-        (self.verdict, &self.why) == (other.verdict, &other.why)
-            && (lacks_signatures || self.signatures == other.signatures)
+        // Without signatures, a run cannot be matched with one whose failure is more than a check's name.
+        let has_no_subject = |run: &FailedRun| {
+            let is_check = |key: &String| run.damage.iter().any(|it| it.check == *key);
+            run.signatures.iter().all(is_check)
+        };
+        let is_same = match self.signatures.is_empty() || other.signatures.is_empty() {
+            true => has_no_subject(self) && has_no_subject(other),
+            false => other.signatures.is_subset(&self.signatures),
+        };
+        (self.verdict, &self.why) == (other.verdict, &other.why) && is_same
     }
 
     /// What went wrong, one sentence for each violated check. A shard of an earlier release has only a reason.
@@ -87,9 +94,8 @@ impl PassCounts {
                         .first()
                         .filter(|_| note.earlier.is_none())
                         .map(Reason::first_line),
-                    signatures: (result.reasons.iter())
-                        .filter_map(|reason| Some(reason.signature()?.to_string()))
-                        .collect(),
+                    signatures: note.signatures.clone(),
+
                     damage: note.damage.clone(),
                     command: result.command.clone(),
                 }),
@@ -145,6 +151,18 @@ impl PassCounts {
         sanitize(&self.plan) + world
     }
 
+    /// The share of violated runs, with its interval. A run without a verdict is neither a failure nor a pass.
+    pub fn failure_rate(&self) -> Option<String> {
+        let violated = (self.failed.iter()).filter(|run| run.verdict == Verdict::Violated);
+        let violated = violated.count();
+        let decided = self.passed as usize + violated;
+        let rate = (decided > 0).then(|| wilson::rate(violated, decided))?;
+        Some(match decided == self.runs() {
+            true => rate,
+            false => format!("{rate} in the {decided} decided"),
+        })
+    }
+
     pub fn runs(&self) -> usize {
         self.passed as usize + self.failed.len()
     }
@@ -191,8 +209,7 @@ fn rate(counts: &PassCounts, columns: usize) -> String {
         counts.name(),
         passed(std::slice::from_ref(counts))
     );
-    if counts.runs() > 1 {
-        let rate = wilson::rate(counts.failed.len(), counts.runs());
+    if let Some(rate) = counts.failure_rate().filter(|_| counts.runs() > 1) {
         let rate = format!("failure rate {rate}");
         let fits = text.width() + rate.width() + 2 <= columns;
         text += if fits { "; " } else { "\n  " };
@@ -220,7 +237,7 @@ fn rate(counts: &PassCounts, columns: usize) -> String {
     let left_out = seeds(&|run| !is_listed(run.earlier.unwrap_or(run.seed)));
     if !left_out.is_empty() {
         let left_out: Vec<String> = left_out.iter().map(u64::to_string).collect();
-        text += &format!("  and with the seeds {}\n", left_out.join(", "));
+        text += &format!("  other failures have the seeds {}\n", left_out.join(", "));
     }
     text
 }
@@ -264,7 +281,7 @@ mod tests {
 19 of 22 passed, 2 violated, 1 inconclusive
 
 small: 18 of 20 passed, 1 violated, 1 inconclusive
-  failure rate 10.0% (95% interval 2.8% to 30.1%)
+  failure rate 5.3% (95% interval 0.9% to 24.6%) in the 19 decided
   VIOLATED  paxosctl run small.yaml --seed 18
   INCONCLUSIVE  paxosctl run small.yaml --seed 19
 
@@ -284,7 +301,10 @@ once: 0 of 1 passed, 1 violated
         let results: Vec<RunResult> = (0..12).map(failed).collect();
         let text = format_rates(&counts_of(&results), 80);
         assert_eq!(text.matches("--seed").count(), 10);
-        assert!(text.ends_with("  and with the seeds 10, 11\n"), "{text}");
+        assert!(
+            text.ends_with("  other failures have the seeds 10, 11\n"),
+            "{text}"
+        );
     }
     #[test]
     fn similar_failures_share_one_command_across_shards() {
@@ -304,7 +324,7 @@ once: 0 of 1 passed, 1 violated
     }
 
     #[test]
-    fn shards_are_merged_by_signature_if_both_have_one() {
+    fn shards_are_merged_by_signature() {
         let shard = |seed, signatures: &[&str]| {
             let mut counts = counts_of(&[result("small", seed, Verdict::Violated)]);
             counts[0].failed[0].signatures = signatures.iter().map(|&it| it.to_owned()).collect();
@@ -315,6 +335,6 @@ once: 0 of 1 passed, 1 violated
         PassCounts::merge(&mut all, shard(3, &["assertions: b"]));
         PassCounts::merge(&mut all, shard(4, &[]));
         let earlier: Vec<_> = all[0].failed.iter().map(|run| run.earlier).collect();
-        assert_eq!(earlier, [None, None, Some(2), Some(1)]);
+        assert_eq!(earlier, [None, None, Some(2), None]);
     }
 }
