@@ -70,6 +70,7 @@ mod sessions;
 mod shards;
 mod simulation;
 mod slow_systems;
+mod starvation;
 mod storage_location;
 mod supervised;
 mod system_command;

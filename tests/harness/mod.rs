@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `#[apply(fast!)]` | in both tiers |
 //! | `#[apply(slow!)]` | in the full tier: with `--include-ignored` or `--ignored` |
+//! | `#[apply(alone!)]` | in the full tier, with no other test in progress |
 //! | `#[apply(role!)]` | never as a test; `PROGRAM --role NAME` calls it in a child process |
 
 mod prerequisites;
@@ -14,7 +15,7 @@ mod slots;
 
 use std::panic::resume_unwind;
 use std::process::ExitCode;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, RwLock};
 use std::thread;
 use std::time::Instant;
 
@@ -27,6 +28,8 @@ pub const ROLE_FLAG: &str = "--role";
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
+    /// A slow test that loads the machine, or measures its load.
+    Alone,
     /// A slow test that runs a plan in real time and leaves the CPU mostly idle.
     Paced,
     Slow,
@@ -78,6 +81,10 @@ macro_rules! slow {
     ($($function:tt)*) => { register!(Slow $($function)*); };
 }
 
+macro_rules! alone {
+    ($($function:tt)*) => { register!(Alone $($function)*); };
+}
+
 macro_rules! role {
     ($(#[$meta:meta])* fn $name:ident() $body:block) => {
         $(#[$meta])*
@@ -91,6 +98,9 @@ macro_rules! role {
 struct Skipped(String);
 
 static FULL_TIER: OnceLock<bool> = OnceLock::new();
+
+/// Every test holds it, and a test of [`Kind::Alone`] exclusively.
+static MACHINE: RwLock<()> = RwLock::new(());
 
 pub fn is_full_tier() -> bool {
     FULL_TIER.get().copied().unwrap_or_default()
@@ -119,7 +129,7 @@ pub fn main() -> ExitCode {
     let trials = tests.into_iter().map(|test| {
         let slots = match test.kind {
             Kind::Paced => &paced,
-            Kind::Slow | Kind::Fast => &general,
+            Kind::Alone | Kind::Slow | Kind::Fast => &general,
         };
         trial(test, Arc::clone(slots))
     });
@@ -141,6 +151,9 @@ fn trial(test: Test, slots: Arc<Slots>) -> Trial {
     }
     let trial = Trial::ignorable_test(name.clone(), move || {
         let _slot = slots.acquire();
+        // A failed test poisons the lock, which is held all the same.
+        let _exclusive = (kind == Kind::Alone).then(|| MACHINE.write());
+        let _shared = (kind != Kind::Alone).then(|| MACHINE.read());
         let started = Instant::now();
         // A named thread puts the test's name into panic messages.
         let runner = thread::Builder::new().name(name.clone());

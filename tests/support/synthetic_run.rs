@@ -359,6 +359,7 @@ fn logs(lines: &mut Vec<(u64, Line)>, times: &Timeline, values: Vec<Value>) {
     let end = Line::End {
         at_us: end_us,
         interrupted: false,
+        circumstances: Default::default(),
     };
     lines.push((end_us, end));
 }

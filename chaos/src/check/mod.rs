@@ -16,6 +16,7 @@ pub(crate) mod other_ports;
 pub(crate) mod recovery;
 #[cfg(test)]
 mod starting_tests;
+pub(crate) mod starvation;
 pub(crate) mod traffic;
 mod unavailability_windows;
 pub(crate) mod unavailable;

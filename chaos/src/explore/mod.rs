@@ -19,6 +19,7 @@ mod elections;
 mod failover;
 mod kinds;
 mod modes;
+mod overload;
 mod quorums;
 mod recovery;
 mod scenarios;
@@ -119,6 +120,11 @@ pub struct Trial {
     /// The plan from `system` to the last fault.
     body: String,
     attempt: Attempt,
+    /// For a recovery probe, the body and the duration of the traffic before it was extended.
+    unextended: Option<(String, Duration)>,
+    /// Whether it repeats a starved run, and so needs the machine to itself.
+    runs_alone: bool,
+    has_failed_to_start: bool,
 }
 
 /// Whether a trial repeats an earlier one, and why.
@@ -214,6 +220,11 @@ impl Explorer {
         let modes = modes.map(|mode| (mode.label(Model::Stream), ModeStatus::Untried));
         explorer.report.evidence.modes = modes.collect();
         explorer
+    }
+
+    /// Whether no other run may be in progress during this trial.
+    pub fn runs_alone(&self, trial: &Trial) -> bool {
+        trial.runs_alone
     }
 
     /// The likely duration of a trial: its traffic, and the median of what recent runs took beyond theirs.

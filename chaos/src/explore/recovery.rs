@@ -36,6 +36,10 @@ const SUSPICIOUS_ONE_IN: u64 = 5;
 /// The least traffic that the first repetition of a calibration run adds. It outlasts a request's timeout.
 const MIN_EXTENSION: Duration = Duration::from_secs(10);
 
+/// A repetition allows for this multiple of the time that its original lost, but keeps at least this share usable.
+const LOSS_MARGIN: f64 = 1.25;
+const MIN_USABLE_SHARE: f64 = 1.0 / 3.0;
+
 /// Chooses the suspicious runs that are repeated.
 #[derive(Debug, Default)]
 pub(super) struct RecoveryProbes {
@@ -108,7 +112,15 @@ impl Explorer {
             return None;
         }
         let symptom = self.symptom(trial, result);
-        let probe = with_traffic_until_settled(trial, is_overloaded);
+        // Without a measurement of the lost time, only a longer limit protects a correct system.
+        let patient = Trial {
+            settle: trial.settle * if is_overloaded { 2 } else { 1 },
+            runs_alone: false,
+            ..trial.clone()
+        };
+        // The repetition must outlast the time that it will lose.
+        let usable = 1.0 - LOSS_MARGIN * result.lost_share();
+        let probe = with_traffic_until_settled(&patient, 1.0 / usable.max(MIN_USABLE_SHARE));
         let own = match trial.purpose {
             _ if trial.attempt == Attempt::RecoveryProbe => {
                 match symptom {
@@ -248,15 +260,23 @@ fn with_more_traffic(trial: &Trial, suffix: &str, more: Duration) -> Trial {
     }
 }
 
-/// A repetition of a trial, with traffic until its limit for recovery has passed.
-fn with_traffic_until_settled(trial: &Trial, is_overloaded: bool) -> Trial {
-    let settle = trial.settle * if is_overloaded { 2 } else { 1 };
+/// A repetition of a trial, with further traffic for `factor` times its limit for recovery.
+pub(super) fn with_traffic_until_settled(trial: &Trial, factor: f64) -> Trial {
+    let own = || (trial.body.clone(), trial.length);
+    let (body, length) = trial.unextended.clone().unwrap_or_else(own);
     // The limit applies to every heal, and other faults may follow the first.
-    let limit = (trial.length + settle).as_secs_f64().ceil();
-    let longer = with_more_traffic(trial, "longer", Duration::from_secs_f64(limit + 1.0));
+    let limit = (length + trial.settle).as_secs_f64().ceil();
+    let original = Trial {
+        body: body.clone(),
+        length,
+        ..trial.clone()
+    };
+    let more = Duration::from_secs_f64(limit * factor + 1.0);
+    let longer = with_more_traffic(&original, "longer", more);
     Trial {
         body: format!("{}expect: {{recovered_within: {limit}s}}\n", longer.body),
         attempt: Attempt::RecoveryProbe,
+        unextended: Some((body, length)),
         ..longer
     }
 }

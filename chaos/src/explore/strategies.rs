@@ -257,6 +257,9 @@ impl Explorer {
             settle: self.timing.settle(),
             seed: u64::from(seed % 1_000_000),
             attempt: super::Attempt::First,
+            unextended: None,
+            runs_alone: false,
+            has_failed_to_start: false,
         }
     }
 }

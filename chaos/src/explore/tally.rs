@@ -31,7 +31,7 @@ const NOT_ABOUT_DATA: [&str; 9] = [
 /// Checks with a time limit, which a correct system can violate on an overloaded machine.
 const TIMED: [&str; 2] = ["settled", "convergence"];
 /// A run with fewer acknowledged writes proves nothing.
-const MIN_ACKNOWLEDGED: u64 = 5;
+pub(super) const MIN_ACKNOWLEDGED: u64 = 5;
 /// Bounds on the saved runs.
 const MAX_SAVED_PER_FINDING: usize = 5;
 const MAX_SAVED_FINDINGS: usize = 20;
@@ -50,7 +50,7 @@ pub struct Recorded {
 
 impl Explorer {
     /// Records a finished run. `took` is its whole duration, and `is_overloaded` says whether the machine had far more
-    /// work than cores meanwhile.
+    /// work than cores meanwhile; it is needed only for a run that has not measured that itself.
     pub fn record(
         &mut self,
         trial: &Trial,
@@ -60,6 +60,9 @@ impl Explorer {
         is_overloaded: bool,
     ) -> Recorded {
         if result.verdict == Verdict::CouldNotRun {
+            if let Some(recorded) = self.repeat_failed_start(trial, is_overloaded) {
+                return recorded;
+            }
             self.record_failure(trial, &result.first_reason());
             return Recorded {
                 keeps_run: trial.purpose == Purpose::Baseline,
@@ -75,6 +78,10 @@ impl Explorer {
         if self.is_claimed(trial) {
             self.overheads.push_front(took.saturating_sub(trial.length));
             self.overheads.truncate(RECENT_RUNS);
+        }
+        if let Some(recorded) = self.repeat_starved(trial, result) {
+            self.unserved.remove(&trial.name);
+            return recorded;
         }
         // A client may well exit on an operation that it does not know.
         let servers = plan.servers();

@@ -7,7 +7,7 @@ use paxosctl_judge::workloads::{FinalReads, History, NEVER, Operation};
 
 use crate::check::OpenRequest;
 use crate::history::{Connectivity, HistoryEnding, Phase, ProcessState, RunRecord, VoterSet};
-use crate::record::Record;
+use crate::record::{Circumstances, Record};
 use crate::system::Layout;
 use crate::under_test::{LinkHits, MessageCounts};
 
@@ -23,6 +23,7 @@ pub struct OpHistory {
     pub leaders: Vec<(u64, Option<String>)>,
     pub hits: Vec<LinkHits>,
     pub records: Vec<Record>,
+    pub circumstances: Circumstances,
     pub messages: Option<MessageCounts>,
 }
 
@@ -45,6 +46,7 @@ impl OpHistory {
             leaders: Vec::new(),
             hits: Vec::new(),
             records: Vec::new(),
+            circumstances: Circumstances::default(),
             messages: None,
         }
     }

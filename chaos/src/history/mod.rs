@@ -38,7 +38,7 @@ use paxosctl_node::value::Value;
 use paxosctl_tables::ServerId;
 use serde::{Deserialize, Serialize};
 
-use crate::record::Record;
+use crate::record::{Circumstances, Record};
 use crate::under_test::{
     Action, ExecutionMode, LinkHits, LogSource, MessageCounts, NodeChange, Readiness,
 };
@@ -111,6 +111,8 @@ pub enum Line {
     End {
         at_us: u64,
         interrupted: bool,
+        #[serde(default, skip_serializing_if = "Circumstances::is_empty")]
+        circumstances: Circumstances,
     },
 }
 

@@ -37,7 +37,8 @@ impl RunRecord {
         self.end_us = self.end_us.max(at_us);
     }
 
-    /// Consumes a system-independent line, and returns any other line.
+    /// Consumes a system-independent line, and returns any other line. The last line is returned too, for its
+    /// circumstances.
     pub(crate) fn absorb(&mut self, line: Line) -> Option<Line> {
         match line {
             Line::Died {
@@ -66,12 +67,15 @@ impl RunRecord {
                 self.extend_to(at_us);
                 self.phases.push((at_us, phase));
             }
-            Line::End { at_us, interrupted } => {
+            Line::End {
+                at_us, interrupted, ..
+            } => {
                 self.extend_to(at_us);
                 self.ending = match interrupted {
                     true => HistoryEnding::Interrupted,
                     false => HistoryEnding::Complete,
                 };
+                return Some(line);
             }
             other => return Some(other),
         }

@@ -2,14 +2,14 @@
 
 mod assertion;
 mod assertion_kind;
+mod circumstances;
 mod clock_gaps;
 mod lenient_json;
 mod outside;
 
-use serde::{Deserialize, Serialize};
-
 pub use assertion::{AssertionRecord, UnreadAssertions};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
+pub use circumstances::{Circumstances, CpuWait, CutWrite, SidecarState};
 pub use clock_gaps::ClockGaps;
 pub use outside::{Fate, OutsideData};
 
@@ -27,25 +27,6 @@ pub enum Fact {
     ClockGaps(ClockGaps),
     OutsideData(OutsideData),
     OtherPorts(OtherPorts),
-    SidecarState(SidecarState),
-    CutWrite(CutWrite),
-}
-
-/// A sidecar exited without a fault, or that outage ended.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SidecarState {
-    pub sidecar: String,
-    pub is_up: bool,
-}
-
-/// The write at which a `torn_write` fault killed a server.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CutWrite {
-    /// The id of the fault.
-    pub fault: String,
-    pub server: String,
-    /// The disk's description of what remains of the write.
-    pub description: String,
 }
 
 /// The packets that passed a port fault since the last report, because they used other ports.

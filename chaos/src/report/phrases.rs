@@ -99,6 +99,20 @@ pub(crate) fn ack_gaps(windows: &[WindowRow]) -> Vec<String> {
     lines
 }
 
+/// The delays of a run, if they are notable.
+pub(crate) fn machine(result: &RunResult) -> Option<String> {
+    let machine = result.machine?;
+    let waited = format!(
+        "machine: the run waited for a processor for {} of {}",
+        time(machine.cpu_wait_us),
+        time(result.duration_us)
+    );
+    Some(match machine.fault_delay_us {
+        0 => waited,
+        delay_us => format!("{waited}; faults fired up to {} late", time(delay_us)),
+    })
+}
+
 /// `p50 2.1 ms · p95 …`
 fn percentiles(latency: &Latency) -> String {
     format!(
@@ -177,5 +191,6 @@ pub(crate) fn traffic(result: &RunResult) -> Vec<String> {
         }
         lines.push(gap);
     }
+    lines.extend(machine(result));
     lines
 }

@@ -3,7 +3,7 @@
 //! A *comparison* is one test of an observation against what the property demands that could have failed. A check that
 //! made none says nothing about the system, so it is never reported as holding.
 
-use super::{CheckResult, Damage, Outcome, RunResult, check_title};
+use super::{CheckResult, Damage, InconclusiveCause, Outcome, RunResult, check_title};
 
 impl CheckResult {
     /// A result without violations, whose comparisons are not counted yet.
@@ -85,6 +85,18 @@ impl RunResult {
     /// The check with this name, which is unique within a run.
     pub fn check(&self, property: &str) -> Option<&CheckResult> {
         self.checks.iter().find(|check| check.property == property)
+    }
+
+    /// Whether starvation kept the run from its verdict: a violation was withdrawn, and none stands.
+    pub fn is_undecided_by_starvation(&self) -> bool {
+        let is_withdrawn = |check: &CheckResult| check.cause == Some(InconclusiveCause::Starved);
+        self.checks.iter().any(is_withdrawn) && self.violated().next().is_none()
+    }
+
+    /// The share of the run that was lost to other work on the machine, from 0 to 1.
+    pub fn lost_share(&self) -> f64 {
+        let lost_us = self.machine.map_or(0, |machine| machine.cpu_wait_us);
+        (lost_us as f64 / self.duration_us.max(1) as f64).min(1.0)
     }
 
     /// Number of comparisons that the named check made; `None` if there is no such check or it was not counted.

@@ -15,8 +15,8 @@ pub use damage::Damage;
 pub(crate) use damage::OpDamage;
 pub use model::{
     CheckResult, ClientRow, ErrorRow, FaultRow, GroupRow, HeldValue, InconclusiveCause, Latency,
-    LinkRow, MemberRow, MessageCounts, OperationRow, Outcome, ReplicaRow, RunResult, RunResults,
-    SCHEMA_VERSION, Stable, TrafficSummary, Verdict, Violation, WindowRow, mode_name,
+    LinkRow, MachineDelays, MemberRow, MessageCounts, OperationRow, Outcome, ReplicaRow, RunResult,
+    RunResults, SCHEMA_VERSION, Stable, TrafficSummary, Verdict, Violation, WindowRow, mode_name,
 };
 pub(crate) use reason::EXAMPLE;
 pub use reason::Reason;

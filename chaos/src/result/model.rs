@@ -82,6 +82,20 @@ pub struct RunResult {
     /// Present if the system reported assertions through Antithesis's SDKs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<AssertionRow>,
+    /// Present if the run was delayed notably.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "MachineDelays"))]
+    pub machine: Option<MachineDelays>,
+}
+
+/// The delays of a run on real processes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct MachineDelays {
+    /// The time for which the run's processes waited for a processor because of other work on the machine.
+    pub cpu_wait_us: u64,
+    /// The longest time by which a fault missed its planned time; 0 if that is under 500 ms.
+    pub fault_delay_us: u64,
 }
 
 /// The servers of one role or shard.
@@ -155,6 +169,8 @@ pub struct CheckResult {
 pub enum InconclusiveCause {
     /// The final reads are missing or incomplete, or leave nothing to compare.
     FinalReads,
+    /// A time limit was missed, but the run's processes waited for a processor for long enough to explain that.
+    Starved,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -523,6 +539,7 @@ impl RunResult {
             planted: None,
             groups: Vec::new(),
             assertions: Vec::new(),
+            machine: None,
         }
     }
 

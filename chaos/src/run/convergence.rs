@@ -56,17 +56,9 @@ impl Convergence {
     /// converge.
     pub fn new(plan: &Plan) -> Option<Convergence> {
         let claim = Claim::for_plan(plan);
-        let is_real_time = match claim {
-            // The checks of these workloads are the same under every claim, and allow stale reads.
-            Claim::Linearizable => {
-                !matches!(plan.workload, Model::Bank | Model::LongFork | Model::Stream)
-            }
-            Claim::Isolation(_) => claim.forbids_stale_transactions(),
-            _ => false,
-        };
         let is_external = plan.system.description().is_some() && plan.system.maelstrom().is_none();
         let is_read = !matches!(plan.workload, Model::Mutex | Model::UniqueIds);
-        (is_external && is_read && !is_real_time).then(|| Convergence {
+        (is_external && is_read && Claim::allows_lag(plan)).then(|| Convergence {
             model: plan.workload,
             claim,
             clients: schedule::clients(plan),

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{Progress, QUIET_PERIOD, Run, RunAbort};
+use super::{Progress, QUIET_PERIOD, Run, RunAbort, TimeLimit};
 use crate::fault::SystemClass;
 use crate::history::{Line, Phase, micros};
 use crate::system::Claim;
@@ -44,12 +44,12 @@ impl Run<'_> {
             .map_or(since, |acted_at| since.max(acted_at + QUIET_PERIOD))
     }
 
-    /// Performs the final reads. `settle_deadline` is the time at which the plan's `settle` is over.
-    pub(super) fn final_reads(&mut self, settled_by: Duration) -> Result<(), RunAbort> {
+    /// Performs the final reads. `settle` is the plan's limit of that name.
+    pub(super) fn final_reads(&mut self, settle: TimeLimit) -> Result<(), RunAbort> {
         self.phase(Phase::FinalReads, self.backend.now() + ROUND_TIMEOUT);
-        let settle = self.plan.settle;
-        let limit = self.plan.expect.converged_within.unwrap_or(settle);
-        let done = self.read_until_converged(settled_by - settle.saturating_sub(limit));
+        let own = self.plan.expect.converged_within;
+        let length = own.map_or(settle.length, |own| own.min(settle.length));
+        let done = self.read_until_converged(TimeLimit { length, ..settle });
         self.convergence = None;
         for line in std::mem::take(&mut self.round) {
             (self.sink)(line);
@@ -59,13 +59,13 @@ impl Run<'_> {
 
     /// Repeats the reads until replicas converge. A round that shows lag is the last only if it began at or after the
     /// deadline.
-    fn read_until_converged(&mut self, deadline: Duration) -> Result<(), RunAbort> {
+    fn read_until_converged(&mut self, limit: TimeLimit) -> Result<(), RunAbort> {
         let first = self.backend.now();
         // The digest of the last round, and when the first round with that digest began.
         let mut stable: Option<(u64, Duration)> = None;
         let mut was_late = false;
         loop {
-            let begun = self.backend.now();
+            let (begun, deadline) = (self.backend.now(), self.deadline(limit));
             let previous = std::mem::take(&mut self.round);
             if !self.read_round(begun)? {
                 return Ok(());

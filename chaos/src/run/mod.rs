@@ -14,6 +14,7 @@ mod final_reads;
 mod progress;
 mod record;
 mod state_tracker;
+mod time_limit;
 mod traffic;
 mod triggers;
 
@@ -23,6 +24,7 @@ use std::time::Duration;
 use crate::history::{self, FaultStep, Line, Phase, RunHeader, micros};
 use crate::plan::Plan;
 pub use crate::plan::shell_quote;
+use crate::record::Circumstances;
 use crate::result::RunResult;
 use crate::schedule;
 use crate::under_test::{Backend, BackendError, ExecutionMode, Observation, Op};
@@ -33,6 +35,7 @@ use faults::{ActiveFaults, InjectionId};
 pub use progress::Progress;
 use record::leader_hint_time;
 pub use state_tracker::StateTracker;
+use time_limit::TimeLimit;
 use triggers::Triggers;
 
 /// Maximum interval between two checks of the stop flag.
@@ -52,6 +55,10 @@ pub const QUIET_PERIOD: Duration = Duration::from_millis(200);
 
 /// Maximum time for loads to exit; they first wait a while for pending requests.
 const LOAD_STOP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The history omits smaller shares of lost time, and smaller delays of a fault.
+const MIN_STORED_SHARE: f64 = 0.02;
+const MIN_STORED_DELAY: Duration = Duration::from_millis(500);
 
 /// Outcome of a run. The history has been emitted in every case.
 #[derive(Debug, Clone)]
@@ -91,6 +98,7 @@ pub fn run(
         crashes: Crashes::default(),
         round: Vec::new(),
         acted_at: None,
+        fault_delay: Duration::ZERO,
         backend,
         sink,
         progress,
@@ -161,6 +169,8 @@ struct Run<'a> {
     round: Vec<Line>,
     /// Time at which the last fault action completed.
     acted_at: Option<Duration>,
+    /// The longest time by which an injection missed its planned time.
+    fault_delay: Duration,
     /// Empty buffer, reused between polls.
     observed: Vec<Observation>,
     backend: &'a mut dyn Backend,
@@ -210,10 +220,23 @@ impl Run<'_> {
         if let Err(RunAbort::Stopped) = phases {
             self.interrupt();
         }
-        let at_us = micros(self.backend.now());
-        let interrupted = phases.is_err();
-        (self.sink)(Line::End { at_us, interrupted });
+        let circumstances = self.circumstances();
+        (self.sink)(Line::End {
+            at_us: micros(self.backend.now()),
+            interrupted: phases.is_err(),
+            circumstances,
+        });
         phases
+    }
+
+    /// The run's circumstances, without the delays that every machine has.
+    fn circumstances(&mut self) -> Circumstances {
+        let mut circumstances = self.backend.circumstances();
+        let is_measured = !circumstances.cpu_waits.is_empty();
+        (circumstances.cpu_waits).retain(|sample| sample.share() >= MIN_STORED_SHARE);
+        circumstances.fault_delay_us =
+            (is_measured && self.fault_delay >= MIN_STORED_DELAY).then(|| micros(self.fault_delay));
+        circumstances
     }
 
     fn phases(&mut self) -> Result<(), RunAbort> {
@@ -221,14 +244,17 @@ impl Run<'_> {
         self.end_watches();
         ended?;
         self.heal_all()?;
-        let mut deadline = self.backend.now() + self.plan.settle;
-        self.drain(deadline)?;
+        let mut limit = TimeLimit {
+            from: self.backend.now(),
+            length: self.plan.settle,
+        };
+        self.drain(limit.planned())?;
         if self.stop_loads()? {
-            deadline = self.backend.now() + self.plan.settle;
+            limit.from = self.backend.now();
         }
-        self.settle(deadline)?;
+        self.settle(limit)?;
         self.abandon_reconfigs();
-        self.final_reads(deadline)
+        self.final_reads(limit)
     }
 
     fn traffic_and_faults(&mut self) -> Result<(), RunAbort> {
@@ -307,6 +333,9 @@ impl Run<'_> {
                     queue.insert((now + RETRY_INTERVAL, Task::Inject(injection)), planned);
                     return Ok(());
                 };
+                if fired {
+                    self.fault_delay = self.fault_delay.max(now.saturating_sub(planned));
+                }
                 if let (true, Some(at)) = (fired, heals_at) {
                     let at = at + self.faults.probe_time;
                     queue.insert((at, Task::Heal(injection)), at);
@@ -360,13 +389,13 @@ impl Run<'_> {
 
     /// Waits until all running replicas have converged and stay so, the clients have received everything, and every
     /// injected log corruption has been detected.
-    fn settle(&mut self, deadline: Duration) -> Result<(), RunAbort> {
-        self.phase(Phase::Settle, deadline);
+    fn settle(&mut self, limit: TimeLimit) -> Result<(), RunAbort> {
+        self.phase(Phase::Settle, limit.planned());
         self.backend.submit(Op::Settle);
         let began = self.backend.now();
         let mut converged_since: Option<(u64, Duration)> = None;
         loop {
-            let now = self.backend.now();
+            let (now, deadline) = (self.backend.now(), self.deadline(limit));
             converged_since = match (self.tracker.level(), converged_since) {
                 (Some(slot), Some((before, since))) if slot == before => Some((slot, since)),
                 (Some(slot), _) => Some((slot, now)),

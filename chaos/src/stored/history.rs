@@ -11,8 +11,6 @@ use crate::under_test::{Effect, LinkHits, NodeChange};
 /// Prefixes of the rule, followed by the record as JSON.
 const ASSERTION: &str = "assertion: ";
 const UNREAD_ASSERTIONS: &str = "unread assertions: ";
-const SIDECAR_STATE: &str = "sidecar: ";
-const CUT_WRITE: &str = "cut write: ";
 
 /// Prefixes of the rule, followed by the server's name.
 const CLOCK_PARTLY_COVERED: &str = "clock, partly covered: ";
@@ -31,8 +29,6 @@ pub fn encode_record(Record { at_us, fact }: Record) -> LinkHits {
     let (rule, generation, links) = match fact {
         Fact::Assertion(assertion) => (with_json(ASSERTION, &assertion), 0, Vec::new()),
         Fact::UnreadAssertions(unread) => (with_json(UNREAD_ASSERTIONS, &unread), 0, Vec::new()),
-        Fact::SidecarState(state) => (with_json(SIDECAR_STATE, &state), 0, Vec::new()),
-        Fact::CutWrite(write) => (with_json(CUT_WRITE, &write), 0, Vec::new()),
         Fact::ClockGaps(clock) => {
             let prefix = match clock.misses_server {
                 true => CLOCK_NOT_COVERED,
@@ -72,10 +68,6 @@ pub fn decode_record(hits: &LinkHits) -> Option<Record> {
         Fact::Assertion(serde_json::from_str(json).ok()?)
     } else if let Some(json) = after(UNREAD_ASSERTIONS) {
         Fact::UnreadAssertions(serde_json::from_str(json).ok()?)
-    } else if let Some(json) = after(SIDECAR_STATE) {
-        Fact::SidecarState(serde_json::from_str(json).ok()?)
-    } else if let Some(json) = after(CUT_WRITE) {
-        Fact::CutWrite(serde_json::from_str(json).ok()?)
     } else if let Some(server) = after(CLOCK_NOT_COVERED).or(after(CLOCK_PARTLY_COVERED)) {
         let gaps = hits.links.iter().map(|(gap, _)| gap.clone());
         let misses_server = after(CLOCK_NOT_COVERED).is_some();

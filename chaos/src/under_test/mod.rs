@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use crate::fault::DiskDamage;
 use crate::fault::FilePattern;
 use crate::plan::{Load, Watch};
-use crate::record::ClockGaps;
+use crate::record::{Circumstances, ClockGaps, CpuWait};
 use crate::stored::history::StoredEffect;
 use crate::workload::Operation;
 pub use damage::{ServerDisks, format_file_list, why_no_roll_back};
@@ -124,6 +124,16 @@ pub trait Backend {
 
     /// Disarms a trigger, if it is armed, and releases the file operation that it holds.
     fn end_watch(&mut self, _id: usize) {}
+
+    /// The time that the run has lost to other work on the machine so far.
+    fn cpu_waits(&self) -> &[CpuWait] {
+        &[]
+    }
+
+    /// The circumstances of the run, which is ending.
+    fn circumstances(&mut self) -> Circumstances {
+        Circumstances::default()
+    }
 
     /// The longest time that a client process has taken to become ready.
     fn client_startup(&self) -> Duration {

@@ -128,6 +128,7 @@ impl AckedState<'_> {
         put(&Line::End {
             at_us,
             interrupted: false,
+            circumstances: Default::default(),
         });
         let bytes = writer.finish().expect("into memory");
         let history = external::read(&bytes[..]).expect("a history that was written here");

@@ -21,6 +21,15 @@ pub fn raise() {
     }
 }
 
+pub fn soft() -> u64 {
+    getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft)
+}
+
+/// The number of descriptors that this process has open.
+pub fn open_files() -> u64 {
+    super::tree::ids("/proc/self/fd").count() as u64
+}
+
 /// Gives a child process, and so the programs that it starts later, the original limit.
 pub fn restore_in(pid: u32) {
     if let Some(&(rlim_cur, rlim_max)) = ORIGINAL.get() {

@@ -5,6 +5,7 @@
 //!
 //! The nodes are this same program: `paxosctl node server`, `balancer` or `client`. Each is its own process group.
 
+pub(crate) mod cpu_wait;
 mod dir_lock;
 pub(crate) mod file_limit;
 mod handle;
@@ -13,6 +14,7 @@ mod memory;
 mod parent_death;
 mod tail;
 mod teardown;
+mod tree;
 pub(crate) mod wait;
 
 pub use dir_lock::{is_in_use, lock_dir};

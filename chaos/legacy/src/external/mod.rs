@@ -62,6 +62,7 @@ impl Convert for OpHistory {
             leaders,
             hits,
             records,
+            circumstances: Default::default(),
             messages,
         }
     }
@@ -73,6 +74,7 @@ impl Convert for OpHistory {
             planned,
             leaders,
             mut hits,
+            circumstances: _,
             records,
             messages,
         } = value;

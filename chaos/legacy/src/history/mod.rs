@@ -98,11 +98,12 @@ convert_enum!(Line = engine::history::Line {
     Run(value), Node { at_us, node, what }, Died { at_us, node, status, last_lines },
     Action(value), Phase { at_us, phase }, Log { server, source, chosen },
     Slot { server, slot, value }, SameSlots { server, log_of, first, upto }, Call(value),
-    Return(value), Leader { at_us, server }, Readiness(value), Messages(value),
-    End { at_us, interrupted }
+    Return(value), Leader { at_us, server }, Readiness(value), Messages(value)
 } into_engine {
+    Line::End { at_us, interrupted } => Engine::End { at_us, interrupted, circumstances: Default::default() },
     Line::Hits(hits) => stored::history::decode_record(&hits).map_or(Engine::Hits(hits), Engine::Record),
 } from_engine {
+    Engine::End { at_us, interrupted, .. } => Line::End { at_us, interrupted },
     Engine::Hits(hits) => Line::Hits(hits),
     Engine::Record(record) => Line::Hits(stored::history::encode_record(record)),
 });

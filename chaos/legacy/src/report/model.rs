@@ -126,6 +126,7 @@ impl Convert for RunResult {
             checks: checks.into_engine(),
             groups: Vec::new(),
             assertions: Vec::new(),
+            machine: None,
         };
         stored::result::restore(&mut result);
         result
@@ -157,6 +158,7 @@ impl Convert for RunResult {
             // `CountedResult` keeps these.
             groups: _,
             assertions: _,
+            machine: _,
         } = value;
         RunResult {
             schema_version,

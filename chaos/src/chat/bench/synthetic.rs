@@ -176,6 +176,7 @@ impl SyntheticHistory {
         self.line(&Line::End {
             at_us,
             interrupted: false,
+            circumstances: Default::default(),
         })
     }
 }

@@ -90,6 +90,7 @@ impl HistoryBuilder {
                 first,
                 upto,
             } => copy_slots(history, server, log_of, first..=upto)?,
+            Line::End { circumstances, .. } => history.circumstances = circumstances,
             Line::Hits(hits) => {
                 history.extend_to(hits.at_us);
                 history.packets_hit.push(hits);
@@ -134,6 +135,7 @@ impl HistoryBuilder {
             return Err("the `run` line names no servers".to_string());
         }
         self.history = Some(ChatHistory {
+            circumstances: Default::default(),
             servers: header
                 .servers
                 .iter()

@@ -49,6 +49,7 @@ pub struct ChatHistory {
     pub servers: Vec<ServerRecord>,
     /// Packet counters of the switch between isolated nodes.
     pub packets_hit: Vec<LinkHits>,
+    pub(crate) circumstances: crate::record::Circumstances,
     pub(super) session_of: ByClient<u32>,
     pub(super) node_of: FxHashMap<String, u32>,
 }

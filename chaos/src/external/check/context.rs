@@ -13,6 +13,7 @@ use crate::history::Connectivity;
 use crate::plan::Plan;
 use crate::result::{CheckResult, InconclusiveCause, OpDamage, OperationRow, Violation};
 use crate::system::{Claim, Description};
+use crate::workload::Model;
 use crate::workload::{OpKind, Outcome};
 
 /// If an unacknowledged operation is followed by another within this time, the interval between them counts as waiting:
@@ -208,6 +209,19 @@ impl<'a> Context<'a> {
 }
 
 impl Claim {
+    /// Whether the plan's checks allow replicas to lag until `settle` is over.
+    pub(crate) fn allows_lag(plan: &Plan) -> bool {
+        let claim = Claim::for_plan(plan);
+        match claim {
+            // The checks of these workloads are the same under every claim, and allow stale reads.
+            Claim::Linearizable => {
+                matches!(plan.workload, Model::Bank | Model::LongFork | Model::Stream)
+            }
+            Claim::Isolation(_) => !claim.forbids_stale_transactions(),
+            _ => true,
+        }
+    }
+
     /// The claim that a run is checked against: the plan's, or else that of the system's description.
     pub fn for_plan(plan: &Plan) -> Claim {
         let description = plan.system.description();

@@ -12,7 +12,6 @@ use crate::external::OpHistory;
 use crate::fault::FaultEffect;
 use crate::history::{Injection, ProcessStates};
 use crate::plan::Plan;
-use crate::record::Fact;
 use crate::under_test::NodeChange;
 
 /// Measures impact by the packets that the virtual switch counted.
@@ -89,14 +88,10 @@ impl FaultImpact for Context<'_> {
 impl Context<'_> {
     /// What remains of the write that a `torn_write` injection cut short, if the history records it.
     fn cut_write(&self, injection: &Injection, server: &str) -> Option<String> {
-        let records = self.history.records.iter();
-        let mut later = records.filter(|record| record.at_us >= injection.begun_us());
-        later.find_map(|record| match &record.fact {
-            Fact::CutWrite(write) if write.fault == injection.fault && write.server == server => {
-                Some(sanitize(&write.description))
-            }
-            _ => None,
-        })
+        let writes = self.history.circumstances.cut_writes.iter();
+        let mut later = writes.filter(|write| write.at_us >= injection.begun_us());
+        let write = later.find(|write| write.fault == injection.fault && write.server == server)?;
+        Some(sanitize(&write.description))
     }
 
     /// The reason that a clock fault had no effect, if all of its servers were down while it lasted.

@@ -71,6 +71,13 @@ pub fn judge_context(context: &Context) -> RunResult {
     result.assertions = assertions;
     result.groups = rows::groups(context);
     result.extend(checks);
+    let may_lag = Claim::allows_lag(context.plan);
+    check::starvation::apply(
+        context,
+        &context.history.circumstances,
+        may_lag,
+        &mut result,
+    );
     decide_verdict(&mut result, &context.history.course, context.plan);
     result
 }

@@ -10,7 +10,6 @@ use super::key_outages::KeyAvailability;
 use crate::check::ack_latency;
 use crate::external::OpHistory;
 use crate::history::Phase;
-use crate::record::Fact;
 use crate::result::{CheckResult, Outcome};
 
 /// The time from a sidecar's exit until it was ready again.
@@ -22,17 +21,14 @@ struct Outage<'a> {
 
 fn outages(history: &OpHistory) -> Vec<Outage<'_>> {
     let mut outages: Vec<Outage> = Vec::new();
-    for record in &history.records {
-        let Fact::SidecarState(state) = &record.fact else {
-            continue;
-        };
+    for state in &history.circumstances.sidecar_states {
         let mut own = outages.iter_mut().filter(|it| it.sidecar == state.sidecar);
         match (state.is_up, own.next_back()) {
-            (true, Some(last)) => last.to_us = last.to_us.min(record.at_us),
+            (true, Some(last)) => last.to_us = last.to_us.min(state.at_us),
             (true, None) => {}
             (false, _) => outages.push(Outage {
                 sidecar: &state.sidecar,
-                from_us: record.at_us,
+                from_us: state.at_us,
                 to_us: u64::MAX,
             }),
         }

@@ -17,6 +17,7 @@ mod reference;
 mod reports;
 mod roles;
 mod script;
+mod starvation;
 mod store;
 mod transactions;
 mod workloads;

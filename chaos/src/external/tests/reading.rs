@@ -150,6 +150,7 @@ fn generate_history(operations: u64, keys: u64, sink: &mut dyn FnMut(&Line)) {
     sink(&Line::End {
         at_us: operations * 20 + 10_000,
         interrupted: false,
+        circumstances: Default::default(),
     });
 }
 

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::faults::kill;
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::history::Line;
-use crate::record::{Fact, Record, SidecarState};
+use crate::record::SidecarState;
 use crate::report::TerminalStyle;
 use crate::result::{Outcome, Verdict};
 use crate::system::Claim;
@@ -16,7 +16,7 @@ use crate::under_test::Readiness;
 use crate::workload::Model;
 
 /// Adds an element every 10 ms until `end`. The adds fail during `outage`.
-fn adds(outage: Range<u64>, end: u64) -> SyntheticRun {
+pub(super) fn adds(outage: Range<u64>, end: u64) -> SyntheticRun {
     let times = (10..end).step_by(10);
     let mut script = String::new();
     for at in times.clone() {
@@ -57,8 +57,11 @@ fn an_outage_that_a_sidecars_exit_explains_is_inconclusive() {
         run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
         for (at_ms, is_up) in down.into_iter().zip([false, true]) {
             let (at_us, sidecar) = (at_ms * 1_000, "zk".to_owned());
-            let fact = Fact::SidecarState(SidecarState { sidecar, is_up });
-            run.lines.push(Line::Record(Record { at_us, fact }));
+            run.circumstances.sidecar_states.push(SidecarState {
+                at_us,
+                sidecar,
+                is_up,
+            });
         }
         assert_eq!(
             outcome(&run.check(), "unavailable"),

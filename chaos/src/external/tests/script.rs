@@ -35,6 +35,7 @@ pub(crate) struct SyntheticRun {
     pub plan: Plan,
     pub servers: u16,
     pub final_ms: u64,
+    pub circumstances: crate::record::Circumstances,
 }
 
 /// Checks the run that a script describes.
@@ -49,6 +50,7 @@ pub(crate) fn synthetic_run(model: Model, claim: Claim, script: &str) -> Synthet
         plan: plan(model, claim),
         servers: 3,
         final_ms: 1_000,
+        circumstances: Default::default(),
     };
     for (id, line) in (1..).zip(script.lines().map(str::trim)) {
         if line.is_empty() {
@@ -186,6 +188,7 @@ impl SyntheticRun {
         lines.push(Line::End {
             at_us: final_us + 1_000_000,
             interrupted: false,
+            circumstances: self.circumstances.clone(),
         });
         lines
     }

@@ -51,6 +51,10 @@ pub(crate) enum Symptom {
     FinalReadsIncomplete,
     /// The servers missed the limit for recovery, but the machine was overloaded.
     LateRecovery,
+    /// The run lost so much time to other work on the machine that it has no verdict.
+    Starved,
+    /// The run could not be started twice, while the machine was overloaded.
+    NotStarted,
 }
 
 /// The result of trying a mode without faults. Among shards, the greatest counts.
@@ -79,8 +83,12 @@ impl Suspicion {
             Symptom::WritesStopped => "no write was acknowledged",
             Symptom::FinalReadsIncomplete => "the final reads were incomplete",
             Symptom::LateRecovery => "the system recovered late on an overloaded machine",
+            Symptom::Starved => "the machine was too overloaded for a verdict",
+            Symptom::NotStarted => "the cluster did not start on an overloaded machine",
         };
+        let is_machine = matches!(self.symptom, Symptom::Starved | Symptom::NotStarted);
         let place = match (&self.kind, &self.run) {
+            (_, Some(run)) if is_machine => format!("in {run}"),
             (Some(kind), _) => format!("after `{kind}` alone"),
             (None, Some(run)) => format!("at the end of {run}"),
             (None, None) => "in the second half of many runs".to_owned(),
@@ -89,6 +97,7 @@ impl Suspicion {
             Some(seconds) => format!(
                 "the repetition that decides this takes about {seconds} s; allow more time with --for"
             ),
+            None if is_machine => "a repetition showed the same; search on a machine with less load, or with fewer --jobs".to_owned(),
             None => "a longer repetition showed the same; use `paxosctl run` on a plan with such faults, and read the servers' logs".to_owned(),
         };
         format!("{symptom} {place}: {step}")

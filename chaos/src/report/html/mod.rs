@@ -129,6 +129,9 @@ struct PageData<'a> {
     /// What clients send, in the plural.
     writes: &'static str,
     traffic: TrafficView,
+    /// The delays of the run, if they are notable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    machine: Option<String>,
     /// The gaps without acknowledgements, after a heading line.
     gaps: Vec<String>,
     /// Start and end of each of those gaps.
@@ -216,6 +219,7 @@ impl<'a> PageData<'a> {
                 longest_gap_us: traffic.longest_gap_us,
                 longest_gap_at_us: traffic.longest_gap_at_us,
             },
+            machine: phrases::machine(result),
             gaps: phrases::ack_gaps(&result.windows)
                 .iter()
                 .map(|line| sanitize(line))

@@ -104,7 +104,9 @@ fn history(lines: &[Line]) -> Vec<String> {
                 first,
                 upto,
             } => format!("log {server} slots {first} to {upto} as of {log_of}"),
-            Line::End { at_us, interrupted } => {
+            Line::End {
+                at_us, interrupted, ..
+            } => {
                 let how = if *interrupted { "interrupted" } else { "end" };
                 format!("{:?} {how}", Duration::from_micros(*at_us))
             }

@@ -3,14 +3,15 @@
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
+use std::sync::{Arc, OnceLock};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 use std::{fmt, io};
 
 use nix::sys::eventfd::{EfdFlags, EventFd};
 use nix::time::{ClockId, clock_gettime};
+use nix::unistd::gettid;
 use paxosctl_tables::link::{LinkHits, LinkRules, LinkRulesError, Rule};
 use paxosctl_text::sanitize;
 
@@ -52,6 +53,7 @@ struct Threads {
     jobs: Option<Sender<Job>>,
     wakeup: Arc<EventFd>,
     switch: Option<JoinHandle<()>>,
+    switch_id: Arc<OnceLock<u32>>,
     spawns: Sender<SpawnRequest>,
 }
 
@@ -75,9 +77,12 @@ impl Network {
         let switch = Switch::new(seed, &wakeup).map_err(|error| to_error(error.into()))?;
         let (jobs, to_do) = channel();
         let switch_wakeup = Arc::clone(&wakeup);
+        let switch_id = Arc::new(OnceLock::new());
+        let id = Arc::clone(&switch_id);
         let switch = Builder::new()
             .name("switch".into())
             .spawn(move || {
+                id.get_or_init(|| gettid().as_raw().unsigned_abs());
                 request_short_slice();
                 switch.run(&switch_wakeup, &to_do);
             })
@@ -87,6 +92,7 @@ impl Network {
             jobs: Some(jobs),
             wakeup,
             switch: Some(switch),
+            switch_id,
             spawns,
         };
         let spawner = Builder::new().name("hosts".into()).spawn(move || {
@@ -101,6 +107,11 @@ impl Network {
         Ok(Network {
             threads: Arc::new(threads),
         })
+    }
+
+    /// The kernel's id of the thread that forwards all packets, once it runs.
+    pub fn thread_id(&self) -> Option<u32> {
+        self.threads.switch_id.get().copied()
     }
 
     /// Activates fault rules for every packet that is read after this returns. Rules name hosts, or `*` for any, and no

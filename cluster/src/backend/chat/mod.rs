@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use paxosctl_engine::plan::Load;
+use paxosctl_engine::record::{Circumstances, CpuWait};
 use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Effect, ExecutionMode, ExitStatus, ExpectedExit,
     HostFaultTables, Observation, Op, ServerDisks,
@@ -40,6 +41,7 @@ use crate::program::interrupt::Interrupt;
 use crate::program::link_counters::LinkCounters;
 use crate::program::ports::Ports;
 use crate::program::private_fs;
+use crate::program::process::cpu_wait::CpuMonitor;
 use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor, not_started};
 use crate::program::process::{
     EVENTS_FILE, FileWatcher, LINKS_FILE, Leftover, NodeSpec, Process, RELEASED_FILE, Runtime,
@@ -93,6 +95,7 @@ pub struct ChatBackend {
     packets: LinkCounters,
     host_faults: HostFaultTables,
     unreadable: Option<String>,
+    cpu: CpuMonitor,
     /// Whether the processes outlive us.
     released: bool,
 }
@@ -214,6 +217,11 @@ impl ChatBackend {
             }
             std::thread::sleep(FAST_POLL_INTERVAL);
         }
+    }
+
+    fn sample_cpu(&mut self) {
+        let roots: Vec<u32> = self.nodes.iter().map(|node| node.process.pid()).collect();
+        self.cpu.sample(self.now(), &roots, None);
     }
 
     fn address_of(&self, name: &str) -> Option<SocketAddr> {
@@ -485,7 +493,22 @@ impl Backend for ChatBackend {
                 event.at_us = event.at_us.saturating_sub(ready_us);
             }
         }
+        if self.cpu.is_due() {
+            self.sample_cpu();
+        }
         observations
+    }
+
+    fn circumstances(&mut self) -> Circumstances {
+        self.sample_cpu();
+        Circumstances {
+            cpu_waits: self.cpu.waits().to_vec(),
+            ..Circumstances::default()
+        }
+    }
+
+    fn cpu_waits(&self) -> &[CpuWait] {
+        self.cpu.waits()
     }
 
     fn awaits(&self) -> Option<String> {

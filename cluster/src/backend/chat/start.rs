@@ -186,6 +186,7 @@ impl ChatBackend {
         .map_err(StartError::Watch)?;
         let addresses = ports.addresses(&spec.members);
         Ok(ChatBackend {
+            cpu: Default::default(),
             spec,
             key,
             runtime,

@@ -6,7 +6,7 @@ use std::thread;
 
 use nix::sys::signal::Signal;
 use paxosctl_engine::fault::{DiskDamage, FilePattern, LogRegion, UnsyncedPolicy};
-use paxosctl_engine::record::{CutWrite, Fact, Record};
+use paxosctl_engine::record::CutWrite;
 use paxosctl_engine::under_test::{
     Flipped, LinkHits, LostData, NodeChange, Observation, ServerDisks, format_file_list,
 };
@@ -96,12 +96,12 @@ impl ExternalBackend {
             let new = hit.hits.saturating_sub(before.unwrap_or_default());
             if new > 0 {
                 if hit.kills {
-                    let fact = Fact::CutWrite(CutWrite {
+                    self.circumstances.cut_writes.push(CutWrite {
+                        at_us,
                         fault: hit.rule.clone(),
                         server: server.name.clone(),
                         description: hit.what,
                     });
-                    self.inbox.push(Observation::Record(Record { at_us, fact }));
                 }
                 self.inbox.push(Observation::Hits(LinkHits {
                     at_us,

@@ -62,7 +62,7 @@ use std::time::Duration;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::Watch;
-use paxosctl_engine::record::{Fact, Record, SidecarState};
+use paxosctl_engine::record::{Circumstances, CpuWait, Fact, Record, SidecarState};
 use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Effect, HostFaultTables, Observation, Op, Readiness,
     ScheduledOp, ServerQuery,
@@ -76,6 +76,7 @@ use super::common::output_capture::last_lines;
 pub(crate) use super::common::output_capture::last_lines as last_words;
 use crate::program::clock::monotonic;
 use crate::program::interrupt::Interrupt;
+use crate::program::process::cpu_wait::CpuMonitor;
 use crate::program::process::wait::{ProcessMonitor, not_started};
 use background_traffic::BackgroundTraffic;
 use final_reads::FinalReads;
@@ -129,6 +130,8 @@ pub struct ExternalBackend {
     storage: storage::Storage,
     assertions: assertions::Assertions,
     refusals: client_access::RefusalWatch,
+    circumstances: Circumstances,
+    cpu: CpuMonitor,
 }
 
 impl ExternalBackend {
@@ -212,11 +215,11 @@ impl ExternalBackend {
             // A sidecar's own log shows why it fails, and the clients show whether that matters.
             let _ = service.advance(&self.map);
             if service.has_exited() != had_exited {
-                let fact = Fact::SidecarState(SidecarState {
+                self.circumstances.sidecar_states.push(SidecarState {
+                    at_us,
                     sidecar: service.server.name.clone(),
                     is_up: had_exited,
                 });
-                self.inbox.push(Observation::Record(Record { at_us, fact }));
             }
             if service.take_recovered() {
                 self.inbox.push(Observation::Readiness(Readiness {
@@ -281,6 +284,14 @@ impl ExternalBackend {
         } else {
             self.settling = Some(settling);
         }
+    }
+
+    fn sample_cpu(&mut self) {
+        let sidecars = self.sidecars.iter().map(|sidecar| &sidecar.server);
+        let servers = self.servers.iter().chain(sidecars).map(|it| &it.sandbox);
+        let hosts = servers.chain(self.clients.iter().map(|it| &it.client.sandbox));
+        let roots: Vec<u32> = hosts.map(|sandbox| sandbox.host.init_pid()).collect();
+        (self.cpu).sample(self.now(), &roots, self.network.thread_id());
     }
 
     fn start_load(&mut self, name: &str, load: &paxosctl_engine::plan::Load) {
@@ -425,7 +436,22 @@ impl Backend for ExternalBackend {
             self.finish_storage();
             self.read_assertions();
         }
+        if self.cpu.is_due() {
+            self.sample_cpu();
+        }
         std::mem::take(&mut self.inbox)
+    }
+
+    fn circumstances(&mut self) -> Circumstances {
+        self.sample_cpu();
+        Circumstances {
+            cpu_waits: self.cpu.waits().to_vec(),
+            ..self.circumstances.clone()
+        }
+    }
+
+    fn cpu_waits(&self) -> &[CpuWait] {
+        self.cpu.waits()
     }
 
     fn has_printed(&mut self, server: &str, text: &str) -> bool {

@@ -222,6 +222,8 @@ impl ExternalBackend {
             .map(|(name, service)| Sidecar::new(name, service.runs, &map, &network))
             .collect::<Result<Vec<Sidecar>, StartError>>()?;
         Ok(ExternalBackend {
+            circumstances: Default::default(),
+            cpu: Default::default(),
             workload: plan.workload,
             loads: crate::program::backend::common::load::count(plan),
             map,

@@ -29,6 +29,7 @@ use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::time::TimeSpec;
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::Load;
+use paxosctl_engine::record::{Circumstances, CpuWait};
 use paxosctl_engine::system::{LogKind, MaelstromConfig};
 use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Effect, MessageCounts, Observation, Op,
@@ -40,6 +41,7 @@ use crate::program::backend::common::final_read_ops::FinalReadOps;
 use crate::program::backend::common::load::{OpSource, RunningLoad};
 use crate::program::interrupt::Interrupt;
 use crate::program::link_counters::LinkCounters;
+use crate::program::process::cpu_wait::CpuMonitor;
 use crate::program::process::wait::ProcessMonitor;
 use clients::Clients;
 use malformed::MalformedResponses;
@@ -75,6 +77,7 @@ pub struct MaelstromBackend {
     reads: FinalReadOps,
     interrupt: Interrupt,
     inbox: Vec<Observation>,
+    cpu: CpuMonitor,
     /// The run's start time, on [`MaelstromBackend::clock`].
     ready: Option<Duration>,
     /// Offset of that clock from the monotonic clock.
@@ -99,6 +102,12 @@ pub struct MaelstromBackend {
 impl MaelstromBackend {
     fn now_us(&self) -> u64 {
         micros(self.now())
+    }
+
+    fn sample_cpu(&mut self) {
+        let running = self.nodes.iter().filter(|node| node.is_up());
+        let roots: Vec<u32> = running.map(Node::pid).filter(|pid| *pid != 0).collect();
+        self.cpu.sample(self.now(), &roots, None);
     }
 
     fn node_index(&self, name: &str) -> Option<usize> {
@@ -450,7 +459,22 @@ impl Backend for MaelstromBackend {
                 self.wait(IDLE_POLL_INTERVAL);
             }
         }
+        if self.cpu.is_due() {
+            self.sample_cpu();
+        }
         std::mem::take(&mut self.inbox)
+    }
+
+    fn circumstances(&mut self) -> Circumstances {
+        self.sample_cpu();
+        Circumstances {
+            cpu_waits: self.cpu.waits().to_vec(),
+            ..Circumstances::default()
+        }
+    }
+
+    fn cpu_waits(&self) -> &[CpuWait] {
+        self.cpu.waits()
     }
 
     fn failure(&self) -> Option<BackendError> {

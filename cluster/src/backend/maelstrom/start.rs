@@ -54,6 +54,7 @@ impl MaelstromBackend {
         let nodes = nodes.map(|name| Node::new(name, argv.clone(), dir));
         let settled_by = schedule::timeline(plan).ends_at + plan.settle;
         let mut started = MaelstromBackend {
+            cpu: Default::default(),
             config: config.clone(),
             nodes: nodes.collect::<Result<_, _>>()?,
             last_exits: vec![None; names.len()],

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
 
+use crate::program::process::cpu_wait::{MachineTicks, machine_ticks};
 use crate::program::process::file_limit;
 
 /// The share of the cores that the runs should use. The rest absorbs bursts, such as several clusters starting at once.
@@ -23,6 +24,12 @@ const THROTTLE_INTERVAL: Duration = Duration::from_secs(3);
 const THROTTLE_STEP: f64 = 0.04;
 /// The lowest share of the limit. Other programs on the machine must not stall the search.
 const MIN_THROTTLE: f64 = 0.6;
+/// Each run that loses this share of its time to other work lowers the limit by this factor, down to this many jobs.
+const STARVED_SHARE: f64 = 0.4;
+const BACKOFF: f64 = 0.8;
+const MIN_STARVED_JOBS: usize = 2;
+/// A run of the search may need this multiple of the first run's descriptors: it has more servers and clients.
+const FILES_FACTOR: u64 = 3;
 const MAX_JOBS_PER_CORE: f64 = 8.0;
 /// Memory that is left free, beyond that of two more runs.
 const MEMORY_RESERVE: u64 = 256 << 20;
@@ -44,17 +51,11 @@ pub(super) struct Capacity {
     cores_per_run: f64,
     memory_at_start: Option<u64>,
     memory_per_run: u64,
+    files_per_run: u64,
     last_start: Option<Instant>,
     /// The share of the CPU-derived limit that is used.
     throttle: f64,
-    last_ticks: (Instant, Option<CpuTicks>),
-}
-
-/// The time that all cores of the machine have spent busy and idle.
-#[derive(Debug, Clone, Copy)]
-struct CpuTicks {
-    busy: u64,
-    idle: u64,
+    last_ticks: (Instant, Option<MachineTicks>),
 }
 
 impl Capacity {
@@ -69,9 +70,10 @@ impl Capacity {
             cores_per_run: 1.0,
             memory_at_start: available_memory(),
             memory_per_run: 0,
+            files_per_run: 0,
             last_start: None,
             throttle: 1.0,
-            last_ticks: (Instant::now(), cpu_ticks()),
+            last_ticks: (Instant::now(), machine_ticks()),
         }
     }
 
@@ -82,7 +84,9 @@ impl Capacity {
         let memory = self.memory_at_start.unwrap_or(u64::MAX);
         let by_memory = memory.saturating_sub(MEMORY_RESERVE) / (self.memory_per_run * 2).max(1);
         let limit = by_cpu.min(usize::try_from(by_memory).unwrap_or(usize::MAX));
-        (self.fixed).unwrap_or(limit.max(1))
+        let by_files = file_limit::soft() / (self.files_per_run * FILES_FACTOR).max(1);
+        let by_files = usize::try_from(by_files).unwrap_or(usize::MAX);
+        self.fixed.unwrap_or(limit).min(by_files).max(1)
     }
 
     /// Whether another run may start now.
@@ -103,16 +107,19 @@ impl Capacity {
         self.last_start = Some(Instant::now());
     }
 
-    /// Measures the machine's load, and the memory of the first run, which runs alone.
+    /// Measures the machine's load, and the memory and the descriptors of the first run, which runs alone.
     pub fn sample(&mut self, running: usize) {
         if self.last_ticks.0.elapsed() >= THROTTLE_INTERVAL {
             let (_, before) =
-                std::mem::replace(&mut self.last_ticks, (Instant::now(), cpu_ticks()));
+                std::mem::replace(&mut self.last_ticks, (Instant::now(), machine_ticks()));
             if let Some((before, now)) = before.zip(self.last_ticks.1) {
                 let busy = now.busy.saturating_sub(before.busy) as f64;
-                let share = busy / (busy + now.idle.saturating_sub(before.idle) as f64);
+                // Niced processes yield to the runs.
+                let idle = (now.idle + now.niced).saturating_sub(before.idle + before.niced);
+                let share = busy / (busy + idle as f64);
                 if share > SATURATED {
-                    self.throttle = (self.throttle - THROTTLE_STEP).max(MIN_THROTTLE);
+                    self.throttle =
+                        (self.throttle - THROTTLE_STEP).max(MIN_THROTTLE.min(self.throttle));
                 } else if share < RELIEVED {
                     self.throttle = (self.throttle + THROTTLE_STEP).min(1.0);
                 }
@@ -122,6 +129,14 @@ impl Capacity {
             let both = self.memory_at_start.zip(available_memory());
             let used = both.map_or(0, |(before, now)| before.saturating_sub(now));
             self.memory_per_run = self.memory_per_run.max(used);
+            self.files_per_run = self.files_per_run.max(file_limit::open_files());
+        }
+    }
+
+    /// Lowers the limit after a run that lost this share of its time to other work.
+    pub fn note_loss(&mut self, share: f64) {
+        if share >= STARVED_SHARE && self.fixed.is_none() && self.limit() > MIN_STARVED_JOBS {
+            self.throttle *= BACKOFF;
         }
     }
 
@@ -145,18 +160,6 @@ fn cpu_time() -> Duration {
     let times = usages.into_iter().flatten();
     let us = times.map(|usage| (usage.user_time() + usage.system_time()).num_microseconds());
     Duration::from_micros(us.sum::<i64>().unsigned_abs())
-}
-
-fn cpu_ticks() -> Option<CpuTicks> {
-    let text = fs::read_to_string("/proc/stat").ok()?;
-    let fields = text.split_whitespace().skip(1).take(7);
-    let fields: Vec<u64> = fields.map_while(|field| field.parse().ok()).collect();
-    let [user, nice, system, idle, iowait, irq, softirq] = fields.try_into().ok()?;
-    Some(CpuTicks {
-        busy: user + system + irq + softirq,
-        // Niced processes yield to the runs.
-        idle: idle + iowait + nice,
-    })
 }
 
 /// The bytes that can be allocated without swapping, within this process's control group if that has a limit.

@@ -12,6 +12,7 @@ use paxosctl_engine::explore::{Explorer, Trial, Vocabulary, measure_failover};
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::report::{Ending, Exploration};
+use paxosctl_engine::result::Verdict;
 
 use super::super::check_run::CheckedRun;
 use super::super::run::unattended;
@@ -24,6 +25,7 @@ use crate::program::backend::external::file_operations;
 use crate::program::cli::ExploreArgs;
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
+use crate::program::process::cpu_wait;
 
 /// Interval at which progress is updated and further runs may start.
 const TICK: Duration = Duration::from_millis(100);
@@ -174,14 +176,15 @@ impl<'a> Session<'a> {
         Ok(trials.collect())
     }
 
-    /// Takes the first of these trials that fits into the time, and drops those before it.
-    fn next_fitting(&mut self, trials: &mut VecDeque<Trial>) -> Option<Trial> {
-        std::iter::from_fn(|| trials.pop_front()).find(|trial| {
-            let allowance = self
-                .budget
-                .allowance(self.explorer.expected_duration(trial));
-            self.explorer.confirm_retry(trial, allowance)
-        })
+    /// Drops trials from the front until one fits into the time.
+    fn drop_unfitting(&mut self, trials: &mut VecDeque<Trial>) {
+        while let Some(trial) = trials.front() {
+            let expected = self.explorer.expected_duration(trial);
+            if (self.explorer).confirm_retry(trial, self.budget.allowance(expected)) {
+                return;
+            }
+            trials.pop_front();
+        }
     }
 
     fn is_over(&self) -> bool {
@@ -202,6 +205,7 @@ impl<'a> Session<'a> {
         // A run of an unclaimed kind cannot change the verdict, and often waits in vain for a recovery.
         let (cancellation, unclaimed) = (Interrupt::default(), Interrupt::default());
         let (mut running, mut is_exhausted, mut outcome) = (0, false, Ok(()));
+        let mut is_exclusive = false;
         thread::scope(|scope| {
             loop {
                 let is_over = self.is_over() || outcome.is_err();
@@ -211,9 +215,14 @@ impl<'a> Session<'a> {
                 if is_over || self.budget.is_spent() {
                     unclaimed.cancel();
                 }
+                is_exclusive &= running > 0;
+                self.drop_unfitting(&mut retries);
+                let needs_all = (retries.front()).is_some_and(|it| self.explorer.runs_alone(it));
                 let has_work = !is_over && (!is_exhausted || !retries.is_empty());
-                if has_work && self.capacity.admits(running) {
-                    let retry = self.next_fitting(&mut retries);
+                let is_blocked = is_exclusive || (needs_all && running > 0);
+                if has_work && !is_blocked && self.capacity.admits(running) {
+                    is_exclusive = needs_all;
+                    let retry = retries.pop_front();
                     let Some(trial) =
                         retry.or_else(|| (!is_exhausted).then(|| next(&self.explorer))?)
                     else {
@@ -274,10 +283,15 @@ impl<'a> Session<'a> {
             Err(Failure::Interrupted { .. }) => return Ok(None),
             checked => checked?,
         };
-        self.capacity.note_end(trial.length(), run.took);
+        if checked.result.verdict != Verdict::CouldNotRun {
+            self.capacity.note_end(trial.length(), run.took);
+        }
+        self.capacity.note_loss(checked.result.lost_share());
         let explorer = &mut self.explorer;
         let failures = explorer.report().runs.could_not_run;
-        let is_overloaded = capacity::is_overloaded();
+        let has_measured =
+            checked.result.verdict != Verdict::CouldNotRun && cpu_wait::is_measured();
+        let is_overloaded = !has_measured && capacity::is_overloaded();
         if explorer.needs_history(trial)
             && let Ok(history) = fs::read(run.dir.join("history.jsonl"))
         {

@@ -10,9 +10,12 @@ use paxosctl_engine::plan::Plan;
 use paxosctl_engine::report::FailureGroups;
 use paxosctl_engine::result::{RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_hosts::remove_all;
+use paxosctl_text::sanitize;
 
 use super::matrix::PlannedRun;
 use super::pass_counts::{self, PassCounts};
+use super::retry::Retries;
 use super::series_progress::{SeriesProgress, TimeBudget};
 use super::simulated::{self, SavePolicy};
 use super::single::SingleRun;
@@ -83,6 +86,7 @@ pub(super) fn execute(
         board: &board,
         saves: &saves,
         may_keep: AtomicBool::new(request.keep == Keep::OnFail),
+        retries: Retries::default(),
     };
     let mut reporter = Reporter::new(request, &board, &interrupt);
     let done = job_pool::run_in_order(
@@ -148,6 +152,7 @@ struct Runner<'a> {
     saves: &'a SavePolicy<'a>,
     /// Whether `--keep-on-fail` may still keep a cluster.
     may_keep: AtomicBool,
+    retries: Retries,
 }
 
 impl Runner<'_> {
@@ -155,6 +160,39 @@ impl Runner<'_> {
         if planned.mode == ExecutionMode::Simulation {
             return simulated::execute(plan, planned.seed, self.saves, self.interrupt);
         }
+        let request = self.request;
+        if request.jobs == 1 || !request.runs.is_series() || request.keep != Keep::Never {
+            return self.attempt(planned, plan);
+        }
+        let is_doubtful = |done: &Result<CheckedRun, Failure>| {
+            let has_no_verdict = |it: &CheckedRun| {
+                it.result.verdict == Verdict::CouldNotRun || it.result.is_undecided_by_starvation()
+            };
+            done.as_ref().map_or(true, has_no_verdict) && !self.interrupt.is_set()
+        };
+        let discard = |done: Result<CheckedRun, Failure>| {
+            let reason = match done {
+                Ok(checked) => {
+                    // The directory of a discarded attempt would count as a run of the series.
+                    let _ = checked
+                        .result
+                        .run_dir
+                        .as_deref()
+                        .map(Path::new)
+                        .map(remove_all);
+                    checked.result.first_reason()
+                }
+                Err(failure) => failure.to_string(),
+            };
+            let reason = sanitize(reason.lines().next().unwrap_or_default());
+            let mut display = self.board.run(Some(planned.name()));
+            display.message(&format!("repeating it without concurrent runs: {reason}"));
+            display.finish();
+        };
+        (self.retries).run(|| self.attempt(planned, plan), is_doubtful, discard)
+    }
+
+    fn attempt(&self, planned: &PlannedRun, plan: &Plan) -> Result<CheckedRun, Failure> {
         let request = self.request;
         let mut display = self.board.run((request.jobs > 1).then(|| planned.name()));
         let run = SingleRun {

@@ -6,6 +6,7 @@ mod matrix;
 mod merged_reports;
 mod overview;
 pub(super) mod pass_counts;
+mod retry;
 pub(super) mod save;
 mod series_progress;
 pub(super) mod shard;

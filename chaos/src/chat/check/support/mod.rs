@@ -508,6 +508,7 @@ impl TestHistory {
         self.lines.push(Line::End {
             at_us: at_us + 30_000,
             interrupted: false,
+            circumstances: Default::default(),
         });
         self
     }

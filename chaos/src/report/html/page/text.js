@@ -16,6 +16,7 @@ function showHeader() {
   byId("reasons").append(...data.reasons.map((reason) => element("li", {}, reason)));
   const [listed, ...gaps] = data.gaps;
   if (listed) byId("gaps").append(listed, element("ul", {}, ...gaps.map((gap) => element("li", {}, gap))));
+  if (data.machine) byId("gaps").append(element("p", {}, data.machine));
   byId("cards").append(...cards().map(([value, name, tone]) =>
     element("div", { class: "card" }, element("b", { class: tone ?? "" }, value), element("span", {}, name))));
 }

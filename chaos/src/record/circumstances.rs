@@ -1,0 +1,79 @@
+//! The circumstances of a run on real processes, which the last line of its history holds.
+
+use serde::{Deserialize, Serialize};
+
+/// Measurements and events that qualify a run's results. A simulated run has none.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Circumstances {
+    /// In time order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cpu_waits: Vec<CpuWait>,
+    /// The longest time by which an injection missed its planned time, if that is notable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fault_delay_us: Option<u64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub sidecar_states: Vec<SidecarState>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cut_writes: Vec<CutWrite>,
+}
+
+/// The time that a run lost to other work on the machine, within one sampling interval.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CpuWait {
+    pub from_us: u64,
+    pub to_us: u64,
+    /// The run queue delay of the node that waited longest, without the share that the run caused itself.
+    pub waited_us: u64,
+}
+
+/// A sidecar exited without a fault, or that outage ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SidecarState {
+    pub at_us: u64,
+    pub sidecar: String,
+    pub is_up: bool,
+}
+
+/// The write at which a `torn_write` fault killed a server.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CutWrite {
+    pub at_us: u64,
+    /// The id of the fault.
+    pub fault: String,
+    pub server: String,
+    /// The disk's description of what remains of the write.
+    pub description: String,
+}
+
+impl Circumstances {
+    pub fn is_empty(&self) -> bool {
+        *self == Circumstances::default()
+    }
+}
+
+impl CpuWait {
+    /// The share of the interval that was lost, from 0 to 1.
+    pub fn share(&self) -> f64 {
+        let length_us = self.to_us.saturating_sub(self.from_us).max(1);
+        (self.waited_us as f64 / length_us as f64).min(1.0)
+    }
+
+    /// The time that was lost between two moments. Within a sample, it counts as evenly spread.
+    pub(crate) fn total(samples: &[CpuWait], from_us: u64, to_us: u64) -> CpuWait {
+        let lost_us = |sample: &CpuWait| {
+            let overlap_us = (sample.to_us.min(to_us)).saturating_sub(sample.from_us.max(from_us));
+            (overlap_us as f64 * sample.share()) as u64
+        };
+        CpuWait {
+            from_us,
+            to_us,
+            waited_us: samples.iter().map(lost_us).fold(0, u64::saturating_add),
+        }
+    }
+
+    /// The part of the interval that was not lost.
+    pub(crate) fn usable_us(&self) -> u64 {
+        (self.to_us.saturating_sub(self.from_us)).saturating_sub(self.waited_us)
+    }
+}

@@ -1,0 +1,78 @@
+//! Time limits that do not count the time which a run loses to other work on the machine.
+
+use std::time::Duration;
+
+use super::Run;
+use crate::history::micros;
+use crate::record::CpuWait;
+
+/// A limit is extended once this share of its time was lost. It is below the share that excuses a violation, so that a
+/// system that hangs gets the whole limit and is accused.
+const MIN_LOST_SHARE: f64 = 0.05;
+/// An extended limit lasts at most this many times as long as planned.
+const MAX_FACTOR: u32 = 3;
+/// The step by which a deadline moves while it waits for the next sample.
+const STEP: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct TimeLimit {
+    pub from: Duration,
+    pub length: Duration,
+}
+
+impl TimeLimit {
+    /// The deadline on an idle machine.
+    pub fn planned(self) -> Duration {
+        self.from.saturating_add(self.length)
+    }
+
+    /// The deadline as far as it is known at `now`. Time that no sample covers yet does not count as usable.
+    fn deadline(self, waits: &[CpuWait], now: Duration) -> Duration {
+        let sampled_us = waits.last().map_or(0, |last| last.to_us);
+        let lost = CpuWait::total(waits, micros(self.from), sampled_us);
+        let extended = (self.planned()).saturating_add(Duration::from_micros(lost.waited_us));
+        let latest = (self.from).saturating_add(self.length.saturating_mul(MAX_FACTOR));
+        if lost.share() < MIN_LOST_SHARE {
+            self.planned()
+        } else if lost.usable_us() >= micros(self.length) {
+            extended.min(latest)
+        } else {
+            extended.max(now + STEP).min(latest)
+        }
+    }
+}
+
+impl Run<'_> {
+    pub(super) fn deadline(&self, limit: TimeLimit) -> Duration {
+        limit.deadline(self.backend.cpu_waits(), self.backend.now())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The second at which a limit of 10 s expires, if this many milliseconds of each second are lost.
+    fn expires_at(lost_ms: u64) -> u64 {
+        let limit = TimeLimit {
+            from: Duration::ZERO,
+            length: Duration::from_secs(10),
+        };
+        let mut waits = Vec::new();
+        let has_expired = |second: &u64| {
+            waits.push(CpuWait {
+                from_us: (second - 1) * 1_000_000,
+                to_us: second * 1_000_000,
+                waited_us: lost_ms * 1000,
+            });
+            let now = Duration::from_secs(*second);
+            now >= limit.deadline(&waits, now)
+        };
+        (1..100).find(has_expired).expect("it expires")
+    }
+
+    #[test]
+    fn lost_time_extends_a_limit_up_to_threefold() {
+        assert_eq!([0, 40, 500, 990].map(expires_at), [10, 10, 20, 30]);
+    }
+}

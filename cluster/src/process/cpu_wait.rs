@@ -1,0 +1,213 @@
+//! Measures how long the processes of a run wait for a processor because of other work on the machine.
+//!
+//! The kernel counts each thread's run queue delay in `schedstat`. A node's delay is the sum over its threads, and the
+//! run's delay is that of the worst node, where the run loop and the switch each count as a node. A process that hangs
+//! is not runnable, and adds nothing. The delay is then reduced by the run's own share of the machine's CPU time: a
+//! server that saturates the cores waits for itself, which excuses nothing.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::available_parallelism;
+use std::time::{Duration, Instant};
+
+use nix::unistd::gettid;
+use paxosctl_engine::history::micros;
+use paxosctl_engine::record::CpuWait;
+
+use super::tree::{OWN_TICKS, ProcessTree, TICKS_WITH_REAPED_CHILDREN, ids, stat_sum};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// `USER_HZ`, the unit of CPU times in `/proc`.
+const TICKS_PER_SECOND: f64 = 100.0;
+
+/// The number of monitors in this process, whose runs share its CPU time.
+static MONITORS: AtomicU64 = AtomicU64::new(0);
+
+/// Samples one run. It must be used on the thread of the run loop.
+#[derive(Debug)]
+pub struct CpuMonitor {
+    tree: ProcessTree,
+    last: Option<Counters>,
+    waits: Vec<CpuWait>,
+}
+
+/// The kernel's cumulative counters at one moment.
+#[derive(Debug, Clone)]
+struct Counters {
+    at: Instant,
+    /// Nanoseconds of run queue delay, by node and thread.
+    delays: BTreeMap<(u32, u32), u64>,
+    /// CPU time of each node, of this process, and of the machine.
+    node_ticks: BTreeMap<u32, u64>,
+    harness_ticks: u64,
+    machine_ticks: u64,
+}
+
+/// The time that all cores of the machine have spent in each state.
+#[derive(Debug, Clone, Copy)]
+pub struct MachineTicks {
+    pub busy: u64,
+    pub niced: u64,
+    pub idle: u64,
+}
+
+impl Default for CpuMonitor {
+    fn default() -> CpuMonitor {
+        MONITORS.fetch_add(1, Ordering::Relaxed);
+        let mut tree = ProcessTree::default();
+        // Reading every process of the machine takes too long for the run loop.
+        tree.refresh();
+        CpuMonitor {
+            tree,
+            last: None,
+            waits: Vec::new(),
+        }
+    }
+}
+
+impl Drop for CpuMonitor {
+    fn drop(&mut self) {
+        MONITORS.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl CpuMonitor {
+    pub fn is_due(&self) -> bool {
+        (self.last.as_ref()).is_none_or(|last| last.at.elapsed() >= INTERVAL)
+    }
+
+    /// Ends a sampling interval at the run's time `now`. `roots` are the first processes of the nodes, and `switch` is
+    /// the thread that forwards their packets.
+    pub fn sample(&mut self, now: Duration, roots: &[u32], switch: Option<u32>) {
+        let counters = self.read(roots, switch);
+        if let Some(last) = &self.last {
+            let cores = available_parallelism().map_or(1, usize::from);
+            let runs = MONITORS.load(Ordering::Relaxed);
+            self.waits.push(CpuWait {
+                from_us: micros(now.saturating_sub(counters.at - last.at)),
+                to_us: micros(now),
+                waited_us: micros(counters.lost_since(last, cores, runs)),
+            });
+        }
+        self.last = Some(counters);
+    }
+
+    pub fn waits(&self) -> &[CpuWait] {
+        &self.waits
+    }
+
+    fn read(&mut self, roots: &[u32], switch: Option<u32>) -> Counters {
+        self.tree.refresh();
+        let own = std::process::id();
+        let mut counters = Counters {
+            at: Instant::now(),
+            delays: BTreeMap::new(),
+            node_ticks: BTreeMap::new(),
+            harness_ticks: stat_sum(own, OWN_TICKS).unwrap_or(0),
+            machine_ticks: machine_ticks().map_or(0, |ticks| ticks.busy + ticks.niced),
+        };
+        let harness = switch.into_iter().chain([gettid().as_raw().unsigned_abs()]);
+        for thread in harness {
+            (counters.delays).extend(delay_ns(own, thread).map(|ns| ((thread, thread), ns)));
+        }
+        for (pid, root) in self.tree.members(roots) {
+            let ticks = stat_sum(pid, TICKS_WITH_REAPED_CHILDREN).unwrap_or(0);
+            *counters.node_ticks.entry(root).or_default() += ticks;
+            for thread in ids(&format!("/proc/{pid}/task")) {
+                (counters.delays).extend(delay_ns(pid, thread).map(|ns| ((root, thread), ns)));
+            }
+        }
+        counters
+    }
+}
+
+impl Counters {
+    /// The time lost to other work since `before`, while this process executed `runs` runs.
+    fn lost_since(&self, before: &Counters, cores: usize, runs: u64) -> Duration {
+        let interval = self.at - before.at;
+        let mut by_node: BTreeMap<u32, u64> = BTreeMap::new();
+        for (key, ns) in &self.delays {
+            let earlier = before.delays.get(key).copied().unwrap_or(0);
+            *by_node.entry(key.0).or_default() += ns.saturating_sub(earlier);
+        }
+        let worst = Duration::from_nanos(by_node.into_values().max().unwrap_or(0));
+        let used = |(root, ticks): (&u32, &u64)| {
+            ticks.saturating_sub(before.node_ticks.get(root).copied().unwrap_or(0))
+        };
+        let harness = self.harness_ticks.saturating_sub(before.harness_ticks) / runs.max(1);
+        let own = (self.node_ticks.iter().map(used).sum::<u64>() + harness) as f64;
+        // Under a CPU quota or an affinity mask, the machine has more cores than the run may use.
+        let allowed = interval.as_secs_f64() * TICKS_PER_SECOND * cores as f64;
+        let all = (self.machine_ticks.saturating_sub(before.machine_ticks) as f64).min(allowed);
+        let foreign = match all > own {
+            true => 1.0 - own / all,
+            false => 0.0,
+        };
+        worst.min(interval).mul_f64(foreign)
+    }
+}
+
+/// Whether the kernel counts run queue delays.
+pub fn is_measured() -> bool {
+    let own = std::process::id();
+    delay_ns(own, own).is_some()
+}
+
+fn delay_ns(pid: u32, thread: u32) -> Option<u64> {
+    let text = fs::read_to_string(format!("/proc/{pid}/task/{thread}/schedstat")).ok()?;
+    text.split(' ').nth(1)?.parse().ok()
+}
+
+pub fn machine_ticks() -> Option<MachineTicks> {
+    let text = fs::read_to_string("/proc/stat").ok()?;
+    let fields = text.split_whitespace().skip(1).take(7);
+    let fields: Vec<u64> = fields.map_while(|field| field.parse().ok()).collect();
+    let [user, niced, system, idle, iowait, irq, softirq] = fields.try_into().ok()?;
+    Some(MachineTicks {
+        busy: user + system + irq + softirq,
+        niced,
+        idle: idle + iowait,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The milliseconds lost in one second on two cores, given each thread's node and delay in milliseconds.
+    fn lost_ms(threads: &[(u32, u64)], node_ticks: u64, machine_ticks: u64) -> u128 {
+        let before = Counters {
+            at: Instant::now(),
+            delays: BTreeMap::new(),
+            node_ticks: BTreeMap::new(),
+            harness_ticks: 0,
+            machine_ticks: 0,
+        };
+        let delays = threads.iter().zip(1..);
+        let delays = delays.map(|((node, ms), thread)| ((*node, thread), ms * 1_000_000));
+        let after = Counters {
+            at: before.at + Duration::from_secs(1),
+            delays: delays.collect(),
+            node_ticks: [(1, node_ticks)].into(),
+            machine_ticks,
+            ..before.clone()
+        };
+        after.lost_since(&before, 2, 1).as_millis()
+    }
+
+    #[test]
+    fn the_worst_node_counts_with_all_its_threads() {
+        assert_eq!(lost_ms(&[(1, 250), (1, 250), (2, 400)], 0, 200), 500);
+        assert_eq!(lost_ms(&[(1, 900), (1, 900)], 0, 200), 1000);
+    }
+
+    #[test]
+    fn a_run_that_saturates_the_cores_loses_nothing() {
+        assert_eq!(lost_ms(&[(1, 900)], 200, 200), 0);
+        // The same under a quota of two cores on a busy host, and on a machine that is otherwise idle.
+        assert_eq!(lost_ms(&[(1, 900)], 200, 6400), 0);
+        assert_eq!(lost_ms(&[(1, 900)], 80, 80), 0);
+        assert_eq!(lost_ms(&[(1, 1000)], 100, 200), 500);
+    }
+}
