@@ -62,7 +62,7 @@ pub fn reduce_reliable(
     found
 }
 
-/// Runs a plan `runs` times. `None` if the deadline or the user stopped the runs.
+/// Runs a plan `runs` times, and counts the failures in which every fault took effect. `None` if the deadline or the user stopped the runs.
 fn count_failures(
     runner: &mut dyn Runner,
     plan: &Plan,
@@ -78,7 +78,7 @@ fn count_failures(
             runner.cancel();
             return None;
         };
-        failures += u32::from(matches!(trial, Trial::Failed(_)));
+        failures += u32::from(matches!(trial, Trial::Failed(trace) if !trace.has_idle_fault));
         if let Some(id) = unstarted.next() {
             runner.start(id, plan);
         }

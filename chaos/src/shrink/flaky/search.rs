@@ -31,6 +31,8 @@ const SUFFICIENT_RATE: f64 = 0.6;
 const MISS_CHANCE: f64 = 0.1;
 const MIN_TRIES: u32 = 2;
 const MAX_TRIES: u32 = 12;
+/// The loss in utility of a plan whose runs all have a fault without effect. It cannot pass on a corrected system.
+const IDLE_PENALTY: f64 = 1.0;
 /// Number of runs that an inherited rate is worth in an estimate.
 const PRIOR_RUNS: f64 = 2.0;
 /// The gain in utility for which the search moves to another plan, and starts anew on its candidates.
@@ -53,6 +55,8 @@ struct Entry {
     started: u32,
     runs: u32,
     failed: u32,
+    /// The failing runs in which a fault had no effect.
+    idle: u32,
     /// The last failing run.
     trace: Option<Trace>,
     is_valid: bool,
@@ -78,7 +82,8 @@ impl Entry {
         let traffic = self.plan.traffic.len() as f64;
         let seconds = traffic_end(&self.plan).as_secs_f64();
         let size = 1.5 * faults.ln_1p() + 0.15 * faults + 0.5 * traffic.ln_1p();
-        rate.min(GOOD_RATE).ln() + 0.1 * rate - size - 0.1 * seconds.ln_1p()
+        let idle = IDLE_PENALTY * f64::from(self.idle) / f64::from(self.failed.max(1));
+        rate.min(GOOD_RATE).ln() + 0.1 * rate - size - 0.1 * seconds.ln_1p() - idle
     }
 
     /// The utility for the final choice, where a small plan that fails in most runs beats a smaller one that does not.
@@ -182,6 +187,7 @@ impl Search<'_> {
                 started: 0,
                 runs: 0,
                 failed: 0,
+                idle: 0,
                 trace: None,
                 is_valid: true,
             });
@@ -362,6 +368,7 @@ impl Search<'_> {
         let mut has_news = false;
         if let Trial::Failed(trace) = trial {
             entry.failed += 1;
+            entry.idle += u32::from(trace.has_idle_fault);
             entry.trace = Some(trace);
             has_news = index == self.current;
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::result::{RunResult, Violation};
+use crate::result::{Outcome, RunResult, Violation};
 
 /// The course of a failing run.
 #[derive(Debug, Clone, Default)]
@@ -17,6 +17,8 @@ pub struct Trace {
     pub(super) leaders: Vec<(Duration, Option<String>)>,
     /// Whether the violated check is one of the plan's own expectations.
     pub(super) is_expectation: bool,
+    /// Whether a fault had no effect, which would make the run inconclusive on a corrected system.
+    pub(super) has_idle_fault: bool,
 }
 
 /// One injection of a fault.
@@ -66,6 +68,8 @@ impl Trace {
             complete: complete.min().filter(|_| !is_expectation).map(time),
             leaders: Vec::new(),
             is_expectation,
+            has_idle_fault: (result.check("faults-bit"))
+                .is_some_and(|check| check.outcome == Outcome::Inconclusive),
         }
     }
 

@@ -4,10 +4,9 @@ use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
 use paxosctl_engine::report::{Finding, Origin};
-use paxosctl_engine::result::FailureSignature;
 use paxosctl_engine::shrink::FailureRate;
 
-use super::super::shrink::{MinimizeOptions, minimize_run, sample_rate, saved_result};
+use super::super::shrink::{MinimizeOptions, minimize_run, sample_rate};
 use super::session::Session;
 use crate::program::exit::Failure;
 use crate::program::state::RunDir;
@@ -59,38 +58,25 @@ impl Session<'_> {
         }
     }
 
-    fn minimize_options(&self, check: &str, deadline: Instant) -> MinimizeOptions {
+    fn minimize_options(&self, finding: &Finding, deadline: Instant) -> MinimizeOptions {
         MinimizeOptions {
             time: deadline.saturating_duration_since(Instant::now()),
             jobs: self.capacity.limit(),
-            check: Some(check.to_owned()),
+            signature: Some(finding.signature.clone()),
             work_dir: self.storage.minimization_dir(),
             ..MinimizeOptions::default()
         }
-    }
-
-    /// Whether minimizing this run preserves the finding. Minimization keeps the first violation of a check, and a run
-    /// may show several failed assertions.
-    fn shows_first(&self, finding: &Finding, run: &str) -> bool {
-        let dir = RunDir::open(&self.dir.join(run)).ok();
-        let result = dir.and_then(|dir| saved_result(&dir).ok());
-        let first = result.and_then(|it| FailureSignature::of_run(&it, Some(&finding.check)));
-        first.is_none_or(|first| first.to_string() == finding.signature)
     }
 
     /// Moves the finding's most reliable run to the front. The plans of one bug differ severalfold in how often they
     /// fail, and minimization learns only from failures.
     fn screen_runs(&mut self, index: usize, deadline: Instant) -> Result<(), Failure> {
         let finding = self.explorer.report().findings[index].clone();
-        let is_comparable = finding
-            .runs
-            .iter()
-            .all(|run| self.shows_first(&finding, run));
-        if finding.runs.len() < 2 || !is_comparable || self.capacity.limit() < MIN_SCREENING_JOBS {
+        if finding.runs.len() < 2 || self.capacity.limit() < MIN_SCREENING_JOBS {
             return Ok(());
         }
         let best = most_reliable(&finding.runs, |run| {
-            let options = self.minimize_options(&finding.check, deadline);
+            let options = self.minimize_options(&finding, deadline);
             let dir = RunDir::open(&self.dir.join(run))?;
             let rate = sample_rate(&dir, &options, &|| self.interrupt.is_set())?;
             if let Some(FailureRate { failed, runs }) = rate {
@@ -118,18 +104,11 @@ impl Session<'_> {
             if time.is_zero() || self.interrupt.is_set() {
                 break;
             }
-            if !self.shows_first(&finding, run) {
-                let reason =
-                    "not attempted, because another assertion fails first in the saved run";
-                let finding = &mut self.explorer.report_mut().findings[index];
-                finding.reproduction.get_or_insert(reason.to_owned());
-                continue;
-            }
             let start = format!("minimizing the `{}` violation of {run}", finding.check);
             (self.progress).event(&format!("{start}, for up to {} s", time.as_secs()));
             let options = MinimizeOptions {
                 soft_time,
-                ..self.minimize_options(&finding.check, deadline)
+                ..self.minimize_options(&finding, deadline)
             };
             let dir = RunDir::open(&self.dir.join(run))?;
             let interrupt = self.interrupt;

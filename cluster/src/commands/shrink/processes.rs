@@ -6,6 +6,8 @@ use std::path::PathBuf;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
+use paxosctl_engine::plan::{self, Plan, emit};
+use paxosctl_engine::result::RunResult;
 use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::shrink::flaky::{self, ClaimGuard, Limits, Runner, Signature, Trial};
 use paxosctl_engine::shrink::{FailureRate, StopReason};
@@ -32,6 +34,8 @@ pub(in crate::program::commands) struct MinimizeOptions {
     pub jobs: usize,
     /// `None`: the first violated check.
     pub check: Option<String>,
+    /// The key of the failure, which takes precedence over `check`.
+    pub signature: Option<String>,
     /// Maximum number of runs before the final measurement.
     pub runs: Option<u32>,
     /// Runs per candidate. `None`: as many as the failure rate needs.
@@ -48,9 +52,19 @@ impl Default for MinimizeOptions {
             soft_time: None,
             jobs: (cores * JOBS_PER_CORE).min(MAX_DEFAULT_JOBS),
             check: None,
+            signature: None,
             runs: None,
             tries: None,
             work_dir: std::env::temp_dir(),
+        }
+    }
+}
+
+impl MinimizeOptions {
+    fn signature_in(&self, result: &RunResult) -> Option<Signature> {
+        match &self.signature {
+            Some(key) => Signature::with_key(result, key),
+            None => Signature::new(result, self.check.as_deref()),
         }
     }
 }
@@ -82,7 +96,7 @@ pub(in crate::program::commands) fn sample_rate(
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<Option<FailureRate>, Failure> {
     let (plan, result) = (check_run::saved_plan(dir)?, saved_result(dir)?);
-    let Some(signature) = Signature::new(&result, options.check.as_deref()) else {
+    let Some(signature) = options.signature_in(&result) else {
         return Ok(None);
     };
     let mut runner = SubprocessRunner::new(&signature, result.world, &options.work_dir, stop);
@@ -110,7 +124,7 @@ pub(in crate::program::commands) fn minimize_run(
     progress: &mut dyn FnMut(&str),
 ) -> Result<Minimized, Failure> {
     let (plan, result) = (check_run::saved_plan(dir)?, saved_result(dir)?);
-    let signature = Signature::new(&result, options.check.as_deref());
+    let signature = options.signature_in(&result);
     let traced = signature.and_then(|it| Some((trace(&it, &result, dir)?, it)));
     let Some((original, signature)) = traced else {
         let run = dir.path().display();
@@ -171,6 +185,16 @@ pub(in crate::program::commands) fn minimize_run(
             format!("fails in {failed} of {}", count(runs as usize, "run"))
         }
     };
+    minimized.violations = runner.violations(&small, found.rate.runs);
+    let caveat = runner
+        .inconclusive(&small, "faults-bit")
+        .map_or_else(String::new, |evidence| {
+            format!("on a corrected system it may be inconclusive: {evidence}\n")
+        });
+    let small = match runner.inconclusive(&small, "traffic") {
+        Some(_) => without_traffic_minimums(small),
+        None => small,
+    };
     let path = dir.path().join(SHRUNK_FILE);
     dir.save(
         &path,
@@ -195,13 +219,21 @@ pub(in crate::program::commands) fn minimize_run(
     };
     let plan = expand_random(&plan, result.seed);
     minimized.text = describe_plan(&plan, &small, &outcome, &path, flags)
-        + &format!("{others}the saved plan {measured}\n");
+        + &format!("{others}the saved plan {measured}\n{caveat}");
     let faults = count(small.faults.len(), "fault");
     minimized.summary = match is_smaller(&small, &plan) {
         true => format!("{faults}, {rate}"),
         false => format!("{faults} (nothing was removed), {rate}"),
     };
-    minimized.violations = runner.violations(&small, found.rate.runs);
     minimized.path = Some(path);
     Ok(minimized)
+}
+
+/// The plan without a demand for operations around each fault. It is known to show the bug with the few that it has, so
+/// it must be able to pass on a corrected system.
+fn without_traffic_minimums(plan: Plan) -> Plan {
+    let mut relaxed = plan.clone();
+    let traffic = &mut relaxed.expect.traffic;
+    (traffic.before, traffic.during, traffic.after) = (Some(0), Some(0), Some(0));
+    plan::parse(&plan.path, &emit::yaml(&relaxed)).unwrap_or(plan)
 }

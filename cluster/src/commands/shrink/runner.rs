@@ -11,7 +11,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use paxosctl_engine::history::Line;
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::{RunResult, Verdict};
+use paxosctl_engine::result::{Outcome, RunResult, Verdict};
 use paxosctl_engine::shrink::flaky::{Runner, Signature, Trace, Trial};
 use paxosctl_engine::under_test::ExecutionMode;
 
@@ -34,6 +34,8 @@ pub(super) struct SubprocessRunner<'a> {
     running: BTreeMap<usize, (String, Result<SubprocessRun, Failure>)>,
     /// The violated checks of each completed run, by the text of its plan.
     violated: BTreeMap<String, Vec<Vec<String>>>,
+    /// The evidence of each check that was inconclusive in some run of a plan, by the plan's text and the check.
+    inconclusive: BTreeMap<(String, String), String>,
     /// The reason of the last run that could not run.
     pub failure: Option<Failure>,
     /// Number of runs that were violated in another way.
@@ -55,6 +57,7 @@ impl<'a> SubprocessRunner<'a> {
             began: Instant::now(),
             running: BTreeMap::new(),
             violated: BTreeMap::new(),
+            inconclusive: BTreeMap::new(),
             failure: None,
             other_violations: 0,
         }
@@ -70,15 +73,27 @@ impl<'a> SubprocessRunner<'a> {
         counts
     }
 
+    /// The evidence of a check, if it was inconclusive in some run of the plan.
+    pub fn inconclusive(&self, plan: &Plan, check: &str) -> Option<&str> {
+        let key = (plan.source.clone(), check.to_owned());
+        self.inconclusive.get(&key).map(String::as_str)
+    }
+
     fn trial(&mut self, source: String, mut ended: SubprocessRun) -> Result<Trial, Failure> {
         let (result, dir) = ended.finish()?;
         if !matches!(result.verdict, Verdict::CouldNotRun | Verdict::Interrupted) {
+            let open = result.checks.iter();
+            for check in open.filter(|check| check.outcome == Outcome::Inconclusive) {
+                let key = (source.clone(), check.property.clone());
+                self.inconclusive.insert(key, check.evidence.clone());
+            }
             let checks = result.violated().map(str::to_owned).collect();
             self.violated.entry(source).or_default().push(checks);
         }
         match (result.verdict, trace(self.signature, &result, &dir)) {
             (Verdict::CouldNotRun, _) => Err(Failure::Cluster(result.reason_texts().join("; "))),
             (Verdict::Interrupted, _) => Ok(Trial::Void),
+            (_, None) if result.is_undecided_by_starvation() => Ok(Trial::Void),
             (_, Some(trace)) => Ok(Trial::Failed(trace)),
             (verdict, None) => {
                 self.other_violations += u32::from(verdict == Verdict::Violated);
