@@ -2,10 +2,11 @@
 //! but loses everything when it is killed.
 
 use std::fs;
+use std::io::Write;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 
 use crate::harness::{Need, ROLE_FLAG, require};
 use crate::support::{Workdir, assert_no_processes, spawn_until_stderr, wait_for_exit};
@@ -146,4 +147,63 @@ fn manual_unclaimed_violations_are_notes_and_complete_shards_pass() {
     let merged = workdir.run(&["report", "merge", "out/1", "out/2", "--json"]);
     let report: Json = serde_json::from_str(&merged.expect_code(0).stdout).expect("JSON");
     assert_eq!(report["runs"]["search"], 12);
+}
+
+/// A set in a log, which it syncs unless its argument is `no-sync`.
+#[apply(role!)]
+fn durable_set() {
+    let syncs = std::env::args().nth(3).as_deref() != Some("no-sync");
+    let text = fs::read_to_string("log").unwrap_or_default();
+    let records = text.lines().filter_map(|line| line.strip_suffix(';'));
+    let mut elements: Vec<u64> = records.filter_map(|it| it.parse().ok()).collect();
+    let log = fs::File::options().create(true).append(true).open("log");
+    let mut log = log.expect("a log");
+    (fs::File::open(".").and_then(|dir| dir.sync_all())).expect("synced");
+    println!("{}", json!({"type": "ready"}));
+    for line in std::io::stdin().lines() {
+        let request: Json = serde_json::from_str(&line.expect("text")).expect("an operation");
+        let mut response = json!({"id": request["id"], "type": "ok"});
+        if let Some(element) = request["value"].as_u64() {
+            (log.write_all(format!("\n{element};\n").as_bytes())).expect("written");
+            if syncs {
+                log.sync_data().expect("synced");
+            }
+            elements.push(element);
+        } else {
+            response["value"] = json!(elements);
+        }
+        println!("{response}");
+    }
+}
+
+#[apply(slow!)]
+fn a_minimized_finding_passes_on_the_corrected_store() {
+    require(&[Need::Disks]);
+    let workdir = Workdir::new();
+    let own = std::env::current_exe().expect("this program");
+    let description = format!(
+        "version: 1
+servers:
+  count: 1
+  start: \"paxosctl serve {{ip}}:7000 '{}' {ROLE_FLAG} durable_set no-sync\"
+  ready: {{tcp: 7000}}
+clients: {{speaks: lines}}
+workloads: [set]
+survives: [power_off]
+",
+        own.display()
+    );
+    workdir.write_file("store.yaml", &description);
+    let out = workdir.run(&explore("--fail-fast --shrink-for 15s --out out"));
+    out.expect_code(1);
+    let finding = &saved_report(&workdir, "out")["findings"][0];
+    let plan = format!("out/{}", finding["plan"].as_str().expect(&out.stdout));
+    let failed = workdir.run(&["run", &plan, "--report=json"]);
+    let result: Json = serde_json::from_str(&failed.expect_code(1).stdout).expect("JSON");
+    let mut checks = result["checks"].as_array().expect("checks").iter();
+    let check = checks.find(|check| check["property"] == finding["signature"]);
+    assert_eq!(check.expect("a check")["outcome"], "violated");
+    let text = fs::read_to_string(workdir.path().join(&plan)).expect("a plan");
+    workdir.write_file(&plan, &text.replace("no-sync", "sync"));
+    workdir.run(&["run", &plan]).expect_code(0);
 }
