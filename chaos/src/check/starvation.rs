@@ -105,6 +105,8 @@ impl Starvation<'_> {
             _ if self.may_lag && EXPLAINED_BY_LAG.contains(&name) => self.after_healing(None),
             "recovered" => self.outages(check, micros(expect.recovered_within?)),
             "unavailable" => self.outages(check, micros(expect.unavailable_max?)),
+            // With a quorum throughout, no notification was due.
+            "told-no-majority" if self.base.gaps.no_quorum.is_empty() => None,
             _ if ACK_LATENCY.contains(&name) => self.latency(name),
             _ if TIMED.contains(&name) || (self.may_lag && name == "sees") => {
                 Some(self.whole()).filter(|lost| lost.share() >= SEVERELY_STARVED_SHARE)

@@ -300,6 +300,27 @@ fn named_clients_must_be_notified_of_quorum_loss() {
 }
 
 #[test]
+fn starvation_excuses_no_notification_that_was_never_due() {
+    let mut story = chat();
+    story.plan.expect.told_no_majority = vec!["bob".to_string()];
+    let mut story = story.finish();
+    let Some(Line::End {
+        at_us,
+        circumstances,
+        ..
+    }) = story.lines.last_mut()
+    else {
+        panic!("the history has ended");
+    };
+    circumstances.cpu_waits = vec![crate::record::CpuWait {
+        from_us: 0,
+        to_us: *at_us,
+        waited_us: *at_us / 2,
+    }];
+    assert_violated(&story.check(), &["told-no-majority"]);
+}
+
+#[test]
 fn a_reroute_ends_at_another_server() {
     let mut story = chat();
     story.plan.expect.rerouted = vec!["ann".to_string()];
