@@ -35,7 +35,7 @@ use faults::{ActiveFaults, InjectionId};
 pub use progress::Progress;
 use record::leader_hint_time;
 pub use state_tracker::StateTracker;
-use time_limit::TimeLimit;
+pub use time_limit::TimeLimit;
 use triggers::Triggers;
 
 /// Maximum interval between two checks of the stop flag.

@@ -14,8 +14,9 @@ const MAX_FACTOR: u32 = 3;
 /// The step by which a deadline moves while it waits for the next sample.
 const STEP: Duration = Duration::from_millis(100);
 
+/// A limit of `length` that begins at the run's time `from`.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct TimeLimit {
+pub struct TimeLimit {
     pub from: Duration,
     pub length: Duration,
 }
@@ -27,7 +28,7 @@ impl TimeLimit {
     }
 
     /// The deadline as far as it is known at `now`. Time that no sample covers yet does not count as usable.
-    fn deadline(self, waits: &[CpuWait], now: Duration) -> Duration {
+    pub fn deadline(self, waits: &[CpuWait], now: Duration) -> Duration {
         let sampled_us = waits.last().map_or(0, |last| last.to_us);
         let lost = CpuWait::total(waits, micros(self.from), sampled_us);
         let extended = (self.planned()).saturating_add(Duration::from_micros(lost.waited_us));

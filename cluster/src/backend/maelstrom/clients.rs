@@ -29,7 +29,7 @@ const READ_RETRY_DELAY: Duration = Duration::from_millis(500);
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Time allowed for the final polls to return every acknowledged message, and the interval between those polls.
-const FINAL_POLL_TIMEOUT: Duration = Duration::from_secs(10);
+pub const FINAL_POLL_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// After this many polls a client fetches the committed offsets, like a new consumer.
@@ -194,9 +194,13 @@ impl Clients {
         }
     }
 
-    /// The task that polls every log from its start.
-    pub fn final_polls(now: Duration) -> Task {
-        Task::FinalPolls(now + FINAL_POLL_TIMEOUT)
+    /// Moves the end of the final polls.
+    pub fn poll_until(&mut self, deadline: Duration) {
+        for client in &mut self.all {
+            if let Task::FinalPolls(until) = &mut client.task {
+                *until = deadline;
+            }
+        }
     }
 
     /// Allocates an unused client address.

@@ -30,6 +30,7 @@ use nix::sys::time::TimeSpec;
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::Load;
 use paxosctl_engine::record::{Circumstances, CpuWait};
+use paxosctl_engine::run::TimeLimit;
 use paxosctl_engine::system::{LogKind, MaelstromConfig};
 use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Effect, MessageCounts, Observation, Op,
@@ -86,6 +87,8 @@ pub struct MaelstromBackend {
     skips_time: bool,
     /// Deadline for the nodes to converge after healing, relative to the run's start.
     settle_deadline: Duration,
+    /// The time limit of the final polls, once they have begun.
+    final_polls: Option<TimeLimit>,
     settling: Option<ConvergenceProbe>,
     /// Responses to the harness's own requests, such as `init`.
     control_responses: Vec<Message>,
@@ -126,6 +129,10 @@ impl MaelstromBackend {
         }
         let now = self.clock();
         if let Some(since) = self.ready {
+            if let Some(limit) = self.final_polls {
+                let deadline = limit.deadline(self.cpu.waits(), self.now());
+                self.clients.poll_until(since + deadline);
+            }
             let nodes = self.nodes.iter().enumerate();
             for (index, _) in nodes.filter(|(_, node)| !node.is_ready) {
                 self.clients.extend_deadlines(index, now);
@@ -357,7 +364,13 @@ impl MaelstromBackend {
         let last = |all: VecDeque<Operation>| Clients::final_reads(&all, indexes.len(), now);
         let task = match self.config.workload.model() {
             Model::Set | Model::Counter | Model::Register => last(self.reads.all()),
-            Model::Stream => Clients::final_polls(self.clock()),
+            Model::Stream => {
+                self.final_polls = Some(TimeLimit {
+                    from: self.now(),
+                    length: clients::FINAL_POLL_TIMEOUT,
+                });
+                Task::FinalPolls(self.clock() + clients::FINAL_POLL_TIMEOUT)
+            }
             _ => last(VecDeque::new()),
         };
         self.clients.join(READER, task, indexes.into_iter());

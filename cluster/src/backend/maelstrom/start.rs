@@ -70,6 +70,7 @@ impl MaelstromBackend {
             skipped: Duration::ZERO,
             skips_time: config.fast,
             settle_deadline: settled_by.saturating_sub(SETTLE_MARGIN),
+            final_polls: None,
             settling: None,
             control_responses: Vec::new(),
             generation: 0,
