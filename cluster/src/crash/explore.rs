@@ -1,5 +1,6 @@
 //! Explores crash states within a time budget, and minimizes those that fail.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::panic::resume_unwind;
 use std::path::Path;
@@ -51,6 +52,8 @@ pub struct Exploration {
     pub of_recoveries: usize,
     /// Number of states whose failure did not recur on retry.
     pub flaky: usize,
+    /// Number of states that timed out on an overloaded machine, and did so again when tested alone.
+    pub starved: usize,
     pub findings: Vec<CrashFinding>,
     pub loss_test: LossTest,
     /// Number of earlier recordings, whose crash states were all tested and are included in the counts.
@@ -84,6 +87,7 @@ impl Exploration {
         self.tried += earlier.tried;
         self.of_recoveries += earlier.of_recoveries;
         self.flaky += earlier.flaky;
+        self.starved += earlier.starved;
         self.loss_test = self.loss_test.max(earlier.loss_test);
         self.earlier_recordings = earlier.earlier_recordings + 1;
         if self.findings.is_empty() {
@@ -146,6 +150,13 @@ struct Candidate {
 struct FailedCandidate {
     item: Candidate,
     failure: RecoveryFailure,
+}
+
+/// The result of testing failed crash states again, one at a time.
+enum Retest {
+    Confirmed(Box<CrashFinding>),
+    Flaky,
+    Starved,
 }
 
 impl Candidate {
@@ -219,9 +230,11 @@ pub fn explore_crash_states(
         &|done| progress(done, all, explorer.failed()),
         |tester, item| explorer.test(tester, item),
     )?;
-    let tried = done.len();
+    let is_starved = |failure: &RecoveryFailure| failure.is_starved;
+    let decided = || (done.iter()).filter(|(_, failure)| !failure.as_ref().is_some_and(is_starved));
+    let tried = decided().count();
     let loss_test = match first_durable {
-        _ if done.iter().any(|(item, _)| can_show_loss(&items[*item])) => LossTest::Tested,
+        _ if decided().any(|(item, _)| can_show_loss(&items[*item])) => LossTest::Tested,
         Some(_) => LossTest::NotReached,
         None if context.acked.write_acks().is_empty() => LossTest::NoWrites,
         None => LossTest::WithinMayLose,
@@ -252,11 +265,12 @@ pub fn explore_crash_states(
         failing.extend(problem);
     }
     let mut found = Vec::new();
-    let mut flaky = 0;
+    let (mut flaky, mut starved) = (0, 0);
     for failing in group_failures(failing) {
         match explorer.minimize(&failing)? {
-            Some(one) => found.push(one),
-            None => flaky += failing.len(),
+            Retest::Confirmed(one) => found.push(*one),
+            Retest::Flaky => flaky += failing.len(),
+            Retest::Starved => starved += failing.len(),
         }
     }
     Ok(Exploration {
@@ -265,6 +279,7 @@ pub fn explore_crash_states(
         is_partial: cuts.is_partial,
         of_recoveries,
         flaky,
+        starved,
         findings: found,
         loss_test,
         earlier_recordings: 0,
@@ -306,7 +321,7 @@ fn group_failures(failing: Vec<FailedCandidate>) -> Vec<Vec<FailedCandidate>> {
     };
     let mut groups: Vec<Vec<FailedCandidate>> = groups.into_values().collect();
     for group in &mut groups {
-        group.order_by(rank);
+        group.order_by(|one| (one.failure.is_starved, rank(one)));
     }
     // Reports end with the first failure, and silently wrong data is worse than a system that reports an error.
     groups.order_by(|group| {
@@ -423,8 +438,8 @@ impl Explorer<'_> {
         Ok((tried, failing))
     }
 
-    /// Finds the smallest loss that causes this kind of failure. `None` if the failure does not recur.
-    fn minimize(&self, failing: &[FailedCandidate]) -> Result<Option<CrashFinding>, Failure> {
+    /// Finds the smallest loss that causes this kind of failure.
+    fn minimize(&self, failing: &[FailedCandidate]) -> Result<Retest, Failure> {
         let cost = |candidate: &&FailedCandidate| {
             let crash_point = candidate.item.moment();
             let crashed = crash_point.apply(&candidate.item.cut.survives);
@@ -432,7 +447,7 @@ impl Explorer<'_> {
             (crashed.conditions, size)
         };
         let Some(first) = failing.first() else {
-            return Ok(None);
+            return Ok(Retest::Flaky);
         };
         let is_torn = first.item.cut.survives.is_torn();
         let in_recovery = first.item.source.acked_until.is_some();
@@ -440,12 +455,19 @@ impl Explorer<'_> {
             candidate.item.cut.survives.is_torn() == is_torn
                 && candidate.item.source.acked_until.is_some() == in_recovery
         });
-        let mut candidates: Vec<&FailedCandidate> = candidates.collect();
+        // A timeout that the machine explains must not hide a failure that it does not.
+        let is_alike = |one: &&FailedCandidate| one.failure.is_starved == first.failure.is_starved;
+        let mut candidates: Vec<&FailedCandidate> = candidates.filter(is_alike).collect();
         candidates.sort_by_cached_key(cost);
         let mut tester = RecoveryTester::new(self.context, &self.dir.join("least"));
+        let was_starved = Cell::new(false);
         let mut retest = |item: &Candidate| {
             tester.reset_hosts();
-            item.test(&mut tester)
+            let mut failure = item.test(&mut tester)?;
+            if failure.take_if(|failure| failure.is_starved).is_some() {
+                was_starved.set(true);
+            }
+            Ok::<_, Failure>(failure)
         };
         let mut reproduced = None;
         // A state is listed at its last crash point, where it may take a loss that an earlier point does not.
@@ -466,7 +488,10 @@ impl Explorer<'_> {
             }
         }
         let Some((item, mut problem)) = reproduced else {
-            return Ok(None);
+            return Ok(match was_starved.get() {
+                true => Retest::Starved,
+                false => Retest::Flaky,
+            });
         };
         let until = Instant::now() + MINIMIZE_TIMEOUT;
         let mut failure = None;
@@ -500,7 +525,7 @@ impl Explorer<'_> {
         let crash_point = item.moment();
         let crashed = crash_point.apply(&item.cut.survives);
         let is_lossless = crashed.digest() == crash_point.apply(&SurvivingState::All).digest();
-        Ok(Some(CrashFinding {
+        Ok(Retest::Confirmed(Box::new(CrashFinding {
             failure: problem,
             occurrences: failing.len(),
             cause: if is_lossless {
@@ -515,6 +540,6 @@ impl Explorer<'_> {
             before: item.before(),
             conditions: crashed.conditions,
             disks: crashed.disks,
-        }))
+        })))
     }
 }

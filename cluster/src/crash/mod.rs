@@ -16,6 +16,7 @@ mod minimize;
 mod recover;
 mod saved;
 mod scratch;
+mod wait;
 mod workload;
 
 pub use check::AckedState;

@@ -12,6 +12,7 @@ use paxosctl_hosts::{DiskSnapshot, Recording};
 
 use super::FailureKind;
 use super::check::{AckedState, CompletedOp, same_reads};
+use super::wait::{Limit, Wait};
 use crate::program::backend::common::final_read_ops::FinalReadOps;
 use crate::program::backend::external::{SmokeCluster, StartError, one_more_write};
 use crate::program::clock::monotonic;
@@ -38,6 +39,8 @@ pub struct RecoveryFailure {
     pub message: String,
     /// Whether the system returned wrong data instead of an error.
     pub is_silent: bool,
+    /// Whether it is a timeout that an overloaded machine explains.
+    pub is_starved: bool,
     /// The servers' last lines of output.
     pub output: Vec<String>,
 }
@@ -66,6 +69,15 @@ pub struct RecoveryTester<'a> {
 enum AttemptError {
     Recovery(RecoveryFailure),
     Harness(Failure),
+}
+
+impl AttemptError {
+    fn starved_if(mut self, is_starved: bool) -> AttemptError {
+        if let AttemptError::Recovery(failure) = &mut self {
+            failure.is_starved = is_starved;
+        }
+        self
+    }
 }
 
 impl<'a> RecoveryTester<'a> {
@@ -211,21 +223,24 @@ impl<'a> RecoveryTester<'a> {
         before: Duration,
         writes: &[CompletedOp],
     ) -> Result<Vec<CompletedOp>, AttemptError> {
-        let deadline = monotonic() + CONVERGE_TIMEOUT;
+        let wait = begin_wait(trial);
         loop {
             let read = self.read(trial)?;
             let all = [writes, &read].concat();
+            let loss = trial.cpu_loss();
+            let is_over = wait.is_over(CONVERGE_TIMEOUT, monotonic(), loss);
             match self.context.acked.check(before, &all) {
                 None => return Ok(read),
-                Some(_) if self.allows_stale_reads() && monotonic() < deadline => {
+                Some(_) if self.allows_stale_reads() && !is_over => {
                     std::thread::sleep(STALE_RETRY_INTERVAL);
                 }
                 Some(violated) => {
-                    return Err(wrong_data_error(
-                        trial,
-                        FailureKind::Violated(violated.property.clone()),
-                        &violated.message,
-                    ));
+                    let kind = FailureKind::Violated(violated.property.clone());
+                    let may_lag =
+                        self.allows_stale_reads() && wait.is_starved(Limit::Extended, loss);
+                    return Err(
+                        wrong_data_error(trial, kind, &violated.message).starved_if(may_lag)
+                    );
                 }
             }
         }
@@ -237,6 +252,7 @@ impl<'a> RecoveryTester<'a> {
     }
 
     fn start(&self, trial: &mut SmokeCluster, kind: FailureKind) -> Result<(), AttemptError> {
+        let wait = begin_wait(trial);
         let started = trial.start_recovering();
         let started = started.and_then(|()| match self.reads_mutate() {
             // Reconnect, because a dequeue sent over a dead connection would be indeterminate.
@@ -249,6 +265,8 @@ impl<'a> RecoveryTester<'a> {
             }
             // The error includes the server's last lines of output.
             error => {
+                let is_timeout =
+                    matches!(error, StartError::NotReady { within, .. } if !within.is_zero());
                 let text = error.to_string();
                 let mut lines = text.lines();
                 let message = lines.next().unwrap_or_default().to_owned();
@@ -257,6 +275,7 @@ impl<'a> RecoveryTester<'a> {
                     kind,
                     message,
                     is_silent: false,
+                    is_starved: is_timeout && wait.is_starved(Limit::Extended, trial.cpu_loss()),
                     output: output.collect(),
                 })
             }
@@ -287,7 +306,7 @@ impl<'a> RecoveryTester<'a> {
         operation: &Operation,
         kind: FailureKind,
     ) -> Result<CompletedOp, AttemptError> {
-        let deadline = monotonic() + RESPONSE_TIMEOUT;
+        let wait = begin_wait(trial);
         loop {
             let response: Return = trial.execute(operation.clone()).map_err(Failure::from)?;
             if response.outcome == Outcome::Ok {
@@ -296,10 +315,15 @@ impl<'a> RecoveryTester<'a> {
             // An indeterminate write is not retried.
             let is_indeterminate = response.outcome == Outcome::Unknown && !operation.only_reads();
             // A server that has exited will not respond later either.
-            let gives_up = !trial.died.is_empty() || monotonic() > deadline;
-            if is_indeterminate || gives_up {
+            let (has_exited, loss) = (!trial.died.is_empty(), trial.cpu_loss());
+            if is_indeterminate || has_exited || wait.is_over(RESPONSE_TIMEOUT, monotonic(), loss) {
+                let limit = match is_indeterminate {
+                    true => Limit::Fixed,
+                    false => Limit::Extended,
+                };
                 let error = response.error.unwrap_or_default();
-                return Err(no_response(trial, kind, &format!("{operation}: {error}")));
+                let failure = no_response(trial, kind, &format!("{operation}: {error}"));
+                return Err(failure.starved_if(!has_exited && wait.is_starved(limit, loss)));
             }
             std::thread::sleep(RETRY_INTERVAL);
         }
@@ -341,6 +365,13 @@ impl<'a> RecoveryTester<'a> {
     }
 }
 
+fn begin_wait(trial: &mut SmokeCluster) -> Wait {
+    Wait {
+        begun: monotonic(),
+        loss: trial.cpu_loss(),
+    }
+}
+
 fn no_response(trial: &SmokeCluster, kind: FailureKind, message: &str) -> AttemptError {
     let exits = trial.died.iter();
     let exits = exits.map(|exit| format!("; {} exited ({})", exit.node, exit.status));
@@ -348,6 +379,7 @@ fn no_response(trial: &SmokeCluster, kind: FailureKind, message: &str) -> Attemp
         kind,
         message: message.to_owned() + &exits.collect::<String>(),
         is_silent: false,
+        is_starved: false,
         output: trial.last_output(),
     })
 }
@@ -357,6 +389,7 @@ fn wrong_data_error(trial: &SmokeCluster, kind: FailureKind, message: &str) -> A
         kind,
         message: message.to_owned(),
         is_silent: true,
+        is_starved: false,
         output: trial.last_output(),
     })
 }

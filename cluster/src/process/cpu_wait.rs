@@ -30,6 +30,24 @@ pub struct CpuMonitor {
     tree: ProcessTree,
     last: Option<Counters>,
     waits: Vec<CpuWait>,
+    total: CpuLoss,
+}
+
+/// The time that a monitor has sampled, and the part of it that was lost to other work.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct CpuLoss {
+    pub sampled: Duration,
+    pub lost: Duration,
+}
+
+impl CpuLoss {
+    /// The share of the time since an earlier reading that was lost, from 0 to 1.
+    pub fn share_since(self, before: CpuLoss) -> f64 {
+        match self.sampled.saturating_sub(before.sampled) {
+            Duration::ZERO => 0.0,
+            sampled => (self.lost.saturating_sub(before.lost)).div_duration_f64(sampled),
+        }
+    }
 }
 
 /// The kernel's cumulative counters at one moment.
@@ -62,6 +80,7 @@ impl Default for CpuMonitor {
             tree,
             last: None,
             waits: Vec::new(),
+            total: CpuLoss::default(),
         }
     }
 }
@@ -84,17 +103,29 @@ impl CpuMonitor {
         if let Some(last) = &self.last {
             let cores = available_parallelism().map_or(1, usize::from);
             let runs = MONITORS.load(Ordering::Relaxed);
-            self.waits.push(CpuWait {
-                from_us: micros(now.saturating_sub(counters.at - last.at)),
-                to_us: micros(now),
-                waited_us: micros(counters.lost_since(last, cores, runs)),
-            });
+            let (interval, before) = (counters.at - last.at, self.total);
+            self.total.sampled += interval;
+            self.total.lost += counters.lost_since(last, cores, runs);
+            // The run's time stands at zero during startup.
+            let covered = interval.min(now);
+            if !covered.is_zero() {
+                self.waits.push(CpuWait {
+                    from_us: micros(now - covered),
+                    to_us: micros(now),
+                    waited_us: micros(covered.mul_f64(self.total.share_since(before))),
+                });
+            }
         }
         self.last = Some(counters);
     }
 
     pub fn waits(&self) -> &[CpuWait] {
         &self.waits
+    }
+
+    /// The total up to the last sample, including startup.
+    pub fn loss(&self) -> CpuLoss {
+        self.total
     }
 
     fn read(&mut self, roots: &[u32], switch: Option<u32>) -> Counters {

@@ -76,7 +76,7 @@ use super::common::output_capture::last_lines;
 pub(crate) use super::common::output_capture::last_lines as last_words;
 use crate::program::clock::monotonic;
 use crate::program::interrupt::Interrupt;
-use crate::program::process::cpu_wait::CpuMonitor;
+use crate::program::process::cpu_wait::{CpuLoss, CpuMonitor};
 use crate::program::process::wait::{ProcessMonitor, not_started};
 use background_traffic::BackgroundTraffic;
 use final_reads::FinalReads;
@@ -292,6 +292,14 @@ impl ExternalBackend {
         let hosts = servers.chain(self.clients.iter().map(|it| &it.client.sandbox));
         let roots: Vec<u32> = hosts.map(|sandbox| sandbox.host.init_pid()).collect();
         (self.cpu).sample(self.now(), &roots, self.network.thread_id());
+    }
+
+    /// The time lost to other work so far, as of the last second.
+    fn cpu_loss(&mut self) -> CpuLoss {
+        if self.cpu.is_due() {
+            self.sample_cpu();
+        }
+        self.cpu.loss()
     }
 
     fn start_load(&mut self, name: &str, load: &paxosctl_engine::plan::Load) {

@@ -20,6 +20,7 @@ use super::startup_progress::{NotReadyInfo, ProgressReporter};
 use super::{ExternalBackend, monotonic};
 use crate::program::interrupt::Interrupt;
 use crate::program::private_fs;
+use crate::program::process::cpu_wait::CpuLoss;
 
 /// The node that does all operations.
 const CLIENT: &str = "ann";
@@ -173,6 +174,11 @@ impl SmokeCluster {
     /// A file that a server wrote outside its disk, and that a reboot would not erase.
     pub(crate) fn unrecorded_file(&self) -> Option<std::path::PathBuf> {
         self.system.unrecorded_file()
+    }
+
+    /// The time that the system has lost to other work on the machine.
+    pub(crate) fn cpu_loss(&mut self) -> CpuLoss {
+        self.system.cpu_loss()
     }
 
     /// Kills all running servers.

@@ -166,6 +166,8 @@ impl ExternalBackend {
         for server in &cluster.servers {
             server.sync_disk(&cluster.map)?;
         }
+        // The delays of startup are not those of the run.
+        cluster.sample_cpu();
         let ready = monotonic();
         let written = output_timestamps::record_run_start(cluster.dir(), ready);
         written.map_err(|error| StartError::File(cluster.dir().to_owned(), error))?;

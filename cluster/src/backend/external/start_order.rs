@@ -19,6 +19,9 @@ use crate::program::clock::monotonic;
 /// Docker takes a moment to start each container, and Compose files with a plain `depends_on` rely on that.
 const HEAD_START: Duration = Duration::from_secs(1);
 
+/// Time lost to other work on the machine extends the readiness timeout, by at most this many times its length.
+const MAX_EXTENSIONS: u32 = 2;
+
 const SIDECAR_HELP: &str =
     "if the cluster does not need this service, skip it with `--without SERVICE`";
 
@@ -74,8 +77,15 @@ impl ExternalBackend {
             restart_at: vec![None; self.servers.len()],
             setups: GroupSetup::all(&self.map),
         };
+        let longest = self.nodes().map(|node| node.spec.ready_within).max();
+        let mut spare = longest.unwrap_or_default().saturating_mul(MAX_EXTENSIONS);
+        let mut lost = self.cpu_loss().lost;
         loop {
             self.check_interrupt()?;
+            let before = std::mem::replace(&mut lost, self.cpu_loss().lost);
+            let extension = (lost - before).min(spare);
+            spare -= extension;
+            startup.begun += extension;
             self.schedule_restarts(&mut startup)?;
             if self.nodes().any(|node| node.preparing().is_some()) {
                 startup.begun = monotonic();

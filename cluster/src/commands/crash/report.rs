@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_engine::result::{CheckResult, Damage, Outcome, Violation};
+use paxosctl_engine::result::{CheckResult, Damage, InconclusiveCause, Outcome, Violation};
 use paxosctl_hosts::Condition;
 use paxosctl_judge::workloads::Amount;
 use paxosctl_text::sanitize;
@@ -42,7 +42,9 @@ impl Exploration {
             self.tried < MIN_CRASH_STATES && !self.is_exhaustive() && self.earlier_recordings == 0;
         let outcome = match whole.is_empty() {
             false => Outcome::Violated,
-            true if self.loss_test != LossTest::Tested || is_few => Outcome::Inconclusive,
+            true if self.loss_test != LossTest::Tested || is_few || self.starved > 0 => {
+                Outcome::Inconclusive
+            }
             true => Outcome::Holds,
         };
         let mut summary = self.summary();
@@ -53,6 +55,12 @@ impl Exploration {
         }
         if self.flaky > 0 {
             summary += &format!("; {} failed once but did not reproduce", self.flaky);
+        }
+        if self.starved > 0 {
+            summary += &format!(
+                "; {} timed out while the machine was overloaded: repeat the test on an idle machine",
+                self.starved
+            );
         }
         for (_, found) in torn {
             summary += &format!(
@@ -77,6 +85,8 @@ impl Exploration {
                 .into_iter()
                 .map(|(number, found)| found.violation(&reproduce_command(number)))
                 .collect(),
+            cause: (outcome == Outcome::Inconclusive && self.starved > 0)
+                .then_some(InconclusiveCause::Starved),
             ..CheckResult::new(POWER_CUTS, outcome, summary)
         };
         // Each crash state counts as one comparison with the acknowledged operations.
@@ -289,5 +299,16 @@ mod tests {
             describe_failures(kinds.into_iter()),
             "failed: 5 states lost acknowledged writes, 1 state did not start"
         );
+    }
+
+    #[test]
+    fn a_timeout_on_an_overloaded_machine_is_inconclusive() {
+        let starved = Exploration {
+            starved: 3,
+            ..explored(80, 200, LossTest::Tested)
+        };
+        let check = starved.check(|_| String::new());
+        assert_eq!(check.outcome, Outcome::Inconclusive);
+        assert_eq!(check.cause, Some(InconclusiveCause::Starved));
     }
 }
