@@ -11,6 +11,12 @@ const CRASH_WORDS: [&str; 5] = ["panic", "fatal", "assert", "exception", "guru m
 /// Words that are common in any log, and give the cause only in a process's last line.
 const ERROR_WORDS: [&str; 5] = ["error", "fail", "cannot", "corrupt", "abort"];
 
+/// The parts of a date that have no digit.
+const DATE_WORDS: [&str; 19] = [
+    "Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun", "Jan", "Feb", "Mar", "Apr", "May", "Jun",
+    "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
+];
+
 /// The kind of a violation, with its subject.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -64,13 +70,19 @@ impl ViolationKind {
     pub(crate) fn exit(status: &str, output: &[&str]) -> ViolationKind {
         ViolationKind::Exit {
             status: status.to_owned(),
-            cause: cause(output),
+            // A lone word such as `FATAL` tells less than the status.
+            cause: cause(output).filter(|cause| !is_severity(cause)),
         }
     }
 
     pub(super) fn is_property(&self) -> bool {
         *self == ViolationKind::Property
     }
+}
+
+fn is_severity(cause: &str) -> bool {
+    let mut severities = CRASH_WORDS.iter().chain(&ERROR_WORDS);
+    severities.any(|word| cause.eq_ignore_ascii_case(word))
 }
 
 /// The line of a process's output that explains its exit.
@@ -106,7 +118,8 @@ fn cause(output: &[&str]) -> Option<String> {
 fn constant_words(line: &str) -> String {
     let words = line.split(|ch: char| !ch.is_alphanumeric() && ch != '-');
     let is_constant = |word: &&str| !word.is_empty() && !word.contains(char::is_numeric);
-    words.filter(is_constant).collect::<Vec<_>>().join(" ")
+    let words = words.filter(|word| is_constant(word) && !DATE_WORDS.contains(word));
+    words.collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]
@@ -114,8 +127,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_bare_error_code_leaves_the_status_to_tell_exits_apart() {
+        let expected = ViolationKind::Exit {
+            status: "exit 2".into(),
+            cause: None,
+        };
+        assert_eq!(ViolationKind::exit("exit 2", &["FATAL: E2002"]), expected);
+    }
+
+    #[test]
     fn the_cause_of_an_exit_is_its_most_specific_line() {
-        let cases: [(&[&str], Option<&str>); 8] = [
+        let cases: [(&[&str], Option<&str>); 9] = [
             (
                 &["assertions enabled", "panic: gap at index 7", "bye"],
                 Some("panic gap at index"),
@@ -138,6 +160,7 @@ mod tests {
             ),
             (&["cannot open segment 12"], Some("cannot open segment")),
             (&["cannot reach the leader", "applied entry 7"], None),
+            (&["Mon Dec 28 01:00:01 FATAL: torn"], Some("FATAL torn")),
             (&[], None),
         ];
         for (output, expected) in cases {
