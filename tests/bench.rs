@@ -123,7 +123,7 @@ fn measures_startup_and_shutdown() {
     assert_cleaned_up(&workdir);
 }
 
-#[apply(slow!)]
+#[apply(alone!)]
 fn compares_isolated_network_with_loopback() {
     require(&[Need::Hosts]);
     let workdir = Workdir::new();

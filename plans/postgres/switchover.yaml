@@ -7,9 +7,9 @@ system: postgres
 workload: set
 cluster: {servers: 3}
 traffic:
-  - {at: 0s, for: 14s, load: {clients: 16, rate: 200/s, mix: {add: 1}}}
+  - {at: 0s, for: 18s, load: {clients: 16, rate: 200/s, mix: {add: 1}}}
 faults:
   - {at: 3800ms, for: 500ms, partition: "leader | followers"}
-  - {at: 4s, stop: leader, restart_after: 6s}    # it restarts as a replica
-  - {at: 7s, do: {promote: "ahead()"}}
+  - {at: 4s, stop: leader, restart_after: 10s}   # it restarts as a replica
+  - {at: 11s, do: {promote: "ahead()"}}          # after TCP has retransmitted what the partition dropped
 settle: 60s
