@@ -10,5 +10,6 @@ workload: list-append
 claims: serializable
 cluster: {servers: 1}
 traffic:
-  - {at: 0s, for: 5s, load: {clients: 8, keys: 5}}
+  # With one key at a time, a hundred transactions are enough to show all four anomalies.
+  - {at: 0s, for: 5s, load: {clients: 8, keys: 1}}
 expect: {anomalies: [internal, lost-update, G-single, G2-item]}
