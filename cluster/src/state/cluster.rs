@@ -188,13 +188,15 @@ impl RunningCluster {
             .filter(|supervisor| !self.has_stale_pids() && supervisor.is_alive())
     }
 
-    /// The cluster's processes that are still running. An unrelated process with a reused PID is excluded.
+    /// The cluster's processes that are still running. An unrelated process with a reused PID is excluded, and one that
+    /// is already exiting is awaited.
     pub fn processes(&self) -> Vec<Process> {
         if self.has_stale_pids() {
             return Vec::new();
         }
         self.nodes
             .iter()
+            .inspect(|node| await_exit_in_progress(node.identity))
             .filter_map(|node| Process::adopt(&node.name, node.identity))
             .collect()
     }
@@ -206,6 +208,19 @@ impl RunningCluster {
 
     pub fn is_up(&self) -> bool {
         !self.processes().is_empty()
+    }
+}
+
+/// A killed process loses its address space first, so `pgrep -f` no longer finds it, but it still holds its ports.
+fn await_exit_in_progress(process: Identity) {
+    const POLL_INTERVAL: Duration = Duration::from_millis(10);
+    const MAX_POLLS: u32 = 500;
+    let cmdline = format!("/proc/{}/cmdline", process.pid);
+    for _ in 0..MAX_POLLS {
+        if !process.is_alive() || fs::read(&cmdline).is_ok_and(|line| !line.is_empty()) {
+            return;
+        }
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
