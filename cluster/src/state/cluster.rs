@@ -211,13 +211,16 @@ impl RunningCluster {
     }
 }
 
-/// A killed process loses its address space first, so `pgrep -f` no longer finds it, but it still holds its ports.
+/// Whether a process still has its address space. A killed process loses that, and then its files, before it disappears.
+pub(super) fn has_memory(process: Identity) -> bool {
+    fs::read(format!("/proc/{}/cmdline", process.pid)).is_ok_and(|line| !line.is_empty())
+}
+
+/// Waits up to 5 s for a process that `pgrep -f` no longer finds, but that may still hold its ports.
 fn await_exit_in_progress(process: Identity) {
-    const POLL_INTERVAL: Duration = Duration::from_millis(10);
-    const MAX_POLLS: u32 = 500;
-    let cmdline = format!("/proc/{}/cmdline", process.pid);
+    const MAX_POLLS: u32 = 250;
     for _ in 0..MAX_POLLS {
-        if !process.is_alive() || fs::read(&cmdline).is_ok_and(|line| !line.is_empty()) {
+        if !process.is_alive() || has_memory(process) {
             return;
         }
         thread::sleep(POLL_INTERVAL);

@@ -4,7 +4,6 @@
 //! `kept.json`. The file exists from when the cluster is ready until it has shut down gracefully. A killed supervisor
 //! leaves only this file behind.
 
-use std::fs;
 use std::path::PathBuf;
 
 use nix::errno::Errno;
@@ -12,7 +11,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{Clusters, VERSION, read_json, remove, write_json};
+use super::cluster::{Clusters, VERSION, has_memory, read_json, remove, write_json};
 use super::pid_space::PidSpace;
 use crate::program::exit::Failure;
 use crate::program::process::Identity;
@@ -77,12 +76,7 @@ impl SupervisedCluster {
 
     /// Whether the supervisor, and therefore the cluster, is alive.
     pub fn is_up(&self) -> bool {
-        // A killed process loses its address space, and then its files, before it disappears.
-        let has_memory = || {
-            let cmdline = fs::read(format!("/proc/{}/cmdline", self.keeper.pid));
-            cmdline.is_ok_and(|cmdline| !cmdline.is_empty())
-        };
-        !self.has_stale_pids() && self.keeper.is_alive() && has_memory()
+        !self.has_stale_pids() && self.keeper.is_alive() && has_memory(self.keeper)
     }
 
     /// Whether all the cluster's processes are gone, including the supervisor.
