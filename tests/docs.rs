@@ -4,7 +4,6 @@
 mod ci_files;
 
 use std::fs;
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use clap::CommandFactory;
@@ -24,8 +23,7 @@ const NOT_RUN: &[&str] = &[
     "logs",
     "run five",
     "run split-brain --seed 7",
-    "run plans/*.yaml",
-    "run plans/seed",
+    "run seed/",
     "run my.yaml",
     "run --both",
     "run --sim again.yaml",
@@ -137,12 +135,9 @@ fn quick_commands(page: &Path) -> Vec<String> {
     commands
 }
 
-/// Runs the quick commands of a page in order, as a reader would in a clone of the repository.
+/// Runs the quick commands of a page in order, as a reader would without a clone of the repository.
 fn run_commands(page: &Path) {
     let workdir = Workdir::new();
-    for folder in ["plans", "chaos"] {
-        symlink(root().join(folder), workdir.path().join(folder)).expect("a link");
-    }
     // The binary to which a page upgrades a server.
     workdir.write_script("etcd-3.5", "#!/bin/sh\nexec etcd \"$@\"\n");
     let commands = quick_commands(page);
@@ -247,6 +242,8 @@ fn relative_links_resolve() {
         "ARCHITECTURE.md",
         "plans/README.md",
         "chaos/judge/README.md",
+        "chaos/legacy/README.md",
+        "chaos/legacy/UPGRADING.md",
         "cluster/hosts/README.md",
     ];
     let mut links = 0;
@@ -275,6 +272,19 @@ fn relative_links_resolve() {
     }
     assert!(broken.is_empty(), "{}", broken.join("\n"));
     assert!(links > 100, "{links} links");
+}
+
+/// Words are counted as by `cat docs/*.md | wc -w`.
+#[apply(fast!)]
+fn the_manual_stays_short() {
+    let mut manual = pages();
+    manual.retain(|page| page.parent() == Some(&root().join("docs")));
+    let texts = manual
+        .iter()
+        .map(|page| fs::read_to_string(page).expect("a page"));
+    let words: usize = texts.map(|text| text.split_whitespace().count()).sum();
+    assert!(manual.len() <= 26, "{} pages", manual.len());
+    assert!(words <= 42_000, "{words} words");
 }
 
 #[apply(fast!)]

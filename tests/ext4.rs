@@ -1,6 +1,16 @@
-//! The disk model, compared with real ext4 on short sequences of system calls. `docs/crash.md` describes the method.
+//! The disk model, compared with real ext4 on short sequences of system calls. `docs/measurements.md` has the results.
 //!
 //! These tests need root, loop devices and `mkfs.ext4`. With `--nocapture` the comparison prints its counts.
+//!
+//! Between the calls, the test triggers what the kernel normally does in the background: writeback with
+//! `sync_file_range`, and journal commits with an `fsync` of another file. The device can hold data writes back, so
+//! that a commit overtakes them. A crash state of the device is everything before one flush, plus any subset of the
+//! requests before the next, or one request torn at a page boundary. The test mounts each state, which replays the
+//! journal, and reads its files. The test fails if
+//!
+//! - ext4 leaves a state that the model lacks;
+//! - the model says that a state needs a condition which the trial did not provide; or
+//! - the model says that an idle disk leaves a state, and ext4 never did.
 
 mod device;
 mod real;

@@ -3,7 +3,7 @@
 #![allow(unused_imports, clippy::unsafe_removed_from_name)]
 
 include!("released/rust-paths-aa5e9132.txt");
-// Only the paths that aa5e9132 lacked. docs/upgrading.md lists those that could not be restored.
+// Only the paths that aa5e9132 lacked. chaos/legacy/UPGRADING.md lists those that could not be restored.
 include!("released/rust-paths-8537ffb.txt");
 include!("released/rust-paths-819984cc.txt");
 

@@ -7,7 +7,7 @@ spec:
   completionMode: Indexed
   completions: 4
   parallelism: 4
-  # A shard that finds a violation is not retried, and does not stop the others.
+  # A part that finds a violation is not retried, and does not stop the others.
   backoffLimitPerIndex: 0
   template:
     spec:

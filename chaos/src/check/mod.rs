@@ -1,7 +1,7 @@
 //! Checks common to all systems: properties that need only the run record and the clients' response times, and the
 //! derivation of the verdict.
 //!
-//! docs/checks.md defines the promises P1 to P9 that they cite.
+//! docs/chat.md and docs/checks.md define the promises P1 to P9 that they cite.
 
 mod ack_gaps;
 pub(crate) mod ack_latency;

@@ -1,4 +1,19 @@
 //! The plans of the search. Each run draws one strategy, since no single one finds every kind of bug.
+//!
+//! | strategy | share | faults |
+//! |---|---:|---|
+//! | `dense` | 12 % | random faults, about one per failover time, that overlap freely |
+//! | `scenarios` | 16 % | the short sequences of `scenarios.rs`, back to back |
+//! | `outage` | 12 % | one server misses many writes and may crash while it catches up; then the leader changes several times |
+//! | `triggers` | 16 % | `dense` or `scenarios`, plus crashes and partitions at events: a kind of output line, or a file operation |
+//! | `elections` | 20 % | under link latency, each new leader is cut off or crashes within a few round trips of its election. Variants replay figure 8 of the Raft paper, or let two candidates ask a restarted voter for the same term |
+//! | `quorums` | 24 % | a minority is always absent, and is replaced every few failover times, so that consecutive quorums share as few servers as possible. Those servers crash, have torn writes or get late duplicates. In some runs, the quorum changes at an event, such as a step of a snapshot |
+//! | `variation` | | with a plan as the starting point: its faults, plus random ones |
+//! | `sequential` | | with `spare: majority`, instead of the others: one fault at a time |
+//! | `destructive` | | one claimed fault that destroys synced data |
+//!
+//! Most runs also have mild latency, duplication, reordering or slow syncs throughout, which widens the windows in
+//! which a crash does harm.
 
 use std::time::Duration;
 

@@ -2,6 +2,13 @@
 //!
 //! Only the last round reaches the history: earlier rounds are readiness probes, not evidence. The exception is a
 //! difference in indeterminate writes, which takes the last two rounds to prove.
+//!
+//! | case | the reads are repeated |
+//! |---|---|
+//! | the claim is `linearizable`, `strong-snapshot-isolation` or a stronger isolation level | never, because a stale read violates the claim. This does not apply to `bank` and `long-fork`, which do not test real-time order |
+//! | a round shows something that lag cannot explain, such as a value that no client wrote | no further |
+//! | the plan has `expect: {converged_within: 5s}` | until 5 s after the last heal |
+//! | the plan expects the violation, as in `expect: {violated: [lost]}` | until the results have not changed for 2 s |
 
 use std::time::Duration;
 

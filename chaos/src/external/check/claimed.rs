@@ -2,6 +2,18 @@
 //!
 //! Other checks may be skipped in a run that passes: a log that nobody reads twice has no `reordered` to test. The
 //! checks that decide the claim itself may not, or the pass would say nothing about what the system promises.
+//!
+//! A read counts as a comparison only if the session guarantee constrains it:
+//!
+//! | claim | reads that count |
+//! |---|---|
+//! | `read-your-writes` | reads of a key that the session wrote earlier |
+//! | `monotonic-reads` | reads of a written key that the session read earlier |
+//! | `monotonic-writes` | reads that return a write which followed another write in its session |
+//! | `writes-follow-reads` | reads that return a write which followed a read in its session |
+//! | `sequential` | reads of a written key |
+//!
+//! For registers, `monotonic-writes` and `writes-follow-reads` also count the reader's later reads.
 
 use paxosctl_judge::workloads::{Guarantee, Operation, SessionOrder, steps};
 

@@ -1,4 +1,12 @@
 //! The plans to try in place of a failing plan, each weighted by how promising it is.
+//!
+//! | candidate | purpose |
+//! |---|---|
+//! | a few consecutive faults; the plan without one fault, one kind, or some traffic | fewer faults |
+//! | the same faults repeated with `every` and `times`, with up to six times as much traffic | more chances in each run |
+//! | `leader` or `follower` in place of the server that a fault hit, or that server's name in place of a random choice | independence from elections and seeds |
+//! | `when` in place of `at`: after the election or the recovery that preceded the fault | independence from timing |
+//! | shorter or longer faults and pauses, another target, another trigger probability | a higher rate |
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,14 @@
 //! Decides whether another run shows the same violation.
+//!
+//! | case | rule |
+//! |---|---|
+//! | `nodes-alive` | the fatal message must also match, apart from dates and words with digits, and so must a Rust panic's location; without one, the exit status. A fatal message starts a stack trace, or mentions a panic, an assertion, an exception or `fatal`, or is a last line that mentions an error |
+//! | `assertions` | the assertion with the same id must fail |
+//! | `isolation` | the anomaly must also match |
+//! | a process crashes, but none did in the saved run | the run does not count as a reproduction |
+//! | its faults exceed `survives`, `spare` or `tolerates` in a way that the saved run's did not | the run does not count. A server is faulty until it is ready again. `settle` is never shortened |
+//! | the check is an expectation | faults are never repeated or lengthened, and no traffic is removed |
+//! | `wipe`, `roll_back`, `flip_byte`, membership changes, operator actions | never repeated, because that could exceed what the system tolerates |
 
 use super::trace::Trace;
 use crate::result::{FailureSignature, RunResult};

@@ -1,4 +1,17 @@
 //! Runs the system once while its disks are recorded.
+//!
+//! - Of the plan's faults, only those that stop, kill or restart processes are kept, and operator actions. If there are
+//!   none, paxosctl stops one server gracefully and later kills all servers.
+//! - The load is extended to outlast `may_lose`. It is recorded again for longer, up to three times, if writes do not
+//!   resume after the last restart, or too few are acknowledged: 50, or a third of a smaller load's operations. None of
+//!   this counts against `--for`.
+//! - If every crash state passes and time remains, a recording of up to three times the length follows, within `--for`
+//!   and up to five minutes long. A saved recording, or one that shows a violation, is never replaced.
+//! - The servers may write up to 1 GiB. The recording is kept in the run's directory, and is about as large as the
+//!   servers' files.
+//! - The `mutex` workload is rejected, because a lock need not survive a power loss.
+//! - Chat only: `paxosctl crash chat`, or any plan for the built-in chat, tests it as a `log`, with the default load
+//!   and faults and without the balancer.
 
 use std::fs;
 use std::io;

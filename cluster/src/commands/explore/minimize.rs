@@ -1,4 +1,8 @@
 //! Minimizes the findings of an exploration.
+//!
+//! While others wait, the most frequent finding gets 80 % of the remaining time, or as little as 20 % if a small plan
+//! already fails in most runs. One bug often violates several checks, so a finding that another's minimized plan
+//! reproduces in half of its runs shares that plan.
 
 use std::cmp::Reverse;
 use std::time::{Duration, Instant};

@@ -1,6 +1,17 @@
 //! Wire format of the dashboard: metadata and frames. Live clusters, running runs and saved runs all use it.
 //!
 //! Times are microseconds since the dashboard's time origin. Any text may be untrusted.
+//!
+//! The data about messages and replication depends on the source:
+//!
+//! | source | messages between servers | replication progress |
+//! |---|---|---|
+//! | chat, running cluster | counted by the servers | last chosen slot |
+//! | chat, run on real processes | inferred from promises and acceptances | last chosen slot |
+//! | chat, simulated run | each message | last chosen slot |
+//! | external system, running cluster | packets, counted by the virtual switch | the system description's `position`, polled every 2 s |
+//! | external system, run | packets; in playback only those that a fault affected | not shown |
+//! | Maelstrom nodes, run | in playback, each message | not shown |
 
 use paxosctl_engine::report::explain_violation;
 use paxosctl_engine::result::{OperationRow, RunResult, Verdict};
