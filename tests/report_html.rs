@@ -12,6 +12,7 @@ use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::harness::{Need, require};
 use crate::support::browser::{chromium, dom, open};
 use crate::support::synthetic_run::{INJECTION_TEXT, expected_counts, write_synthetic_run};
 use crate::support::webdriver::Browser;
@@ -339,4 +340,93 @@ fn manual_screenshot() {
         .expect_code(0);
     let to = format!("--screenshot={}", picture.display());
     open(&chromium, &workdir, &page, &[&to]);
+}
+
+#[apply(slow!)]
+fn a_process_continues_the_row_of_the_one_that_timed_out() {
+    let chromium = chromium();
+    let workdir = Workdir::new();
+    require(&[Need::Hosts, Need::Python]);
+    let client = r#"import json, sys
+print('{"type": "ready"}', flush=True)
+for line in sys.stdin:
+    print(json.dumps({"id": json.loads(line)["id"], "type": "info", "error": "busy"}), flush=True)
+"#;
+    let plan = r#"version: 1
+system:
+  name: busy
+  servers: {start: "python3 -m http.server 7000", ready: {tcp: 7000}}
+  clients: {run: "python3 {here}/client.py"}
+  workloads: [register]
+cluster: {servers: 1}
+traffic: [{at: 0s, for: 2s, load: {clients: 2, rate: 30/s, keys: 1}}]
+settle: 1s
+"#;
+    workdir.write_file("client.py", client);
+    workdir.write_file("plan.yaml", plan);
+    workdir.run(&["run", "plan.yaml", "--out", "run"]);
+    let dom = dom(&chromium, &workdir, &workdir.path().join("run/report.html"));
+    // The load's two clients, and the final reader.
+    assert!(number(&dom, "operations", "lines") <= 3, "{dom}");
+    assert!(dom.contains("operations): busy</li>"), "{dom}");
+}
+
+/// Two servers that keep their data in memory, and write two files without a sync.
+const FORGETFUL: &str = r#"version: 1
+system:
+  name: forgetful
+  servers:
+    start: >
+      sh -c 'test -e {dir}/a && echo discarding the journal;
+      while echo x >> {dir}/a; echo x >> {dir}/b; do sleep 0.1; done &
+      sleep 0.2; exec redis-server --bind {ip} --protected-mode no'
+    ready: {tcp: 6379}
+  roles:
+    front: {count: 1}
+    spare: {count: 1, clients: false}
+  clients: {speaks: redis}
+  workloads: [set]
+  claims: linearizable
+traffic: [{at: 0s, for: 4s, load: {clients: 1, rate: 20/s}}]
+faults: [{at: 3s, power_off: "s1,s2", restart_after: 100ms}]
+settle: 60s
+"#;
+
+#[apply(slow!)]
+fn key_events_lead_into_the_merged_log() {
+    require(&[Need::Disks, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    let browser = Browser::start(&workdir);
+    workdir.write_file("plan.yaml", FORGETFUL);
+    let output = workdir.run(&["run", "plan.yaml", "--out", "run"]);
+    let text = &output.expect_code(1).stdout;
+    for part in [
+        "│ discarding the journal",
+        "Effects by server",
+        "in 2 files: a, b",
+        "minimize: paxosctl shrink run",
+    ] {
+        assert!(text.contains(part), "{part} is missing in\n{text}");
+    }
+    assert!(!text.contains("Ready to accept"), "{text}");
+
+    browser.open(&format!(
+        "file://{}/run/report.html",
+        workdir.path().display()
+    ));
+    let all = browser.wait_for_text("#log-count", "lines");
+    browser.eval("[...document.querySelectorAll('.is-log')].find((row) => row.title.startsWith('discarding')).click()");
+    browser.wait_for_text("#log-rows .marked", "discarding the journal");
+    assert_ne!(browser.text("#log-count"), Some(all));
+    browser.click("#reset");
+    browser.type_text("#log-filter", "DISCARDING");
+    assert!(
+        browser
+            .wait_for_text("#log-count", "2 of ")
+            .starts_with("2 of ")
+    );
+    browser.wait_for_text("#log-files a", "nodes/s1/output.log");
+    let role = "JSON.parse(document.getElementById('data').textContent).timeline.lanes[1].role";
+    assert_eq!(browser.eval(role), "spare");
+    browser.expect_no_errors();
 }

@@ -69,6 +69,8 @@ settle: 60s
         ["s2->watcher", "s5", "watcher", "watcher"]
     );
     assert_eq!(result["groups"][2]["name"], "spare.2");
+    let has_led = |index: usize| result["replicas"][index]["led_us"].as_u64() > Some(0);
+    assert_eq!([1, 2, 3, 4].map(has_led), [false, true, false, true]);
     let replicas = result["replicas"].as_array().expect("rows").iter();
     let answering = replicas.filter(|row| row["answered"].as_u64() > Some(0));
     let answering: Vec<_> = answering.map(|row| row["server"].clone()).collect();
@@ -97,6 +99,9 @@ fn interactive_commands_know_roles_and_sidecars() {
         .run(&["up", "routed.yaml", "-d", "--servers", "3"])
         .expect_code(2);
     ok(&["up", "routed.yaml", "-d"]);
+    let status: serde_json::Value = serde_json::from_str(&ok(&["ps", "--json"])).expect("JSON");
+    let roles = [0, 1, 2].map(|index| status["nodes"][index]["role"].as_str());
+    assert_eq!(roles, [None, Some("follower"), Some("leader")]);
     ok(&["kill", "leader of spare.1"]);
     ok(&["kill", "watcher"]);
     assert_eq!([state("s3"), state("watcher")], ["spare.1 down", "- down"]);

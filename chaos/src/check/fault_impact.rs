@@ -11,6 +11,9 @@ use crate::under_test::{
     Action, LinkHits, NodeChange, describe_clock_change, describe_unsynced, format_file_list,
 };
 
+/// Number of files that the effect of a power loss names for each server. The history has all.
+const MAX_LOST_FILES: usize = 6;
+
 /// System-specific evidence of the impact of faults, beyond the actions that were executed.
 pub(crate) trait FaultImpact {
     /// Unit that this fault's rules affect: `message` or `packet`.
@@ -359,8 +362,25 @@ pub(super) fn killed_only_starting(base: &CheckBase, injection: &Injection) -> b
 fn describe_effect(base: &CheckBase, injection: &Injection, impact: &dyn FaultImpact) -> String {
     let mut parts: Vec<String> = Vec::new();
     let mut enforced: Vec<(u64, u64)> = Vec::new();
-    for change in injection.breaks.iter().flat_map(|line| &line.changes) {
-        parts.push(match change {
+    let changes = || injection.breaks.iter().flat_map(|line| &line.changes);
+    let powered_off = changes().filter_map(|change| match change {
+        NodeChange::PowerLost { node, .. } => Some((node.as_str(), Vec::new())),
+        _ => None,
+    });
+    // A power loss on several servers gets a line for each.
+    let mut by_server: Vec<(&str, Vec<String>)> = powered_off.collect();
+    if by_server.len() == 1 {
+        by_server.clear();
+    }
+    for change in changes() {
+        let line = match change {
+            NodeChange::Exited { node, .. } | NodeChange::PowerLost { node, .. } => by_server
+                .iter_mut()
+                .find(|(server, _)| *server == server_of(node)),
+            _ => None,
+        };
+        let line = line.map_or(&mut parts, |(_, line)| line);
+        line.push(match change {
             NodeChange::Exited { node, status } => {
                 let when = match was_starting(base, injection, node) {
                     true => " while it was starting",
@@ -430,10 +450,16 @@ fn describe_effect(base: &CheckBase, injection: &Injection, impact: &dyn FaultIm
                 files,
                 old_bytes,
                 failed_bytes,
-            } => format!(
-                "{node} lost {}",
-                describe_unsynced(*bytes, files, *old_bytes, *failed_bytes)
-            ),
+            } => {
+                let amount = describe_unsynced(*bytes, files, *old_bytes, *failed_bytes);
+                match files.len() {
+                    0 | 1 => format!("{node} lost {amount}"),
+                    _ => format!(
+                        "{node} lost {amount}: {}",
+                        format_file_list(files, MAX_LOST_FILES)
+                    ),
+                }
+            }
             NodeChange::Links { generation, .. } | NodeChange::LinksLater { generation, .. } => {
                 match enforced.iter_mut().find(|(known, _)| known == generation) {
                     Some((_, nodes)) => *nodes += 1,
@@ -464,9 +490,13 @@ fn describe_effect(base: &CheckBase, injection: &Injection, impact: &dyn FaultIm
             count(hits, impact.hit_unit(injection.fault))
         ));
     }
-    if parts.is_empty() {
-        "nothing observed".to_string()
-    } else {
-        parts.join(", ")
+    let lines = by_server.iter().map(|(_, line)| line).chain([&parts]);
+    let lines: Vec<String> = lines
+        .filter(|it| !it.is_empty())
+        .map(|it| it.join(", "))
+        .collect();
+    match lines.is_empty() {
+        true => "nothing observed".to_string(),
+        false => lines.join("\n"),
     }
 }

@@ -102,13 +102,27 @@ impl OpHistory {
             .collect()
     }
 
-    /// The intervals during which a server was observed to be the leader.
-    pub(super) fn leadership_spans(&self, server: &str) -> impl Iterator<Item = (u64, u64)> {
-        let next = self.leaders.iter().skip(1).map(|(at_us, _)| *at_us);
-        (self.leaders.iter())
-            .zip(next.chain([self.end_us]))
-            .filter(move |((_, leader), _)| leader.as_deref() == Some(server))
-            .map(|((from_us, _), to_us)| (*from_us, to_us))
+    /// The intervals during which a server was observed to lead its role or shard, if that has a probe, or else the system.
+    pub(super) fn leadership_spans(
+        &self,
+        server: &str,
+        layout: &Layout,
+    ) -> impl Iterator<Item = (u64, u64)> {
+        let of_group = self.circumstances.role_leaders.iter();
+        let of_group = of_group.filter(|change| layout.label(server) == Some(&change.group));
+        let mut changes: Vec<_> = of_group
+            .map(|it| (it.at_us, it.server.as_deref()))
+            .collect();
+        if changes.is_empty() {
+            changes.extend(
+                self.leaders
+                    .iter()
+                    .map(|(at_us, it)| (*at_us, it.as_deref())),
+            );
+        }
+        changes.push((self.end_us, None));
+        let terms = changes.windows(2).filter(|pair| pair[0].1 == Some(server));
+        Vec::from_iter(terms.map(|pair| (pair[0].0, pair[1].0))).into_iter()
     }
 
     /// An operation as a request that was open until `to_us`.

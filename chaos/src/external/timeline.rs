@@ -41,6 +41,7 @@ pub fn timeline(context: &Context, result: &RunResult) -> Timeline {
 /// The servers, followed by the clients in the order of their first operations.
 fn lanes(context: &Context) -> Vec<Lane> {
     let history = context.history;
+    let layout = &context.connectivity.layout;
     let lifetimes = &context.connectivity.lifetimes;
     let lane = |name: &str, kind, lifetime| {
         let end_us = history.end_us;
@@ -53,7 +54,8 @@ fn lanes(context: &Context) -> Vec<Lane> {
         ballot: String::new(),
     };
     let servers = history.header.servers.iter().map(|name| Lane {
-        leads: history.leadership_spans(name).map(lead).collect(),
+        role: layout.label(name).map(sanitize),
+        leads: history.leadership_spans(name, layout).map(lead).collect(),
         ..lane(name, LaneKind::Server, (0, history.end_us))
     });
     let mut ops: Vec<Vec<&Operation>> = vec![Vec::new(); history.asked.clients.len()];

@@ -16,6 +16,17 @@ pub struct Circumstances {
     pub sidecar_states: Vec<SidecarState>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cut_writes: Vec<CutWrite>,
+    /// In time order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub role_leaders: Vec<RoleLeader>,
+}
+
+/// The probe of a role or shard named another leader, or none.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoleLeader {
+    pub at_us: u64,
+    pub group: String,
+    pub server: Option<String>,
 }
 
 /// The time that a run lost to other work on the machine, within one sampling interval.

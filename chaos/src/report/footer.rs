@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use unicode_width::UnicodeWidthStr;
 
+use super::notes::{notes, shrink_command};
 use super::phrases;
 use super::terminal::{TerminalStyle, TerminalWriter};
 use super::text::{grouped, sanitize};
@@ -34,13 +35,22 @@ impl RunResult {
             out.wrapped(&reason.first_line(), 2, 2);
         }
         inconclusive_checks(&mut out, self);
-        malformed_responses(&mut out, self);
+        let malformed = malformed_responses(self);
+        for error in &malformed {
+            out.wrapped(error, 2, 2);
+        }
         clock_gaps(&mut out, self);
+        for note in notes(self, &malformed) {
+            out.wrapped(&note, 2, 2);
+        }
         if let Some(dir) = &self.run_dir {
             out.field("run directory", dir);
         }
         if let Some(page) = page {
             out.field("report", page);
+        }
+        if let Some(command) = shrink_command(self) {
+            out.field("minimize", &command);
         }
         out.field("run again", &self.command);
         out.finish()
@@ -162,9 +172,9 @@ fn inconclusive(out: &mut TerminalWriter, check: &CheckResult) {
     }
 }
 
-/// Prints malformed responses whatever the verdict, since they are the first bugs of a program under development. The
+/// Malformed responses are printed whatever the verdict, since they are the first bugs of a program under development. The
 /// program's own errors may be harmless, and are printed only if the run did not pass.
-fn malformed_responses(out: &mut TerminalWriter, result: &RunResult) {
+fn malformed_responses(result: &RunResult) -> Vec<&str> {
     let errors = result.errors.iter().map(|row| row.error.as_str());
     let malformed: BTreeSet<&str> = errors
         .filter(|error| match operation_error::kind(error) {
@@ -173,9 +183,7 @@ fn malformed_responses(out: &mut TerminalWriter, result: &RunResult) {
             ErrorKind::Other => false,
         })
         .collect();
-    for error in malformed.into_iter().take(MAX_EXPLAINED) {
-        out.wrapped(error, 2, 2);
-    }
+    malformed.into_iter().take(MAX_EXPLAINED).collect()
 }
 
 /// Prints a check's first violation. Its time and faults are left to the lines about the whole damage.

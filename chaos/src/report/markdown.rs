@@ -6,6 +6,8 @@ use paxosctl_judge::OrderBy;
 
 use super::ascii_timeline::render_timeline;
 use super::group_failures::{FailureGroups, describe_repeats};
+use super::key_events::short_form;
+use super::notes::{notes, shrink_command};
 use super::phrases;
 use super::real_vs_sim::{COMPARISON_HEADER, compare_modes};
 use super::table::{self, ReportTable, TableCell, Tone};
@@ -49,8 +51,20 @@ fn bounded_markdown(result: &RunResult, max_bytes: usize) -> String {
     for reason in result.reasons_without_damage() {
         page.add(&format!("- {}\n", escaped(&reason.first_line())));
     }
-    if !result.reasons.is_empty() {
+    let notes = notes(result, &[]);
+    for note in &notes {
+        page.add(&format!("- {}\n", escaped(note)));
+    }
+    if !result.reasons.is_empty() || !notes.is_empty() {
         page.add("\n");
+    }
+    if !result.key_events.is_empty() {
+        // A code block scrolls sideways.
+        let lines = short_form(result, 2 * WIDTH)
+            .into_iter()
+            .map(|(_, line)| line);
+        let block = code_block("text", &Vec::from_iter(lines).join("\n"));
+        page.add(&format!("**Key events**\n\n{block}"));
     }
     let (fine, notable): (Vec<_>, Vec<_>) = result
         .checks
@@ -76,12 +90,16 @@ fn bounded_markdown(result: &RunResult, max_bytes: usize) -> String {
     page.table(&fine, Some(&format!("{title} without findings")));
     for section in [
         table::faults(&result.faults),
+        table::effects(&result.faults),
         table::links(&result.faults),
         table::replicas(result),
         table::clients(result),
         table::errors(&result.errors),
     ] {
         page.table(&section, Some(section.title));
+    }
+    if let Some(command) = shrink_command(result) {
+        page.add(&format!("Minimize it with: {}\n\n", escaped(&command)));
     }
     page.finish() + &rerun
 }
@@ -360,7 +378,7 @@ pub(super) fn code_block(language: &str, text: &str) -> String {
 }
 
 /// Escapes multi-line text as one paragraph.
-fn lines(text: &str) -> String {
+pub(super) fn lines(text: &str) -> String {
     let lines: Vec<String> = text.lines().map(escaped).collect();
     lines.join("<br>")
 }

@@ -2,11 +2,14 @@
 
 use serde::Serialize;
 
+use super::key_events::short_form;
 use super::phrases;
 use super::table;
 use super::terminal::{TerminalStyle, TerminalWriter};
 use super::text::{count, fit_list};
-use crate::result::{CheckResult, Outcome, Reason, RunResult, SCHEMA_VERSION, Violation};
+use crate::result::{
+    CheckResult, KeyEventKind, Outcome, Reason, RunResult, SCHEMA_VERSION, Violation,
+};
 
 /// Indented JSON, with a line feed at the end.
 pub(super) fn pretty_json(document: &impl Serialize) -> String {
@@ -47,6 +50,7 @@ impl RunResult {
     pub fn details(&self, every_check: bool, style: TerminalStyle) -> String {
         let mut out = TerminalWriter::new(style);
         lead(&mut out, self);
+        key_events(&mut out, self);
         if every_check {
             out.sheet(&table::checks_with_comparisons(self));
             violations(&mut out, self);
@@ -57,6 +61,7 @@ impl RunResult {
         }
         out.sheet(&table::replicas(self));
         out.sheet(&table::faults(&self.faults));
+        out.sheet(&table::effects(&self.faults));
         if every_check {
             out.sheet(&table::links(&self.faults));
         }
@@ -91,6 +96,20 @@ fn lead(out: &mut TerminalWriter, result: &RunResult) {
     }
 }
 
+fn key_events(out: &mut TerminalWriter, result: &RunResult) {
+    if !result.key_events.is_empty() {
+        out.title("Key events");
+    }
+    for (kind, line) in short_form(result, out.available_width(0)) {
+        out.line(&match kind {
+            KeyEventKind::Log => line,
+            KeyEventKind::Fault | KeyEventKind::Heal => out.style(&line, "33"),
+            KeyEventKind::Leader => out.style(&line, "36"),
+            KeyEventKind::Exit | KeyEventKind::Violation => out.style(&line, "31"),
+        });
+    }
+}
+
 fn is_notable(check: &CheckResult) -> bool {
     matches!(check.outcome, Outcome::Violated | Outcome::Inconclusive)
 }
@@ -119,6 +138,9 @@ fn check_summary(out: &mut TerminalWriter, result: &RunResult) {
             let start = format!("{} {phrase}: ", names.len());
             out.line(&fit_list(&start, &names, out.available_width(0)));
         }
+    }
+    if !result.checks.iter().all(is_notable) {
+        out.wrapped("`--verbose` explains every check", 0, 2);
     }
 }
 

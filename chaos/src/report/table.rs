@@ -43,6 +43,7 @@ pub(crate) fn all_tables(result: &RunResult) -> Vec<ReportTable> {
         checks(result, &result.checks),
         replicas(result),
         faults(&result.faults),
+        effects(&result.faults),
         links(&result.faults),
         clients(result),
         errors(&result.errors),
@@ -107,7 +108,7 @@ pub(crate) fn checks_with_comparisons(result: &RunResult) -> ReportTable {
 pub(crate) fn replicas(result: &RunResult) -> ReportTable {
     match result.is_chat() {
         true => chat_replicas(&result.replicas),
-        false => with_roles(servers(&result.replicas, &result.faults), result),
+        false => with_roles(servers(result), result),
     }
 }
 
@@ -129,7 +130,8 @@ fn with_roles(mut table: ReportTable, result: &RunResult) -> ReportTable {
 }
 
 /// The table of an external system's servers.
-fn servers(rows: &[ReplicaRow], faults: &[FaultRow]) -> ReportTable {
+fn servers(result: &RunResult) -> ReportTable {
+    let (rows, faults) = (&result.replicas, &result.faults);
     let is_starting =
         |row: &ReplicaRow| (faults.iter()).any(|fault| fault.never_ready.contains(&row.server));
     let has_leader = rows.iter().any(|row| row.led_us.is_some());
@@ -143,7 +145,7 @@ fn servers(rows: &[ReplicaRow], faults: &[FaultRow]) -> ReportTable {
             cell(&row.restarts.to_string()),
             cell(&row.answered.unwrap_or_default().to_string()),
         ];
-        cells.extend(has_leader.then(|| cell(&time(row.led_us.unwrap_or_default()))));
+        cells.extend(has_leader.then(|| cell(&time_as_leader(row, result))));
         cells
     };
     let mut header = vec!["server", "state", "restarts", "responses"];
@@ -154,6 +156,20 @@ fn servers(rows: &[ReplicaRow], faults: &[FaultRow]) -> ReportTable {
         right: vec![2, 3, 4],
         wraps: vec![],
         rows: rows.iter().map(cells).collect(),
+    }
+}
+
+/// A dash for a role or shard in which no leader was seen: the probe may not cover it.
+fn time_as_leader(row: &ReplicaRow, result: &RunResult) -> String {
+    let led = time(row.led_us.unwrap_or_default());
+    let Some(group) = (result.groups.iter()).find(|it| it.servers.contains(&row.server)) else {
+        return led;
+    };
+    let mut leaders = result.replicas.iter().filter(|it| it.led_us > Some(0));
+    match result.leader_keys.get(&group.name) {
+        _ if !leaders.any(|it| group.servers.contains(&it.server)) => "–".to_owned(),
+        Some(key) => format!("{led} for key {key}"),
+        None => led,
     }
 }
 
@@ -234,10 +250,14 @@ fn membership(rows: &[MemberRow]) -> String {
 
 pub(crate) fn faults(rows: &[FaultRow]) -> ReportTable {
     let rows = rows.iter().map(|row| {
+        let observed = match row.effect.contains('\n') {
+            true => "see below",
+            false => &row.effect,
+        };
         let effect = match &row.problem {
             Some(problem) if row.never_fired() => format!("NO EFFECT: {problem}"),
-            Some(problem) => format!("{} — NO EFFECT: {problem}", row.effect),
-            None => row.effect.clone(),
+            Some(problem) => format!("{observed} — NO EFFECT: {problem}"),
+            None => observed.to_owned(),
         };
         let tone = if row.bit { Tone::Plain } else { Tone::Doubt };
         vec![
@@ -274,6 +294,21 @@ pub(crate) fn faults(rows: &[FaultRow]) -> ReportTable {
     }
 }
 
+/// The effects of several lines, which would not fit into the table of faults.
+pub(crate) fn effects(rows: &[FaultRow]) -> ReportTable {
+    let rows = rows.iter().filter(|row| row.effect.contains('\n'));
+    let rows = rows.flat_map(|row| {
+        (row.effect.lines()).map(|line| vec![cell(&injection_label(row)), cell(line)])
+    });
+    ReportTable {
+        title: "Effects by server",
+        header: vec!["fault", "effect"],
+        right: vec![],
+        wraps: vec![1],
+        rows: rows.collect(),
+    }
+}
+
 /// Recovery time after a fault: until its servers are ready again and something was acknowledged.
 fn recovery_cell(row: &FaultRow) -> TableCell {
     match row.recovery_us.max(row.ready_us) {
@@ -286,7 +321,7 @@ fn recovery_cell(row: &FaultRow) -> TableCell {
 }
 
 /// The first few targets; a partition of many nodes has dozens of links.
-fn targets(resolved: &[String]) -> String {
+pub(super) fn targets(resolved: &[String]) -> String {
     const MAX_LISTED: usize = 4;
     let mut text = resolved[..resolved.len().min(MAX_LISTED)].join(", ");
     if resolved.len() > MAX_LISTED {
@@ -319,7 +354,7 @@ pub(crate) fn links(rows: &[FaultRow]) -> ReportTable {
 }
 
 /// `f1`, or `f1 2/3` for a fault with several injections.
-fn injection_label(row: &FaultRow) -> String {
+pub(super) fn injection_label(row: &FaultRow) -> String {
     match row.firings {
         0 | 1 => row.fault.clone(),
         firings => format!("{} {}/{firings}", row.fault, row.firing),

@@ -40,6 +40,9 @@ pub struct Timeline {
 pub(crate) struct Lane {
     pub node: String,
     pub kind: LaneKind,
+    /// The server's role or shard.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub role: Option<String>,
     /// Number of sessions, for a client.
     pub sessions: usize,
     /// Periods in which the process ran, paused or not.
@@ -220,6 +223,7 @@ impl Lane {
         Lane {
             node: sanitize(name),
             kind,
+            role: None,
             sessions: 0,
             up,
             paused: spans(&lifetimes.paused),
@@ -311,7 +315,7 @@ pub(crate) fn bands(result: &RunResult) -> Vec<FaultBand> {
         },
         planned: sanitize(&row.planned),
         target: truncate(&row.resolved.join(", "), 200),
-        effect: sanitize(&row.effect),
+        effect: sanitize(&row.effect.replace('\n', "; ")),
         problem: row.problem.as_deref().map(sanitize),
         from_us: row.fired_at_us,
         // A fault that was never injected affected no node and has no duration.

@@ -4,6 +4,7 @@ pub(crate) mod anomalies;
 mod assertions;
 mod check;
 mod damage;
+mod key_event;
 mod model;
 mod reason;
 mod signature;
@@ -13,6 +14,7 @@ mod violation;
 pub use assertions::{AssertionKind, AssertionRow, AssertionStatus};
 pub use damage::Damage;
 pub(crate) use damage::OpDamage;
+pub use key_event::{KeyEvent, KeyEventKind};
 pub use model::{
     CheckResult, ClientRow, ErrorRow, FaultRow, GroupRow, HeldValue, InconclusiveCause, Latency,
     LinkRow, MachineDelays, MemberRow, MessageCounts, OperationRow, Outcome, ReplicaRow, RunResult,

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AssertionRow, Damage, Reason, ViolationKind};
+use super::{AssertionRow, Damage, KeyEvent, Reason, ViolationKind};
 use crate::under_test::ExecutionMode;
 
 /// Schema version of `result.json`. It increases when a field is removed or changes its meaning.
@@ -57,6 +57,9 @@ pub struct RunResult {
     /// The roles and shards. Absent if all servers are alike.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<GroupRow>,
+    /// The groups in which `led_us` refers only to one key, each with that key.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub leader_keys: BTreeMap<String, String>,
     /// Every injection of every fault, in time order.
     pub faults: Vec<FaultRow>,
     pub traffic: TrafficSummary,
@@ -86,6 +89,9 @@ pub struct RunResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "MachineDelays"))]
     pub machine: Option<MachineDelays>,
+    /// In time order. Present for a violated run whose logs were saved.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub key_events: Vec<KeyEvent>,
 }
 
 /// The delays of a run on real processes.
@@ -312,7 +318,7 @@ pub struct FaultRow {
     pub fired_at_us: u64,
     /// The nodes or links that the target resolved to.
     pub resolved: Vec<String>,
-    /// The observed effect.
+    /// The observed effect. A power loss on several servers has one line for each.
     pub effect: String,
     /// When the fault was healed; null if it never was. For a membership change, which is permanent, when it completed.
     pub healed_at_us: Option<u64>,
@@ -504,6 +510,7 @@ impl RunResult {
         self.windows.clear();
         self.clients.clear();
         self.checks.clear();
+        self.key_events.clear();
         self
     }
 
@@ -538,8 +545,10 @@ impl RunResult {
             world: ExecutionMode::default(),
             planted: None,
             groups: Vec::new(),
+            leader_keys: BTreeMap::new(),
             assertions: Vec::new(),
             machine: None,
+            key_events: Vec::new(),
         }
     }
 

@@ -41,6 +41,7 @@ pub use placeholders::{Host, Placeholders, escape_braces};
 pub use protocols::{COMMON_OPTIONS, PROTOCOLS, ProtocolSpec};
 pub(crate) use roles::ALL_SERVERS;
 pub use roles::{MAX_SERVERS, Role, SizeError};
+pub use shards::tracked_key;
 pub use survives::Survives;
 
 use crate::fault::SystemClass;

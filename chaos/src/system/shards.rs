@@ -1,6 +1,7 @@
 //! Sharded systems, in which each key belongs to one group of servers with its own leader.
 
 use super::{Command, Description, KEY_PLACEHOLDER, ProtocolSpec, escape_braces};
+use crate::workload::Model;
 
 impl Description {
     /// Whether keys are known to be spread over several groups of servers.
@@ -38,6 +39,16 @@ impl Description {
         };
         Some(Command(args))
     }
+}
+
+/// In a system with a leader per key, the key whose leader is tracked: the first key of a load. The built-in clients store
+/// a counter and the last unique id under the workload's name.
+pub fn tracked_key(description: &Description, workload: Model) -> Option<&'static str> {
+    let key = match workload {
+        Model::Counter | Model::UniqueIds => workload.as_str(),
+        _ => "k0",
+    };
+    description.has_leader_per_key().then_some(key)
 }
 
 /// Replaces each `{key}` that does not follow a `$`.

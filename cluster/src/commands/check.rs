@@ -25,6 +25,7 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
     let reports = Reports::new(args.reports, false)?.with_verbose(args.verbose);
     let plan = check_run::saved_plan(&dir)?;
     let mut checked = check_run::saved_run(&dir, &plan)?;
+    checked.find_key_events(&dir);
     checked.result.run_dir = Some(dir.path().display().to_string());
     reports.report_to_ci(&checked.result, &plan);
     reports.show(&checked)?;

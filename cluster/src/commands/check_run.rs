@@ -32,6 +32,15 @@ pub struct CheckedRun {
     pub sequence: Option<Sequence>,
 }
 
+impl CheckedRun {
+    /// Adds the key events to a violated result, from the logs in the run's directory.
+    pub(super) fn find_key_events(&mut self, dir: &RunDir) {
+        if let Some(timeline) = &self.timeline {
+            self.result.find_key_events(dir.path(), timeline);
+        }
+    }
+}
+
 impl From<RunResult> for CheckedRun {
     /// Without a timeline or sequence.
     fn from(result: RunResult) -> CheckedRun {

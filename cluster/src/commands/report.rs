@@ -45,11 +45,14 @@ pub fn report(args: ReportArgs) -> Result<Exit, Failure> {
     let mut result = saved_result(&dir)?;
     // The directory may have been moved since.
     result.run_dir = Some(dir.path().display().to_string());
-    let checked = if reports.wants_html() && dir.history().is_file() {
+    let mut checked = if reports.wants_html() && dir.history().is_file() {
         check_run::with_history(&dir, result)?
     } else {
         result.into()
     };
+    if checked.result.key_events.is_empty() {
+        checked.find_key_events(&dir);
+    }
     reports.show(&checked)?;
     reports.finish()?;
     Ok(Exit::Success)

@@ -300,6 +300,12 @@ pub fn page(checked: &CheckedRun) -> String {
         .html(checked.timeline.as_ref(), sequence.as_deref())
 }
 
+/// Renders the HTML report that is saved in the run's directory.
+pub fn saved_page(checked: &CheckedRun) -> String {
+    let sequence = checked.sequence.as_ref().map(section);
+    (checked.result).html_in_run_dir(checked.timeline.as_ref(), sequence.as_deref())
+}
+
 /// Adds a run's name to a path: `out/runs.html` and `churn-s7` give `out/runs-churn-s7.html`.
 fn sibling_path(path: &Path, name: &str) -> PathBuf {
     let part = |part: Option<&std::ffi::OsStr>| {

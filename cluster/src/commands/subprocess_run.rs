@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::shrink::saved_result;
 use crate::program::exit::Failure;
-use crate::program::process::file_limit;
+use crate::program::process::{file_limit, trial};
 use crate::program::state::RunDir;
 
 /// A `paxosctl run` in progress. Dropping it removes its files.
@@ -51,6 +51,7 @@ impl SubprocessRun {
             .stdout(Stdio::null())
             .stderr(errors);
         file_limit::restore_on_exec(&mut command);
+        trial::mark(&mut command);
         configure(&mut command);
         let child = command.spawn();
         let child = child.map_err(|error| Failure::file("run", &program, error))?;

@@ -24,6 +24,23 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// The number of monitors in this process, whose runs share its CPU time.
 static MONITORS: AtomicU64 = AtomicU64::new(0);
 
+/// A load average of this many runnable threads per core may explain a timeout.
+const NOTABLE_LOAD_PER_CORE: f64 = 4.0;
+
+/// A remark on the machine's load average, if that is high.
+pub(crate) fn describe_overload() -> Option<String> {
+    let cores = available_parallelism().map_or(1, usize::from);
+    describe_load(&fs::read_to_string("/proc/loadavg").ok()?, cores)
+}
+
+fn describe_load(loadavg: &str, cores: usize) -> Option<String> {
+    let load: f64 = loadavg.split(' ').next()?.parse().ok()?;
+    (load >= NOTABLE_LOAD_PER_CORE * cores as f64).then(|| {
+        let cores = paxosctl_text::count(cores as u64, "core");
+        format!("the machine is busy: its load average is {load:.0} on {cores}")
+    })
+}
+
 /// Samples one run. It must be used on the thread of the run loop.
 #[derive(Debug)]
 pub struct CpuMonitor {
@@ -225,6 +242,13 @@ mod tests {
             ..before.clone()
         };
         after.lost_since(&before, 2, 1).as_millis()
+    }
+
+    #[test]
+    fn only_a_high_load_is_mentioned() {
+        assert_eq!(describe_load("3.10 2.00 1.00 1/80 7", 2), None);
+        let remark = describe_load("104.20 2.00 1.00 1/80 7", 2).expect("a remark");
+        assert!(remark.ends_with("104 on 2 cores"), "{remark}");
     }
 
     #[test]

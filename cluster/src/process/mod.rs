@@ -15,6 +15,7 @@ mod parent_death;
 mod tail;
 mod teardown;
 mod tree;
+pub(crate) mod trial;
 pub(crate) mod wait;
 
 pub use dir_lock::{is_in_use, lock_dir};

@@ -63,6 +63,9 @@ pub struct ClusterStatus {
     /// The servers and sidecars. Empty from supervisors of earlier releases.
     #[serde(default)]
     pub nodes: Vec<NodeSummary>,
+    /// The leader of each group whose role has a probe.
+    #[serde(default)]
+    pub role_leaders: BTreeMap<String, Option<String>>,
     pub in_force: ActiveFaults,
     /// Number of packets that each link fault affected.
     pub hits: BTreeMap<String, u64>,

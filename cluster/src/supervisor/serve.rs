@@ -179,6 +179,7 @@ impl SupervisorState {
         let last_status = ClusterStatus {
             status,
             nodes: self.supervised.cluster.node_summaries(),
+            role_leaders: self.supervised.cluster.role_leaders(),
             in_force: self.in_force.clone(),
             hits: self.hits.clone(),
             is_busy: false,

@@ -366,7 +366,15 @@ pub(super) fn diagnose(
         let changed = key.at(until + 1)?;
         let changed = format!("operation {}, {}, changed it", until + 1, describe(changed));
         let Some(writer) = key.at(*from) else {
-            return Some(format!("The state was {state} only initially; {changed}."));
+            let lost = newer_write(key, stuck, *until).map_or_else(String::new, |write| {
+                format!(
+                    "The acknowledged {} is lost, or the read is stale. ",
+                    describe(write)
+                )
+            });
+            return Some(format!(
+                "{lost}The state was {state} only initially; {changed}."
+            ));
         };
         let stale = newer_write(key, stuck, *until).map_or_else(String::new, |newer_write| {
             let newer_write = describe(newer_write);

@@ -127,6 +127,8 @@ impl Convert for RunResult {
             groups: Vec::new(),
             assertions: Vec::new(),
             machine: None,
+            leader_keys: Default::default(),
+            key_events: Vec::new(),
         };
         stored::result::restore(&mut result);
         result
@@ -159,6 +161,8 @@ impl Convert for RunResult {
             groups: _,
             assertions: _,
             machine: _,
+            leader_keys: _,
+            key_events: _,
         } = value;
         RunResult {
             schema_version,

@@ -70,6 +70,7 @@ pub fn judge_context(context: &Context) -> RunResult {
     };
     result.assertions = assertions;
     result.groups = rows::groups(context);
+    result.leader_keys = rows::leader_keys(context, &result.groups);
     result.extend(checks);
     let may_lag = Claim::allows_lag(context.plan);
     check::starvation::apply(

@@ -12,6 +12,7 @@ use super::context::Context;
 use crate::check::ack_latency::latency;
 use crate::history::ProcessState;
 use crate::result::{ClientRow, ErrorRow, GroupRow, MessageCounts, ReplicaRow, TrafficSummary};
+use crate::system::tracked_key;
 use crate::under_test::NodeChange;
 use crate::workload::{Model, OpKind, Outcome};
 
@@ -31,6 +32,7 @@ pub(super) fn servers(context: &Context) -> Vec<ReplicaRow> {
             *responses += u64::from(operation.is_ok());
         }
     }
+    let has_leaders = !history.leaders.is_empty() || !history.circumstances.role_leaders.is_empty();
     let row = |name: &String| {
         let started = history.actions.iter().flat_map(|line| &line.changes);
         let started = started
@@ -42,13 +44,13 @@ pub(super) fn servers(context: &Context) -> Vec<ReplicaRow> {
         };
         let mut known = history.asked.servers.iter();
         let known = known.position(|known| known == name);
-        let led = history.leadership_spans(name);
+        let led = history.leadership_spans(name, &context.connectivity.layout);
         let led = led.map(|(from_us, to_us)| to_us.saturating_sub(from_us));
         ReplicaRow {
             server: name.clone(),
             state: state.to_owned(),
             restarts: started.count() as u64,
-            led_us: (!history.leaders.is_empty()).then(|| led.sum()),
+            led_us: has_leaders.then(|| led.sum()),
             answered: known.map(|index| responses[index]),
             ..ReplicaRow::default()
         }
@@ -65,6 +67,19 @@ pub(super) fn groups(context: &Context) -> Vec<GroupRow> {
         servers: group.servers.clone(),
     };
     named.map(row).collect()
+}
+
+/// The groups in which only the leader of one key was tracked, each with that key.
+pub(super) fn leader_keys(context: &Context, groups: &[GroupRow]) -> BTreeMap<String, String> {
+    let description = context.plan.system.description();
+    let key = description.and_then(|it| tracked_key(it, context.plan.workload));
+    let probed = &context.history.circumstances.role_leaders;
+    let others = groups
+        .iter()
+        .filter(|group| probed.iter().all(|it| it.group != group.name));
+    others
+        .filter_map(|group| Some((group.name.clone(), key?.to_owned())))
+        .collect()
 }
 
 /// The whole run's traffic, without the final reads.

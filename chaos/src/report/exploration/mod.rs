@@ -4,6 +4,7 @@
 //! trigger never fired. The evidence for a pass is therefore judged over the whole search.
 
 pub(crate) mod evidence;
+mod page;
 mod render;
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Renders an exploration for the terminal, and as Markdown, HTML and JUnit XML. All formats show the same cells.
+//! Renders an exploration for the terminal, and as Markdown and JUnit XML. These formats and the page show the same cells.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -6,9 +6,9 @@ use std::path::Path;
 
 use super::evidence::{ModeStatus, Suspicion};
 use super::{Exploration, Finding, KindStatus};
-use crate::report::html::{HtmlCell, HtmlTables};
+use crate::plan::shell_quote;
 use crate::report::junit::{Suite, document};
-use crate::report::markdown::{code_block, escaped, mark};
+use crate::report::markdown::{self, code_block, escaped, mark};
 use crate::report::table::{ReportTable, TableCell, Tone};
 use crate::report::terminal::{TerminalStyle, TerminalWriter};
 use crate::report::text::{count, grouped, sanitize, time};
@@ -31,12 +31,38 @@ fn shares(runs: &BTreeMap<String, u64>) -> String {
     shares.collect::<Vec<_>>().join(", ")
 }
 
+impl Finding {
+    /// How often and in which runs the search saw the finding.
+    pub(super) fn frequency(&self) -> String {
+        let workload = match self.workload.as_str() {
+            "" => String::new(),
+            workload => format!("the {workload} workload and "),
+        };
+        format!(
+            "in {}, first after {} s, with {workload}{}",
+            count(self.occurrences, "run"),
+            self.found_after_us / 1_000_000,
+            count(self.servers.into(), "server")
+        )
+    }
+
+    pub(super) fn minimization(&self) -> &str {
+        self.reproduction.as_deref().unwrap_or("not attempted")
+    }
+
+    /// The minimized plan, or else the plan of the first run.
+    pub(super) fn best_plan(&self) -> Option<String> {
+        let original = self.runs.first().map(|run| format!("{run}/plan.yaml"));
+        self.plan.clone().or(original)
+    }
+}
+
 impl Exploration {
     fn path(&self, relative: &str) -> String {
         Path::new(&self.dir).join(relative).display().to_string()
     }
 
-    fn facts(&self) -> String {
+    pub(super) fn facts(&self) -> Vec<String> {
         let mut facts = vec![self.system.clone(), format!("seed {}", self.seed)];
         facts.extend(
             self.shard
@@ -51,7 +77,7 @@ impl Exploration {
             0 => format!("{total} s"),
             minimization => format!("{total} s, of which {minimization} s to minimize"),
         });
-        sanitize(&facts.join(" · "))
+        facts.iter().map(|fact| sanitize(fact)).collect()
     }
 
     /// The measurements of the calibration, as a sentence.
@@ -75,22 +101,33 @@ impl Exploration {
     }
 
     fn coverage_lines(&self) -> Vec<String> {
+        let measures = self.coverage().into_iter();
+        measures
+            .map(|(name, value)| format!("{name}: {value}"))
+            .collect()
+    }
+
+    /// The measures of coverage, with their names.
+    pub(super) fn coverage(&self) -> Vec<(&'static str, String)> {
         let runs = self.runs;
-        let mut lines = Vec::from_iter((self.pace_us[0] > 0).then(|| self.calibration_summary()));
-        lines.push(format!(
-            "runs: {} to calibrate, {} to search, of which {} had enough evidence",
+        let mut lines =
+            Vec::from_iter((self.pace_us[0] > 0).then(|| ("timing", self.calibration_summary())));
+        let counts = format!(
+            "{} to calibrate, {} to search, of which {} had enough evidence",
             runs.calibration, runs.search, runs.with_evidence
-        ));
+        );
+        lines.push(("runs", counts));
         let [writes, reads] = [self.acknowledged, self.reads].map(grouped);
-        lines.push(format!(
-            "operations: {writes} acknowledged writes, {reads} reads"
+        lines.push((
+            "operations",
+            format!("{writes} acknowledged writes, {reads} reads"),
         ));
         for (label, runs) in [
             ("strategies", &self.strategies),
             ("workloads", &self.workloads),
             ("servers", &self.cluster_sizes),
         ] {
-            lines.extend((!runs.is_empty()).then(|| format!("{label}: {}", shares(runs))));
+            lines.extend((!runs.is_empty()).then(|| (label, shares(runs))));
         }
         for (label, status) in [
             ("modes used", ModeStatus::Used),
@@ -98,17 +135,17 @@ impl Exploration {
             ("modes not tried", ModeStatus::Untried),
         ] {
             let modes = self.evidence.modes(status).join(", ");
-            lines.extend((!modes.is_empty()).then(|| format!("{label}: {modes}")));
+            lines.extend((!modes.is_empty()).then_some((label, modes)));
         }
         if self.triggers.armed > 0 {
             let (fired, armed) = (self.triggers.fired, self.triggers.armed);
-            lines.push(format!("triggers: {fired} of {armed} fired"));
+            lines.push(("triggers", format!("{fired} of {armed} fired")));
         }
         if !self.assertions.is_empty() {
             let unreached = self.assertions.iter().filter(|(_, runs)| **runs == 0);
             let mut unreached: Vec<&str> = unreached.map(|(name, _)| name.as_str()).collect();
             let all = self.assertions.len();
-            let mut line = format!("assertions: {} of {all} reached", all - unreached.len());
+            let mut line = format!("{} of {all} reached", all - unreached.len());
             if unreached.len() > MAX_ASSERTIONS_LISTED {
                 unreached.truncate(MAX_ASSERTIONS_LISTED);
                 unreached.push("…");
@@ -116,12 +153,12 @@ impl Exploration {
             if !unreached.is_empty() {
                 line += &format!("; not reached: {}", unreached.join(", "));
             }
-            lines.push(line);
+            lines.push(("assertions", line));
         }
         lines
     }
 
-    fn tables(&self) -> [ReportTable; 2] {
+    pub(super) fn tables(&self) -> [ReportTable; 2] {
         let kinds = self.kinds.iter().map(|(name, kind)| {
             let (tone, status) = match kind.status {
                 KindStatus::Claimed if kind.injected == 0 => (Tone::Doubt, "claimed; not tried"),
@@ -171,33 +208,43 @@ impl Exploration {
 
     /// The lines below a finding's headline, each with a label.
     fn details(&self, finding: &Finding) -> Vec<(&'static str, String)> {
-        let workload = match finding.workload.as_str() {
-            "" => String::new(),
-            workload => format!("the {workload} workload and "),
-        };
-        let seen = format!(
-            "in {}, first after {} s, with {workload}{}",
-            count(finding.occurrences, "run"),
-            finding.found_after_us / 1_000_000,
-            count(finding.servers.into(), "server"),
-        );
-        let mut details = vec![("example", finding.example.clone()), ("seen", seen)];
-        let reproduction = finding.reproduction.as_deref().unwrap_or("not attempted");
-        details.push(("minimization", reproduction.to_owned()));
+        let mut details = vec![
+            ("example", finding.example.clone()),
+            ("seen", finding.frequency()),
+            ("minimization", finding.minimization().to_owned()),
+        ];
         details.extend(
             finding
                 .runs
                 .first()
                 .map(|run| ("saved run", self.path(run))),
         );
-        let original = finding.runs.first().map(|run| format!("{run}/plan.yaml"));
-        let plan = finding.plan.clone().or(original);
-        details.extend(plan.map(|plan| ("plan", self.path(&plan))));
+        details.extend(finding.best_plan().map(|plan| ("plan", self.path(&plan))));
+        details.extend(self.commands(finding));
         details
     }
 
+    /// The command that repeats a finding and, unless that is done, the command that minimizes it.
+    pub(super) fn commands(&self, finding: &Finding) -> Vec<(&'static str, String)> {
+        let quoted = |path: &str| shell_quote(&self.path(path));
+        let options = match finding.rate {
+            // On average, that many runs fail three times.
+            Some([failed, runs]) if failed < runs => format!(
+                " --runs {} --fail-fast",
+                runs.saturating_mul(3).div_ceil(failed.max(1))
+            ),
+            _ => String::new(),
+        };
+        let repeat = finding
+            .best_plan()
+            .map(|plan| ("repeat", format!("paxosctl run {}{options}", quoted(&plan))));
+        let run = finding.runs.first().filter(|_| finding.plan.is_none());
+        let minimize = run.map(|run| ("minimize", format!("paxosctl shrink {}", quoted(run))));
+        repeat.into_iter().chain(minimize).collect()
+    }
+
     /// Findings with their titles: those that break a claim are numbered, and come first.
-    fn titled_findings(&self) -> impl Iterator<Item = (String, &Finding)> {
+    pub(super) fn titled_findings(&self) -> impl Iterator<Item = (String, &Finding)> {
         let numbered = (1..).zip(self.violations());
         let numbered = numbered.map(|(number, finding)| (format!("Finding {number}"), finding));
         let unclaimed = self.findings.iter().filter(|finding| !finding.counts());
@@ -205,7 +252,7 @@ impl Exploration {
     }
 
     /// The notes and the open suspicions, unless they are the reasons for the verdict.
-    fn remarks(&self) -> Vec<String> {
+    pub(super) fn remarks(&self) -> Vec<String> {
         let suspicions = self.evidence.suspicions.iter().map(Suspicion::describe);
         match self.verdict() {
             Verdict::CouldNotRun => Vec::new(),
@@ -234,7 +281,9 @@ impl Exploration {
             for (label, text) in self.details(finding) {
                 match label {
                     // Paths stay on one line, so that they can be copied.
-                    "saved run" | "plan" => out.field(&format!("  {label}"), &text),
+                    "saved run" | "plan" | "repeat" | "minimize" => {
+                        out.field(&format!("  {label}"), &text)
+                    }
                     _ => out.wrapped(&format!("{label}: {text}"), 2, 2),
                 }
             }
@@ -248,7 +297,7 @@ impl Exploration {
         out.line(&format!(
             "{}  {}",
             out.style(verdict.label(), colour),
-            self.facts()
+            self.facts().join(" · ")
         ));
         for reason in self.reasons() {
             out.wrapped(&reason, 2, 2);
@@ -261,7 +310,7 @@ impl Exploration {
     }
 
     /// The command that repeats this shard, or the whole search if the report is not that of one shard.
-    fn shard_command(&self) -> String {
+    pub(super) fn shard_command(&self) -> String {
         match self.shard {
             Some([number, of]) => format!("{} --shard {number}/{of}", self.command),
             None => self.command.clone(),
@@ -271,11 +320,11 @@ impl Exploration {
     /// The report as Markdown, with the findings first.
     pub fn markdown(&self) -> String {
         let verdict = self.verdict();
-        let (label, facts) = (verdict.label(), escaped(&self.facts()));
+        let (label, facts) = (verdict.label(), escaped(&self.facts().join(" · ")));
         let mut out = format!("## {} {label}: {facts}\n\n", mark(verdict));
         let list = |out: &mut String, lines: &[String]| {
             for line in lines {
-                let _ = writeln!(out, "- {}", escaped(&sanitize(line)));
+                let _ = writeln!(out, "- {}", markdown::lines(line));
             }
             out.extend((!lines.is_empty()).then_some('\n'));
         };
@@ -305,64 +354,6 @@ impl Exploration {
         out + &code_block("sh", &sanitize(&self.shard_command()))
     }
 
-    /// The report as a page. `link` gives the path of a saved run's report, relative to the page.
-    pub fn html(&self, link: &dyn Fn(&Path) -> Option<std::path::PathBuf>) -> String {
-        let mut page = HtmlTables::default();
-        let lines = |verdict: Verdict, lines: &[String]| {
-            let rows = lines
-                .iter()
-                .map(|line| (verdict, vec![HtmlCell::text(line)]));
-            rows.collect()
-        };
-        let reasons = lines(self.verdict(), &self.reasons());
-        page.add("Verdict", &["reason"], reasons, "No violation was found.");
-        let findings = self.titled_findings().map(|(title, finding)| {
-            let verdict = match finding.counts() {
-                true => Verdict::Violated,
-                false => Verdict::Inconclusive,
-            };
-            let runs = finding.runs.iter().map(|run| {
-                match link(&Path::new(&self.dir).join(run).join("report.html")) {
-                    Some(file) => HtmlCell::link(run, &file),
-                    None => HtmlCell::text(run),
-                }
-            });
-            let details = self.details(finding).into_iter();
-            let details: Vec<_> = details
-                .map(|(label, text)| format!("{label}: {text}"))
-                .collect();
-            let cells = [title, finding.headline(), details.join(" · ")].map(HtmlCell::text);
-            (
-                verdict,
-                cells.into_iter().chain([HtmlCell::list(runs)]).collect(),
-            )
-        });
-        let header = ["finding", "violation", "details", "runs"];
-        page.add("Findings", &header, findings.collect(), "None.");
-        let coverage = [self.coverage_lines(), self.remarks()].concat();
-        page.add(
-            "Coverage",
-            &["measure"],
-            lines(Verdict::Pass, &coverage),
-            "",
-        );
-        for table in self.tables() {
-            let rows = table.rows.iter().map(|row| {
-                let verdict = match row[1].tone {
-                    Tone::Bad => Verdict::Violated,
-                    Tone::Doubt | Tone::Faint => Verdict::Inconclusive,
-                    Tone::Plain | Tone::Good => Verdict::Pass,
-                };
-                (
-                    verdict,
-                    row.iter().map(|cell| HtmlCell::text(&cell.text)).collect(),
-                )
-            });
-            page.add(table.title, &table.header, rows.collect(), "None.");
-        }
-        page.render(&format!("{}: {}", self.verdict().label(), self.facts()))
-    }
-
     /// One suite, with a case for each check and one for the sufficiency of the evidence.
     pub fn junit(&self) -> String {
         let name = sanitize(&format!("explore {}", self.system));
@@ -374,7 +365,8 @@ impl Exploration {
             for finding in self.violations().filter(|finding| finding.check == *check) {
                 text += &sanitize(&finding.headline());
                 for (label, detail) in self.details(finding) {
-                    let _ = write!(text, "\n  {label}: {}", sanitize(&detail));
+                    let lines: Vec<String> = detail.lines().map(sanitize).collect();
+                    let _ = write!(text, "\n  {label}: {}", lines.join("\n    "));
                 }
                 text.push('\n');
             }

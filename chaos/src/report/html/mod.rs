@@ -5,22 +5,28 @@
 
 mod attachments;
 mod index;
+mod merged_log;
 mod tables;
+
+use std::path::Path;
 
 use serde::Serialize;
 
 use super::ascii_timeline::render_timeline;
+use super::logs::Logs;
+use super::notes::{notes, shrink_command};
 use super::phrases;
 use super::table::{ReportTable, all_tables};
 use super::text::{grouped, sanitize};
 use super::timeline::Timeline;
 use crate::fnv::fnv1a;
-use crate::name::server_of;
-use crate::result::{CheckResult, Latency, RunResult, Verdict, Violation, titled};
-use attachments::{OutputExcerpt, output_excerpts, saved_plan};
+use crate::result::{CheckResult, KeyEvent, Latency, RunResult, Verdict, titled};
+use merged_log::MergedLog;
 
+pub(super) use attachments::masked_plan;
 pub use index::html_index;
 pub use tables::{HtmlCell, HtmlTables, Section, html_of_tables};
+pub(super) use tables::{relative_url, static_page, verdict_class};
 
 /// The script that draws charts over one time axis, for any page. It shares a scope with the page's own script, which
 /// defines `timeline`, `chosen` and `servers` before it, as `page/data.js` does.
@@ -36,12 +42,13 @@ pub const DRAWING: &str = concat!(
 );
 
 /// The pieces of the script, in one scope, in this order.
-const SCRIPT: [&str; 6] = [
+const SCRIPT: [&str; 7] = [
     include_str!("page/data.js"),
     DRAWING,
     include_str!("page/operations.js"),
     include_str!("page/latency.js"),
     include_str!("page/text.js"),
+    include_str!("page/log.js"),
     include_str!("page/main.js"),
 ];
 /// Width of ASCII timelines, in columns.
@@ -55,8 +62,18 @@ impl RunResult {
     /// Renders the page of one run. A run that never began has no timeline and gets no charts. `sequence` is markup to
     /// put below the violations: the sequence diagram of a traced run.
     pub fn html(&self, timeline: Option<&Timeline>, sequence: Option<&str>) -> String {
-        let data = PageData::new(self, timeline);
-        let data = serde_json::to_string(&data)
+        self.page(&PageData::new(self, timeline), sequence)
+    }
+
+    /// Like [`RunResult::html`], for the page in the run's directory, which links to the log files beside it.
+    pub fn html_in_run_dir(&self, timeline: Option<&Timeline>, sequence: Option<&str>) -> String {
+        let mut data = PageData::new(self, timeline);
+        data.is_in_run_dir = true;
+        self.page(&data, sequence)
+    }
+
+    fn page(&self, data: &PageData, sequence: Option<&str>) -> String {
+        let data = serde_json::to_string(data)
             .expect("the data has string keys only, and no maps or floats")
             // Inside a script element only `<` can start markup.
             .replace('<', "\\u003c");
@@ -124,7 +141,7 @@ struct PageData<'a> {
     facts: Vec<String>,
     /// The violated checks, the gravest first.
     damage: Vec<DamageView>,
-    /// The reasons for the verdict that `damage` does not cover.
+    /// The reasons for the verdict that `damage` does not cover, and remarks on the verdict.
     reasons: Vec<String>,
     /// What clients send, in the plural.
     writes: &'static str,
@@ -142,7 +159,10 @@ struct PageData<'a> {
     run_dir: Option<String>,
     timeline: Option<&'a Timeline>,
     plan_lines: Vec<String>,
-    printed: Vec<OutputExcerpt>,
+    key_events: Vec<KeyEvent>,
+    log: Option<MergedLog>,
+    is_in_run_dir: bool,
+    shrink_command: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -162,7 +182,7 @@ struct TrafficView {
 struct DamageView {
     /// The counts, the faults, and the time span with the servers.
     lines: Vec<String>,
-    /// First line of the first violation.
+    /// The first violation, with the line that diagnoses it.
     example: Option<String>,
     /// The check's name and title.
     heading: String,
@@ -187,11 +207,10 @@ impl<'a> PageData<'a> {
     fn new(result: &RunResult, timeline: Option<&'a Timeline>) -> PageData<'a> {
         let lines = |text: &str| text.lines().map(sanitize).collect();
         let traffic = &result.traffic;
-        let violations: Vec<&Violation> = result.violations().collect();
-        let damage = damage_views(result);
-        let displayed = damage.iter().flat_map(|damage| &damage.violations);
-        let displayed: Vec<_> = displayed.map(|&index| (index, violations[index])).collect();
-        let printed = output_excerpts(result, &displayed);
+        let dir = result.run_dir.as_deref().map(Path::new);
+        let plan = dir.and_then(|dir| masked_plan(dir, &dir.join("plan.yaml")));
+        let logs = dir.and_then(|dir| Logs::read(dir, result));
+        let logs = logs.filter(|logs| !logs.lines.is_empty());
         PageData {
             plan: sanitize(&result.plan),
             verdict: result.effective_verdict(),
@@ -203,8 +222,9 @@ impl<'a> PageData<'a> {
             reasons: result
                 .reasons_without_damage()
                 .map(|reason| sanitize(&reason.first_line()))
+                .chain(notes(result, &[]))
                 .collect(),
-            damage,
+            damage: damage_views(result),
             writes: match result.system.is_none() && result.servers > 0 {
                 true => "messages",
                 false => "writes",
@@ -231,7 +251,7 @@ impl<'a> PageData<'a> {
                 .violations()
                 .map(|violation| ViolationView {
                     property: sanitize(&violation.property),
-                    message: message_lines(violation, &printed),
+                    message: lines(&violation.message),
                     lines: phrases::explain_violation(violation)
                         .iter()
                         .map(|line| sanitize(line))
@@ -244,8 +264,11 @@ impl<'a> PageData<'a> {
             command: sanitize(&result.command),
             run_dir: result.run_dir.as_deref().map(sanitize),
             timeline,
-            plan_lines: lines(&saved_plan(result).unwrap_or_default()),
-            printed,
+            plan_lines: lines(&plan.unwrap_or_default()),
+            key_events: result.key_events.clone(),
+            log: logs.map(|logs| MergedLog::new(logs, &result.key_events)),
+            is_in_run_dir: false,
+            shrink_command: shrink_command(result),
         }
     }
 }
@@ -258,10 +281,10 @@ fn damage_views(result: &RunResult) -> Vec<DamageView> {
             .take_while(|other| other.property != check.property);
         let first: usize = earlier.map(|other| other.violations.len()).sum();
         let example = check.violations.first();
-        let example = example.and_then(|violation| violation.message.lines().next());
+        let example = example.map(|violation| violation.message.lines().take(2).map(sanitize));
         DamageView {
             lines: result.damage_lines(&check.property),
-            example: example.map(sanitize),
+            example: example.map(|lines| Vec::from_iter(lines).join("\n")),
             heading: sanitize(&titled(&check.property)),
             violations: (first..first + check.violations.len()).collect(),
             more: (check.more_violations > 0)
@@ -270,23 +293,4 @@ fn damage_views(result: &RunResult) -> Vec<DamageView> {
     };
     let damages = result.damages();
     damages.into_iter().map(|(check, _)| view(check)).collect()
-}
-
-/// The lines of a violation's message, without the output that it quotes if a log excerpt shows that too.
-fn message_lines(violation: &Violation, excerpts: &[OutputExcerpt]) -> Vec<String> {
-    let is_involved = |excerpt: &&OutputExcerpt| {
-        let mut nodes = violation.servers.iter();
-        nodes.any(|node| server_of(node) == excerpt.server)
-    };
-    let is_in_excerpt = |line: &str| {
-        let mut shown = excerpts
-            .iter()
-            .filter(is_involved)
-            .flat_map(|excerpt| &excerpt.lines);
-        shown.any(|(_, text)| text.trim() == line.trim())
-    };
-    let mut lines = violation.message.lines().map(sanitize);
-    let first = lines.next();
-    let rest = lines.filter(|line| !is_in_excerpt(line));
-    first.into_iter().chain(rest).collect()
 }

@@ -101,7 +101,7 @@ impl HtmlTables {
         out.push_str("</tr></thead><tbody>\n");
         for (verdict, cells) in rows {
             let cells: Vec<String> = cells.into_iter().map(|cell| cell.markup).collect();
-            let (tone, cells) = (tone(verdict), cells.join("</td><td>"));
+            let (tone, cells) = (verdict_class(verdict), cells.join("</td><td>"));
             let _ = writeln!(out, "<tr><td class=\"{tone}\">{cells}</td></tr>");
         }
         out.push_str("</tbody></table></section>\n");
@@ -109,18 +109,28 @@ impl HtmlTables {
 
     /// Renders the page under this title.
     pub fn render(&self, title: &str) -> String {
-        let (mut page, title) = (String::new(), escaped(title));
-        let values = [
-            ("title", &*title),
-            ("style", STYLE),
-            ("sections", &self.sections),
-        ];
-        fill(&mut page, PAGE, &values);
-        page
+        static_page(
+            title,
+            &format!("<h1>{}</h1>", escaped(title)),
+            &self.sections,
+        )
     }
 }
 
-fn tone(verdict: Verdict) -> &'static str {
+/// A page without a script. The title is text; the header and the sections are markup.
+pub(in crate::report) fn static_page(title: &str, header: &str, sections: &str) -> String {
+    let (mut page, title) = (String::new(), escaped(title));
+    let values = [
+        ("title", &*title),
+        ("style", STYLE),
+        ("header", header),
+        ("sections", sections),
+    ];
+    fill(&mut page, PAGE, &values);
+    page
+}
+
+pub(in crate::report) fn verdict_class(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Pass => "good",
         Verdict::Violated | Verdict::CouldNotRun => "bad",
@@ -129,7 +139,7 @@ fn tone(verdict: Verdict) -> &'static str {
 }
 
 /// Percent-encodes a path as a relative URL, so that nothing in it is read as a scheme, query or escape.
-fn relative_url(path: &Path) -> String {
+pub(in crate::report) fn relative_url(path: &Path) -> String {
     let mut url = String::from("./");
     for &byte in path.as_os_str().as_encoded_bytes() {
         match byte {

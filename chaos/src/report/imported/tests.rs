@@ -86,7 +86,10 @@ fn the_reason_names_what_is_missing() {
     let [call, stale] = read("nil");
     assert_eq!(
         reason(&[write[0], write[1], &call, &stale]).as_deref(),
-        Some("The state was nil only initially; operation 1, write 3 by process 0, changed it.")
+        Some(
+            "The acknowledged write 3 by process 0 is lost, or the read is stale. \
+             The state was nil only initially; operation 1, write 3 by process 0, changed it."
+        )
     );
     let [call, early] = read("3");
     assert_eq!(

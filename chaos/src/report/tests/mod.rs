@@ -167,10 +167,16 @@ fn no_line_is_wider_than_asked_for_but_a_command_and_a_path() {
             };
             let text = result.tables(look);
             let (text, copied) = text.split_at(text.find("run directory: ").expect("the end"));
+            let minimize = match result.passed() {
+                true => "",
+                false => "minimize: paxosctl shrink .paxosctl/runs/story/20260721T101500Z-s7\n",
+            };
             assert_eq!(
                 copied,
-                "run directory: .paxosctl/runs/story/20260721T101500Z-s7\n\
-                 run again: paxosctl run plans/story.yaml --seed 7\n"
+                format!(
+                    "run directory: .paxosctl/runs/story/20260721T101500Z-s7\n\
+                     {minimize}run again: paxosctl run plans/story.yaml --seed 7\n"
+                )
             );
             for line in text.lines() {
                 let columns = unicode_width::UnicodeWidthStr::width(line);
@@ -356,6 +362,7 @@ fn checks_that_hold_are_folded_into_one_line() {
         "{line}"
     );
     assert!(line.ends_with(", …") && !text.contains("Checks"), "{text}");
+    assert!(text.contains("`--verbose` explains every check"), "{text}");
 
     let text = result(&failing()).details(false, PLAIN);
     let damage = "acked-present: 2 of 16 acknowledged messages";
@@ -428,6 +435,7 @@ VIOLATED  story · seed 7 · 3 servers · 16 acknowledged · 3 faults · 3.23 s
   malformed answer of n1: no `type`: {}
 run directory: .paxosctl/runs/story/20260721T101500Z-s7
 report: run/report.html
+minimize: paxosctl shrink .paxosctl/runs/story/20260721T101500Z-s7
 run again: paxosctl run plans/story.yaml --seed 7
 "
     );
@@ -449,4 +457,22 @@ fn verdict_is_one_line_at_any_width() {
     );
     assert_eq!(line(40), "PASS  story · seed 7 · 3.23 s\n");
     assert_eq!(line(20), "PASS  story · seed 7\n");
+}
+
+#[test]
+fn time_as_leader_names_its_key_and_skips_other_shards() {
+    let mut result = result(&passing());
+    result.system = Some("sharded".to_owned());
+    result.replicas[0].led_us = Some(2_000_000);
+    let shards = result.replicas.iter().map(|row| crate::result::GroupRow {
+        name: row.server.clone(),
+        servers: vec![row.server.clone()],
+    });
+    result.groups = shards.collect();
+    result.leader_keys.insert("s1".to_owned(), "k0".to_owned());
+    let rows = super::table::replicas(&result).rows;
+    assert_eq!(
+        [&rows[0][5].text, &rows[1][5].text],
+        ["2.00 s for key k0", "–"]
+    );
 }

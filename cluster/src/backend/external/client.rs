@@ -29,6 +29,7 @@ use crate::program::clients::jsonl::{
     ClientLine, FINAL_READS_ENV, LOCAL_READS_ENV, Reader, SESSIONS_ENV, write_request,
 };
 use crate::program::clock::monotonic;
+use crate::program::process::cpu_wait;
 use process::{ClientProcess, PendingOp};
 use session::SessionTracker;
 
@@ -206,10 +207,13 @@ impl Client {
         let command = command.unwrap_or_default();
         let command: Vec<_> = command.iter().map(|arg| arg.to_string_lossy()).collect();
         let last_lines = self.last_lines(map);
-        let hint = match last_lines.is_empty() && !self.gave_up() {
+        let mut hint = match last_lines.is_empty() && !self.gave_up() {
             true => format!("; {FLUSH_HINT}"),
             false => String::new(),
         };
+        if let Some(overload) = cpu_wait::describe_overload().filter(|_| !self.gave_up()) {
+            hint += &format!("; {overload}");
+        }
         StartError::NotReady {
             what: format!("the client {} is not ready", self.name),
             why: format!(

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use paxosctl_engine::system::Command;
-use paxosctl_engine::workload::Model;
+use paxosctl_engine::system::{Command, tracked_key};
 use paxosctl_hosts::{Network, Program};
 
 use super::exec::Exec;
@@ -51,7 +50,8 @@ impl LeaderTracker {
         map: &NodeMap,
         network: &Network,
     ) -> Result<LeaderTracker, StartError> {
-        let for_key = default_key(map).and_then(|key| map.description.leader_command(key));
+        let for_key = tracked_key(&map.description, map.workload)
+            .and_then(|key| map.description.leader_command(key));
         let command = for_key.as_ref().unwrap_or(command);
         let args = command.0.iter();
         let mut matches = args.flat_map(|arg| SERVER_PLACEHOLDERS.map(|item| arg.contains(item)));
@@ -147,16 +147,6 @@ impl LeaderQuery {
     }
 }
 
-/// In a system with a leader per key, the key whose leader is tracked: the first key of a load. The built-in clients store
-/// a counter and the last unique id under the workload's name.
-fn default_key(map: &NodeMap) -> Option<&'static str> {
-    let key = match map.workload {
-        Model::Counter | Model::UniqueIds => map.workload.as_str(),
-        _ => "k0",
-    };
-    map.description.has_leader_per_key().then_some(key)
-}
-
 /// Tells a leader probe which key it is asked about.
 pub(super) fn with_key(mut program: Program, key: Option<&str>) -> Program {
     program
@@ -175,14 +165,20 @@ fn start(
     // The command runs in the observer's host.
     let program = |stdout, stderr| Program {
         dir: map.data(OBSERVER),
-        ..with_key(program(stdout, stderr), default_key(map))
+        ..with_key(
+            program(stdout, stderr),
+            tracked_key(&map.description, map.workload),
+        )
     };
     Exec::start(sandbox, NO_TIMEOUT, false, program).map_err(|error| error.to_string())
 }
 
 /// The server that most responses name. Ties go to the previous leader, so that the result does not flap between two
 /// servers that both claim to lead.
-fn most_voted<'a>(reports: impl Iterator<Item = &'a str>, before: Option<&str>) -> Option<String> {
+pub(super) fn most_voted<'a>(
+    reports: impl Iterator<Item = &'a str>,
+    before: Option<&str>,
+) -> Option<String> {
     let mut votes: BTreeMap<&str, u32> = BTreeMap::new();
     for server in reports {
         *votes.entry(server).or_default() += 1;

@@ -1,6 +1,4 @@
 //! Finds the leader of a role, a shard or a key by running a probe on demand.
-//!
-//! A system may have dozens of groups, and a probe may start a JVM, so these leaders are not tracked continuously.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -60,7 +58,12 @@ impl ExternalBackend {
                 None => Err("the system has no leader now".into()),
             };
         };
-        self.ask_leader(&command, None, &group.servers, &group.servers)
+        let leader = self.ask_leader(&command, None, &group.servers, &group.servers)?;
+        if self.map.layout.groups.contains(group) {
+            self.role_leaders.confirm(group, &command, &leader);
+            self.poll_role_leaders();
+        }
+        Ok(leader)
     }
 
     fn key_leader(&mut self, key: &str) -> Result<String, String> {
@@ -86,9 +89,9 @@ impl ExternalBackend {
         asked: &[String],
         candidates: &[String],
     ) -> Result<String, String> {
-        let is_per_server = |arg: &String| SERVER_PLACEHOLDERS.iter().any(|it| arg.contains(it));
+        self.role_leaders.abandon_probe();
         let mut asked: Vec<&String> = asked.iter().filter(|name| self.is_running(name)).collect();
-        if !command.0.iter().any(is_per_server) {
+        if !is_per_server(command) {
             asked.truncate(1);
         }
         let mut sandbox = match self.prober.take() {
@@ -143,14 +146,18 @@ impl ExternalBackend {
         winner.map(|(leader, _)| leader).ok_or(last)
     }
 
-    fn is_running(&self, name: &str) -> bool {
+    pub(super) fn is_running(&self, name: &str) -> bool {
         let mut servers = self.servers.iter();
         servers.any(|it| it.name == name && it.is_up(None) && !it.sandbox.is_paused())
     }
 }
 
+pub(super) fn is_per_server(command: &Command) -> bool {
+    (command.0.iter()).any(|arg| SERVER_PLACEHOLDERS.iter().any(|it| arg.contains(it)))
+}
+
 /// Starts the probe for one server, in a host that no fault affects.
-fn start(
+pub(super) fn start(
     command: &Command,
     key: Option<&str>,
     server: &str,
@@ -166,7 +173,11 @@ fn start(
 }
 
 /// The server that a probe has named, or the reason that it exited without naming one. `None` while it is silent.
-fn poll(exec: &mut Exec, sandbox: &mut Sandbox, map: &NodeMap) -> Option<Result<String, String>> {
+pub(super) fn poll(
+    exec: &mut Exec,
+    sandbox: &mut Sandbox,
+    map: &NodeMap,
+) -> Option<Result<String, String>> {
     let Some(done) = exec.try_wait(sandbox) else {
         let line = exec.last_whole_line()?;
         return map.resolve_server(&line).map(Ok);

@@ -26,6 +26,7 @@ mod published_ports;
 mod readiness;
 mod restart_policy;
 mod restart_wait;
+mod role_leaders;
 mod role_startup;
 mod sandbox;
 mod server;
@@ -105,6 +106,7 @@ pub struct ExternalBackend {
     sidecars: Vec<sidecars::Sidecar>,
     clients: Vec<Worker>,
     leader_tracker: Option<LeaderTracker>,
+    role_leaders: role_leaders::RoleLeaders,
     /// The host of the probes that run on demand, once one has run.
     prober: Option<sandbox::Sandbox>,
     /// The leader that was last reported to the history.
@@ -260,6 +262,7 @@ impl ExternalBackend {
             let at_us = self.now_us();
             self.inbox.push(Observation::Leader { at_us, server });
         }
+        self.poll_role_leaders();
         self.poll_links();
         self.poll_assertions();
         self.poll_settled();

@@ -235,6 +235,7 @@ impl ExternalBackend {
             sidecars,
             clients: Vec::new(),
             leader_tracker: None,
+            role_leaders: Default::default(),
             prober: None,
             reported_leader: None,
             reads: FinalReadOps::new(plan.workload),

@@ -6,7 +6,7 @@ use paxosctl_text::{message, sanitize};
 use super::super::services::ServiceNames;
 use super::StatusReport;
 use super::json::NodeJson;
-use crate::program::backend::external::{NodeSummary, ServerStatus, SystemStatus};
+use crate::program::backend::external::{NodeSummary, ServerStatus};
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
 use crate::program::output::{columns, note, wide_columns};
@@ -68,19 +68,20 @@ pub(super) fn status_report(
     }
     // The status is still useful if the cluster's record is unreadable.
     let services = ServiceNames::load(clusters, &cluster.name).unwrap_or_default();
-    let servers = (seen.status.servers.iter()).map(|server| server_node(server, &seen.status));
+    let servers = (seen.status.servers.iter()).map(|server| {
+        let group = services.group(&server.name);
+        // The system's leader probe says nothing about the servers of other groups.
+        let of_system = Some(&seen.status.leader).filter(|leader| {
+            seen.status.has_leader && leader.as_ref().is_none_or(|it| services.group(it) == group)
+        });
+        let of_role = group.and_then(|group| seen.role_leaders.get(&group));
+        server_node(server, of_role.or(of_system))
+    });
     let nodes = servers.chain(seen.nodes.iter().filter_map(sidecar_node));
     let nodes: Vec<NodeJson> = nodes
         .map(|node| NodeJson {
             service: services.service(&node.name),
             group: services.group(&node.name),
-            // The system's leader probe says nothing about the servers of other groups.
-            role: node.role.filter(|_| {
-                seen.status
-                    .leader
-                    .as_ref()
-                    .is_none_or(|leader| services.group(leader) == services.group(&node.name))
-            }),
             published: (seen.published.iter())
                 .filter(|mapping| mapping.node == node.name)
                 .cloned()
@@ -138,19 +139,21 @@ fn table(nodes: &[NodeJson]) -> String {
     }
 }
 
-fn server_node(server: &ServerStatus, status: &SystemStatus) -> NodeJson {
+/// `probed` is the answer of the leader probe that covers the server, if there is such a probe.
+fn server_node(server: &ServerStatus, probed: Option<&Option<String>>) -> NodeJson {
     let is_up = server.is_up();
     let running = server.processes.iter().filter(|one| one.ended.is_none());
     NodeJson {
         name: server.name.clone(),
         kind: "server",
         state: server.state().to_owned(),
-        role: match &status.leader {
-            _ if !is_up || server.is_starting || !status.has_leader => None,
-            Some(leader) if *leader == server.name => Some("leader"),
-            Some(_) => Some("follower"),
-            None => Some("no leader"),
-        },
+        role: probed
+            .filter(|_| is_up && !server.is_starting)
+            .map(|leader| match leader {
+                Some(leader) if *leader == server.name => "leader",
+                Some(_) => "follower",
+                None => "no leader",
+            }),
         address: Some(server.address.clone()),
         pids: running.filter_map(|process| process.pid).collect(),
         uptime_ms: is_up.then_some(server.up_ms),
@@ -223,12 +226,8 @@ mod tests {
 
     #[test]
     fn row_shows_server_state() {
-        let status = SystemStatus {
-            has_leader: true,
-            leader: Some("s1".into()),
-            ..SystemStatus::default()
-        };
-        let row_of = |server: &ServerStatus| row(&server_node(server, &status)).join("|");
+        let leader = Some("s1".to_owned());
+        let row_of = |server: &ServerStatus| row(&server_node(server, Some(&leader))).join("|");
         let s1 = server("s1", &[None, None]);
         assert_eq!(row_of(&s1), "s1|up|leader|10.77.0.1|70, 71|1 min 5 s|2");
         let half = server("s2", &[None, Some("exit 1")]);

@@ -11,11 +11,12 @@ use paxosctl_engine::plan::Plan;
 use paxosctl_engine::result::{Reason, Verdict};
 
 use super::super::check_run::CheckedRun;
-use super::super::reporting::page;
+use super::super::reporting::saved_page;
 use super::super::timeline;
 use crate::program::exit::Failure;
 use crate::program::output::note;
 use crate::program::private_fs;
+use crate::program::process::trial::is_trial;
 use crate::program::state::{ChecksummedFile, RunDir, RunLocation};
 
 /// Preallocated file that reserves disk space for the result during a run.
@@ -166,10 +167,14 @@ pub(in crate::program::commands) fn finish(
         reasons.insert(0, Reason::Aborted(truncated));
     }
     checked.result.run_dir = Some(dir.path().display().to_string());
-    for (path, text) in [
-        (dir.result(), checked.result.json()),
-        (dir.page(), page(&checked)),
-    ] {
+    let page = (!is_trial()).then(|| {
+        checked.find_key_events(dir);
+        (dir.page(), saved_page(&checked))
+    });
+    for (path, text) in [(dir.result(), checked.result.json())]
+        .into_iter()
+        .chain(page)
+    {
         let Err(error) = private_fs::write(&path, text) else {
             continue;
         };

@@ -13,6 +13,7 @@ use super::single::SingleRun;
 use crate::program::cli::ProgressKind;
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
+use crate::program::process::trial;
 use crate::program::progress::ProgressBoard;
 use crate::program::state::{Clusters, RunLocation, home};
 
@@ -43,5 +44,5 @@ pub(in crate::program::commands) fn run(
         interrupt,
         truncated: Cell::new(None),
     };
-    run.execute(&mut board.run(None))
+    trial::scope(|| run.execute(&mut board.run(None)))
 }

@@ -8,6 +8,7 @@ function draw() {
   view.width = Math.max(stack.clientWidth, 280);
   readColours();
   charts.forEach(drawChart);
+  followZoom();
   byId("reset").hidden = view.from === full.from && view.to === full.to;
 }
 
@@ -71,6 +72,8 @@ function listen() {
 }
 
 showHeader();
+showKeyEvents();
+showLog();
 showViolations();
 showTables();
 showPlan();

@@ -4,6 +4,7 @@ const lanes = timeline ? timeline.lanes : [];
 const membersChange = lanes.some((lane) => lane.member);
 const laneHeight = (lane) =>
   lane.kind === "server" ? (membersChange ? 40 : 26) : lanes.length > 40 ? 12 : 18;
+const laneName = (lane) => lane.role ? `${lane.node} ${lane.role}` : lane.node;
 const MAJORITY = 14;
 
 function laneTops() {
@@ -20,7 +21,7 @@ function drawNodes(context, height) {
     const tall = isServer ? 26 : laneHeight(lane), middle = tops[place] + tall / 2;
     const number = servers.indexOf(lane.node) + 1;
     const colour = number > 0 ? serverColour(number) : colours.faint;
-    label(context, lane.node, middle, number > 0 ? colour : colours.text);
+    label(context, laneName(lane), middle, number > 0 ? colour : colours.text);
     clipped(context, height, () => {
       drawOut(context, lane, middle);
       for (const [from, to] of lane.up) {
@@ -204,7 +205,7 @@ function tipOfNodes(x, y) {
   const tops = laneTops();
   const place = tops.findIndex((top, place) => y >= top && y < top + laneHeight(lanes[place]));
   if (place < 0) return null;
-  const lane = lanes[place], lines = [lane.node];
+  const lane = lanes[place], lines = [laneName(lane)];
   const death = lane.deaths.find(([died]) => Math.abs(xOf(died) - x) < 8);
   if (death) lines.push(`exited unexpectedly at ${moment(death[0])}: ${death[1]}`);
   const up = lane.up.find((span) => holds(span, at)), paused = lane.paused.find((span) => holds(span, at));

@@ -6,7 +6,7 @@ let byKey = false, linesInView = null;
 
 // The rows of those that are in view, as many as there is room for.
 function findLines() {
-  const { rows } = operations, column = byKey ? rows.key : rows.client, names = byKey ? rows.keys : rows.clients;
+  const { rows } = operations, column = byKey ? rows.key : clientRows.column, names = byKey ? rows.keys : clientRows.names;
   const concerned = new Set(rows.concerned.map((place) => column[place]));
   const seen = new Set(concerned), damaged = new Set();
   const [from, to] = openInView();
@@ -23,6 +23,29 @@ function findLines() {
 
 const endOf = (place) => operations.latency[place] > 0 ? operations.said[place] + operations.latency[place] : full.to;
 const isInView = (place) => operations.said[place] <= view.to && endOf(place) >= view.from;
+
+// A process ends with an operation of unknown outcome, and a new one takes its place. The successor continues its row.
+function packClients() {
+  const { rows, said, fate, by, count } = operations, last = [], rowOf = [], names = [], vacancies = new Map();
+  rows.client.forEach((process, place) => { last[process] = place; });
+  const column = new Uint32Array(count);
+  rows.client.forEach((process, place) => {
+    const client = by[place];
+    if (!vacancies.has(client)) vacancies.set(client, []);
+    const vacant = vacancies.get(client);
+    if (rowOf[process] === undefined) {
+      const index = vacant.findIndex(({ since }) => since <= said[place]);
+      const row = rowOf[process] = index < 0 ? names.push(rows.clients[process]) - 1 : vacant.splice(index, 1)[0].row;
+      if (index >= 0 && !names[row].endsWith(" …")) names[row] += " …";
+    }
+    column[place] = rowOf[process];
+    const isRetired = last[process] === place && fate[place] === UNKNOWN && endOf(place) < full.to;
+    if (isRetired) vacant.push({ row: rowOf[process], since: endOf(place) });
+  });
+  return { column, names };
+}
+
+const clientRows = operations?.rows && packClients();
 
 // Whoever was called long before may still be open: the longest of all answered says how long.
 const longest = operations && operations.latency.reduce((most, latency) => Math.max(most, latency), 0);

@@ -14,6 +14,8 @@ function showHeader() {
   byId("plan").textContent = data.plan;
   byId("facts").textContent = data.facts.join(" · ");
   byId("reasons").append(...data.reasons.map((reason) => element("li", {}, reason)));
+  byId("next").hidden = !data.shrink_command;
+  byId("next").querySelector("code").textContent = data.shrink_command;
   const [listed, ...gaps] = data.gaps;
   if (listed) byId("gaps").append(listed, element("ul", {}, ...gaps.map((gap) => element("li", {}, gap))));
   if (data.machine) byId("gaps").append(element("p", {}, data.machine));
@@ -54,7 +56,6 @@ function violation(place) {
     element("p", {}, element("span", { class: "number" }, String(place + 1)), first), ...others.map((line) => element("p", {}, line)),
     ...lines.map((line) => element("p", { class: "detail" }, line)));
   if (drawn.length > 0) made.append(element("pre", {}, drawn.join("\n")));
-  made.append(...data.printed.filter((one) => one.violation === place).map((one) => printed(one, at_us)));
   if (at_us !== null && timeline) {
     const show = element("button", { type: "button" }, `zoom to ${moment(at_us)}`);
     show.addEventListener("click", () => {
@@ -65,13 +66,6 @@ function violation(place) {
     made.prepend(show);
   }
   return made;
-}
-
-// What a server printed until a violation and shortly after it, with a mark between the two.
-function printed({ server, file, lines }, at_us) {
-  const row = ([at, text]) => element("div", { class: at > at_us ? "later" : "" },
-    element("span", { class: "when" }, at < 0 ? "before the run" : moment(at)), text);
-  return element("div", { class: "printed" }, element("div", { class: "faint" }, `log of ${server} (${file})`), ...lines.map(row));
 }
 
 function showPlan() {

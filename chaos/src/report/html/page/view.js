@@ -1,6 +1,6 @@
 // The stretch of time that all charts show, and the width that they share.
 
-const GUTTER = 88, MARGIN = 14;
+const GUTTER = timeline?.lanes?.some((lane) => lane.role) ? 116 : 88, MARGIN = 14;
 const full = { from: 0, to: timeline ? Math.max(timeline.end_us, 1000) : 1 };
 const view = { from: full.from, to: full.to, width: 1000 };
 

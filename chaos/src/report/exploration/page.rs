@@ -1,0 +1,242 @@
+//! Renders an exploration as a script-free HTML page, in the design of a run's page.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::{Exploration, Finding};
+use crate::report::html::{escaped, masked_plan, relative_url, static_page, verdict_class};
+use crate::report::table::{ReportTable, Tone};
+use crate::report::text::{grouped, sanitize, timestamp};
+use crate::result::{KeyEvent, RunResult, Verdict};
+
+/// Gives the path of a saved file relative to the page.
+type Linker<'a> = &'a dyn Fn(&Path) -> Option<PathBuf>;
+
+impl Exploration {
+    /// The report as a page. `link` gives the path of a saved file, relative to the page.
+    pub fn html(&self, link: &dyn Fn(&Path) -> Option<PathBuf>) -> String {
+        let mut body = String::new();
+        for (title, finding) in self.titled_findings() {
+            body += &self.finding_section(&title, finding, link);
+        }
+        let remarks = self.remarks();
+        if !remarks.is_empty() {
+            body += &section("Notes", &list("doubt", &remarks));
+        }
+        if self.verdict() != Verdict::CouldNotRun {
+            let coverage = self.coverage().into_iter();
+            body += &section(
+                "Coverage",
+                &fields(coverage.map(|(name, it)| (name, text(&it)))),
+            );
+            body.extend(
+                self.tables()
+                    .iter()
+                    .filter(|it| !it.rows.is_empty())
+                    .map(table),
+            );
+        }
+        body += &format!(
+            "<section>run again: {}</section>",
+            code(&self.shard_command())
+        );
+        let title = format!("{}: {}", self.verdict().label(), self.facts().join(" · "));
+        static_page(&title, &self.page_header(), &body)
+    }
+
+    fn page_header(&self) -> String {
+        let verdict = self.verdict();
+        let (class, label) = (verdict_class(verdict), verdict.label());
+        let (system, facts) = (text(&self.system), text(&self.facts()[1..].join(" · ")));
+        let reasons = match verdict {
+            Verdict::Pass => "<p>No violation was found.</p>".to_owned(),
+            // The finding follows at once.
+            Verdict::Violated if self.violations().count() == 1 => String::new(),
+            _ => list(class, &self.reasons()),
+        };
+        let cards = [
+            (self.runs.calibration, "runs to calibrate"),
+            (self.runs.search, "runs to search"),
+            (self.faults().1, "faults took effect"),
+            (self.acknowledged, "writes acknowledged"),
+            (self.reads, "reads"),
+        ];
+        let card = |(number, name)| {
+            format!(
+                "<div class=\"card\"><b>{}</b><span>{name}</span></div>",
+                grouped(number)
+            )
+        };
+        format!(
+            "<div class=\"line\"><span class=\"verdict {class}\">{label}</span><h1>{system}</h1>\
+             <span class=\"faint\">{facts}</span></div>{reasons}<div class=\"cards\">{}</div>",
+            cards.map(card).concat()
+        )
+    }
+
+    fn finding_section(&self, title: &str, finding: &Finding, link: Linker) -> String {
+        let dir = Path::new(&self.dir);
+        let anchor = |name: &str, file: PathBuf| match link(&file) {
+            Some(path) => format!("<a href=\"{}\">{}</a>", relative_url(&path), text(name)),
+            None => text(name),
+        };
+        let mut rows = vec![
+            ("seen", text(&finding.frequency())),
+            ("minimization", prose(finding.minimization())),
+        ];
+        let rate = |[failed, runs]: [u32; 2]| ("failure rate", format!("{failed} of {runs} runs"));
+        rows.extend(finding.rate.map(rate));
+        let runs = finding.runs.iter();
+        let runs: Vec<String> = runs
+            .map(|run| anchor(run, dir.join(run).join("report.html")))
+            .collect();
+        rows.extend((!runs.is_empty()).then(|| ("saved runs", runs.join(", "))));
+        let commands = self.commands(finding).into_iter();
+        rows.extend(commands.map(|(name, command)| (name, code(&command))));
+        let mut out = format!(
+            "<section class=\"finding\"><div class=\"damage{}\"><h2>{title}: {}</h2><p>{}</p></div>{}",
+            if finding.counts() { "" } else { " unclaimed" },
+            text(&finding.headline()),
+            text(&finding.example),
+            fields(rows)
+        );
+        if let Some((run, plan)) = finding.runs.first().zip(finding.best_plan()) {
+            out.extend(key_events(&dir.join(run)));
+            let (state, name) = match finding.plan {
+                Some(_) => (" open", "Minimized plan"),
+                None => ("", "Plan, not minimized"),
+            };
+            let source = masked_plan(&dir.join(run), &dir.join(&plan));
+            out += &format!(
+                "<details{state}><summary>{name}: {}</summary><pre>{}</pre></details>",
+                anchor(&plan, dir.join(&plan)),
+                text(source.as_deref().unwrap_or("The file cannot be read."))
+            );
+        }
+        out + "</section>\n"
+    }
+}
+
+/// The major key events of a saved run.
+fn key_events(run_dir: &Path) -> Option<String> {
+    let result =
+        RunResult::from_json(&fs::read_to_string(run_dir.join("result.json")).ok()?).ok()?;
+    let events = || result.key_events.iter().filter(|event| event.major);
+    let width = events().map(|event| event.source.len()).max()? + 2;
+    let row = |event: &KeyEvent| {
+        format!(
+            "<div class=\"row is-{}\"><span class=\"when\">{}</span><span class=\"who\">{}</span>{}</div>",
+            serde_json::json!(event.kind).as_str().unwrap_or_default(),
+            timestamp(event.at_us),
+            text(&event.source),
+            text(&event.text)
+        )
+    };
+    let rows: String = events().map(row).collect();
+    Some(format!(
+        "<h3>Key events of the first saved run</h3><div class=\"rows events\" style=\"--who:{width}ch\">{rows}</div>"
+    ))
+}
+
+/// Escapes text, and keeps its line breaks.
+fn text(text: &str) -> String {
+    let lines: Vec<String> = text.lines().map(|line| escaped(&sanitize(line))).collect();
+    lines.join("<br>")
+}
+
+fn code(command: &str) -> String {
+    format!("<code>{}</code>", text(command))
+}
+
+/// Like [`text`], with the spans between backticks as code.
+fn prose(mut rest: &str) -> String {
+    let mut out = String::new();
+    while let Some((before, after)) = rest.split_once('`')
+        && let Some((span, after)) = after.split_once('`')
+    {
+        out += &(text(before) + &code(span));
+        rest = after;
+    }
+    out + &text(rest)
+}
+
+fn section(title: &str, markup: &str) -> String {
+    format!("<section><h2>{title}</h2>{markup}</section>\n")
+}
+
+fn list(class: &str, items: &[String]) -> String {
+    let items = items.iter().map(|item| format!("<li>{}</li>", prose(item)));
+    format!(
+        "<ul class=\"remarks {class}\">{}</ul>",
+        items.collect::<String>()
+    )
+}
+
+/// A table of names and markup.
+fn fields(rows: impl IntoIterator<Item = (&'static str, String)>) -> String {
+    let row = |(name, markup)| format!("<tr><th>{name}</th><td>{markup}</td></tr>");
+    let rows: String = rows.into_iter().map(row).collect();
+    format!("<table class=\"fields\">{rows}</table>")
+}
+
+fn table(table: &ReportTable) -> String {
+    let side = |column| {
+        if table.right.contains(&column) {
+            "right"
+        } else {
+            ""
+        }
+    };
+    let mut out = "<div class=\"scroll\"><table><tr>".to_owned();
+    for (column, name) in table.header.iter().enumerate() {
+        out += &format!("<th class=\"{}\">{name}</th>", side(column));
+    }
+    for row in &table.rows {
+        out += "</tr><tr>";
+        for (column, cell) in row.iter().enumerate() {
+            let class = match cell.tone {
+                Tone::Plain => side(column),
+                Tone::Good => "good",
+                Tone::Doubt => "doubt",
+                Tone::Bad => "bad",
+                Tone::Faint => "faint",
+            };
+            out += &format!("<td class=\"{class}\">{}</td>", text(&cell.text));
+        }
+    }
+    section(table.title, &(out + "</tr></table></div>"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_finding_has_its_plan_rate_link_and_command_and_no_error_is_green() {
+        let dir = tempfile::tempdir().expect("a directory");
+        fs::write(dir.path().join("shrunk.yaml"), "faults:\n  - <kill>\n").expect("written");
+        let mut exploration = Exploration::new("kv", 1);
+        exploration.dir = dir.path().display().to_string();
+        exploration.add_note("`kill` failed: Too many open files".to_owned());
+        exploration.findings.push(Finding {
+            example: "cannot be linearized\nThe state".to_owned(),
+            runs: vec!["runs/a b".to_owned()],
+            plan: Some("shrunk.yaml".to_owned()),
+            rate: Some([7, 10]),
+            ..Finding::default()
+        });
+        let page = exploration.html(&|path| Some(path.strip_prefix(&dir).ok()?.to_owned()));
+        for part in [
+            "cannot be linearized<br>The state",
+            "<pre>faults:<br>  - &lt;kill&gt;</pre>",
+            "7 of 10 runs",
+            "href=\"./runs/a%20b/report.html\"",
+            &format!("<code>paxosctl run {}/shrunk.yaml", exploration.dir),
+            "doubt\"><li><code>kill</code> failed",
+        ] {
+            assert!(page.contains(part), "{part} is missing in {page}");
+        }
+        assert!(!page.contains("good\""), "{page}");
+        assert!(!exploration.markdown().contains("\\n"));
+    }
+}

@@ -1,0 +1,238 @@
+//! Selects the key events of a violated run: the faults, changes of leader and log lines around its gravest violation.
+
+use std::ops::Range;
+use std::path::Path;
+
+use super::logs::rank::{self, Course};
+use super::logs::{Logs, Source};
+use super::table::{injection_label, targets};
+use super::terminal::wrap;
+use super::text::{fit, grouped, sanitize, timestamp};
+use super::timeline::{Lane, Timeline};
+use crate::name::server_of;
+use crate::result::{CheckResult, Damage, FaultRow, KeyEvent, KeyEventKind, RunResult};
+
+/// The numbers of log lines, and of injections, leaders and exits each: in full, and in the short form.
+const LOG_LINES: (usize, usize) = (12, 6);
+const OTHERS: (usize, usize) = (6, 4);
+/// In the short form, a fault may take this many lines: its effect names the files that it changed.
+const FAULT_LINES: usize = 3;
+/// A server keeps printing start-up lines for this long after it is ready.
+const STARTUP_TAIL_US: u64 = 500_000;
+/// A system may notice a fault only after a client has seen the violation.
+const FOCUS_TAIL_US: u64 = 2_000_000;
+
+impl RunResult {
+    /// Fills in the key events of a violated run from the logs in its directory. Does nothing for other runs, or without logs.
+    pub fn find_key_events(&mut self, run_dir: &Path, timeline: &Timeline) {
+        let Some(&(check, damage)) = self.damages().first() else {
+            return;
+        };
+        let Some(logs) = Logs::read(run_dir, self) else {
+            return;
+        };
+        let fired: Vec<&FaultRow> = self.faults.iter().filter(|it| !it.never_fired()).collect();
+        let span_us = check.violations.first().and_then(|it| it.interval_us());
+        let span_us = span_us.unwrap_or((0, self.duration_us));
+        let lanes = || timeline.lanes.iter();
+        let episodes: [Vec<Vec<KeyEvent>>; 3] = [
+            fired.iter().map(|row| injection(row)).collect(),
+            lanes().flat_map(elections).map(|it| vec![it]).collect(),
+            lanes().flat_map(exits).map(|it| vec![it]).collect(),
+        ];
+        let moments = episodes.iter().flatten().flatten();
+        let mut moments_us: Vec<i64> = moments.map(|event| event.at_us as i64).collect();
+        moments_us.sort_unstable();
+        let faults_us = || fired.iter().map(|row| row.fired_at_us);
+        let first_fault_us = faults_us().min().filter(|at_us| *at_us <= span_us.1);
+        let cause_us = faults_us().filter(|at_us| *at_us <= span_us.0).max();
+        let is_involved =
+            |it: &Source| damage.servers.iter().any(|node| server_of(node) == it.node);
+        let course = Course {
+            period_us: signed(first_fault_us.unwrap_or(0), self.duration_us),
+            focus_us: signed(
+                cause_us.unwrap_or(0),
+                span_us.1.saturating_add(FOCUS_TAIL_US),
+            ),
+            moments_us,
+            restarts_us: (logs.sources.iter())
+                .map(|it| restarts(it, timeline, &fired))
+                .collect(),
+            is_involved: logs.sources.iter().map(is_involved).collect(),
+        };
+        let nearest = episodes.into_iter().flat_map(|all| nearest(all, span_us));
+        let mut events: Vec<KeyEvent> = nearest.collect();
+        events.extend(log_events(&logs, &course));
+        if !events.is_empty() {
+            events.extend(violation(check, damage));
+        }
+        events.sort_by_key(|event| event.at_us);
+        self.key_events = events;
+    }
+}
+
+fn signed(from_us: u64, to_us: u64) -> Range<i64> {
+    from_us as i64..i64::try_from(to_us).unwrap_or(i64::MAX)
+}
+
+fn event(at_us: u64, kind: KeyEventKind, source: &str, text: &str) -> KeyEvent {
+    KeyEvent {
+        at_us,
+        kind,
+        source: sanitize(source),
+        text: sanitize(text),
+        similar: 0,
+        major: true,
+    }
+}
+
+fn log_events(logs: &Logs, course: &Course) -> Vec<KeyEvent> {
+    let picks = rank::best(logs, course, LOG_LINES.0);
+    let mut picks: Vec<_> = picks.into_iter().enumerate().collect();
+    // Lines that share a timestamp keep their order in the log.
+    picks.sort_by_key(|(_, pick)| std::ptr::from_ref(pick.line));
+    let events = picks.into_iter().map(|(rank, pick)| KeyEvent {
+        at_us: pick.line.at_us as u64,
+        kind: KeyEventKind::Log,
+        source: logs.sources[pick.line.source].label.clone(),
+        text: pick.line.message.text.clone(),
+        similar: pick.similar,
+        major: rank < LOG_LINES.1,
+    });
+    events.collect()
+}
+
+/// An injection, and its heal.
+fn injection(row: &FaultRow) -> Vec<KeyEvent> {
+    let (label, planned) = (injection_label(row), &row.planned);
+    let text = match row.links.is_empty() {
+        true => format!("{planned}: {}", row.effect.replace('\n', "; ")),
+        false => format!("{planned}: {}", targets(&row.resolved)),
+    };
+    let mut events = vec![event(row.fired_at_us, KeyEventKind::Fault, &label, &text)];
+    let heal = |at_us| {
+        event(
+            at_us,
+            KeyEventKind::Heal,
+            &label,
+            &format!("healed: {planned}"),
+        )
+    };
+    events.extend(row.healed_at_us.map(heal));
+    events
+}
+
+fn elections(lane: &Lane) -> impl Iterator<Item = KeyEvent> {
+    let text = match &lane.role {
+        Some(role) => format!("is seen as the leader ({role})"),
+        None => "is seen as the leader".to_owned(),
+    };
+    let terms = lane.leads.iter();
+    terms.map(move |term| event(term.from_us, KeyEventKind::Leader, &lane.node, &text))
+}
+
+fn exits(lane: &Lane) -> impl Iterator<Item = KeyEvent> {
+    lane.deaths.iter().map(|(at_us, status)| {
+        let text = format!("exited unexpectedly: {status}");
+        event(*at_us, KeyEventKind::Exit, &lane.node, &text)
+    })
+}
+
+/// The events of the episodes nearest to the violation. What began after it cannot have caused it, and comes last.
+fn nearest(mut episodes: Vec<Vec<KeyEvent>>, (from_us, to_us): (u64, u64)) -> Vec<KeyEvent> {
+    episodes.sort_by_key(|events| {
+        let (start_us, end_us) = (events[0].at_us, events[events.len() - 1].at_us);
+        let distance_us = (start_us.saturating_sub(from_us)).max(from_us.saturating_sub(end_us));
+        (start_us > to_us, distance_us)
+    });
+    episodes.truncate(OTHERS.0);
+    for (rank, events) in episodes.iter_mut().enumerate() {
+        let is_major = rank < OTHERS.1 && events[0].at_us <= to_us;
+        events.iter_mut().for_each(|event| event.major = is_major);
+    }
+    episodes.concat()
+}
+
+/// The damage in at most two events, however many operations it affects.
+fn violation(check: &CheckResult, damage: &Damage) -> Vec<KeyEvent> {
+    let at = |at_us, text: &str| event(at_us, KeyEventKind::Violation, &check.property, text);
+    match (damage.from_us, damage.to_us, check.violations.first()) {
+        (Some(from_us), Some(to_us), _) if damage.acknowledged && from_us < to_us => vec![
+            at(from_us, "the first affected write is acknowledged"),
+            at(to_us, "the last affected write is acknowledged"),
+        ],
+        (Some(at_us), _, _) if damage.acknowledged => {
+            vec![at(at_us, "the affected writes are acknowledged")]
+        }
+        (_, _, Some(first)) => {
+            let text = first.message.lines().next().unwrap_or_default();
+            Vec::from_iter(first.at_us.map(|at_us| at(at_us, text)))
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The periods from the end of a source's process until its successor has started up.
+fn restarts(source: &Source, timeline: &Timeline, faults: &[&FaultRow]) -> Vec<Range<i64>> {
+    let mut periods = Vec::new();
+    if let Some(lane) = timeline.lanes.iter().find(|lane| lane.node == source.node) {
+        periods.extend(lane.up.windows(2).map(|lives| (lives[0].1, lives[1].0)));
+        periods.extend(&lane.starting);
+    }
+    // Sidecars and single processes have no lanes.
+    for row in faults
+        .iter()
+        .filter(|row| row.resolved.contains(&source.label))
+    {
+        let restart = row.healed_at_us.zip(row.ready_us);
+        periods.extend(restart.map(|(at_us, took_us)| (at_us, at_us.saturating_add(took_us))));
+    }
+    periods.sort_unstable();
+    let mut merged: Vec<Range<i64>> = Vec::new();
+    for (from_us, to_us) in periods {
+        let period = signed(from_us, to_us.saturating_add(STARTUP_TAIL_US));
+        match merged.last_mut().filter(|last| last.end >= period.start) {
+            Some(last) => last.end = last.end.max(period.end),
+            None => merged.push(period),
+        }
+    }
+    merged
+}
+
+/// The short form: the major events as aligned lines. A bar marks the output of a node.
+pub(super) fn short_form(result: &RunResult, columns: usize) -> Vec<(KeyEventKind, String)> {
+    let events = || result.key_events.iter().filter(|event| event.major);
+    let width = events()
+        .map(|it| it.source.chars().count())
+        .max()
+        .unwrap_or(0);
+    let line = |event: &KeyEvent| {
+        let bar = if event.kind == KeyEventKind::Log {
+            "│ "
+        } else {
+            ""
+        };
+        let similar = match event.similar {
+            0 => String::new(),
+            similar => format!(" (+{} similar)", grouped(similar)),
+        };
+        let (time, source, text) = (timestamp(event.at_us), &event.source, &event.text);
+        let start = format!("{time:>9}  {source:width$}  ");
+        let indent = start.chars().count();
+        let room = columns.saturating_sub(indent).max(1);
+        let mut parts = match event.kind {
+            KeyEventKind::Fault => wrap(text, room),
+            _ => vec![format!("{bar}{text}{similar}")],
+        };
+        if parts.len() > FAULT_LINES {
+            parts.truncate(FAULT_LINES);
+            parts[FAULT_LINES - 1] += " …";
+        }
+        let starts = std::iter::once(start).chain(std::iter::repeat(" ".repeat(indent)));
+        let kind = event.kind;
+        starts
+            .zip(parts)
+            .map(move |(start, part)| (kind, fit(&(start + &part), columns)))
+    };
+    events().flat_map(line).collect()
+}

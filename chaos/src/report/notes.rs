@@ -1,0 +1,117 @@
+//! Remarks beside a verdict, and the command to run next.
+
+use super::text::{count, sanitize, time, timestamp};
+use crate::plan::shell_quote;
+use crate::result::{ErrorRow, RunResult, Verdict};
+use crate::under_test::ExecutionMode;
+
+/// A pass mentions a stall of this length. Ordinary failovers are shorter.
+const NOTABLE_STALL_US: u64 = 5_000_000;
+/// An error that fewer operations met is not called dominant.
+const MIN_DOMINANT_ERRORS: u64 = 3;
+
+/// The facts that qualify or explain the verdict, without having decided it. `shown` are the client errors that the
+/// report prints in any case.
+pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
+    let stall = unchecked_stall(result);
+    let error = dominant_error(result, shown)
+        .filter(|_| result.verdict != Verdict::Pass || stall.is_some());
+    let notes = [stall, error];
+    notes.iter().flatten().map(|note| sanitize(note)).collect()
+}
+
+fn unchecked_stall(result: &RunResult) -> Option<String> {
+    let (length_us, at_us) = (
+        result.traffic.longest_gap_us?,
+        result.traffic.longest_gap_at_us?,
+    );
+    let last = result.windows.iter().rfind(|it| {
+        it.owed && it.from_us > at_us && it.to_us.saturating_sub(it.from_us) >= NOTABLE_STALL_US
+    });
+    let last = last.map_or_else(String::new, |it| {
+        format!(
+            ", nor from {} to {}",
+            timestamp(it.from_us),
+            timestamp(it.to_us)
+        )
+    });
+    let is_unchecked = result.servers > 0 && result.check("unavailable").is_none();
+    (result.verdict == Verdict::Pass && is_unchecked && length_us >= NOTABLE_STALL_US).then(|| {
+        format!(
+            "note: nothing was acknowledged for {} from {} on{last}, although a quorum was available; \
+             `expect: {{unavailable: {{max: 3s}}}}` sets a limit",
+            time(length_us),
+            timestamp(at_us)
+        )
+    })
+}
+
+/// The error that makes up at least half of the listed ones. Errors that differ only in digits, as in an address, count as one.
+fn dominant_error(result: &RunResult, shown: &[&str]) -> Option<String> {
+    let shape = |row: &ErrorRow| row.error.replace(|c: char| c.is_ascii_digit(), "");
+    let rows = || result.errors.iter();
+    let totals = rows().rev().map(|row| {
+        let alike = rows().filter(|other| shape(other) == shape(row));
+        (alike.map(|other| other.times).sum::<u64>(), &row.error)
+    });
+    let (times, error) = totals.max_by_key(|(times, _)| *times)?;
+    let is_dominant = times >= MIN_DOMINANT_ERRORS && 2 * times >= rows().map(|it| it.times).sum();
+    let operations = count(times, "operation");
+    (is_dominant && !shown.contains(&error.as_str()))
+        .then(|| format!("most common client error ({operations}): {error}"))
+}
+
+/// The command that minimizes a violated run. Simulations and crash states are minimized as they are found.
+pub(super) fn shrink_command(result: &RunResult) -> Option<String> {
+    let is_shrinkable = result.verdict == Verdict::Violated
+        && result.world != ExecutionMode::Simulation
+        && result.check("power-cuts").is_none();
+    let dir = result.run_dir.as_ref().filter(|_| is_shrinkable)?;
+    Some(sanitize(&format!("paxosctl shrink {}", shell_quote(dir))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn result(verdict: Verdict) -> RunResult {
+        RunResult {
+            verdict,
+            servers: 3,
+            ..RunResult::could_not_run("plan", 1, "", String::new())
+        }
+    }
+
+    #[test]
+    fn a_pass_mentions_a_long_stall() {
+        let mut result = result(Verdict::Pass);
+        result.traffic.longest_gap_at_us = Some(0);
+        result.traffic.longest_gap_us = Some(2_000_000);
+        assert!(notes(&result, &[]).is_empty());
+        result.traffic.longest_gap_us = Some(8_000_000);
+        assert!(
+            result
+                .markdown()
+                .contains("nothing was acknowledged for 8.00 s")
+        );
+    }
+
+    #[test]
+    fn a_failure_names_its_dominant_error() {
+        let mut result = result(Verdict::Inconclusive);
+        let row = |(times, error): (u64, &str)| ErrorRow {
+            client: "load1".to_owned(),
+            times,
+            error: error.to_owned(),
+        };
+        result.errors = [(5, "timed out"), (4, "s1 is full"), (3, "s2 is full")]
+            .map(row)
+            .into();
+        assert_eq!(
+            notes(&result, &[]),
+            ["most common client error (7 operations): s1 is full"]
+        );
+        result.errors.push(row((3, "refused")));
+        assert!(notes(&result, &[]).is_empty());
+    }
+}

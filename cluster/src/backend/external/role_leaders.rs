@@ -1,0 +1,142 @@
+//! Tracks the leaders of roles and shards in the background, for reports and `ps`. No fault or check relies on them.
+//!
+//! A system may have dozens of groups, and a probe may start a JVM. Only one probe therefore runs at a time, followed by a
+//! pause in proportion to its duration, and a change of leader may be seen seconds late.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use nix::sys::signal::Signal;
+use paxosctl_engine::record::RoleLeader;
+use paxosctl_engine::system::{Command, Group};
+
+use super::exec::Exec;
+use super::leader::most_voted;
+use super::{ExternalBackend, locate};
+use crate::program::clock::monotonic;
+use crate::program::process::trial::is_trial;
+
+/// The pause after a probe as a multiple of its duration, and the bounds of that pause.
+const PAUSE_FACTOR: u32 = 4;
+const MIN_PAUSE: Duration = Duration::from_millis(200);
+const MAX_PAUSE: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(super) struct RoleLeaders {
+    queries: Vec<Query>,
+    /// The index of the query that runs, or ran last.
+    turn: usize,
+    /// The running probe, with its start.
+    probe: Option<(Exec, Duration)>,
+    next_at: Duration,
+    /// The leader of each tracked group.
+    leaders: BTreeMap<String, Option<String>>,
+}
+
+/// One vote on the leader of a group.
+#[derive(Debug)]
+struct Query {
+    group: Group,
+    command: Command,
+    /// The probe runs for the first of these servers that is running.
+    servers: Vec<String>,
+    answer: Option<String>,
+}
+
+impl RoleLeaders {
+    /// Takes over the result of an on-demand probe, and tracks the group from now on.
+    pub fn confirm(&mut self, group: &Group, command: &Command, leader: &str) {
+        // The concurrent runs of a search cannot spare the processor time.
+        if is_trial() {
+            return;
+        }
+        self.leaders.entry(group.name.clone()).or_default();
+        self.next_at = monotonic() + MIN_PAUSE;
+        self.queries.retain(|query| query.group.name != group.name);
+        let size = if locate::is_per_server(command) {
+            1
+        } else {
+            usize::MAX
+        };
+        self.queries
+            .extend(group.servers.chunks(size).map(|servers| Query {
+                group: group.clone(),
+                command: command.clone(),
+                servers: servers.to_vec(),
+                answer: Some(leader.to_owned()),
+            }));
+    }
+
+    /// Forgets the running probe, because an on-demand probe takes over its host and will kill it.
+    pub fn abandon_probe(&mut self) {
+        self.probe = None;
+    }
+}
+
+impl ExternalBackend {
+    /// The leader of each group whose role has a probe.
+    pub(crate) fn role_leaders(&self) -> BTreeMap<String, Option<String>> {
+        self.role_leaders.leaders.clone()
+    }
+
+    /// Advances the probes, and records changes of leader.
+    pub(super) fn poll_role_leaders(&mut self) {
+        if self.role_leaders.queries.is_empty() {
+            return;
+        }
+        let mut tracker = std::mem::take(&mut self.role_leaders);
+        if self.ready.is_some() {
+            self.advance_probe(&mut tracker);
+        }
+        for query in &mut tracker.queries {
+            // A restarted server must be named again before it counts as the leader.
+            let has_voter = query.servers.iter().any(|server| self.is_running(server));
+            query
+                .answer
+                .take_if(|leader| !has_voter || !self.is_running(leader));
+        }
+        for (group, leader) in &mut tracker.leaders {
+            let queries = tracker.queries.iter().filter(|it| it.group.name == *group);
+            let server = most_voted(
+                queries.filter_map(|it| it.answer.as_deref()),
+                leader.as_deref(),
+            );
+            if server != *leader {
+                leader.clone_from(&server);
+                let (at_us, group) = (self.now_us(), group.clone());
+                self.circumstances.role_leaders.push(RoleLeader {
+                    at_us,
+                    group,
+                    server,
+                });
+            }
+        }
+        self.role_leaders = tracker;
+    }
+
+    fn advance_probe(&mut self, tracker: &mut RoleLeaders) {
+        let Some(mut sandbox) = self.prober.take() else {
+            return;
+        };
+        let now = monotonic();
+        if let Some((exec, began)) = &mut tracker.probe {
+            if let Some(answer) = locate::poll(exec, &mut sandbox, &self.map) {
+                let query = &mut tracker.queries[tracker.turn];
+                query.answer = answer.ok().filter(|leader| query.group.contains(leader));
+                tracker.next_at = now + ((now - *began) * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
+                tracker.probe = None;
+                // A probe may keep running to print each change.
+                sandbox.terminate(Signal::SIGKILL);
+            }
+        } else if now >= tracker.next_at {
+            tracker.next_at = now + MIN_PAUSE;
+            tracker.turn = (tracker.turn + 1) % tracker.queries.len();
+            let query = &tracker.queries[tracker.turn];
+            if let Some(server) = query.servers.iter().find(|server| self.is_running(server)) {
+                let exec = locate::start(&query.command, None, server, &mut sandbox, &self.map);
+                tracker.probe = exec.ok().map(|exec| (exec, now));
+            }
+        }
+        self.prober = Some(sandbox);
+    }
+}
