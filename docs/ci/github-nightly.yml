@@ -69,11 +69,16 @@ jobs:
       - name: Run this shard
         run: paxosctl run plans/*.yaml --runs "$RUNS" --seed "$((GITHUB_RUN_NUMBER * RUNS))" --shard "$SHARD/$SHARDS" --out "parts/$SHARD"
 
+      # upload-artifact refuses file names with a colon, which servers may create.
+      - name: Archive the runs
+        if: ${{ !cancelled() }}
+        run: tar --create --gzip --sparse --ignore-failed-read --file "shard-$SHARD.tar.gz" "parts/$SHARD"
+
       - if: ${{ !cancelled() }}
         uses: actions/upload-artifact@v7
         with:
           name: shard-${{ matrix.shard }}
-          path: parts
+          path: shard-*.tar.gz
           overwrite: true
 
   verdict:
@@ -91,8 +96,10 @@ jobs:
       - uses: actions/download-artifact@v8
         with:
           pattern: shard-*
-          path: parts
           merge-multiple: true
+
+      - name: Unpack the shards
+        run: cat shard-*.tar.gz | tar --extract --gzip --ignore-zeros
 
       - name: Merge the shards
         run: paxosctl report merge parts --report junit=reports/junit.xml --report markdown=reports/summary.md --report html=reports/index.html
@@ -105,8 +112,8 @@ jobs:
         uses: actions/upload-artifact@v7
         with:
           name: reports
-          # The HTML report links to the saved runs in parts/.
+          # The HTML report links to the saved runs in parts/, which the archives contain.
           path: |
             reports
-            parts
+            shard-*.tar.gz
           overwrite: true

@@ -56,6 +56,11 @@ jobs:
       - name: Run the plans
         run: paxosctl run plans/*.yaml --out runs --report table --report junit=reports/junit.xml --report html=reports/index.html
 
+      # upload-artifact refuses file names with a colon, which servers may create.
+      - name: Archive the runs
+        if: ${{ !cancelled() }}
+        run: tar --create --gzip --sparse --ignore-failed-read --file runs.tar.gz runs
+
       - name: Upload the reports and the runs
         if: ${{ !cancelled() }}
         uses: actions/upload-artifact@v7
@@ -63,4 +68,4 @@ jobs:
           name: paxosctl
           path: |
             reports
-            runs
+            runs.tar.gz

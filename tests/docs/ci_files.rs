@@ -70,6 +70,32 @@ fn github_workflow_fails_and_reports_on_a_violation() {
     assert!(workdir.path().join("runs").is_dir());
 }
 
+#[apply(fast!)]
+fn github_workflows_upload_the_files_of_servers_only_in_archives() {
+    let (workdir, nightly) = (Workdir::new(), "github-nightly.yml");
+    let files = ["runs/kv:1.log", "parts/1/kv:1.log", "parts/2/kv:1.log"];
+    for file in files {
+        workdir.write_file(file, "kept");
+    }
+    for (shard, step) in [
+        ("SHARD=", command("github.yml", "tar --create")),
+        ("SHARD=1", command(nightly, "tar --create")),
+        ("SHARD=2", command(nightly, "tar --create")),
+        ("SHARD=", "rm -r runs parts; tar xf runs.tar.gz".into()),
+        ("SHARD=", command(nightly, "tar --extract")),
+    ] {
+        wait_for_exit(start(&workdir, shard, &step)).expect_code(0);
+    }
+    assert_eq!(files.map(|file| read(&workdir, file)), ["kept"; 3]);
+    for file in ["github.yml", nightly] {
+        let yaml = fs::read_to_string(root().join("docs/ci").join(file)).expect(file);
+        let mut paths = yaml
+            .lines()
+            .map(|it| it.trim().trim_start_matches("path: "));
+        assert!(!paths.any(|it| it == "runs" || it == "parts"), "{file}");
+    }
+}
+
 #[apply(slow!)]
 fn github_nightly_workflow_merges_its_shards() {
     let (workdir, file) = (repository(), "github-nightly.yml");
