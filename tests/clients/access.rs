@@ -339,6 +339,26 @@ fn nats_upgrades_to_tls_and_logs_in_with_a_user_or_a_token() {
     }
 }
 
+#[apply(slow!)]
+fn an_unsupported_server_certificate_is_refused_with_its_remedy() {
+    let workdir = &with_certificates();
+    for (options, is_ca, remedy) in [
+        ("P-256", "TRUE", "basicConstraints=CA:FALSE"),
+        ("P-521", "FALSE", "P-521 is not supported"),
+        ("P-256 -sha512", "FALSE", "sign it with SHA-256"),
+    ] {
+        let issue = format!(
+            "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:{options} -nodes -subj /O=kv -keyout kv.key \
+             -out kv.pem -CA ca.pem -CAkey ca.key -addext basicConstraints=CA:{is_ca}"
+        );
+        shell(workdir, &issue);
+        let tls = "--bind 127.0.0.1 --port 0 --tls-port {port} --tls-auth-clients no --tls-cert-file kv.pem --tls-key-file kv.key";
+        let server = start(workdir, "redis-server", tls);
+        let arguments = &["redis", &server.address];
+        Target { workdir, arguments }.refuses(&[TLS], remedy);
+    }
+}
+
 #[apply(fast!)]
 fn http_sends_a_basic_login_or_a_bearer_token() {
     let (workdir, server) = (&Workdir::new(), Registry::start());

@@ -83,7 +83,8 @@ impl TlsSession {
         }
         let is_handshaking = self.0.is_handshaking();
         let state = self.0.process_new_packets();
-        let state = state.map_err(|error| describe(&error, is_handshaking))?;
+        let has_certificate = self.0.peer_certificates().is_some();
+        let state = state.map_err(|error| describe(&error, is_handshaking, has_certificate))?;
         let start = plaintext.len();
         plaintext.resize(start + state.plaintext_bytes_to_read(), 0);
         self.0.reader().read_exact(&mut plaintext[start..])
@@ -98,7 +99,7 @@ impl TlsSession {
 }
 
 /// Explains a TLS error, and marks it as a refusal if a retry cannot help.
-fn describe(error: &Error, is_handshaking: bool) -> io::Error {
+fn describe(error: &Error, is_handshaking: bool, has_server_certificate: bool) -> io::Error {
     use AlertDescription::*;
     let hint = match error {
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
@@ -109,6 +110,23 @@ fn describe(error: &Error, is_handshaking: bool) -> io::Error {
         }
         Error::InvalidCertificate(_) if error.to_string().contains("UnsupportedCertVersion") => {
             "the server needs an X.509 version 3 certificate: give it a subjectAltName"
+        }
+        Error::InvalidCertificate(_) if error.to_string().contains("CaUsedAsEndEntity") => {
+            "the server's certificate is marked as a CA: issue it with basicConstraints=CA:FALSE, or add it to the file `tls.ca`"
+        }
+        Error::InvalidCertificate(
+            CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
+        ) => {
+            // The error itself is a long list of object identifiers.
+            return io::Error::other(format!(
+                "{TLS_REFUSED}unsupported signature algorithm in the server's certificate; sign it with SHA-256 or \
+                 SHA-384 and an RSA, P-256 or P-384 key, or add it to the file `tls.ca`"
+            ));
+        }
+        Error::AlertReceived(HandshakeFailure) if !has_server_certificate => {
+            "the server shares no algorithm with the client: give it an RSA, P-256, P-384 or Ed25519 key (P-521 is not \
+             supported), and allow ECDHE with AES-GCM or ChaCha20"
         }
         Error::InvalidCertificate(_) => "check `tls.ca` and the server's certificate",
         // In TLS 1.3 these alerts arrive after the client has finished its handshake.
