@@ -5,12 +5,14 @@ use serde_json::Value as Json;
 use super::client_access::ACCESS_KEYS;
 use super::placeholders::PlaceholderScope;
 use crate::plan::lower::Lowering;
-use crate::plan::raw::RawEntry;
+use crate::plan::raw::{RawEntry, entries};
 use crate::plan::yaml::Content;
-use crate::system::{Command, Description, ProtocolSpec};
+use crate::system::{Description, ProtocolSpec};
 
 /// The keys of `tls` that are paths.
 const TLS_PATHS: [&str; 3] = ["ca", "cert", "key"];
+
+const MONGODB: &str = "mongodb";
 
 impl Lowering {
     /// Applies `user`, `password`, `database` and `tls` beside `use`. Paths are relative to the plan.
@@ -31,7 +33,6 @@ impl Lowering {
             key: system.key,
             value: &value,
         };
-        self.check_access_keys(system, &description.client);
         let mut changes = self.client_access(system, known);
         if let Some(tls) = &mut changes.tls {
             for path in [&mut tls.ca, &mut tls.cert, &mut tls.key]
@@ -48,6 +49,7 @@ impl Lowering {
         if sets_tls {
             access.tls = changes.tls;
         }
+        self.check_access_keys(system, description);
     }
 
     /// Makes the paths in the value of `tls` absolute, for a plan that is written elsewhere.
@@ -65,20 +67,83 @@ impl Lowering {
         super::absolute(&path).display().to_string()
     }
 
-    /// Rejects the login keys in a map that a built-in client would ignore.
-    pub(super) fn check_access_keys(&mut self, map: RawEntry, client: &Command) {
-        let (Some(protocol), Content::Map(entries)) =
-            (ProtocolSpec::from_command(client), &map.value.content)
-        else {
+    /// Rejects the login keys in a map that the description's client would ignore. A user's own client gets all of them.
+    pub(super) fn check_access_keys(&mut self, map: RawEntry, system: &Description) {
+        let built_in =
+            ProtocolSpec::from_command(&system.client).map(|it| (it.name, it.access_keys()));
+        let Some((client, accepted)) = built_in.or_else(|| other_client(system)) else {
             return;
         };
-        for (key, _) in entries {
-            let name = key.text().unwrap_or_default();
-            if ACCESS_KEYS.contains(&name) && !protocol.access_keys().contains(&name) {
-                let message = format!("the {} client has no `{name}`", protocol.name);
-                let help = format!("it accepts {}", protocol.access_keys().join(", "));
+        let lacks_user = system.client_access.user.is_none();
+        for (name, RawEntry { key, value }) in entries(map.value) {
+            let is_off = name == "tls" && value.text() == Some("false");
+            if ACCESS_KEYS.contains(&name) && !accepted.contains(&name) && !is_off {
+                let message = format!("the {client} client has no `{name}`");
+                let help = format!("it accepts {}", accepted.join(", "));
                 self.errors.error_with_help(key.span, message, help);
+            } else if (client, name) == (MONGODB, "password") && lacks_user {
+                let message = format!("the {client} client uses `password` only with `user`");
+                self.errors.error_with_help(key.span, message, "add `user`");
             }
         }
+    }
+}
+
+/// The name and the access keys of a client that paxosctl ships, but that `speaks` cannot select.
+fn other_client(system: &Description) -> Option<(&'static str, &'static [&'static str])> {
+    let runs = |text: &str| system.client.0.iter().any(|arg| arg.contains(text));
+    // A sidecar compiles the Kafka client.
+    let mentions = |text| serde_json::to_string(system).is_ok_and(|all| all.contains(text));
+    if runs("{bundled:mongodb_client.py}") {
+        Some((MONGODB, &["user", "password", "database", "env"]))
+    } else if runs("KafkaClient") && mentions("{bundled:KafkaClient.java}") {
+        Some(("kafka", &["env"]))
+    } else {
+        let is_chat = system
+            .client
+            .0
+            .iter()
+            .take(3)
+            .eq(["paxosctl", "speak", "chat"]);
+        is_chat.then_some(("chat", &["env"]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::plan::{parse, parse_description};
+    use crate::system::builtin;
+
+    #[test]
+    fn keys_that_a_bundled_client_would_ignore_are_rejected() {
+        for (system, error) in [
+            ("kafka, tls: true", "has no `tls`"),
+            ("kafka, user: ann", "has no `user`"),
+            ("kafka, password: x", "has no `password`"),
+            ("kafka, database: x", "has no `database`"),
+            ("kafka, tls: false", ""),
+            ("mongodb, tls: true", "has no `tls`"),
+            ("mongodb, password: x", "only with `user`"),
+            ("mongodb, user: ann, password: x, database: y", ""),
+        ] {
+            let size = if system.starts_with("kafka") {
+                ""
+            } else {
+                "cluster: {servers: 3}"
+            };
+            let plan = format!("version: 1\nsystem: {{use: {system}}}\n{size}");
+            let found = parse("plan.yaml".as_ref(), &plan).err();
+            let found = found.map(|it| it.to_string()).unwrap_or_default();
+            assert!(
+                found.contains(error) && found.is_empty() == error.is_empty(),
+                "{system}: {found}"
+            );
+        }
+        let copy = builtin("kafka")
+            .expect("built in")
+            .text
+            .replace("\nclients: {", "\nclients: {user: ann, ");
+        let errors = parse_description("copy.yaml".as_ref(), &copy).expect_err("a login");
+        assert!(errors.to_string().contains("has no `user`"), "{errors}");
     }
 }

@@ -131,6 +131,9 @@ impl Lowering {
         if let Some(counted) = description.fixed_server_count() {
             description.crash.servers = counted;
         }
+        if let Some(clients) = raw.clients {
+            self.check_access_keys(clients, &description);
+        }
         self.check_roles(&declared, &description, source);
         self.survives(raw.survives, &mut description);
         self.check_images(&description, &raw);
@@ -250,14 +253,14 @@ impl Lowering {
         (servers, source)
     }
 
-    /// Lowers the command of `clients`, and checks that it can use the credentials.
+    /// Lowers the command of `clients`.
     fn client_program(
         &mut self,
         raw: &RawDescription,
         placeholders: &PlaceholderScope,
         start: SourceSpan,
     ) -> Option<Command> {
-        let client = match raw.clients {
+        match raw.clients {
             Some(RawEntry { key, value }) => {
                 let value = &client_access::without_access_keys(value);
                 self.client_command(RawEntry { key, value }, placeholders)
@@ -270,11 +273,7 @@ impl Lowering {
                     .error_with_help(start, "`clients` is missing", help);
                 None
             }
-        };
-        if let (Some(clients), Some(client)) = (raw.clients, &client) {
-            self.check_access_keys(clients, client);
         }
-        client
     }
 
     /// Parses the settings for crash testing; omitted keys keep their current values.
