@@ -64,6 +64,7 @@ mod report_html;
 mod reports;
 mod robustness;
 #[cfg(debug_assertions)]
+mod secrets;
 mod selftest;
 mod series;
 mod sessions;

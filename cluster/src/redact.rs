@@ -1,55 +1,131 @@
 //! Masks passwords in the output of nodes, before it is stored or shown.
 //!
-//! Logs are masked when they are written, so no report that quotes them needs to know the passwords. The set of
-//! passwords belongs to the process: output is captured on threads that know nothing of the plan.
+//! Text is masked where it enters paxosctl, and before it is truncated, so no report needs to know the passwords. What
+//! decides a verdict is read unmasked: the values of operations, the answers of probes and the texts that triggers wait
+//! for. The set of passwords belongs to the process: output is captured on threads that know nothing of the plan.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::sync::Mutex;
+use std::path::PathBuf;
+use std::sync::{Mutex, Once, PoisonError, RwLock, RwLockReadGuard};
 
-use paxosctl_engine::passwords::Passwords;
-use paxosctl_engine::plan::Plan;
+use paxosctl_engine::passwords::{Matches, Passwords, literal_passwords, overwrite};
+use paxosctl_engine::plan::{Plan, resolve_secret};
 use paxosctl_engine::system::Description;
 
+use crate::program::output::note;
 use crate::program::sync_util::lock;
 
-static PASSWORDS: Mutex<Passwords> = Mutex::new(Passwords::new());
+static PASSWORDS: RwLock<Passwords> = RwLock::new(Passwords::new());
+/// The values of the references, by the description's directory and the reference. A cluster keeps the values that it
+/// was started with, even if their files change.
+static RESOLVED: Mutex<BTreeMap<(PathBuf, String), String>> = Mutex::new(BTreeMap::new());
+
+fn passwords() -> RwLockReadGuard<'static, Passwords> {
+    PASSWORDS.read().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// From now on, masks the passwords of a system.
 pub fn register(description: &Description) {
-    lock(&PASSWORDS).add(description, &|name| std::env::var(name).ok());
+    let mut passwords = PASSWORDS.write().unwrap_or_else(PoisonError::into_inner);
+    passwords.add(description, &|reference| {
+        let value = resolve_secret(reference, &description.here)?;
+        let key = (description.here.clone(), reference.to_owned());
+        lock(&RESOLVED).insert(key, value.clone());
+        Some(value)
+    });
 }
 
-/// Appends output to a log of `length` bytes, with passwords masked.
-///
-/// # Errors
-/// The file cannot be read or written.
-pub fn append_masked(log: &File, length: u64, output: &[u8]) -> io::Result<()> {
-    let Some(longest) = lock(&PASSWORDS).max_len() else {
-        return log.write_all_at(output, length);
-    };
-    // A password may have begun in the previous write.
-    let start = length.saturating_sub(longest as u64);
-    let mut window = vec![0; (length - start) as usize];
-    log.read_exact_at(&mut window, start)?;
-    window.extend_from_slice(output);
-    mask_bytes(&mut window);
-    log.write_all_at(&window, start)
+/// The value of `{secret:REFERENCE}`.
+pub fn secret(reference: &str, description: &Description) -> Option<String> {
+    let key = (description.here.clone(), reference.to_owned());
+    let known = lock(&RESOLVED).get(&key).cloned();
+    known.or_else(|| resolve_secret(reference, &description.here))
 }
 
-pub fn mask_bytes(bytes: &mut [u8]) {
-    lock(&PASSWORDS).mask_bytes(bytes);
+pub fn has_passwords() -> bool {
+    !passwords().is_empty()
+}
+
+/// Warns once that the saved copies of a plan contain a password.
+pub fn warn_about_literals(description: &Description) {
+    static WARNING: Once = Once::new();
+    if !literal_passwords(description).is_empty() {
+        WARNING.call_once(|| {
+            note(
+                "warning: the saved plans keep a literal password in clear text; before you share them, use \
+                 {secret:NAME}, or ${NAME} in a Compose file",
+            );
+        });
+    }
+}
+
+/// Masks a log that is written in pieces. Deliberately not printable.
+#[derive(Default)]
+pub struct LogMasker {
+    /// The end of the log, in which a password may have begun: as it was printed, and as it was written.
+    printed: Vec<u8>,
+    written: Vec<u8>,
+}
+
+impl std::fmt::Debug for LogMasker {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("LogMasker").finish_non_exhaustive()
+    }
+}
+
+impl LogMasker {
+    /// Appends output to a log of `length` bytes, and masks the start of a password that the output completes.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn append(&mut self, log: &File, length: u64, output: &[u8]) -> io::Result<()> {
+        if !has_passwords() {
+            return log.write_all_at(output, length);
+        }
+        let held = self.printed.len();
+        let mut printed = [&self.printed, output].concat();
+        let mut written = [&self.written, output].concat();
+        let Matches { ranges, resume_at } = passwords().find(&printed);
+        // The held bytes may begin inside a word.
+        let is_start = length == held as u64;
+        for range in ranges
+            .into_iter()
+            .filter(|it| it.start > 0 || is_start || it.end > held)
+        {
+            overwrite(&mut written, range);
+        }
+        log.write_all_at(&written, length.saturating_sub(held as u64))?;
+        self.printed = printed.split_off(resume_at);
+        self.written = written.split_off(resume_at);
+        Ok(())
+    }
 }
 
 pub fn mask(text: &str) -> String {
-    lock(&PASSWORDS).mask(text)
+    passwords().mask(text)
 }
 
-/// The text of a plan, for display.
+/// Like [`mask`], but keeps the `markers` by which a text is classified, even if a password is one of their words.
+pub fn mask_except(text: &str, markers: &[&str]) -> String {
+    let mut bytes = text.as_bytes().to_vec();
+    passwords().mask_bytes(&mut bytes);
+    for (at, marker) in markers.iter().flat_map(|it| text.match_indices(it)) {
+        bytes[at..at + marker.len()].copy_from_slice(marker.as_bytes());
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+/// The text of a plan, for display. It contains no value of a reference.
 pub fn mask_plan(plan: &Plan) -> String {
-    plan.system.description().into_iter().for_each(register);
-    mask(&plan.source)
+    let mut literals = Passwords::new();
+    if let Some(description) = plan.system.description() {
+        warn_about_literals(description);
+        literals.add(description, &|_| None);
+    }
+    literals.mask(&plan.source)
 }
 
 #[cfg(test)]
@@ -58,10 +134,28 @@ mod tests {
 
     #[test]
     fn a_password_is_masked_across_writes() {
-        lock(&PASSWORDS).insert("correct-horse");
-        let log = tempfile::tempfile().expect("a file");
-        append_masked(&log, 0, b"is correct").expect("written");
-        append_masked(&log, 10, b"-horse.").expect("written");
-        assert_eq!(io::read_to_string(log).expect("text"), "is *************.");
+        PASSWORDS
+            .write()
+            .expect("a lock")
+            .insert("correct-horse-battery");
+        let encoded: String = "horse-battery"
+            .bytes()
+            .map(|it| format!("\\u{it:04x}"))
+            .collect();
+        let text = format!("{:60} correct\x1b[0m-{encoded}.", "is");
+        let masked = format!(
+            "{:60} *******\x1b[0m{}.",
+            "is",
+            "*".repeat(1 + encoded.len())
+        );
+        for size in 1..=text.len() {
+            let (log, mut masker) = (tempfile::tempfile().expect("a file"), LogMasker::default());
+            for (index, piece) in text.as_bytes().chunks(size).enumerate() {
+                masker
+                    .append(&log, (index * size) as u64, piece)
+                    .expect("written");
+            }
+            assert_eq!(io::read_to_string(log).expect("text"), masked, "{size}");
+        }
     }
 }

@@ -103,6 +103,15 @@ fn a_line_that_cannot_be_read_prevents_a_pass() {
 }
 
 #[apply(slow!)]
+fn a_line_beyond_the_limit_prevents_a_pass() {
+    require(&[Need::Hosts]);
+    let script = "head -c 17000000 /dev/zero >> $ANTITHESIS_SDK_LOCAL_OUTPUT";
+    let result = run_scripts([script, "true"], &json!({}), "", 4);
+    let reason = result["reasons"][0].as_str().expect("a reason");
+    assert!(reason.contains("the limit of 16 MiB"), "{reason}");
+}
+
+#[apply(slow!)]
 fn program_without_an_sdk_has_no_such_check() {
     require(&[Need::Hosts]);
     let result = run(&json!({}), "", 0);

@@ -7,6 +7,7 @@ use paxosctl_judge::OrderBy;
 use paxosctl_text::{DecodeError, is_unsafe_char, message, sanitize};
 
 use super::synonyms::suggest;
+use crate::passwords::mask_source_line;
 
 /// Further errors are counted but not reported.
 const MAX_REPORTED: usize = 50;
@@ -210,6 +211,12 @@ impl Diagnostics {
         FileId(self.files.len() - 1)
     }
 
+    /// Each file that was read, with its text.
+    pub fn files(&self) -> impl Iterator<Item = (FileId, &Path, &str)> {
+        let files = self.files.iter().enumerate();
+        files.map(|(index, (path, text))| (FileId(index), path.as_path(), text.as_str()))
+    }
+
     /// The text of one of the files.
     pub fn text(&self, file: FileId) -> &str {
         &self.files[file.0].1
@@ -278,7 +285,8 @@ impl Diagnostics {
             .map(|(span, message, help)| {
                 let (file, text) = &self.files[span.file.0];
                 let line = text.lines().nth(span.line.saturating_sub(1));
-                let (source_line, indent) = excerpt(line.unwrap_or_default(), span.column);
+                let line = mask_source_line(line.unwrap_or_default());
+                let (source_line, indent) = excerpt(&line, span.column);
                 PlanError {
                     file: file.clone(),
                     line: span.line,

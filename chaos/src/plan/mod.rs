@@ -48,7 +48,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-pub use compose::{ComposeProject, Scaffold};
+pub use compose::{ComposeProject, Scaffold, resolve_secret};
 use error::{Diagnostics, FileId};
 pub use error::{PlanError, PlanErrors, error_message};
 pub use expect::{AckLatency, Expect, MinTraffic};

@@ -19,6 +19,9 @@ const MAX_RECORDS_PER_LINE: usize = 16;
 /// Characters kept of an assertion's details.
 const MAX_DETAILS: usize = 2000;
 
+/// Characters kept of an assertion's id and location.
+const MAX_NAME: usize = 500;
+
 /// A declaration or an evaluation of one assertion by one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -39,6 +42,12 @@ pub struct AssertionRecord {
 impl AssertionRecord {
     /// Parses a line of an SDK's output. `None` for other lines, such as events and guidance.
     pub fn from_sdk_line(node: &str, line: &[u8]) -> Option<AssertionRecord> {
+        let mut record = AssertionRecord::parse(node, line)?;
+        record.details = record.details.map(|it| truncate(&it, MAX_DETAILS));
+        Some(record)
+    }
+
+    fn parse(node: &str, line: &[u8]) -> Option<AssertionRecord> {
         let line = String::from_utf8_lossy(line);
         if let Ok(line) = serde_json::from_str(&line) {
             return AssertionRecord::from_json(node, &line);
@@ -82,7 +91,7 @@ impl AssertionRecord {
         let details = &fields["details"];
         let is_empty = details.is_null() || details.as_object().is_some_and(|map| map.is_empty());
         if record.status() == AssertionStatus::Violated && !is_empty {
-            record.details = Some(truncate(&details.to_string(), MAX_DETAILS));
+            record.details = Some(details.to_string());
         }
         (record.id != CGO_ADVICE).then_some(record)
     }
@@ -91,6 +100,24 @@ impl AssertionRecord {
     pub fn status(&self) -> AssertionStatus {
         self.kind.status(self.condition)
     }
+}
+
+/// Parses a line for the history: applies `mask` to the node's texts, and then makes each one short line.
+pub fn read_assertion(
+    node: &str,
+    line: &[u8],
+    mask: &dyn Fn(&str) -> String,
+) -> Option<AssertionRecord> {
+    let mut record = AssertionRecord::parse(node, line)?;
+    let id = mask(&record.id);
+    record.id = truncate(&id, MAX_NAME);
+    if id.chars().nth(MAX_NAME).is_some() {
+        // Ids that differ only after the cut stay different.
+        record.id += &format!(" {:08x}", crc32c::crc32c(id.as_bytes()));
+    }
+    record.location = record.location.map(|it| truncate(&mask(&it), MAX_NAME));
+    record.details = record.details.map(|it| truncate(&mask(&it), MAX_DETAILS));
+    Some(record)
 }
 
 /// A node wrote assertions that could not be read, and any of them may be a violation.
@@ -150,6 +177,24 @@ mod tests {
         }
         let shared = line(false, "1") + &line(true, "1");
         assert_eq!(status(&shared), Some(AssertionStatus::Violated));
+    }
+
+    #[test]
+    fn texts_are_masked_before_they_become_short_lines() {
+        let [first, second] = ["a", "b"].map(|end| {
+            let text = format!("\n{}hunter2{}{end}", "x".repeat(MAX_NAME - 6), "x".repeat(9000));
+            let fields = json!({"id": text, "location": {"file": text}, "details": text, "display_type": "Always", "hit": true, "condition": false});
+            let line = json!({ "antithesis_assert": fields }).to_string();
+read_assertion("s1", line.as_bytes(), &|it| it.replace("hunter2", "*******")).expect("a record")
+        });
+        assert_ne!(first.id, second.id);
+        for text in [Some(first.id), first.location, first.details] {
+            let text = text.expect("a text");
+            assert!(
+                text.len() < MAX_DETAILS + 9 && !text.contains(['\n', 'h']),
+                "{text}"
+            );
+        }
     }
 
     #[test]

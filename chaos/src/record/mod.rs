@@ -7,7 +7,7 @@ mod clock_gaps;
 mod lenient_json;
 mod outside;
 
-pub use assertion::{AssertionRecord, UnreadAssertions};
+pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
 pub use circumstances::{Circumstances, CpuWait, CutWrite, RoleLeader, SidecarState};
 pub use clock_gaps::ClockGaps;

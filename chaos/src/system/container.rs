@@ -62,11 +62,16 @@ pub enum MountSource {
     Tmpfs,
     /// A file with this content.
     Inline(String),
+    /// A file whose content has placeholders, such as `{secret:NAME}`. It is removed when the cluster ends.
+    Template(String),
 }
 
 impl MountSource {
-    /// Parses the syntax of descriptions: `./kv.conf`, `:tmpfs` or `:text:CONTENT`.
+    /// Parses the syntax of descriptions: `./kv.conf`, `:tmpfs`, `:text:CONTENT` or `:template:CONTENT`.
     pub fn parse(text: &str) -> MountSource {
+        if let Some(content) = text.strip_prefix(":template:") {
+            return MountSource::Template(content.to_owned());
+        }
         match text.strip_prefix(":text:") {
             Some(content) => MountSource::Inline(content.to_owned()),
             None if text == ":tmpfs" => MountSource::Tmpfs,
@@ -77,7 +82,7 @@ impl MountSource {
     pub fn path(&self) -> Option<&str> {
         match self {
             MountSource::Path(path) => Some(path),
-            MountSource::Tmpfs | MountSource::Inline(_) => None,
+            MountSource::Tmpfs | MountSource::Inline(_) | MountSource::Template(_) => None,
         }
     }
 }
@@ -88,6 +93,7 @@ impl fmt::Display for MountSource {
             MountSource::Path(path) => f.write_str(path),
             MountSource::Tmpfs => f.write_str(":tmpfs"),
             MountSource::Inline(content) => write!(f, ":text:{content}"),
+            MountSource::Template(content) => write!(f, ":template:{content}"),
         }
     }
 }

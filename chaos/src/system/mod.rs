@@ -37,6 +37,7 @@ pub use maelstrom::{
 };
 pub use node_options::{HealthTiming, Hook, LocalImage, NodeOptions, PublishedPort, RestartPolicy};
 pub use overrides::UnmarkedProgram;
+pub(crate) use placeholders::unescape_braces;
 pub use placeholders::{Host, Placeholders, escape_braces};
 pub use protocols::{COMMON_OPTIONS, PROTOCOLS, ProtocolSpec};
 pub(crate) use roles::ALL_SERVERS;

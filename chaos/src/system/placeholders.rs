@@ -12,6 +12,11 @@ pub fn escape_braces(text: &str) -> String {
     text.replace('{', &format!("{{{BRACE}}}"))
 }
 
+/// Reverses [`escape_braces`].
+pub(crate) fn unescape_braces(text: &str) -> String {
+    text.replace(&escape_braces("{"), "{")
+}
+
 /// A node's name and address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
@@ -194,9 +199,14 @@ impl Placeholders<'_> {
                             .map(|file| format!("{}/{}", BuiltIn::BUNDLED_DIR, file.name)));
                     }
                     "secret" => (self.secret)(argument).ok_or_else(|| {
-                        format!(
-                            "the variable {argument} is not set; the system description needs it"
-                        )
+                        let problem = match argument.split_once('@') {
+                            None => format!("the variable {argument} is not set"),
+                            Some(("", file)) => format!("the secret file {file} cannot be read"),
+                            Some((name, file)) => format!(
+                                "the variable {name} is not set in {file} or in the environment"
+                            ),
+                        };
+                        format!("{problem}; the system description needs it")
                     })?,
                     _ => {
                         let group = if kind == "shard" {

@@ -19,6 +19,7 @@ use paxosctl_text::{message, truncate};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::login::mask_output;
 pub use line_splitter::{LineSplitter, MAX_LINE_BYTES, TooLong};
 
 /// Environment variable that asks a client to include session ids in its responses. Set when session guarantees are
@@ -286,8 +287,8 @@ fn validate_line(line: Line) -> Result<ClientLine, &'static str> {
 fn error_text(error: Option<Value>) -> String {
     match error {
         None => "no reason given".into(),
-        Some(Value::String(text)) => message(&text),
-        Some(other) => message(&other.to_string()),
+        Some(Value::String(text)) => message(&mask_output(&text)),
+        Some(other) => message(&mask_output(&other.to_string())),
     }
 }
 
@@ -295,8 +296,11 @@ fn malformed(reason: String, line: &[u8]) -> ClientLine {
     // A UTF-8 character has at most four bytes.
     let begin = &line[..line.len().min(4 * (MAX_EXCERPT_CHARS + 1))];
     ClientLine::Malformed {
-        why: reason,
-        line: truncate(&String::from_utf8_lossy(begin), MAX_EXCERPT_CHARS),
+        why: mask_output(&reason),
+        line: truncate(
+            &mask_output(&String::from_utf8_lossy(begin)),
+            MAX_EXCERPT_CHARS,
+        ),
     }
 }
 

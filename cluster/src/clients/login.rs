@@ -5,6 +5,7 @@
 use std::fmt::Display;
 
 use super::stream::OpError;
+use crate::program::redact;
 
 pub const USER_ENV: &str = "PAXOSCTL_USER";
 pub const PASSWORD_ENV: &str = "PAXOSCTL_PASSWORD";
@@ -18,6 +19,11 @@ pub(super) const TLS_REFUSED: &str = "TLS refused: ";
 /// Whether an error of a built-in client says that its credentials or TLS settings are wrong.
 pub fn is_refusal(error: &str) -> bool {
     error.contains(LOGIN_REFUSED) || error.contains(TLS_REFUSED)
+}
+
+/// Masks the passwords in the output of a client or a probe, without changing the result of [`is_refusal`].
+pub(crate) fn mask_output(text: &str) -> String {
+    redact::mask_except(text, &[LOGIN_REFUSED, TLS_REFUSED])
 }
 
 /// Error for a login or request that the server rejected before executing anything.

@@ -253,6 +253,11 @@ impl Placeholders<'_> {
             secret,
         } = *self;
         let description = &description.to_engine();
+        // Callers look up only variables, but the import of a Compose file also refers to files.
+        let secret = &|reference: &str| match reference.contains('@') {
+            true => engine::plan::resolve_secret(reference, &description.here),
+            false => secret(reference),
+        };
         let placeholders = engine::system::Placeholders {
             description,
             servers,

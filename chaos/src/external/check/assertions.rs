@@ -29,13 +29,16 @@ pub(super) fn rows(context: &Context) -> Vec<AssertionRow> {
         let status = record.status();
         let row = rows.entry((record.kind, record.id.clone()));
         let row = row.or_insert(AssertionRow {
-            id: record.id,
+            id: sanitize(&record.id),
             kind: record.kind,
             status,
             location: None,
         });
         row.status = row.status.max(status);
-        row.location = row.location.take().or(record.location);
+        row.location = row
+            .location
+            .take()
+            .or(record.location.as_deref().map(sanitize));
     }
     rows.into_values().collect()
 }

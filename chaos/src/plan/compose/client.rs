@@ -177,7 +177,7 @@ impl<'a> ServerSettings<'a> {
         let source = match &mount.from {
             MountSource::Path(source) => source,
             MountSource::Inline(text) => return Some(text.clone()),
-            MountSource::Tmpfs => return None,
+            MountSource::Tmpfs | MountSource::Template(_) => return None,
         };
         let from: std::path::PathBuf = Path::new(source).join(below).components().collect();
         let bytes = files::read(&from, MAX_CONFIG_BYTES).ok();

@@ -16,6 +16,7 @@ mod network;
 mod project_tests;
 mod scaffold;
 mod scalars;
+mod secrets;
 mod selection;
 mod service;
 mod support;
@@ -32,6 +33,7 @@ use std::path::Path;
 
 pub(super) use scaffold::is_compose;
 pub use scaffold::{ComposeProject, Scaffold};
+pub use secrets::resolve_secret;
 
 use crate::plan::error::{SourceSpan, suggest_or_list};
 use crate::plan::lower::{Lowering, MAX_SERVERS};
@@ -117,7 +119,9 @@ impl Lowering {
         let servers = self.given_names(Some(chosen));
         self.check_import(&import, &servers)?;
         let servers: Vec<&str> = servers.iter().map(|(name, _)| *name).collect();
-        self.compose_nodes(&import, &servers, chosen.key.span)
+        let mut nodes = self.compose_nodes(&import, &servers, chosen.key.span)?;
+        secrets::Secrets::find(&file, &nodes, &self.errors, here).conceal_nodes(&mut nodes);
+        Some(nodes)
     }
 
     /// Parses one name or a list of names.

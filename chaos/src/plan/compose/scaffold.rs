@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::client::{self, ServerSettings};
 use super::file::{entry, text};
+use super::secrets::Secrets;
 use super::{ComposeNodes, Import};
 use crate::plan::emit::quoted;
 use crate::plan::error::{FileId, SourceSpan};
@@ -195,11 +196,12 @@ impl ComposeProject {
             ));
         }
         let name = name.map_or_else(|| file.system_name(), str::to_owned);
+        let secrets = Secrets::find(&file, &nodes, &lowering.errors, import.here);
         let description = format!(
             "version: 1\nname: {}\n{}\n{warning}{}",
             quoted(&name),
             self.compose_keys(),
-            servers_and_clients(&servers, &nodes, protocol)
+            servers_and_clients(&servers, &nodes, protocol, &secrets)
         );
         let plan = plan(&format!("{name}.yaml"), nodes.servers.len());
         Some(Scaffold {
@@ -249,12 +251,17 @@ fn built_in_client(keys: &[String], needs_tls: bool) -> String {
 }
 
 /// The part of the description that is guessed. `protocol` is that of the servers' image.
-fn servers_and_clients(servers: &[&str], nodes: &ComposeNodes, protocol: Option<&str>) -> String {
+fn servers_and_clients(
+    servers: &[&str],
+    nodes: &ComposeNodes,
+    protocol: Option<&str>,
+    secrets: &Secrets,
+) -> String {
     let settings: Vec<_> = nodes.servers.values().map(ServerSettings::new).collect();
     let logins = settings.iter().map(|server| server.login(protocol));
     // A replica may have only some of the primary's variables.
     let login = logins.rev().max_by_key(|login| login_keys(login).len());
-    let login = login_keys(&login.unwrap_or_default());
+    let login = login_keys(&secrets.conceal_login(login.unwrap_or_default()));
     let has_primary = protocol.is_some_and(|protocol| nodes.has_primary(protocol));
     let sentinels = Some(nodes.sentinels())
         .filter(|all| has_primary && protocol == Some("redis") && !all.is_empty());

@@ -22,7 +22,7 @@ use super::output_timestamps::TimestampIndex;
 use crate::program::clock::monotonic;
 use crate::program::private_fs;
 use crate::program::process;
-use crate::program::redact;
+use crate::program::redact::LogMasker;
 use crate::program::sync_util::lock;
 use escapes::EscapeFilter;
 pub use escapes::without_escapes;
@@ -62,6 +62,7 @@ struct LogFile {
     length: u64,
     retention: Retention,
     times: TimestampIndex,
+    masker: LogMasker,
 }
 
 impl OutputLog {
@@ -77,6 +78,7 @@ impl OutputLog {
             length,
             retention: RETENTION,
             times: TimestampIndex::open(path)?,
+            masker: LogMasker::default(),
         }))))
     }
 
@@ -93,7 +95,7 @@ impl LogFile {
         }
         // Keep the output even if its timestamp cannot be written.
         let _ = self.times.record(monotonic(), self.length);
-        redact::append_masked(&self.file, self.length, bytes)?;
+        self.masker.append(&self.file, self.length, bytes)?;
         self.length += bytes.len() as u64;
         match self.length > self.retention.first + 2 * self.retention.newest {
             true => self.elide_middle(),

@@ -367,7 +367,7 @@ impl PositionQuery {
             return;
         };
         if let Some(done) = exec.try_wait(&mut server.sandbox) {
-            let position = done.last_line().trim().parse().ok();
+            let position = done.answer.parse().ok();
             self.position = position.filter(|_| done.is_well());
             self.exec = None;
         }

@@ -12,7 +12,7 @@ mod plain_files;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{self, File, Permissions};
-use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::os::unix::fs::{FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,8 +21,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use nix::libc;
+use nix::unistd::{Whence, lseek};
 use paxosctl_engine::name::client_dir_name;
-use paxosctl_engine::record::{AssertionRecord, Fact, UnreadAssertions};
+use paxosctl_engine::record::{AssertionRecord, Fact, UnreadAssertions, read_assertion};
 use paxosctl_engine::result::{AssertionKind, AssertionStatus};
 use paxosctl_hosts::{Access, Host, HostSpec, Mount, RootFs, remove_all};
 use paxosctl_text::truncate;
@@ -32,7 +33,7 @@ use super::ExternalBackend;
 use super::node_map::{NodeMap, OBSERVER, PROBER};
 use super::start::StartError;
 use crate::program::clock::monotonic;
-use crate::program::private_fs;
+use crate::program::{private_fs, redact};
 
 const OUTPUT_ENV: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 /// The directory of the files, beside the nodes' directories. It is not a valid node name.
@@ -45,6 +46,8 @@ const READ_INTERVAL: Duration = Duration::from_millis(50);
 /// Bytes that are compared to tell whether a file was rewritten.
 const ANCHOR_BYTES: usize = 512;
 
+/// A longer line is skipped.
+const MAX_LINE_BYTES: u64 = 16 << 20;
 /// Characters of a malformed line that the report quotes.
 const MAX_QUOTE: usize = 200;
 
@@ -193,14 +196,14 @@ impl Assertions {
             // Intact lines may then be anywhere in the file.
             let is_shared = state.plain.may_be_overwritten(&entry.file_name());
             if is_shared {
-                (tail.offset, tail.anchor) = (0, Vec::new());
+                tail.rewind();
             }
             let opens = tail.opens;
             let read = tail.read(&entry.path(), |line| {
-                let Some(record) = AssertionRecord::from_sdk_line(&node(), line) else {
+                let Some(record) = read_assertion(&node(), line, &redact::mask) else {
                     if line.ends_with(b"\n") && AssertionRecord::is_expected_in(line) {
                         let line = String::from_utf8_lossy(line);
-                        let quote = truncate(line.trim_end(), MAX_QUOTE);
+                        let quote = truncate(&redact::mask(line.trim_end()), MAX_QUOTE);
                         malformed = Some(format!(
                             "a line lacks a required field or is not JSON: {quote}"
                         ));
@@ -221,6 +224,14 @@ impl Assertions {
                 state.plain.record_own_open(&entry.file_name());
             }
             let reason = (error.map(|error| error.to_string()))
+                .or_else(|| {
+                    tail.has_long_line.then(|| {
+                        format!(
+                            "a line is longer than the limit of {} MiB",
+                            MAX_LINE_BYTES >> 20
+                        )
+                    })
+                })
                 .or_else(|| (is_shared || tail.was_rewritten).then(|| OVERWRITTEN.to_owned()))
                 .or(malformed)
                 .or_else(|| state.unwatched.get(&node()).cloned());
@@ -238,8 +249,12 @@ impl Assertions {
 impl Drop for Assertions {
     fn drop(&mut self) {
         self.outputs.lock().plain.remove_unused();
-        // Only an empty directory is removed.
-        let _ = fs::remove_dir(&self.dir);
+        // The files are neither masked nor limited in size, and the history has their assertions.
+        let _ = match redact::has_passwords() || self.files.values().any(|it| it.has_long_line) {
+            true => remove_all(&self.dir),
+            // Only an empty directory is removed.
+            false => fs::remove_dir(&self.dir),
+        };
     }
 }
 
@@ -262,9 +277,15 @@ struct Tail {
     opens: u64,
     /// Whether lines that had been read were replaced.
     was_rewritten: bool,
+    /// Whether a line exceeded [`MAX_LINE_BYTES`]. Its end is then read as a line of its own.
+    has_long_line: bool,
 }
 
 impl Tail {
+    fn rewind(&mut self) {
+        (self.offset, self.anchor) = (0, Vec::new());
+    }
+
     /// Passes the new lines to `handle`. A last line without a line feed is passed again when it has grown.
     fn read(&mut self, path: &Path, mut handle: impl FnMut(&[u8])) -> io::Result<()> {
         let metadata = fs::symlink_metadata(path)?;
@@ -274,33 +295,43 @@ impl Tail {
         }
         // A node controls the directory: follow no link, and wait for no pipe.
         let flags = libc::O_NOFOLLOW | libc::O_NONBLOCK;
-        let mut file = File::options().read(true).custom_flags(flags).open(path)?;
+        let file = File::options().read(true).custom_flags(flags).open(path)?;
         self.opens += 1;
         let mut found = vec![0; self.anchor.len()];
         let anchor_at = self.offset - found.len() as u64;
         if file.read_exact_at(&mut found, anchor_at).is_err() || found != self.anchor {
             self.was_rewritten |= self.offset > MARKER.len() as u64;
-            (self.offset, self.anchor) = (0, Vec::new());
+            self.rewind();
         }
-        file.seek(SeekFrom::Start(self.offset))?;
-        let mut lines = BufReader::new(io::Read::take(
-            file,
-            metadata.len().saturating_sub(self.offset),
-        ));
+        let mut lines = BufReader::new(&file);
+        lines.seek(SeekFrom::Start(self.offset))?;
         let mut line = Vec::new();
-        while lines.read_until(b'\n', &mut line)? > 0 {
-            // A writer that kept its position after a truncation leaves a hole.
-            handle(
-                &line[line
-                    .iter()
-                    .rposition(|byte| *byte == 0)
-                    .map_or(0, |at| at + 1)..],
-            );
-            if line.ends_with(b"\n") {
-                self.offset += line.len() as u64;
-                self.anchor = line.split_off(line.len().saturating_sub(ANCHOR_BYTES));
-            }
+        while self.offset < metadata.len() {
             line.clear();
+            let limit = (metadata.len() - self.offset).min(MAX_LINE_BYTES + 1);
+            let length = (&mut lines).take(limit).read_until(b'\n', &mut line)? as u64;
+            let is_complete = line.ends_with(b"\n");
+            let is_long = !is_complete && length > MAX_LINE_BYTES;
+            // A writer that kept its position after a truncation leaves a hole.
+            let after_hole = memchr::memrchr(0, &line).map_or(0, |at| at + 1);
+            if !is_long {
+                handle(&line[after_hole..]);
+            }
+            if !is_complete && !is_long {
+                break;
+            }
+            self.offset += length;
+            self.anchor = line.split_off(line.len().saturating_sub(ANCHOR_BYTES));
+            if is_long {
+                self.has_long_line = true;
+                // A sparse file can be far larger than its disk.
+                let data = lseek(&file, self.offset as libc::off_t, Whence::SeekData);
+                let data = data.map_or(metadata.len(), |offset| offset as u64);
+                if data > self.offset {
+                    (self.offset, self.anchor) = (data, vec![0]);
+                }
+                lines.seek(SeekFrom::Start(self.offset))?;
+            }
         }
         self.version = version;
         Ok(())
@@ -344,5 +375,18 @@ mod tests {
         assert_eq!(read("a\nbc\n"), ["bc\n"]);
         assert_eq!(read("d\n"), ["d\n"]);
         assert_eq!(read("e\n\0\0f\n"), ["e\n", "f\n"]);
+    }
+
+    #[test]
+    fn a_huge_line_is_skipped_and_hides_no_later_line() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        file.as_file()
+            .write_all_at(b"a\nb\n", 1 << 32)
+            .expect("a sparse file");
+        let (mut tail, mut read) = (Tail::default(), Vec::new());
+        tail.read(file.path(), |line| read.extend_from_slice(line))
+            .expect("a file");
+        assert!(tail.has_long_line);
+        assert_eq!(read, b"a\nb\n");
     }
 }

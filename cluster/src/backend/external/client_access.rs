@@ -13,7 +13,6 @@ use super::node_map::{ExpandError, NodeMap, ProcessShare};
 use super::start::StartError;
 use crate::program::clients::login::{DATABASE_ENV, PASSWORD_ENV, USER_ENV, is_refusal};
 use crate::program::clients::tls::{CA_ENV, CERT_ENV, ENABLE_ENV, KEY_ENV, SERVER_NAME_ENV};
-use crate::program::redact;
 
 const HELP: &str = "\n  = help: set `user`, `password`, `database` and `tls` under `clients`, or beside `use` in a plan";
 
@@ -131,19 +130,18 @@ impl RefusalWatch {
         self.has_fault = true;
     }
 
-    /// Looks for a refusal among a client's responses, and masks passwords in their errors.
-    pub fn inspect(&mut self, client: &str, observations: &mut [Observation]) {
+    /// Looks for a refusal among a client's responses.
+    pub fn inspect(&mut self, client: &str, observations: &[Observation]) {
         for observation in observations {
             let Observation::Return(response) = observation else {
                 continue;
             };
             self.is_login_valid |= response.outcome == Outcome::Ok;
-            let Some(error) = &mut response.error else {
+            let Some(error) = &response.error else {
                 continue;
             };
             let is_excused = self.has_fault && self.is_login_valid;
             let is_refused = self.is_built_in && !is_excused && is_refusal(error);
-            *error = redact::mask(error);
             if is_refused && self.refusal.is_none() {
                 self.refusal = Some(format!(
                     "the client {client} was denied access: {error}{HELP}"
@@ -179,7 +177,7 @@ mod tests {
             };
             let response = json!({"at_us": 0, "id": 1, "outcome": outcome, "error": error});
             let response = serde_json::from_value(response).expect("a response");
-            watch.inspect("load1", &mut [Observation::Return(response)]);
+            watch.inspect("load1", &[Observation::Return(response)]);
         }
         watch.refusal.is_some()
     }

@@ -12,9 +12,9 @@ use paxosctl_engine::system::{
 };
 use paxosctl_hosts::{Access, Mount, RootFs};
 
-use super::health;
 use super::node_map::{NodeMap, ProcessShare};
 use super::start::StartError;
+use super::{health, secret_files};
 use crate::program::private_fs;
 
 /// The directory in which paxosctl keeps clusters and runs.
@@ -85,6 +85,16 @@ pub(super) fn rootfs(
             MountSource::Inline(text) => {
                 let path = layer.join(format!("inline-{}", rootfs.mounts.len()));
                 fs::write(&path, text).map_err(|error| StartError::File(path.clone(), error))?;
+                path
+            }
+            MountSource::Template(text) => {
+                let text = map
+                    .fill(text, node, ProcessShare::WHOLE)
+                    .map_err(StartError::Description)?;
+                let dir = secret_files::mounts_dir(node, map);
+                let path = dir.join(rootfs.mounts.len().to_string());
+                let written = fs::create_dir_all(&dir).and_then(|()| fs::write(&path, text));
+                written.map_err(|error| StartError::File(path.clone(), error))?;
                 path
             }
         };

@@ -11,8 +11,8 @@ use paxosctl_hosts::{HostError, Program};
 use paxosctl_text::message;
 
 use super::sandbox::Sandbox;
+use crate::program::clients::login::mask_output;
 use crate::program::clock::monotonic;
-use crate::program::redact;
 
 /// Number of bytes kept from the end of the output.
 const OUTPUT_TAIL_BYTES: usize = 16 << 10;
@@ -37,8 +37,10 @@ pub struct Exec {
 pub struct ExecResult {
     /// The text of the exit status, for messages.
     pub status: String,
-    /// The tail of its stdout and stderr.
+    /// The tail of its stdout and stderr, with passwords masked.
     pub printed: String,
+    /// The last line as it was printed: for parsing, and not for display.
+    pub(super) answer: String,
     is_success: bool,
 }
 
@@ -46,7 +48,8 @@ impl ExecResult {
     pub(super) fn new(status: &ExitStatus, printed: String) -> ExecResult {
         ExecResult {
             status: status.to_string(),
-            printed,
+            answer: last_line(&printed),
+            printed: mask_output(&printed),
             is_success: status.is_success(),
         }
     }
@@ -58,17 +61,20 @@ impl ExecResult {
     /// The last line of output, or the reason for the failure.
     pub fn outcome(&self) -> Result<String, String> {
         match self.is_well() {
-            true => Ok(redact::mask(&self.last_line())),
+            true => Ok(self.last_line()),
             false => Err(format!("{}: {}", self.status, self.last_line())),
         }
     }
 
     /// The last line of output, truncated and sanitized for a terminal.
     pub fn last_line(&self) -> String {
-        let lines = self.printed.lines().rev();
-        let mut lines = lines.filter(|line| !line.trim().is_empty());
-        message(lines.next().unwrap_or_default().trim())
+        last_line(&self.printed)
     }
+}
+
+fn last_line(text: &str) -> String {
+    let mut lines = text.lines().map(str::trim);
+    message(lines.rfind(|line| !line.is_empty()).unwrap_or_default())
 }
 
 impl Exec {
@@ -127,15 +133,11 @@ impl Exec {
             self.ended = Some(ExitStatus::TimedOut);
         }
         let status = self.ended.clone()?;
-        // The output of a successful command may be parsed, and is masked only where it is shown.
-        if !status.is_success() {
-            redact::mask_bytes(&mut self.printed);
-        }
         let printed = String::from_utf8_lossy(&self.printed).into_owned();
         Some(ExecResult::new(&status, printed))
     }
 
-    /// Takes the complete lines that a running command has printed since the last call.
+    /// Takes the complete lines that a running command has printed since the last call. They are not masked.
     pub fn take_lines(&mut self) -> Vec<String> {
         self.read();
         let Some(end) = self.printed.iter().rposition(|&byte| byte == b'\n') else {
@@ -146,16 +148,16 @@ impl Exec {
         text.lines().map(|line| message(line.trim())).collect()
     }
 
-    /// The last complete line that a running command has printed.
+    /// The last complete line that a running command has printed. It is not masked.
     pub fn last_whole_line(&self) -> Option<String> {
         let end = self.printed.iter().rposition(|&byte| byte == b'\n')?;
         let text = String::from_utf8_lossy(&self.printed[..end]);
         text.lines().next_back().map(|line| message(line.trim()))
     }
 
-    /// The tail of the output so far.
+    /// The tail of the output so far, with passwords masked.
     pub fn output(&self) -> Vec<String> {
-        let text = String::from_utf8_lossy(&self.printed);
+        let text = mask_output(&String::from_utf8_lossy(&self.printed));
         text.lines().map(str::to_owned).collect()
     }
 

@@ -24,6 +24,7 @@ pub fn pin_images(plan: &mut Plan, pinned: &[String]) -> Result<(), Failure> {
         return Ok(());
     };
     services::print_notes(description, &plan.path, &plan.source);
+    crate::program::redact::warn_about_literals(description);
     for name in description.images_mut() {
         let given = pinned
             .iter()

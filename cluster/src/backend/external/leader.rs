@@ -11,6 +11,7 @@ use super::node_map::{NodeMap, OBSERVER};
 use super::sandbox::Sandbox;
 use super::start::StartError;
 use crate::program::clients::jsonl::LEADER_KEY_ENV;
+use crate::program::clients::login::mask_output;
 use crate::program::clock::monotonic;
 
 /// Effectively no timeout: the command may keep running and print each change.
@@ -122,14 +123,15 @@ impl LeaderQuery {
             return None;
         };
         let done = exec.try_wait(sandbox);
-        let line = match &done {
-            Some(done) => done.last_line(),
+        let answer = match &done {
+            Some(done) => done.answer.clone(),
             None => exec.take_lines().pop().unwrap_or_default(),
         };
+        let line = mask_output(&answer);
         let mut status = None;
         if !line.is_empty() {
             self.has_printed = true;
-            self.reported = map.resolve_server(&line);
+            self.reported = map.resolve_server(&answer);
             status = Some(format!("the leader probe printed `{line}`"));
         }
         if let Some(done) = done {

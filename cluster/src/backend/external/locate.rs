@@ -185,7 +185,7 @@ pub(super) fn poll(
     Some(match done.outcome() {
         Err(reason) => Err(format!("the leader probe failed ({reason})")),
         Ok(line) if line.is_empty() => Err("the leader probe printed nothing".into()),
-        Ok(line) => (map.resolve_server(&line))
+        Ok(line) => (map.resolve_server(&done.answer))
             .ok_or_else(|| format!("the leader probe printed `{line}`, which names no server")),
     })
 }

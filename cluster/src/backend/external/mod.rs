@@ -29,6 +29,7 @@ mod restart_wait;
 mod role_leaders;
 mod role_startup;
 mod sandbox;
+mod secret_files;
 mod server;
 mod sidecars;
 mod smoke_test;
@@ -134,6 +135,8 @@ pub struct ExternalBackend {
     refusals: client_access::RefusalWatch,
     circumstances: Circumstances,
     cpu: CpuMonitor,
+    /// Declared last, so that it is dropped after the nodes.
+    _secret_files: secret_files::SecretFiles,
 }
 
 impl ExternalBackend {
@@ -236,7 +239,7 @@ impl ExternalBackend {
         for worker in &mut self.clients {
             let before = self.inbox.len();
             worker.pump(since, &self.map, &mut self.numbers, &mut self.inbox);
-            (self.refusals).inspect(&worker.client.name, &mut self.inbox[before..]);
+            (self.refusals).inspect(&worker.client.name, &self.inbox[before..]);
             if let Some(ready) = worker.client.ready {
                 self.client_startup = self.client_startup.max(ready - worker.client.started);
             }

@@ -21,8 +21,8 @@ use paxosctl_tables::ServerId;
 use super::client_access::tls_files;
 use super::image::Images;
 use crate::program::backend::common::programs::{program_paths, search_path};
-use crate::program::private_fs;
 use crate::program::process::nth_address;
+use crate::program::{private_fs, redact};
 use bundled::BundledDir;
 
 /// Name of the client that does the final reads.
@@ -370,6 +370,19 @@ impl NodeMap {
     /// # Errors
     /// A variable that it needs is not set.
     pub fn fill(&self, text: &str, node: &str, share: ProcessShare) -> Result<String, ExpandError> {
+        self.fill_with(text, node, share, &|it| {
+            redact::secret(it, &self.description)
+        })
+    }
+
+    /// Like [`NodeMap::fill`], with a function that resolves `{secret:…}`.
+    pub(super) fn fill_with(
+        &self,
+        text: &str,
+        node: &str,
+        share: ProcessShare,
+        secret: &dyn Fn(&str) -> Option<String>,
+    ) -> Result<String, ExpandError> {
         let entry = self
             .node(node)
             .ok_or_else(|| format!("there is no node {node}"))?;
@@ -381,7 +394,7 @@ impl NodeMap {
             dir: &short_dir(&client_dir_name(node)).display().to_string(),
             own: self.own_server(node, share.process),
             concurrency: share.concurrency,
-            secret: &|name| std::env::var(name).ok(),
+            secret,
         };
         placeholders.expand(text)
     }

@@ -14,7 +14,7 @@ use super::node_map::{ALL_SERVERS, NodeMap, OWN_SERVER};
 use super::server::Server;
 use super::start::StartError;
 use super::start::probe_interval;
-use crate::program::clients::login::is_refusal;
+use crate::program::clients::login::{is_refusal, mask_output};
 use crate::program::clock::monotonic;
 
 /// Timeout of a probe command.
@@ -287,6 +287,7 @@ impl Prober {
         let text = String::from_utf8_lossy(&probe.response);
         let status = text.split(' ').nth(1).unwrap_or_default().to_owned();
         if !status.starts_with('2') {
+            let status = paxosctl_text::message(&mask_output(&status));
             return Err(format!("http {} returned status {status}", http.path));
         }
         match &http.contains {

@@ -284,6 +284,8 @@ impl Server {
     pub fn launch(&mut self, map: &NodeMap, only: Option<&str>) -> Result<Vec<Pid>, StartError> {
         if self.starts == 0 {
             self.write_files(&self.spec.files_once, map)?;
+        } else if self.started_at.is_zero() {
+            super::secret_files::restore(&self.spec.files_once, &self.name, map)?;
         }
         self.write_files(&self.spec.files, map)?;
         let processes = match &self.spec.restart {

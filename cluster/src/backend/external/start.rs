@@ -214,6 +214,7 @@ impl ExternalBackend {
             file_limit::raise();
         }
         let assertions = super::assertions::Assertions::new(&map);
+        let secret_files = super::secret_files::SecretFiles(map.clone());
         let network = Network::start(seed)?;
         let servers = map.servers.iter();
         let servers = servers
@@ -253,6 +254,7 @@ impl ExternalBackend {
             background: super::BackgroundTraffic::default(),
             storage: super::storage::Storage::default(),
             assertions,
+            _secret_files: secret_files,
             refusals: RefusalWatch::new(description),
         })
     }

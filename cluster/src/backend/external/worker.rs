@@ -15,6 +15,7 @@ use super::node_map::NodeMap;
 use super::start::StartError;
 use crate::program::backend::common::load::CompletedOp;
 use crate::program::backend::common::load::OpSource;
+use crate::program::redact;
 
 /// First ID of generated operations, which the plan does not list.
 const FIRST_ID: u64 = 1 << 32;
@@ -64,7 +65,10 @@ fn normalize(mut returned: CompletedOp, model: Model) -> CompletedOp {
         };
         match recorded {
             Ok(value) => returned.value = Some(value),
-            Err(reason) => (returned.outcome, returned.error) = (Outcome::Unknown, Some(reason)),
+            Err(reason) => {
+                returned.outcome = Outcome::Unknown;
+                returned.error = Some(redact::mask_except(&reason, &[txn::MISMATCH_PREFIX]));
+            }
         }
     }
     returned

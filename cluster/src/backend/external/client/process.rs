@@ -15,6 +15,7 @@ use crate::program::backend::common::output_capture::{OutputCapture, OutputLog};
 use crate::program::backend::external::malformed_log;
 use crate::program::backend::external::node_map::NodeMap;
 use crate::program::clients::jsonl::{self, ClientLine, Reader};
+use crate::program::redact;
 
 /// Bytes per read from a client.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -128,7 +129,10 @@ impl ClientProcess {
             }
             ClientLine::Answer(response) => response,
         };
-        let named = |text: String| map.resolve_server(&text).unwrap_or(text);
+        let named = |text: String| {
+            map.resolve_server(&text)
+                .unwrap_or_else(|| redact::mask(&text))
+        };
         self.server = response.server.map(named).or(self.server.take());
         let open = self.open.remove(&response.id)?;
         if open.timed_out {

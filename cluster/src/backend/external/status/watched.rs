@@ -76,7 +76,7 @@ impl ExternalBackend {
                     match exec.try_wait(&mut server.sandbox) {
                         None => drop(execs.insert(index, (restarts, exec))),
                         Some(done) => {
-                            let position = done.last_line().trim().parse().ok();
+                            let position = done.answer.parse().ok();
                             let position = position.filter(|_| done.is_well());
                             positions.extend(position.map(|value| (server.name.clone(), value)));
                         }

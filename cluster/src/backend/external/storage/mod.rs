@@ -26,6 +26,7 @@ use paxosctl_hosts::{Access, Tmpfs};
 
 use super::ExternalBackend;
 use super::server::Server;
+use crate::program::redact;
 use scan::{Area, Candidate, Serving};
 
 /// Files in one record of the history.
@@ -239,7 +240,9 @@ impl ExternalBackend {
             return;
         }
         let files = files.iter().take(MAX_RECORDED);
-        let files = files.map(|file| (file.path.display().to_string(), file.bytes));
+        let name =
+            |file: &Candidate| paxosctl_text::sanitize(&redact::mask(&file.path.to_string_lossy()));
+        let files = files.map(|file| (name(file), file.bytes));
         let data = OutsideData::new(&self.servers[index].name, fate, fault_us, files.collect());
         self.report_fact(Fact::OutsideData(data));
     }

@@ -1,0 +1,215 @@
+//! Finds the secrets of a description: its `{secret:…}` references, and the literals that look like passwords.
+//!
+//! The search walks the serialized description, so it covers every command, file and variable, and any new key.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use serde_json::{Map, Value as Json};
+
+use super::escapes;
+use crate::stored::description::is_setting;
+use crate::system::{Description, MountSource, unescape_braces};
+
+/// The directory in which Compose mounts secrets by default.
+pub(crate) const SECRETS_DIR: &str = "/run/secrets/";
+
+/// Endings of the names of variables that hold passwords.
+const PASSWORD_SUFFIXES: &str =
+    "PASSWORD PASSWD PASSPHRASE _PASS _PWD _PW _SECRET AUTH_TOKEN REDISCLI_AUTH";
+/// Endings that may also name a switch or a file.
+const KEY_SUFFIXES: &str = "_KEY APIKEY _TOKEN _AUTH _COOKIE _CREDENTIALS";
+const MIN_KEY_BYTES: usize = 8;
+/// Parts of names whose variables hold no secret, as in `ALLOW_EMPTY_PASSWORD=yes`.
+const PUBLIC_WORDS: &str = "ALLOW_ EMPTY_ RANDOM_ ONETIME_ PUBLIC_ CLUSTER_TOKEN";
+/// The words of commands, configuration files and headers that precede a password.
+const OPTIONS: &str = "--requirepass --masterauth --pass --password requirepass masterauth Bearer";
+
+/// Deliberately not printable.
+#[derive(Default)]
+pub(crate) struct Sources {
+    pub literals: BTreeSet<String>,
+    /// The arguments of `{secret:…}`. A mounted secret is listed as `@FILE`.
+    pub references: BTreeSet<String>,
+}
+
+/// The passwords that a description contains in clear text.
+pub fn literal_passwords(system: &Description) -> BTreeSet<String> {
+    Sources::of(system).literals
+}
+
+/// The arguments of the `{secret:…}` in a template.
+pub fn references(template: &str) -> impl Iterator<Item = &str> {
+    let rests = template.split("{secret:").skip(1);
+    rests.filter_map(|rest| Some(rest.split_once('}')?.0))
+}
+
+impl Sources {
+    /// Searches a description, or a part of one.
+    pub fn of(settings: &impl Serialize) -> Sources {
+        let mut sources = Sources::default();
+        sources.visit(&serde_json::to_value(settings).unwrap_or_default());
+        sources
+    }
+
+    fn visit(&mut self, json: &Json) {
+        match json {
+            Json::String(text) => {
+                self.references.extend(references(text).map(str::to_owned));
+                passwords_in(text).iter().for_each(|it| self.add(it));
+            }
+            Json::Array(items) => {
+                let words: Vec<&str> = items.iter().filter_map(Json::as_str).collect();
+                for (at, word) in words.iter().enumerate() {
+                    let next = words.get(at + 1).filter(|it| !it.starts_with("--"));
+                    match word.split_once('=').or(next.map(|next| (*word, *next))) {
+                        Some((option, value)) if is_option(option) => self.add(value),
+                        _ => {}
+                    }
+                }
+                items.iter().for_each(|item| self.visit(item));
+            }
+            Json::Object(fields) => {
+                self.visit_mounts(json);
+                self.visit_fields(fields);
+            }
+            _ => {}
+        }
+    }
+
+    fn visit_fields(&mut self, fields: &Map<String, Json>) {
+        for (key, value) in fields {
+            match (key.as_str(), value.as_str()) {
+                // `used` repeats other settings in YAML, the keys of `waits_for` are nodes, and `key` is the path of a TLS key.
+                ("about" | "used" | "waits_for", _) | ("key", Some(_)) => {}
+                (_, Some(json)) if is_setting(key) => {
+                    self.visit(&serde_json::from_str(json).unwrap_or_default());
+                }
+                (_, Some(text)) if is_secret_variable(key, text) => {
+                    self.add(text);
+                    self.visit(value);
+                }
+                _ => self.visit(value),
+            }
+        }
+    }
+
+    /// Adds the files that a node mounts in [`SECRETS_DIR`], or names in a variable such as `DB_PASSWORD_FILE`.
+    fn visit_mounts(&mut self, node: &Json) {
+        for (to, mount) in node["container"]["mounts"]
+            .as_object()
+            .into_iter()
+            .flatten()
+        {
+            let mut variables = node["env"].as_object().into_iter().flatten();
+            let is_named = variables.any(|(name, path)| {
+                path == to && is_secret_variable(name.trim_end_matches("_FILE"), to)
+            });
+            match mount["from"].as_str().map(MountSource::parse) {
+                _ if !is_named && !to.starts_with(SECRETS_DIR) => {}
+                Some(MountSource::Inline(text)) => self.add(&text),
+                Some(MountSource::Path(path)) => self.references.extend([format!("@{path}")]),
+                _ => {}
+            }
+        }
+    }
+
+    fn add(&mut self, template: &str) {
+        if !template.contains("{secret:") && !template.trim().is_empty() {
+            self.literals.insert(unescape_braces(template));
+        }
+    }
+}
+
+/// Whether a variable with this name and value is taken for a secret.
+pub(crate) fn is_secret_variable(name: &str, value: &str) -> bool {
+    let name = format!("_{}", name.to_uppercase().replace(['.', '-'], "_"));
+    let ends_with = |suffixes: &str| suffixes.split(' ').any(|end| name.ends_with(end));
+    let is_path = value.starts_with(['/', '.', '{']) && value.contains('.');
+    let is_key = ends_with(KEY_SUFFIXES) && value.len() >= MIN_KEY_BYTES && !is_path;
+    let is_public = name == "_PWD" || PUBLIC_WORDS.split(' ').any(|word| name.contains(word));
+    (ends_with(PASSWORD_SUFFIXES) || is_key) && !is_public
+}
+
+/// Whether a password follows this word.
+pub(crate) fn is_option(word: &str) -> bool {
+    OPTIONS.split(' ').any(|option| option == word)
+}
+
+/// The passwords in a script or a file: after [`OPTIONS`], in assignments such as `PGPASSWORD=x`, and in URLs.
+pub(crate) fn passwords_in(text: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    let mut offset = 0;
+    for piece in text.split_inclusive([' ', '\t', '\n', '=']) {
+        offset += piece.len();
+        let rest = &text[offset..];
+        let name = piece.trim_end_matches([' ', '\t', '=']);
+        let name = name
+            .rsplit(['"', '\'', '?', '&', ';'])
+            .next()
+            .unwrap_or(name);
+        if is_option(name) {
+            found.push(first_word(rest.trim_start_matches([' ', '\t'])).to_owned());
+        } else if piece.ends_with('=') && is_secret_variable(name, "") {
+            let value = first_word(rest);
+            // In source code, the value may be an expression.
+            found.extend((!value.contains(['(', ')', '[', ','])).then(|| value.to_owned()));
+        }
+    }
+    for url in text.split("://").skip(1) {
+        let authority = url.split(['/', ' ', '\n', '"']).next().unwrap_or(url);
+        let login = authority.rsplit_once('@').map(|(login, _)| login);
+        let login = login.filter(|login| !login.contains("{secret:"));
+        if let Some((_, password)) = login.and_then(|login| login.split_once(':')) {
+            found.extend([password.to_owned(), percent_decode(password)]);
+        }
+    }
+    found.retain(|it| !it.is_empty() && !it.starts_with(['$', '-', '`']));
+    found.dedup();
+    found
+}
+
+/// Like [`passwords_in`], and the values of entries such as `password: x` and `API_KEY=x`.
+pub(super) fn passwords_in_source(line: &str) -> Vec<String> {
+    /// Bound on the work for a very long line.
+    const MAX_ENTRIES: usize = 200;
+    let mut found = Vec::new();
+    for (at, _) in line.match_indices([':', '=']).take(MAX_ENTRIES) {
+        let before = line[..at].trim_end_matches(['"', '\'', ' ']);
+        let name = before
+            .rsplit([' ', '{', ',', '"', '\''])
+            .next()
+            .unwrap_or_default();
+        let value = first_word(line[at + 1..].trim_start()).trim_end_matches([',', '}', ']']);
+        // `key` is that of an operation, `secret` begins a reference, and `${` a variable.
+        if !["key", "secret"].contains(&name)
+            && !before.ends_with(&format!("${{{name}"))
+            && is_secret_variable(name, value)
+        {
+            found.push(value.to_owned());
+        }
+    }
+    found.extend(passwords_in(line).into_iter().take(MAX_ENTRIES));
+    found.retain(|it| !it.starts_with(['$', '{', '[']));
+    found
+}
+
+/// The first word of a script, without its quotes.
+fn first_word(text: &str) -> &str {
+    let word = match text.chars().next() {
+        Some(quote @ ('"' | '\'')) => text[1..].split([quote, '\n']).next(),
+        _ => (text.split(char::is_whitespace).next()).map(|it| it.trim_matches(['"', '\'', ';'])),
+    };
+    word.unwrap_or_default()
+}
+
+fn percent_decode(text: &str) -> String {
+    let (text, mut at, mut decoded) = (text.as_bytes(), 0, Vec::new());
+    while let Some(&byte) = text.get(at) {
+        let escape = escapes::readings(text, at).nth(1).filter(|_| byte == b'%');
+        let (value, end) = escape.unwrap_or((byte.into(), at + 1));
+        decoded.push(value as u8);
+        at = end;
+    }
+    String::from_utf8_lossy(&decoded).into_owned()
+}

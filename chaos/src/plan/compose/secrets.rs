@@ -1,0 +1,349 @@
+//! Keeps the secrets of a Compose project out of its description, which is saved with every run.
+//!
+//! After translation, each secret that came from outside the Compose files is replaced by a reference to its source:
+//!
+//! | reference | source |
+//! |---|---|
+//! | `{secret:NAME}` | the environment |
+//! | `{secret:NAME@FILE}` | a file such as `.env` |
+//! | `{secret:NAME@raw:FILE}` | an `env_file` with `format: raw` |
+//! | `{secret:@FILE}` | a whole file, without trailing whitespace |
+//!
+//! A reference replaces only the exact text that it resolves to, so the services get what they would get without it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use super::ComposeNodes;
+use super::file::{ComposeFile, nested};
+use super::variables::parse_env_file;
+use crate::passwords::{
+    SECRETS_DIR, Sources, is_option, is_secret_variable, occurrences, passwords_in, references,
+};
+use crate::plan::error::{Diagnostics, FileId};
+use crate::plan::files::{self, absolute};
+use crate::plan::raw::entries;
+use crate::system::{
+    ClientAccess, MountSource, Overrides, ReadinessProbe, escape_braces, unescape_braces,
+};
+
+/// A larger file is not taken for a secret.
+const MAX_SECRET_BYTES: u64 = 64 << 10;
+const RAW: &str = "raw:";
+
+/// The value of `{secret:REFERENCE}` in a description whose directory is `here`. If a variable's file does not define
+/// it, as on another machine, the environment may.
+pub fn resolve_secret(reference: &str, here: &Path) -> Option<String> {
+    match reference.split_once('@') {
+        None => std::env::var(reference).ok(),
+        Some(("", file)) => Some(read_secret(&here.join(file))?.trim_end().to_owned()),
+        Some((name, file)) => {
+            let path = here.join(file.strip_prefix(RAW).unwrap_or(file));
+            let value = read_variables(&path, file.starts_with(RAW)).remove(name);
+            value.or_else(|| std::env::var(name).ok())
+        }
+    }
+}
+
+/// A pipe could be read only once.
+fn read_regular(path: &Path, limit: u64) -> Option<Vec<u8>> {
+    path.is_file().then(|| files::read(path, limit).ok())?
+}
+
+fn read_secret(path: &Path) -> Option<String> {
+    String::from_utf8(read_regular(path, MAX_SECRET_BYTES)?).ok()
+}
+
+fn read_variables(path: &Path, is_raw: bool) -> BTreeMap<String, String> {
+    let bytes = read_regular(path, files::MAX_FILE_BYTES).unwrap_or_default();
+    let text = paxosctl_text::decode(bytes).unwrap_or_default();
+    if !is_raw {
+        return parse_env_file(&text, &|name| std::env::var(name).ok()).unwrap_or_default();
+    }
+    let lines = text.lines().map(str::trim_start);
+    let pairs = (lines.filter(|it| !it.starts_with('#'))).filter_map(|it| it.split_once('='));
+    pairs
+        .map(|(name, value)| (name.into(), value.into()))
+        .collect()
+}
+
+/// A path as a reference names it.
+fn relative(path: &Path, here: &Path) -> String {
+    let path = absolute(path);
+    path.strip_prefix(here)
+        .unwrap_or(&path)
+        .display()
+        .to_string()
+}
+
+struct Secret {
+    reference: String,
+    value: String,
+    /// Whether the Compose files contain the value too, as they may with `postgres` or `1`. It is then replaced only
+    /// where a password is expected.
+    is_ambiguous: bool,
+}
+
+/// The secrets of a project, the longest first.
+pub(super) struct Secrets<'a> {
+    all: Vec<Secret>,
+    here: &'a Path,
+}
+
+impl<'a> Secrets<'a> {
+    /// `read` holds the files that were read for `nodes`.
+    pub fn find(
+        file: &ComposeFile,
+        nodes: &ComposeNodes,
+        read: &Diagnostics,
+        here: &'a Path,
+    ) -> Secrets<'a> {
+        let (mut yaml, mut env_files, mut words) =
+            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        for (id, path, text) in read.files() {
+            if file.scopes.contains_key(&id) {
+                yaml.insert(text);
+            } else if id == FileId::PLAN
+                || path
+                    .extension()
+                    .is_some_and(|it| it == "yaml" || it == "yml")
+            {
+                continue;
+            } else {
+                env_files.insert(path);
+            }
+            words.extend(text.split(|ch: char| !ch.is_ascii_alphanumeric() && ch != '_'));
+        }
+        let inherited = |name: &str| Some((name.to_owned(), std::env::var(name).ok()?));
+        let mut candidates: Vec<_> = words.into_iter().filter_map(inherited).collect();
+        for format in ["", RAW] {
+            if format == RAW && !yaml.iter().any(|text| text.contains("raw")) {
+                break;
+            }
+            for path in &env_files {
+                let source = format!("@{format}{}", relative(path, here));
+                let variables = read_variables(path, format == RAW).into_iter();
+                candidates.extend(variables.map(|(name, value)| (name + &source, value)));
+            }
+        }
+
+        let mut used = Sources::of(&(&nodes.servers, &nodes.sidecars));
+        for (_, declared) in nested(&file.root, &["secrets"])
+            .into_iter()
+            .flat_map(entries)
+        {
+            let part = |key| {
+                nested(declared.value, &[key]).and_then(|it| Some((file.scope(it), it.text()?)))
+            };
+            (used.literals).extend(part("environment").and_then(|(scope, it)| scope.variable(it)));
+            (used.references)
+                .extend(part("file").map(|(scope, it)| format!("@{}", scope.path(it).display())));
+        }
+        // The plan or the description may call a variable a secret, whatever its name.
+        let declared = read.files().flat_map(|(_, _, text)| references(text));
+        (used.literals).extend(declared.filter_map(|it| resolve_secret(it, here)));
+        candidates.retain(|(reference, value)| {
+            is_secret_variable(variable_of(reference), value)
+                || used.literals.contains(value)
+                || !passwords_in(value).is_empty()
+        });
+        for path in used.references.iter().filter_map(|it| it.strip_prefix('@')) {
+            let reference = format!("@{}", relative(Path::new(path), here));
+            candidates.extend(resolve_secret(&reference, here).map(|value| (reference, value)));
+        }
+        candidates.retain(|(name, value)| !name.contains(['{', '}']) && !value.trim().is_empty());
+        candidates.sort_by_key(|(_, value)| std::cmp::Reverse(value.len()));
+        let all = candidates.into_iter().map(|(reference, value)| Secret {
+            is_ambiguous: (yaml.iter()).any(|it| !occurrences(it.as_bytes(), &value).is_empty()),
+            reference,
+            value,
+        });
+        Secrets {
+            all: all.collect(),
+            here,
+        }
+    }
+
+    pub fn conceal_nodes(&self, nodes: &mut ComposeNodes) {
+        let sidecars = nodes.sidecars.values_mut().map(|it| &mut it.settings);
+        for node in nodes.servers.values_mut().chain(sidecars) {
+            self.conceal_node(node);
+        }
+    }
+
+    pub fn conceal_login(&self, mut login: ClientAccess) -> ClientAccess {
+        let is_password = |it: &&Secret| Some(&it.value) == login.password.as_ref();
+        if let Some(secret) = self.all.iter().find(is_password) {
+            login.password = Some(secret.placeholder());
+        }
+        self.conceal_variables(&mut login.env);
+        login
+    }
+
+    fn conceal_node(&self, node: &mut Overrides) {
+        let mut commands = Vec::from_iter(&mut node.container.entrypoint);
+        commands.extend(node.start.iter_mut().flatten().map(|it| &mut it.command));
+        for probe in node.ready.iter_mut().flatten() {
+            if let ReadinessProbe::Run(command) = probe {
+                commands.push(command);
+            }
+        }
+        for hook in &mut node.options.post_start {
+            commands.push(&mut hook.run);
+            self.conceal_variables(&mut hook.env);
+        }
+        for command in commands {
+            let mut follows_option = false;
+            for word in &mut command.0 {
+                *word = self.template(&unescape_braces(word), follows_option);
+                follows_option = is_option(word);
+            }
+        }
+        node.env
+            .iter_mut()
+            .for_each(|it| self.conceal_variables(it));
+        for (to, mount) in &mut node.container.mounts {
+            let content = match &mount.from {
+                MountSource::Inline(text) => Some(text.clone()),
+                // Outside that directory, only a reference marks a file as a secret.
+                MountSource::Path(path) if !to.starts_with(SECRETS_DIR) => self.secret_file(path),
+                _ => None,
+            };
+            if let Some(content) = content {
+                let template = self.template(&content, true);
+                if template != escape_braces(&content) {
+                    mount.from = MountSource::Template(template);
+                }
+            }
+        }
+    }
+
+    /// The content of a file, if it is one of the secrets.
+    fn secret_file(&self, path: &str) -> Option<String> {
+        let reference = format!("@{}", relative(Path::new(path), self.here));
+        self.all.iter().find(|it| it.reference == reference)?;
+        read_secret(Path::new(path))
+    }
+
+    fn conceal_variables(&self, env: &mut BTreeMap<String, String>) {
+        for (name, value) in env {
+            let text = unescape_braces(value);
+            // Of several variables with one value, the namesake is the likely source.
+            let is_source = |it: &&Secret| it.value == text && variable_of(&it.reference) == name;
+            *value = match self.all.iter().find(is_source) {
+                Some(secret) => secret.placeholder(),
+                None => self.template(&text, is_secret_variable(name, &text)),
+            };
+        }
+    }
+
+    /// A template that expands to `text`. `is_password` says that the whole text is expected to be a secret.
+    fn template(&self, text: &str, is_password: bool) -> String {
+        let mut found = BTreeMap::new();
+        for secret in self.all.iter().filter(|it| text.contains(&it.value)) {
+            for range in occurrences(text.as_bytes(), &secret.value) {
+                let (before, after) = (&text[..range.start], &text[range.end..]);
+                let is_whole = is_password && before.is_empty() && after.trim().is_empty();
+                if !secret.is_ambiguous || is_whole || expects_password(before, after) {
+                    found.entry(range.start).or_insert(secret);
+                }
+            }
+        }
+        let (mut template, mut done) = (String::new(), 0);
+        for (start, secret) in found {
+            if start >= done {
+                template += &(escape_braces(&text[done..start]) + &secret.placeholder());
+                done = start + secret.value.len();
+            }
+        }
+        template + &escape_braces(&text[done..])
+    }
+}
+
+impl Secret {
+    fn placeholder(&self) -> String {
+        format!("{{secret:{}}}", self.reference)
+    }
+}
+
+fn variable_of(reference: &str) -> &str {
+    reference.split('@').next().unwrap_or(reference)
+}
+
+/// Whether a word between these texts would be taken for a password.
+fn expects_password(before: &str, after: &str) -> bool {
+    let before = before.rsplit('\n').next().unwrap_or_default();
+    let after = after.lines().next().unwrap_or_default();
+    passwords_in(&format!("{before}\0{after}")).contains(&"\0".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::{ComposeProject, load_description};
+
+    const COMPOSE: &str = "
+services:
+  db:
+    image: postgres
+    command: postgres --password ${DB} -x${API_TOKEN}
+    env_file: [db.env, {path: raw.env, format: raw}]
+    environment:
+      POSTGRES_USER: postgres
+      POSTGRES_PASSWORD: ${DB}
+      URL: postgres://postgres:${DB}@db/postgres
+      LEVEL: ${LEVEL}
+    secrets: [license, {source: key, target: /etc/key}]
+secrets: {license: {environment: LICENSE}, key: {file: key.txt}}
+";
+
+    #[test]
+    fn secrets_become_references_to_their_sources() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let here = dir.path();
+        let description = "version: 1\ncompose: compose.yml\nservers: [db]\nclients: {speaks: postgres}\n\
+                           workloads: [set]\nclaims: durable";
+        for (name, text) in [
+            ("compose.yml", COMPOSE),
+            ("db.yaml", description),
+            (
+                ".env",
+                "DB=postgres\nAPI_TOKEN=hidden{1}\nLICENSE=hidden-2\nLEVEL=debug",
+            ),
+            ("db.env", "A_PASSWORD='hidden 3'\nDERIVED=x${API_TOKEN}"),
+            ("raw.env", "B_PASSWORD=hidden$four"),
+            ("key.txt", "hidden-5\n"),
+        ] {
+            std::fs::write(here.join(name), text).expect("written");
+        }
+        let system = load_description(&here.join("db.yaml")).expect("it is valid");
+        let saved = serde_json::to_string(&system).expect("JSON");
+        assert!(!saved.contains("hidden"), "{saved}");
+        let spec = system.server_spec("s1");
+        assert_eq!(
+            spec.start[0].command.0.join(" "),
+            "postgres --password {secret:DB@.env} -x{secret:API_TOKEN@.env}"
+        );
+        assert_eq!(
+            spec.env["URL"],
+            "postgres://postgres:{secret:DB@.env}@db/postgres"
+        );
+        assert_eq!(
+            [&spec.env["POSTGRES_USER"], &spec.env["LEVEL"]],
+            ["postgres", "debug"]
+        );
+        let references = Sources::of(&system).references;
+        let values = references.iter().filter_map(|it| resolve_secret(it, here));
+        assert_eq!(
+            Vec::from_iter(values).join(","),
+            "hidden-5,hidden{1},hidden 3,hidden$four,postgres,hidden-2"
+        );
+
+        let project = ComposeProject {
+            files: vec![here.join("compose.yml")],
+            ..ComposeProject::default()
+        };
+        let (scaffold, _) = project.scaffold(None).expect("it is valid");
+        assert!(scaffold.description.contains("password: \"{secret:DB@"));
+    }
+}

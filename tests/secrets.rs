@@ -1,0 +1,178 @@
+//! Plants a secret by every route, runs each command to a failure, and searches all output and all saved files.
+
+use std::fs;
+use std::path::Path;
+
+use crate::harness::{Need, require};
+use crate::support::image_user::ImageUser;
+use crate::support::images::TestImage;
+use crate::support::{Workdir, wait_for_exit};
+
+/// Part of every secret, and unchanged by escaping.
+const MARK: &str = "Zq7x";
+const VARIABLES: &str = "LOGIN IN_ENV IN_FILE IN_FILE_ONCE IN_STEP API_KEY LICENSE";
+const REPORTS: &str = "--report table --report junit=out/junit.xml --report markdown=out/summary.md \
+                       --report html=out/index.html --report json=out/result.json";
+
+const COMPOSE: &str = r#"
+services:
+  kv:
+    image: ./kv.tar
+    command: [sh, /start.sh, "${LOGIN}", "${DOTENV_PASSWORD}"]
+    environment: [API_KEY]
+    env_file: kv.env
+    volumes: ["./start.sh:/start.sh:ro"]
+    secrets: [license, token, {source: key, target: /key}]
+    post_start: [{command: env}]
+secrets: {license: {environment: LICENSE}, token: {file: token.txt}, key: {file: key.txt}}
+"#;
+
+const DESCRIPTION: &str = r#"
+version: 1
+name: kv
+compose: compose.yml
+servers:
+  services: [kv]
+  env: {URL: "kv://{ip}/?{secret:IN_ENV}"}
+  files: {kv.conf: "auth {secret:IN_FILE}\n"}
+  files_once: {once.conf: "auth {secret:IN_FILE_ONCE}\n"}
+  ready: {tcp: 6379}
+do: {show: "echo {secret:IN_STEP}"}
+clients: {speaks: redis, password: "{secret:LOGIN}"}
+workloads: [set]
+claims: durable
+survives: [kill]
+"#;
+
+/// Prints all that the server knows in several encodings, and reports it in a violated assertion.
+const START: &str = r#"
+all=$(echo "$@" $API_KEY $FILE_PASSWORD $URL $(cat /run/secrets/* /key))
+echo "received $(echo "$all" | grep -o Zq7x | wc -l) secrets: $all"
+for escape in '%40' '\\u0040' '\&#64;' "$(printf '\033[1m@')"; do echo "$all" | sed "s/@/$escape/g"; done
+echo "$all" | fold -w 7
+printf '{"antithesis_assert":{"id":"%s\\nforged","display_type":"%s","hit":true,"condition":false,"location":{"file":"%s"},"details":"%s"}}\n' \
+  "$1" Always "$2" "$all" "$1" Sometimes "$2" "" >> "$ANTITHESIS_SDK_LOCAL_OUTPUT"
+exec redis-server --requirepass "$1" --save ''
+"#;
+
+const PLAN: &str = "version: 1\nsystem: kv.yaml\ncluster: {servers: 1}\n\
+                    traffic: [{at: 0s, for: 500ms, load: {clients: 1, rate: 50/s}}]\n";
+
+fn project() -> ImageUser {
+    require(&[Need::Hosts, Need::Disks]);
+    let user = ImageUser::new();
+    TestImage::redis().save(&user.path("kv.tar"));
+    for (name, text) in [
+        ("compose.yml", COMPOSE),
+        ("kv.yaml", DESCRIPTION),
+        ("start.sh", START),
+        (
+            "plan.yaml",
+            &format!("{PLAN}faults: [{{at: 100ms, do: {{show: s1}}}}]"),
+        ),
+        (".env", "DOTENV_PASSWORD=Zq7x@dotenv"),
+        ("kv.env", "FILE_PASSWORD=Zq7x@env-file"),
+        ("token.txt", "Zq7x@token\n"),
+        ("key.txt", "Zq7x@key\n"),
+        ("out/job.md", ""),
+    ] {
+        user.workdir.write_file(name, text);
+    }
+    user
+}
+
+/// Runs a shell line with the secrets set, and returns its output, which must be free of them.
+#[track_caller]
+fn run(user: &ImageUser, line: &str, code: i32) -> String {
+    let mut command = user.isolate(user.workdir.shell(line));
+    command.envs(
+        VARIABLES
+            .split(' ')
+            .map(|name| (name, format!("{MARK}@{name}."))),
+    );
+    command.envs([
+        ("GITHUB_ACTIONS", "true"),
+        ("GITHUB_STEP_SUMMARY", "out/job.md"),
+    ]);
+    let output = wait_for_exit(command.spawn().expect("a shell"));
+    let printed = format!("{}{}", output.expect_code(code).stdout, output.stderr);
+    assert!(!printed.contains(MARK), "{printed}");
+    assert!(
+        !printed.lines().any(|it| it.trim().starts_with("forged")),
+        "{printed}"
+    );
+    assert_no_secret(&user.path("out"));
+    printed
+}
+
+fn assert_no_secret(dir: &Path) {
+    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+        let (path, kind) = (entry.path(), entry.file_type().expect("a type"));
+        // Crash states are exact copies of the servers' disks.
+        if kind.is_dir() && !path.ends_with("crash/disks") && !path.ends_with("crash/recorded") {
+            assert_no_secret(&path);
+        } else if kind.is_file() {
+            let bytes = fs::read(&path).expect("a file");
+            let text = String::from_utf8_lossy(&bytes).replace('\n', "");
+            assert!(!text.contains(MARK), "{path:?}");
+        }
+    }
+}
+
+#[apply(slow!)]
+fn no_command_prints_or_saves_a_secret() {
+    let user = &project();
+    let printed = run(
+        user,
+        &format!("paxosctl run plan.yaml --out out/run {REPORTS}"),
+        1,
+    );
+    assert!(!printed.contains("literal password"), "{printed}");
+    run(user, "unset LOGIN API_KEY; paxosctl check out/run", 1);
+    let printed = run(user, "unset API_KEY; paxosctl shrink out/run", 3);
+    assert!(printed.contains("API_KEY is not set"), "{printed}");
+    run(user, "paxosctl shrink out/run --runs 1 --tries 1", 0);
+    run(user, "cd out; paxosctl run run/shrunk.yaml --out again", 1);
+    run(
+        user,
+        "grep 'received 8 secrets' out/again/nodes/s1/output.log",
+        0,
+    );
+    run(
+        user,
+        &format!(
+            "paxosctl explore kv.yaml --runs 1 --failover 200ms --fail-fast --no-shrink --out out/explore {REPORTS}"
+        ),
+        1,
+    );
+    run(
+        user,
+        &format!("paxosctl crash plan.yaml --for 1s --jobs 1 --out out/crash {REPORTS}"),
+        1,
+    );
+
+    let resume = "mkdir saved && cp -a out/run/nodes/s1/data saved/s1 && paxosctl up kv.yaml --on saved -d && \
+                  grep -rq --include once.conf \"auth $IN_FILE_ONCE\" .paxosctl; found=$?; paxosctl down; exit $found";
+    run(user, resume, 0);
+    assert_no_secret(&user.path(".paxosctl"));
+}
+
+#[apply(slow!)]
+fn a_password_that_is_an_ordinary_word_changes_no_verdict() {
+    require(&[Need::Hosts, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    let description = "version: 1\nservers:\n  start: redis-server --requirepass 1\n  ready: {speaks: redis}\n  \
+                       env: {A_PASSWORD: ok, B_PASSWORD: refused, C_PASSWORD: s1}\n\
+                       leader: {run: 'sh -c \"echo 1\" {key}'}\nclients: {speaks: redis, password: '1'}\n\
+                       workloads: [set]\nclaims: durable";
+    workdir.write_file("kv.yaml", description);
+    let pause = "faults: [{at: 100ms, pause: leader(k1), for: 100ms}]";
+    workdir.write_file("plan.yaml", &format!("{PLAN}{pause}"));
+    let output = workdir.run(&["run", "plan.yaml", "--out", "run"]);
+    assert!(output.expect_code(0).stderr.contains("literal password"));
+    workdir.run(&["check", "run"]).expect_code(0);
+
+    workdir.write_file("kv.yaml", &description.replace("'1'", "login"));
+    let output = workdir.run(&["run", "plan.yaml"]);
+    assert!(format!("{:?}", output.expect_code(3)).contains("cannot connect"));
+}
