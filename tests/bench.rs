@@ -1,6 +1,6 @@
 //! `paxosctl bench` on real clusters: result rows, cleanup and invalid options. No test asserts on performance.
 //!
-//! A script replaces etcd in the comparison tests.
+//! Every benchmark runs once at a small size, with the real etcd. A script replaces etcd only in the tests of failures.
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -86,10 +86,13 @@ fn clients_share_connections_and_pipeline_requests() {
 
 #[apply(slow!)]
 fn measures_failover_gap() {
+    require(&[Need::Program("etcd")]);
     let workdir = Workdir::new();
     let arguments = [
         "bench",
         "failover",
+        "--compare",
+        "etcd",
         "--kills",
         "1",
         "--clients",
@@ -99,6 +102,8 @@ fn measures_failover_gap() {
     let output = workdir.run(&arguments);
     output.expect_code(0);
     let rows = rows(&output.stdout);
+    assert_eq!(rows[1]["system"], "etcd");
+    assert!(number(&rows[1], "max_ms") > 0.0, "{}", rows[1]);
     let gaps = rows[0]["gaps_ms"].as_array().expect("gaps");
     assert_eq!(gaps.len(), 1);
     // The gap depends on the machine: a successor may be elected within a few milliseconds.
@@ -183,6 +188,71 @@ fn history_benchmark_reports_each_step() {
     );
     assert!(number(&rows[11], "messages") >= 2000.0);
     assert!(number(&rows[12], "behind") >= 1000.0, "{}", rows[12]);
+    assert_cleaned_up(&workdir);
+}
+
+/// Runs a benchmark that must succeed, and returns its rows and its stderr.
+#[track_caller]
+fn bench(options: &str) -> (Vec<Value>, String) {
+    let workdir = Workdir::new();
+    let line = format!("bench {options} --json");
+    let output = workdir.run(&line.split(' ').collect::<Vec<_>>());
+    output.expect_code(0);
+    assert_cleaned_up(&workdir);
+    (rows(&output.stdout), output.stderr)
+}
+
+#[apply(slow!)]
+fn compares_throughput_with_etcd() {
+    require(&[Need::Program("etcd")]);
+    let (rows, _) = bench("--compare etcd --clients 2 --seconds 1");
+    let etcd = rows
+        .iter()
+        .find(|row| row["system"] == "etcd")
+        .expect("a row");
+    assert!(number(etcd, "acks") > 0.0, "{etcd}");
+    assert!(etcd["cpu"]["etcd3"].is_number(), "{etcd}");
+}
+
+#[apply(slow!)]
+fn compares_etcd_on_both_kinds_of_storage() {
+    require(&[Need::Disks, Need::Program("etcd")]);
+    let (rows, _) = bench("disk --rounds 1 --clients 1 --ms 300");
+    assert_eq!(rows.len(), 2, "{rows:?}");
+}
+
+#[apply(slow!)]
+fn checker_benchmark_reports_its_progress() {
+    let (rows, stderr) = bench("check --messages 200");
+    assert_eq!(rows[0]["whole"]["verdict"], "PASS");
+    for (stage, key) in [
+        ("[2/4]", "transactions"),
+        ("[3/4]", "linearizable"),
+        ("[4/4]", "claims"),
+    ] {
+        let runs = rows[0][key].as_array().expect("a list");
+        assert_eq!(stderr.matches(stage).count(), runs.len(), "{stderr}");
+    }
+}
+
+#[apply(slow!)]
+fn measures_simulation_speed() {
+    assert_eq!(bench("sim --seconds 1 --seeds 1").0.len(), 1);
+}
+
+/// The shortest soak takes a minute, so this test interrupts it.
+#[apply(slow!)]
+fn soak_restarts_a_killed_node() {
+    let workdir = Workdir::new();
+    let mut command = workdir.command(&["bench", "soak", "--clients", "1", "--seed", "1"]);
+    let child = command.spawn().expect("paxosctl starts");
+    let mut seen = std::collections::BTreeSet::new();
+    wait_until("a process joins the three servers and the balancer", || {
+        seen.extend(workdir.processes());
+        (seen.len() > 4).then_some(())
+    });
+    kill(Pid::from_raw(child.id() as i32), Signal::SIGINT).expect("it runs");
+    wait_for_exit(child).expect_code(130);
     assert_cleaned_up(&workdir);
 }
 

@@ -57,6 +57,18 @@ pub(crate) fn applicable_claims(model: Model) -> impl Iterator<Item = Claim> {
 /// # Errors
 /// The file cannot be written or read.
 pub fn claims(path: &Path, operations: u64) -> io::Result<Vec<ClaimRun>> {
+    claims_with_progress(path, operations, &|_, _| {})
+}
+
+/// Like [`claims`], and calls `on_start` before each measurement.
+///
+/// # Errors
+/// The file cannot be written or read.
+pub fn claims_with_progress(
+    path: &Path,
+    operations: u64,
+    on_start: &dyn Fn(Model, Claim),
+) -> io::Result<Vec<ClaimRun>> {
     let mut runs = Vec::new();
     for model in Model::for_external_systems() {
         for is_stale in [false, true] {
@@ -75,6 +87,7 @@ pub fn claims(path: &Path, operations: u64) -> io::Result<Vec<ClaimRun>> {
             };
             write(path, load)?;
             for claim in claims {
+                on_start(model, claim);
                 runs.push(measure(path, load, claim)?);
             }
             fs::remove_file(path)?;

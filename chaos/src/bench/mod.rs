@@ -6,6 +6,6 @@ mod linear;
 pub(crate) mod store;
 mod transactions;
 
-pub use claims::{ClaimRun, claims};
+pub use claims::{ClaimRun, claims, claims_with_progress};
 pub use linear::{BENCH_SIZES, LinearizabilityRun, linear};
 pub use transactions::{TransactionsRun, transactions};

@@ -6,7 +6,9 @@ use std::thread;
 use std::time::Duration;
 use std::{fmt, io};
 
-use paxosctl_engine::bench::{BENCH_SIZES, ClaimRun, LinearizabilityRun, claims, linear};
+use paxosctl_engine::bench::{
+    BENCH_SIZES, ClaimRun, LinearizabilityRun, claims_with_progress, linear,
+};
 use paxosctl_engine::bench::{TransactionsRun, transactions};
 use paxosctl_engine::chat::bench;
 use paxosctl_judge::txn::Model;
@@ -65,6 +67,7 @@ struct CheckerTimings {
 
 impl CheckerTimings {
     fn measure(dir: &Path, messages: u64, replicas: u16) -> io::Result<CheckerTimings> {
+        note(&format!("[1/4] chat: {messages} messages"));
         let run = bench::checks(dir, messages, replicas)?;
         let set = [
             // With fewer transactions there might be no dependency, and the check would be inconclusive.
@@ -73,6 +76,7 @@ impl CheckerTimings {
             (Model::RwRegister, messages),
         ];
         let measured = set.into_iter().map(|(model, count)| {
+            note(&format!("[2/4] {}: {count} transactions", model.as_str()));
             let path = dir.join("history.edn");
             let measured = transactions(&path, model, count);
             std::fs::remove_file(&path)?;
@@ -82,9 +86,24 @@ impl CheckerTimings {
             run,
             transactions: measured.collect::<io::Result<_>>()?,
             linearizable: BENCH_SIZES
-                .map(|(count, clients)| linear(count, clients))
+                .map(|(count, clients)| {
+                    let count = count.min(messages);
+                    note(&format!(
+                        "[3/4] linearizability: {count} operations of {clients} clients"
+                    ));
+                    linear(count, clients)
+                })
                 .into(),
-            claims: claims(&dir.join("history.edn"), messages)?,
+            claims: claims_with_progress(&dir.join("history.edn"), messages, &|model, claim| {
+                let claim = match model.has_fixed_claim() {
+                    true => String::new(),
+                    false => format!(", {}", claim.as_str()),
+                };
+                note(&format!(
+                    "[4/4] {}{claim}: {messages} operations",
+                    model.as_str()
+                ));
+            })?,
         })
     }
 }

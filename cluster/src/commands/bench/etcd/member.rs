@@ -31,7 +31,7 @@ impl Endpoint {
     }
 }
 
-/// Returns each member's launch specification and endpoint. Members are named `prefix` plus a number, and listen on the
+/// Returns each member's launch specification and endpoint. Processes are named `prefix` plus a number, and listen on the
 /// given client and peer addresses.
 pub fn members(
     program: &Program,
@@ -44,7 +44,8 @@ pub fn members(
     let etcd = etcd.expect("the description is built in, and sound");
     // The name stands in for the IP address until the port shows which address is meant.
     let host = |number| {
-        let name = format!("{prefix}{number}");
+        // The member list of a description has only the servers with these names.
+        let name = format!("s{number}");
         Host {
             ip: name.clone(),
             name,
@@ -57,8 +58,9 @@ pub fn members(
     });
     let remapped: Vec<(String, &SocketAddr)> = remapped.collect();
 
-    let member = |(host, client): (&Host, &SocketAddr)| {
-        let dir = dir.join(&host.name);
+    let member = |(index, (host, client)): (usize, (&Host, &SocketAddr))| {
+        let name = format!("{prefix}{}", index + 1);
+        let dir = dir.join(&name);
         let placeholders = Placeholders {
             description: &etcd,
             servers: &hosts,
@@ -98,12 +100,12 @@ pub fn members(
             ready: ready.map(fill).collect(),
         };
         let spec = NodeSpec {
-            name: host.name.clone(),
+            name,
             arguments,
             dir,
             takes_commands: false,
         };
         (spec, endpoint)
     };
-    hosts.iter().zip(clients).map(member).collect()
+    hosts.iter().zip(clients).enumerate().map(member).collect()
 }
