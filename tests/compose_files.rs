@@ -209,3 +209,44 @@ configs:
     let again = format!("redis.tar@{}", redis.id());
     assert_has(&fixture.run(run, 1), &["redis1,redis2=/", &again]);
 }
+
+#[apply(slow!)]
+fn local_image_without_build_is_preferred_to_the_registry() {
+    require(&[Need::Hosts]);
+    let registry = Registry::start();
+    let [both, remote, always] = ["both:1", "remote:1", "always:1"]
+        .map(|name| registry.push(name, &server("registry"), Compression::Plain));
+    let fixture = Fixture::new(&format!(
+        "services:
+  kv1: {{image: '{both}'}}
+  kv2: {{image: '{remote}'}}
+  kv3: {{image: '{always}', pull_policy: always}}
+  kv4: {{image: '{both}'}}"
+    ));
+    let docker = Engine::start(&fixture.0.path("docker.sock"));
+    docker.add_image(&both, &server("docker"));
+    docker.add_image(&always, &server("docker"));
+    server("file").save(&fixture.0.path("kv.tar"));
+    fixture.run("system new kv --from compose.yml", 0);
+    let output = fixture.run("up kv-kill.yaml -d --image kv4=kv.tar", 0);
+    assert_has(&output, &[&format!("the local engine's image `{both}`")]);
+    assert!(!output.contains("no local engine"), "{output}");
+    let versions = ["s1", "s2", "s3", "s4"]
+        .map(|node| fixture.run(&format!("exec {node} -- cat /version"), 0));
+    assert_eq!(versions, ["docker", "registry", "registry", "file"]);
+}
+
+#[apply(fast!)]
+fn system_check_reports_a_workload_that_the_client_lacks() {
+    let fixture = Fixture::new("services: {db: {image: mariadb}}");
+    for (workloads, code) in [("set", 2), ("register, set", 0)] {
+        let description = format!(
+            "version: 1\ncompose: compose.yml\nservers: db\nclients: {{speaks: mariadb}}\nworkloads: [{workloads}]"
+        );
+        fixture.0.workdir.write_file("kv.yaml", &description);
+        assert_has(
+            &fixture.run("system check kv.yaml", code),
+            &["does not support the set workload"],
+        );
+    }
+}

@@ -19,6 +19,7 @@ mod cluster_state;
 mod clusters;
 mod command_line;
 mod compatibility;
+mod compose_differential;
 mod compose_files;
 mod compose_runtime;
 mod crash;

@@ -147,7 +147,11 @@ impl Workdir {
 
     fn clean_command(&self, program: &str) -> Command {
         let mut command = Command::new(program);
+        // Compose services prefer an engine's images, and no test may use the developer's engine.
+        let no_engine = format!("unix://{}/no-engine.sock", self.path().display());
         command
+            .env("DOCKER_HOST", &no_engine)
+            .env("CONTAINER_HOST", &no_engine)
             .current_dir(self.path())
             .env_remove("CI")
             .env_remove("GITHUB_ACTIONS")

@@ -6,6 +6,8 @@ use super::raw::is_item_key;
 
 /// The error message with which `yaml` rejects a tag.
 pub(super) const TAGGED: &str = "tagged value";
+/// The start of the error message with which `yaml` rejects a tree for its size.
+pub(super) const TOO_LARGE: &str = "the file expands to more than the limit of";
 
 /// Records the parser's error, whose message ends with its position, together with a hint.
 pub(super) fn add_error(
@@ -110,6 +112,8 @@ impl<'a> ErrorContext<'a> {
             "a plan is one document; remove the `---` and what follows it"
         } else if parser_message.contains(TAGGED) {
             "plans do not use YAML tags (`!name`); quote the string"
+        } else if parser_message.contains(TOO_LARGE) {
+            "each alias `*name` counts as a copy of its anchor; remove the data that is not needed"
         } else if parser_message.contains("repetition limit") {
             "the alias `*name` expands to too much data; write part of it out, or remove it"
         } else if parser_message.contains("unknown anchor") {

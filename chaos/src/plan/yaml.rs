@@ -12,7 +12,13 @@ use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess,
 
 use super::confusables::{self, MAX_DEPTH};
 use super::error::{Diagnostics, FileId, SourceSpan};
-use super::syntax_hints::{self, TAGGED};
+use super::syntax_hints::{self, TAGGED, TOO_LARGE};
+
+/// Approximate size of a node in memory, without its text.
+pub(super) const NODE_BYTES: usize = 128;
+/// Limit on the size of a Compose project in memory, and on what aliases add to any other file. The parser limits only
+/// the number of aliases that it follows, whatever their size.
+pub(super) const MAX_EXPANDED_BYTES: usize = 32 << 20;
 
 /// A node of the tree.
 #[derive(Debug, Clone, PartialEq)]
@@ -59,6 +65,11 @@ impl Text {
 }
 
 impl YamlNode {
+    /// A string that is not in the source. Errors about it point to `span`.
+    pub fn string(text: impl Into<String>, span: SourceSpan) -> YamlNode {
+        Visited::Scalar(Scalar::String(text.into())).into_node(span)
+    }
+
     /// Whether it is a map of keys.
     pub fn is_map(&self) -> bool {
         matches!(self.content, Content::Map(_))
@@ -122,18 +133,27 @@ pub(super) fn read(text: &str, errors: &mut Diagnostics) -> Option<YamlNode> {
 
 /// Like [`read`], for another file.
 pub(super) fn read_file(text: &str, file: FileId, errors: &mut Diagnostics) -> Option<YamlNode> {
-    read_with_tags(text, file, &[], errors)
+    // A node takes about two characters of the source, or more.
+    let max_bytes = MAX_EXPANDED_BYTES + text.len() * NODE_BYTES / 2;
+    read_with_tags(text, file, &[], max_bytes, errors)
 }
 
 /// Like [`read_file`], but accepts Compose's tags. `!reset VALUE` becomes the map `{"!reset": VALUE}`.
 pub(super) fn read_tagged(text: &str, file: FileId, errors: &mut Diagnostics) -> Option<YamlNode> {
-    read_with_tags(text, file, &["reset", "override"], errors)
+    read_with_tags(
+        text,
+        file,
+        &["reset", "override"],
+        MAX_EXPANDED_BYTES,
+        errors,
+    )
 }
 
 fn read_with_tags(
     text: &str,
     file: FileId,
     tags: &'static [&'static str],
+    max_bytes: usize,
     errors: &mut Diagnostics,
 ) -> Option<YamlNode> {
     let parsed = match confusables::normalize(text) {
@@ -151,6 +171,7 @@ fn read_with_tags(
     };
     let lines = Lines {
         tags,
+        bytes_left: Cell::new(max_bytes),
         ..Lines::new(&parsed)
     };
     let mut slot = None;
@@ -201,6 +222,8 @@ struct Lines<'a> {
     last: Cell<(usize, usize, usize)>,
     /// The tags that the text may use.
     tags: &'static [&'static str],
+    /// The size by which the tree may still grow.
+    bytes_left: Cell<usize>,
 }
 
 impl<'a> Lines<'a> {
@@ -209,7 +232,16 @@ impl<'a> Lines<'a> {
             lines: text.lines().collect(),
             last: Cell::new((0, 0, 0)),
             tags: &[],
+            bytes_left: Cell::new(usize::MAX),
         }
+    }
+
+    fn charge<E: serde::de::Error>(&self, bytes: usize) -> Result<(), E> {
+        let left = self.bytes_left.get().checked_sub(bytes);
+        let limit = MAX_EXPANDED_BYTES >> 20;
+        self.bytes_left
+            .set(left.ok_or_else(|| E::custom(format!("{TOO_LARGE} {limit} MiB")))?);
+        Ok(())
     }
 
     /// The rest of a line from `column` on.
@@ -277,6 +309,7 @@ impl<'de> DeserializeSeed<'de> for NodeSeed<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        self.lines.charge::<D::Error>(NODE_BYTES)?;
         deserializer.deserialize_any(self)
     }
 }
@@ -296,6 +329,7 @@ impl<'de> Visitor<'de> for NodeSeed<'_> {
     }
 
     fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<(), E> {
+        self.lines.charge::<E>(text.len())?;
         self.reject(Scalar::String(text.to_owned()))
     }
 

@@ -1,6 +1,7 @@
-//! Finds the images that the user builds in the local Docker or Podman engine.
+//! Finds the images of Compose services in the local Docker or Podman engine.
 //!
-//! A registry may hold an older release under the same name, so the engine is asked first, and every fallback is noted.
+//! A registry may hold an older release under the same name, so the engine is asked first, and every fallback for a
+//! built image is noted.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,13 +19,19 @@ type Reasons = Vec<String>;
 
 fn settings(name: &str, description: &Description) -> Option<LocalImage> {
     let specs = description.server_specs();
-    let mut all = specs.filter_map(|spec| spec.options.local_image);
-    all.find(|local| {
+    let all = specs.filter_map(|spec| spec.options.local_image);
+    let named = all.filter(|local| {
         local
             .names
             .first()
             .is_some_and(|it| it == without_digest(name))
-    })
+    });
+    named.min_by_key(is_published)
+}
+
+/// Whether the image is expected in a registry: no service builds it, and pulling it is allowed.
+pub(super) fn is_published(local: &LocalImage) -> bool {
+    local.build.is_none() && local.pull
 }
 
 /// The references under which an engine may have the image. Podman prefixes what it builds with `localhost/`, also when
@@ -50,13 +57,22 @@ fn references(local: &LocalImage) -> Vec<String> {
     all
 }
 
-/// Looks in the engines, then for a cached copy from an engine that is down, then in the registry if that is allowed.
-fn find(local: &LocalImage, here: &Path) -> Result<Result<Image, Reasons>, Failure> {
+/// Looks in the engines, then for a cached copy from an engine that is down.
+fn find_in_engines(local: &LocalImage, here: &Path) -> Result<Result<Image, Reasons>, Failure> {
     let name = &local.names[0];
+    // An invalid name is reported without an engine's prefix.
+    Source::parse(name, here)?;
     let mut unreachable = Vec::new();
     for reference in references(local) {
         match Source::parse(&reference, here)?.is_in_engine() {
-            Ok(true) => return super::get(&reference, here).map(Ok),
+            Ok(true) => {
+                if is_published(local) {
+                    print_note(&format!(
+                        "using the local engine's image `{name}`, as Compose does; `pull_policy: always` selects the registry's"
+                    ));
+                }
+                return super::get(&reference, here).map(Ok);
+            }
             Ok(false) => {}
             Err(error) => unreachable.push((reference, error.to_string())),
         }
@@ -71,9 +87,17 @@ fn find(local: &LocalImage, here: &Path) -> Result<Result<Image, Reasons>, Failu
     }
     let mut reasons: Reasons = unreachable.into_iter().map(|(_, reason)| reason).collect();
     reasons.dedup();
-    if !local.pull {
-        return Ok(Err(reasons));
-    }
+    Ok(Err(reasons))
+}
+
+/// Looks in the engines, then in the registry if that is allowed.
+fn find(local: &LocalImage, here: &Path) -> Result<Result<Image, Reasons>, Failure> {
+    let name = &local.names[0];
+    let reasons = match find_in_engines(local, here)? {
+        Err(_) if is_published(local) => return super::get(name, here).map(Ok),
+        Err(reasons) if local.pull => reasons,
+        found => return Ok(found),
+    };
     let pulled = unless_interrupted(super::get(name, here))?;
     if pulled.is_ok() {
         let build = local.build.as_ref().map_or(String::new(), |command| {
@@ -149,11 +173,14 @@ pub(crate) fn get(name: &str, description: &Description) -> Result<Image, Failur
     }
     // The cache finds a pinned image under any name.
     let mut sources = references(&local);
-    sources.extend(local.pull.then(|| local.names[0].clone()));
+    sources.extend((local.pull && !is_published(&local)).then(|| local.names[0].clone()));
     for source in sources {
         if let Ok(image) = unless_interrupted(super::get(&format!("{source}{digest}"), here))? {
             return Ok(image);
         }
+    }
+    if is_published(&local) {
+        return super::get(name, here);
     }
     Err(Failure::Cluster(sanitize(&format!(
         "neither the image cache nor a local engine has {name}; without the digest, the current build is used"
@@ -171,6 +198,12 @@ pub(crate) fn pin(description: &mut Description) -> Result<(), Failure> {
     for name in description.images() {
         let local = settings(&name, description).filter(|_| without_digest(&name) == name);
         let Some(local) = local else { continue };
+        if is_published(&local) {
+            // The registry's image is pulled later, with the images of any other description.
+            let found = find_in_engines(&local, &description.here)?;
+            digests.extend(found.map(|image| (name, image.digest)));
+            continue;
+        }
         match find(&local, &description.here)? {
             Ok(image) => drop(digests.insert(name, image.digest)),
             Err(reasons) => missing.push((local, reasons)),

@@ -77,6 +77,7 @@ pub(crate) fn replace_image(description: &mut Description, service: &str, image:
     };
     let own = nodes(description).find(|node| runs(node, service));
     let built = own.and_then(|node| node.options.local_image.clone());
+    let built = built.filter(|local| !super::local::is_published(local));
     for node in nodes_mut(description) {
         let current = node.container.image.as_deref().unwrap_or_default();
         let uses_build = built.is_some() && node.options.local_image == built;

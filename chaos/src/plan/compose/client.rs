@@ -14,7 +14,7 @@ use crate::system::{
 use crate::workload::Model;
 
 /// Substrings of image names for which paxosctl has a built-in client, with the protocol.
-const KNOWN_IMAGES: [(&str, &str); 17] = [
+pub(super) const KNOWN_IMAGES: [(&str, &str); 17] = [
     ("etcd", "etcd"),
     ("redis", "redis"),
     ("valkey", "redis"),
@@ -53,7 +53,12 @@ const MAX_CONFIG_BYTES: u64 = 1 << 20;
 
 /// The protocol of the first of `names` that is a known image.
 pub(super) fn protocol(names: &[&str]) -> Option<&'static str> {
-    let known = |name: &&str| KNOWN_IMAGES.iter().find(|(part, _)| name.contains(part));
+    let known = |name: &&str| {
+        // The repository's own name says more than its registry, namespace or tag.
+        let own = name.rsplit('/').next()?.split(':').next()?;
+        let find = |name: &str| KNOWN_IMAGES.iter().find(|(part, _)| name.contains(part));
+        find(own).or_else(|| find(name))
+    };
     names.iter().find_map(known).map(|(_, protocol)| *protocol)
 }
 
@@ -89,7 +94,7 @@ fn option_texts(options: &NodeOptions) -> impl Iterator<Item = String> + use<> {
         json!(options.domainname),
         json!(options.extra_addresses),
         json!(options.extra_hosts),
-        json!(options.local_image),
+        json!(options.local_image.as_ref().filter(|it| it.build.is_some())),
         json!(options.networks),
         json!(options.post_start),
         json!(options.service),

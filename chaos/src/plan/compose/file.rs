@@ -1,19 +1,25 @@
 //! A loaded Compose project as one YAML tree, and accessors for such trees.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
+use std::rc::Rc;
 
+use super::limits::Budget;
 use crate::plan::error::FileId;
 use crate::plan::files::absolute;
 use crate::plan::lower::name_from_path;
 use crate::plan::raw::{RawEntry, entries};
 use crate::plan::yaml::{Content, YamlNode};
 
+pub(super) const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
+
 /// The merged contents of a project's files.
 pub(super) struct ComposeFile {
     pub root: YamlNode,
     /// The files that the user listed, in order.
     pub paths: Vec<PathBuf>,
+    /// The project name as the user wrote it.
+    pub declared_name: Option<String>,
     /// The scope of the listed files.
     pub project: Scope,
     /// The scope of every file that was read. A node's span names its file, so merging need not rewrite paths.
@@ -23,18 +29,31 @@ pub(super) struct ComposeFile {
 }
 
 /// The context in which a file is interpreted.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Scope {
     /// Base directory of relative paths.
     pub dir: PathBuf,
     /// Variables from `.env` files.
-    pub defaults: BTreeMap<String, String>,
+    pub defaults: Rc<BTreeMap<String, String>>,
+    /// The normalized name of the outermost project, once it is known.
+    pub project_name: Option<Rc<str>>,
+    /// Shared by all scopes of a project.
+    pub budget: Rc<Budget>,
 }
 
 impl Scope {
     /// Looks up a variable in the environment, then in `.env`.
     pub fn variable(&self, name: &str) -> Option<String> {
-        (std::env::var(name).ok()).or_else(|| self.defaults.get(name).cloned())
+        let project_name = self
+            .project_name
+            .as_deref()
+            .filter(|_| name == PROJECT_NAME);
+        let inherited = std::env::var(name).ok();
+        let default = self.defaults.get(name).map(String::as_str);
+        Some(
+            self.budget
+                .copy(project_name.or(inherited.as_deref()).or(default)?),
+        )
     }
 
     /// Resolves a path that a file names.
@@ -44,9 +63,22 @@ impl Scope {
             .or((relative == "~").then_some(""));
         match in_home.zip(std::env::home_dir()) {
             Some((rest, home)) => home.join(rest),
-            None => absolute(&self.dir.join(relative)),
+            None => without_parent_steps(&absolute(&self.dir.join(relative))),
         }
     }
+}
+
+/// Removes each `NAME/..` unless `NAME` is a symbolic link, so that files in different directories agree on a path.
+fn without_parent_steps(path: &Path) -> PathBuf {
+    let mut clean = PathBuf::new();
+    for part in path.components() {
+        if part == Component::ParentDir && clean.file_name().is_some() && !clean.is_symlink() {
+            clean.pop();
+        } else {
+            clean.push(part);
+        }
+    }
+    clean
 }
 
 /// A service of the project.
@@ -129,39 +161,30 @@ impl ComposeFile {
         all.find(|service| service.name == name)
     }
 
-    fn declared_name(&self) -> Option<String> {
-        let variable = self.project.variable("COMPOSE_PROJECT_NAME");
-        let variable = variable.filter(|name| !name.is_empty());
-        variable.or(text(&self.root, "name").map(str::to_owned))
-    }
-
     /// The default name of the system, and so of its cluster and its description.
     pub fn system_name(&self) -> String {
-        let named = self.declared_name().map(PathBuf::from);
+        let named = self.declared_name.as_ref().map(PathBuf::from);
         name_from_path(named.as_ref().unwrap_or(&self.project.dir), "compose").to_lowercase()
     }
 
     /// The project name as Compose normalizes it, which is part of the names of images, containers and networks.
     pub fn project_name(&self) -> String {
-        let name = self.declared_name().unwrap_or_else(|| {
-            let dir = &self.project.dir;
-            // `file_name` is `None` for a path that ends in `..`.
-            let dir = match dir.file_name() {
-                Some(_) => dir.clone(),
-                None => dir.canonicalize().unwrap_or_default(),
-            };
-            let name = dir.file_name().unwrap_or_default();
-            name.to_string_lossy().into_owned()
-        });
-        normalize_project_name(&name)
+        self.project.variable(PROJECT_NAME).unwrap_or_default()
     }
 }
 
-pub(super) fn normalize_project_name(name: &str) -> String {
-    let mut name = name.to_lowercase();
-    name.retain(|ch| ch.is_ascii_alphanumeric() || "-_".contains(ch));
-    match name.trim_start_matches(['-', '_']) {
-        "" => "compose".to_owned(),
-        name => name.to_owned(),
-    }
+/// The normalized name of a project in `dir`.
+pub(super) fn project_name(declared: Option<&str>, dir: &Path) -> String {
+    let normalize = |name: &str| {
+        let mut name = name.to_lowercase();
+        name.retain(|ch| ch.is_ascii_alphanumeric() || "-_".contains(ch));
+        Some(name.trim_start_matches(['-', '_']).to_owned()).filter(|name| !name.is_empty())
+    };
+    let of_dir = || match dir.file_name() {
+        Some(name) => normalize(&name.to_string_lossy()),
+        // The path ends in `..`.
+        None => normalize(&dir.canonicalize().ok()?.file_name()?.to_string_lossy()),
+    };
+    let name = declared.and_then(normalize).or_else(of_dir);
+    name.unwrap_or_else(|| "compose".to_owned())
 }

@@ -141,7 +141,7 @@ fn components<'a>(
 ) -> Vec<Group<'a>> {
     let mut labels: Vec<usize> = (0..all.len()).collect();
     for (one, other) in (0..all.len()).flat_map(|one| (0..one).map(move |other| (one, other))) {
-        if are_alike(&all[one], &all[other]) {
+        if labels[one] != labels[other] && are_alike(&all[one], &all[other]) {
             let (kept, merged) = (
                 labels[one].min(labels[other]),
                 labels[one].max(labels[other]),
@@ -240,6 +240,31 @@ fn ranked_groups<'a>(candidates: &[Candidate<'a>]) -> Vec<Group<'a>> {
 }
 
 impl Lowering {
+    /// Whether `group` is a known store, and `best` may be only its clients. The user's own build is taken for the system
+    /// under test unless it refers to the store.
+    fn may_be_store_of<'a>(
+        &mut self,
+        group: &Group<'a>,
+        best: &Group<'a>,
+        import: &Import<'a>,
+    ) -> bool {
+        let is_store = group.is_one_of(STORES) || group.is_one_of(COORDINATORS);
+        if !is_store
+            || best
+                .0
+                .iter()
+                .any(|it| has_part(&it.image, STORES) || has_part(&it.image, COORDINATORS))
+        {
+            return false;
+        }
+        let [stores, users] =
+            [group, best].map(|group| Vec::from_iter(group.0.iter().map(|it| it.service)));
+        let mut awaited = users.iter().flat_map(|user| required(user.config));
+        !users.iter().any(image::has_build)
+            || awaited.any(|name| group.names().contains(&name))
+            || !self.named_services(&users, stores, import).is_empty()
+    }
+
     /// The most likely servers. A note lists the other candidates; errors point to `span`.
     pub(super) fn guess_servers<'a>(
         &mut self,
@@ -293,7 +318,9 @@ impl Lowering {
             return None;
         }
         // Next to one server anything is a rival, and so are several nodes that only look like helpers.
-        groups.retain(|group| group.nodes() > 1 || best.nodes() == 1);
+        groups.retain(|group| {
+            group.nodes() > 1 || best.nodes() == 1 || self.may_be_store_of(group, &best, import)
+        });
         helper_groups.retain(|group| group.nodes() > 1 && best.nodes() == 1);
         groups.extend(helper_groups);
         if !groups.is_empty() {

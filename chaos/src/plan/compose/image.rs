@@ -22,8 +22,14 @@ fn file_part(image: &str) -> &str {
     image.split(':').next().unwrap_or(image)
 }
 
-fn has_build(service: &Service) -> bool {
+pub(super) fn has_build(service: &Service) -> bool {
     entry(service.config, "build").is_some()
+}
+
+/// Whether `pull_policy` asks for the registry's image even if the engine has an image of that name.
+pub(super) fn refreshes_image(service: Service) -> bool {
+    let policy = text(service.config, "pull_policy").unwrap_or_default();
+    ["always", "daily", "weekly"].contains(&policy) || policy.starts_with("every_")
 }
 
 impl<'a> Import<'a> {
@@ -92,7 +98,7 @@ impl Lowering {
             matches!(text(service.config, "pull_policy"), Some("never" | "build"))
         };
         let names_engine = image.starts_with("docker:") || image.starts_with("podman:");
-        if names_engine || image.contains('@') || builder.is_none() && !forbids_pull(&service) {
+        if names_engine || image.contains('@') || builder.is_none() && refreshes_image(service) {
             return (Some(image), None);
         }
         let mut local = LocalImage {

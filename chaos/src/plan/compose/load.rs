@@ -1,23 +1,26 @@
 //! Loads the files of a Compose project: resolves merge keys, variables, `extends` and `include`, and merges the files.
+//!
+//! The order is Compose's. Each file is interpolated, merged over its includes, has its `extends` resolved, and is then
+//! merged over the earlier files. The file's tags apply in each of these three merges.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use super::file::{
-    ComposeFile, Scope, display_path, entry, items, nested, normalize_project_name, text,
+    ComposeFile, PROJECT_NAME, Scope, display_path, entry, items, nested, project_name, text,
 };
-use super::merge::{self, Section, child_mut, remove_key};
-use super::{scalars, variables};
+use super::limits::{Budget, MAX_DEPTH, MAX_FILES};
+use super::merge::{self, Section, Value, child_mut, entries_mut, index, remove_key};
+use super::{environment, scalars, variables};
 use crate::plan::error::{FileId, SourceSpan};
 use crate::plan::files;
 use crate::plan::files::absolute;
 use crate::plan::lower::Lowering;
-use crate::plan::yaml::{self, Content, YamlNode};
+use crate::plan::raw::entries;
+use crate::plan::yaml::{self, Content, NODE_BYTES, YamlNode};
 
-/// Maximum length of a chain of `extends` or `include`.
-const MAX_DEPTH: usize = 32;
-/// Maximum number of files read for one project, since includes can multiply.
-const MAX_FILES: usize = 1000;
+const FLATTEN_HELP: &str = "`docker compose config > merged.yml` writes the project as one file";
 
 /// The file names that Compose looks for when it is given none.
 pub(super) const DEFAULT_NAMES: [&str; 4] = [
@@ -30,17 +33,27 @@ pub(super) const DEFAULT_NAMES: [&str; 4] = [
 /// A file's path, with the span that names it.
 pub(super) type NamedPath = (PathBuf, SourceSpan);
 
-/// One parsed and interpolated file.
+/// One parsed file.
 struct Document {
+    id: FileId,
+    /// The tree without tags.
     root: YamlNode,
+    /// The tree as written.
+    tagged: YamlNode,
     /// Canonical, for detecting cycles.
     path: PathBuf,
-    scope: Scope,
+    /// The span that refers to the file.
+    named: SourceSpan,
 }
+
+/// The files that the services of one file extend, by their paths.
+type BaseFiles = BTreeMap<PathBuf, Rc<Document>>;
 
 struct Loader<'a> {
     lowering: &'a mut Lowering,
     scopes: BTreeMap<FileId, Scope>,
+    budget: Rc<Budget>,
+    files_read: usize,
     /// The files whose `include` is being resolved.
     including: Vec<PathBuf>,
     has_includes: bool,
@@ -54,21 +67,27 @@ impl Lowering {
         let (first, span) = files.first()?;
         let mut project = Scope {
             dir: parent_dir(first),
-            defaults: BTreeMap::new(),
+            ..Scope::default()
         };
         let dotenv = first.with_file_name(".env");
         if dotenv.is_file() {
-            project.defaults = self.env_file(&dotenv, *span, &project);
+            self.add_defaults(&mut project, &[(dotenv, *span)]);
         }
         let mut loader = Loader {
             lowering: self,
             scopes: BTreeMap::new(),
+            budget: project.budget.clone(),
+            files_read: 0,
             including: Vec::new(),
             has_includes: false,
             unset: BTreeSet::new(),
         };
-        let root = loader.project(files, &project)?;
+        let documents = loader.parse_all(files)?;
+        let declared_name = declared_name(&documents, &project);
+        project.project_name = Some(project_name(declared_name.as_deref(), &project.dir).into());
+        let root = loader.project(documents, &project)?;
         let file = ComposeFile {
+            declared_name,
             has_includes: loader.has_includes,
             root,
             paths: files.iter().map(|(path, _)| path.clone()).collect(),
@@ -81,6 +100,7 @@ impl Lowering {
             self.errors.note(note);
         }
         self.note_unlisted_override(&file.paths);
+        self.check_item_counts(&file)?;
         Some(file)
     }
 
@@ -107,10 +127,16 @@ impl Lowering {
         &mut self,
         path: &Path,
         named: SourceSpan,
+        budget: &Budget,
     ) -> Option<(FileId, String)> {
+        self.check_budget(budget, named)?;
         match files::read(path, files::MAX_FILE_BYTES).map(paxosctl_text::decode) {
-            Ok(Ok(text)) => return Some((self.errors.add_file(path.into(), text.clone()), text)),
+            Ok(Ok(text)) => {
+                budget.charge(text.len());
+                return Some((self.errors.add_file(path.into(), text.clone()), text));
+            }
             Ok(Err(decode_failure)) => {
+                budget.charge(decode_failure.text.len());
                 let file = self
                     .errors
                     .add_file(path.into(), decode_failure.text.clone());
@@ -125,29 +151,30 @@ impl Lowering {
         None
     }
 
-    /// Reads the variables of a file such as `.env`.
-    pub(super) fn env_file(
-        &mut self,
-        path: &Path,
-        named: SourceSpan,
-        scope: &Scope,
-    ) -> BTreeMap<String, String> {
-        let Some((file, text)) = self.read_source(path, named) else {
-            return BTreeMap::new();
-        };
-        let parsed = variables::parse_env_file(&text, &|name| scope.variable(name));
-        parsed.unwrap_or_else(|(line, reason)| {
-            let span = SourceSpan {
-                file,
-                line,
-                column: 1,
-                length: 1,
-            };
-            self.errors
-                .error_with_help(span, reason, "write each line as NAME=value");
-            BTreeMap::new()
-        })
+    /// Adds the variables of `.env` files to a scope, whose own variables take precedence.
+    fn add_defaults(&mut self, scope: &mut Scope, files: &[NamedPath]) {
+        let (mut all, budget) = (BTreeMap::new(), &scope.budget);
+        for (path, span) in files {
+            self.env_file(path, *span, &|name| scope.variable(name), &mut all, budget);
+        }
+        // Included files in one directory all read the same `.env`.
+        if all.keys().any(|name| !scope.defaults.contains_key(name)) {
+            for (name, value) in scope.defaults.iter() {
+                budget.charge(NODE_BYTES);
+                all.insert(budget.copy(name), budget.copy(value));
+            }
+            scope.defaults = Rc::new(all);
+        }
     }
+}
+
+/// `COMPOSE_PROJECT_NAME`, or else the last `name` in the listed files.
+fn declared_name(documents: &[Document], scope: &Scope) -> Option<String> {
+    let written = documents.iter().rev().find_map(|it| text(&it.root, "name"));
+    let written =
+        written.and_then(|name| variables::interpolate(name, &|it| scope.variable(it)).ok());
+    let mut names = scope.variable(PROJECT_NAME).into_iter().chain(written);
+    names.find(|name| !name.is_empty())
 }
 
 impl Loader<'_> {
@@ -157,32 +184,78 @@ impl Loader<'_> {
     }
 
     /// Merges files that share one scope, each with its includes.
-    fn project(&mut self, files: &[NamedPath], scope: &Scope) -> Option<YamlNode> {
-        let mut merged: Option<YamlNode> = None;
-        for (path, span) in files {
-            let document = self.document(path, *span, scope)?;
-            if self.including.contains(&document.path) || self.including.len() > MAX_DEPTH {
-                let message = format!("{} includes itself", display_path(path));
-                return self.error(*span, message, "remove the cycle from `include`");
+    fn project(&mut self, documents: Vec<Document>, scope: &Scope) -> Option<YamlNode> {
+        let mut merged = YamlNode {
+            span: documents.first()?.root.span,
+            content: Content::Empty,
+        };
+        for mut document in documents {
+            self.bind(&mut document, scope)?;
+            self.resolve_includes(&mut document, scope)?;
+            let layer = self.resolve_extends(&document)?;
+            merge::remove_tagged(&mut merged, &document.tagged);
+            merge::merge(&mut merged, layer, Section::Project);
+            merge::expand_short_syntax(&mut merged);
+            self.lowering.check_service_count(&merged)?;
+        }
+        Some(merged)
+    }
+
+    /// Merges the included projects into a document. The document takes precedence, and then the earlier include.
+    fn resolve_includes(&mut self, document: &mut Document, scope: &Scope) -> Option<()> {
+        if self.including.contains(&document.path) {
+            let message = format!("{} includes itself", display_path(&document.path));
+            return self.error(document.named, message, "remove the cycle from `include`");
+        }
+        if self.including.len() > MAX_DEPTH {
+            let message =
+                format!("`include` is nested deeper than the limit of {MAX_DEPTH} levels");
+            return self.error(document.named, message, FLATTEN_HELP);
+        }
+        let includes = items(&document.root, "include").to_vec();
+        remove_key(&mut document.root, "include");
+        self.including.push(document.path.clone());
+        let mut ranks = BTreeMap::new();
+        for item in &includes {
+            self.has_includes = true;
+            let mut base = self.included(item, scope)?;
+            for (name, _) in items(&base, "services").iter().flat_map(entries) {
+                let next = ranks.len();
+                ranks.entry(name.to_owned()).or_insert(next);
             }
-            let mut root = self.resolve_extends(&document)?;
-            self.including.push(document.path);
-            let mut layers = Vec::new();
-            for item in items(&root, "include") {
-                self.has_includes = true;
-                layers.push(self.included(item, scope)?);
-            }
-            self.including.pop();
-            remove_key(&mut root, "include");
-            for layer in layers.into_iter().chain([root]) {
-                let base = merged.get_or_insert(YamlNode {
-                    span: layer.span,
-                    content: Content::Empty,
-                });
-                merge::merge(base, layer, Section::Project);
+            self.remove_redefined(&mut base, document);
+            let layer = std::mem::replace(&mut document.root, base);
+            merge::merge(&mut document.root, layer, Section::Project);
+            self.lowering.check_service_count(&document.root)?;
+        }
+        self.including.pop();
+        // The order of the services numbers the servers: first those of each include, then the document's own.
+        if let Some(services) = child_mut(&mut document.root, "services") {
+            let rank = |key: &YamlNode| ranks.get(key.text()?).copied();
+            entries_mut(services).sort_by_key(|(key, _)| rank(key).unwrap_or(usize::MAX));
+        }
+        Some(())
+    }
+
+    /// Prepares the included services, volumes and so on that `document` already has: an identical definition is
+    /// dropped, and any other loses what the document tags.
+    fn remove_redefined(&self, included: &mut YamlNode, document: &Document) {
+        let dir = |node: &YamlNode| Some(canonical(&self.scopes.get(&node.span.file)?.dir));
+        for kind in ["services", "volumes", "networks", "configs", "secrets"] {
+            let [known, tagged] =
+                [&document.root, &document.tagged].map(|root| index(nested(root, &[kind])));
+            for (key, value) in child_mut(included, kind).into_iter().flat_map(entries_mut) {
+                let name = key.text().unwrap_or_default();
+                let Some(known) = known.get(name) else {
+                    continue;
+                };
+                if Value::of(known) == Value::of(value) && dir(known) == dir(value) {
+                    value.content = Content::Empty;
+                } else if let Some(tagged) = tagged.get(name) {
+                    merge::remove_tagged(value, tagged);
+                }
             }
         }
-        merged
     }
 
     /// Loads an item of `include`, which is a project with its own directory and `.env`.
@@ -205,53 +278,62 @@ impl Loader<'_> {
         let dir = text(item, "project_directory").map(|dir| parent.path(dir));
         let mut scope = Scope {
             dir: dir.unwrap_or_else(|| parent_dir(first)),
-            defaults: parent.defaults.clone(),
+            ..parent.clone()
         };
         let mut env_files: Vec<_> = items(item, "env_file").iter().filter_map(named).collect();
         if env_files.is_empty() && scope.dir.join(".env").is_file() {
             env_files.push((scope.dir.join(".env"), item.span));
         }
-        for (path, span) in env_files {
-            let variables = self.lowering.env_file(&path, span, &scope);
-            scope.defaults.extend(variables);
-        }
-        // The including project's variables take precedence.
-        scope.defaults.extend(parent.defaults.clone());
-        let mut root = self.project(&files, &scope)?;
-        remove_key(&mut root, "name");
+        self.lowering.add_defaults(&mut scope, &env_files);
+        let documents = self.parse_all(&files)?;
+        let mut root = self.project(documents, &scope)?;
+        environment::inherit_listed(&mut root, &scope);
+        self.lowering.check_budget(&self.budget, item.span)?;
         Some(root)
     }
 
-    fn document(&mut self, path: &Path, named: SourceSpan, scope: &Scope) -> Option<Document> {
-        if self.scopes.len() >= MAX_FILES {
+    fn parse_all(&mut self, files: &[NamedPath]) -> Option<Vec<Document>> {
+        files
+            .iter()
+            .map(|(path, span)| self.parse(path, *span))
+            .collect()
+    }
+
+    fn parse(&mut self, path: &Path, named: SourceSpan) -> Option<Document> {
+        self.files_read += 1;
+        if self.files_read > MAX_FILES {
             let message = format!("the project reads more than {MAX_FILES} files");
-            let help = "`docker compose config > merged.yml` writes it as one file";
-            return self.error(named, message, help);
+            return self.error(named, message, FLATTEN_HELP);
         }
-        let (id, source) = self.lowering.read_source(path, named)?;
-        self.scopes.insert(id, scope.clone());
-        let mut root = yaml::read_tagged(&source, id, &mut self.lowering.errors)?;
+        let (id, source) = self.lowering.read_source(path, named, &self.budget)?;
+        let mut tagged = yaml::read_tagged(&source, id, &mut self.lowering.errors)?;
+        self.budget.charge_tree(&tagged);
+        self.lowering.check_budget(&self.budget, named)?;
+        let mut root = tagged.clone();
+        // In Compose, `!reset` does not hide the value that `<<` supplies.
+        merge::strip_tags(&mut root);
         merge::resolve_merge_keys(&mut root);
+        merge::resolve_merge_keys(&mut tagged);
+        self.lowering.check_service_count(&root)?;
         // Before interpolation, whose results stay text.
         scalars::normalize_environment(&mut root);
-        let mut scope = scope.clone();
-        let name = text(&root, "name");
-        let name = name.and_then(|name| variables::interpolate(name, &|n| scope.variable(n)).ok());
-        let dir_name = scope.dir.file_name().map(|name| name.to_string_lossy());
-        let name = name.or(dir_name.map(|name| normalize_project_name(&name)));
-        if let Some(name) = name {
-            let key = "COMPOSE_PROJECT_NAME".to_owned();
-            scope.defaults.entry(key).or_insert(name);
-        }
-        self.interpolate(&mut root, &scope);
         Some(Document {
+            id,
             root,
+            tagged,
             path: canonical(path),
-            scope,
+            named,
         })
     }
 
-    fn interpolate(&mut self, node: &mut YamlNode, scope: &Scope) {
+    /// Gives a document its scope, and interpolates it.
+    fn bind(&mut self, document: &mut Document, scope: &Scope) -> Option<()> {
+        self.scopes.insert(document.id, scope.clone());
+        self.interpolate(&mut document.root, scope)
+    }
+
+    /// Fails only if the budget is exceeded, so that all invalid references are reported.
+    fn interpolate(&mut self, node: &mut YamlNode, scope: &Scope) -> Option<()> {
         match &mut node.content {
             Content::Empty => {}
             Content::Text(text) => {
@@ -267,35 +349,60 @@ impl Loader<'_> {
             }
             Content::List(items) => {
                 for item in items {
-                    self.interpolate(item, scope);
+                    self.interpolate(item, scope)?;
                 }
             }
             Content::Map(all) => {
                 for (_, value) in all {
-                    self.interpolate(value, scope);
+                    self.interpolate(value, scope)?;
                 }
             }
         }
+        self.lowering.check_budget(&self.budget, node.span)
     }
 
     /// The document's tree, with each service merged over the service that it extends.
     fn resolve_extends(&mut self, document: &Document) -> Option<YamlNode> {
         let mut root = document.root.clone();
-        if let Some(Content::Map(all)) =
-            child_mut(&mut root, "services").map(|all| &mut all.content)
+        let mut files = BaseFiles::new();
+        for (key, service) in child_mut(&mut root, "services")
+            .into_iter()
+            .flat_map(entries_mut)
         {
-            for (_, service) in all {
-                *service = self.extended(service.clone(), document, &mut Vec::new())?;
-            }
+            let name = key.text().unwrap_or_default();
+            *service =
+                self.extended(name, service.clone(), document, &mut files, &mut Vec::new())?;
         }
         Some(root)
+    }
+
+    /// Loads the file that an `extends` of `document` names. Compose ignores the `include` of that file.
+    fn base_file(
+        &mut self,
+        file: &str,
+        named: SourceSpan,
+        document: &Document,
+        files: &mut BaseFiles,
+    ) -> Option<Rc<Document>> {
+        let mut scope = self.scopes[&document.id].clone();
+        let path = scope.path(file);
+        if !files.contains_key(&path) {
+            scope.dir = parent_dir(&path);
+            let mut base = self.parse(&path, named)?;
+            self.bind(&mut base, &scope)?;
+            merge::expand_short_syntax(&mut base.root);
+            files.insert(path.clone(), Rc::new(base));
+        }
+        files.get(&path).cloned()
     }
 
     /// `chain` holds the file and name of each base service visited so far.
     fn extended(
         &mut self,
+        own_name: &str,
         mut service: YamlNode,
         document: &Document,
+        files: &mut BaseFiles,
         chain: &mut Vec<(PathBuf, String)>,
     ) -> Option<YamlNode> {
         let extends = entry(&service, "extends").map(|extends| extends.value.clone());
@@ -307,23 +414,24 @@ impl Loader<'_> {
             let help = "write extends: {file: common.yml, service: kv}";
             return self.error(extends.span, "`extends` names no service".to_owned(), help);
         };
+        let tagged = nested(&document.tagged, &["services", own_name]);
         let other;
         let document = match text(&extends, "file") {
             Some(file) => {
-                let path = document.scope.path(file);
-                let scope = Scope {
-                    dir: parent_dir(&path),
-                    defaults: document.scope.defaults.clone(),
-                };
-                other = self.document(&path, extends.span, &scope)?;
-                &other
+                other = self.base_file(file, extends.span, document, files)?;
+                &*other
             }
             None => document,
         };
         let link = (document.path.clone(), name.to_owned());
-        if chain.contains(&link) || chain.len() > MAX_DEPTH {
+        if chain.contains(&link) {
             let message = format!("the service `{name}` extends itself");
             return self.error(extends.span, message, "remove the cycle from `extends`");
+        }
+        if chain.len() > MAX_DEPTH {
+            let message =
+                format!("`extends` is nested deeper than the limit of {MAX_DEPTH} levels");
+            return self.error(extends.span, message, FLATTEN_HELP);
         }
         chain.push(link);
         let Some(base) = nested(&document.root, &["services", name]) else {
@@ -331,8 +439,12 @@ impl Loader<'_> {
             let help = "`extends` names a service of this file, or of the file in `file`";
             return self.error(extends.span, message, help);
         };
-        let mut base = self.extended(base.clone(), document, chain)?;
-        merge::strip_tags(&mut base);
+        self.budget.charge_tree(base);
+        self.lowering.check_budget(&self.budget, extends.span)?;
+        let mut base = self.extended(name, base.clone(), document, files, chain)?;
+        if let Some(tagged) = tagged {
+            merge::remove_tagged(&mut base, tagged);
+        }
         merge::merge(&mut base, service, Section::Service);
         Some(base)
     }

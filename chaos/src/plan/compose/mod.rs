@@ -6,10 +6,14 @@
 //! guesses of `guess`, `client` and `topology`.
 
 mod client;
+mod environment;
 mod file;
 mod guess;
 mod image;
+mod limits;
 mod load;
+#[cfg(test)]
+mod load_tests;
 mod merge;
 mod network;
 #[cfg(test)]
@@ -189,6 +193,9 @@ impl Lowering {
                 container
                     .names
                     .extend(names.filter(|name| is_host_name(name)));
+                let budget = &file.project.budget;
+                budget.charge(serde_json::to_vec(&config).map_or(0, |json| json.len()));
+                self.check_budget(budget, service.key.span)?;
                 if servers.contains(&name) {
                     composed.servers.insert(node.clone(), config);
                 } else {
@@ -202,6 +209,7 @@ impl Lowering {
         }
         self.note_unapplied(&services, file);
         self.note_joined_networks(&services, file);
+        self.check_budget(&file.project.budget, span)?;
         (self.errors.count() == errors_before).then_some(composed)
     }
 

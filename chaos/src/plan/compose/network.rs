@@ -167,7 +167,7 @@ impl Lowering {
 
     /// The TCP ports of one replica of a service.
     pub(super) fn service_ports(&mut self, service: Service, replica: usize) -> Vec<PublishedPort> {
-        let mut all = Vec::new();
+        let (mut all, mut known) = (Vec::new(), BTreeSet::new());
         for item in items(service.config, "ports") {
             let Some(mapping) = PortMapping::parse(item) else {
                 let message = format!("{} is not a port mapping", item.describe());
@@ -176,9 +176,8 @@ impl Lowering {
                 continue;
             };
             if mapping.unpublished_kind().is_none() {
-                for port in mapping.published(replica) {
-                    all.extend(Some(port).filter(|port| !all.contains(port)));
-                }
+                let ports = mapping.published(replica);
+                all.extend(ports.filter(|port| known.insert((port.host, port.container))));
             }
         }
         all

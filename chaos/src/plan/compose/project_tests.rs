@@ -20,7 +20,7 @@ pub(super) fn project(files: &[(&str, &str)]) -> TempDir {
 }
 
 /// The description with these keys, and its notes as one text.
-fn import(dir: &TempDir, keys: &str) -> Result<(Description, String), String> {
+pub(super) fn import(dir: &TempDir, keys: &str) -> Result<(Description, String), String> {
     let text = format!("version: 1\nclients: {{speaks: redis}}\n{keys}");
     let path = dir.path().join("kv.yaml");
     let description = parse_description(&path, &text).map_err(|errors| errors.to_string())?;
@@ -49,7 +49,7 @@ pub(super) fn scaffold(compose: &str) -> Result<(String, String), String> {
     Ok((scaffold.description, notes.join("\n")))
 }
 
-fn variables(spec: &ServerSpec) -> Vec<String> {
+pub(super) fn variables(spec: &ServerSpec) -> Vec<String> {
     let all = spec.env.iter();
     all.map(|(name, value)| format!("{name}={value}")).collect()
 }
@@ -343,6 +343,16 @@ fn servers_are_guessed_and_rivals_are_listed() {
             "e1 e2",
             "--services api1,api2,api3",
         ),
+        (
+            "w1=worker w2=worker broker=kafka",
+            "w1 w2",
+            "--services broker",
+        ),
+        (
+            "kafka-sink1=app kafka-sink2=app db=etcd",
+            "kafka-sink1 kafka-sink2",
+            "--services db",
+        ),
         ("app=. db=redis", "db", "--services app"),
     ] {
         let (description, notes) = scaffold(&services(pairs)).unwrap();
@@ -449,6 +459,7 @@ fn servers_may_listen_on_different_ports() {
 fn a_known_image_gets_the_workload_and_claim_of_its_built_in_description() {
     for (image, workload, claim) in [
         ("etcd", "register", "linearizable"),
+        ("etcd-lab/rabbitmq", "queue", "at-least-once"),
         ("valkey", "set", "durable"),
         ("nats", "log", "durable"),
         ("postgres", "set", "durable"),
@@ -460,5 +471,61 @@ fn a_known_image_gets_the_workload_and_claim_of_its_built_in_description() {
         let (description, _) = scaffold(&compose).expect(image);
         let wanted = format!("\nworkloads: [{workload}]\nclaims: {claim}\n");
         assert!(description.contains(&wanted), "{description}");
+    }
+}
+
+#[test]
+fn the_plan_of_every_known_image_is_valid() {
+    for (image, protocol) in super::client::KNOWN_IMAGES {
+        for replicas in [1, 3] {
+            let compose = format!("services: {{kv: {{image: {image}, scale: {replicas}}}}}");
+            let dir = project(&[("compose.yml", &compose)]);
+            let path = |name| dir.path().join(name);
+            let files =
+                crate::plan::describe_compose(&path("compose.yml"), &[], Some("kv")).expect(image);
+            assert!(
+                files
+                    .description
+                    .contains(&format!("\nclients: {{speaks: {protocol}")),
+                "{image}"
+            );
+            fs::write(path("kv.yaml"), files.description).expect("a file");
+            parse(&path("plan.yaml"), &files.plan).expect(image);
+        }
+    }
+}
+
+#[test]
+fn privileged_sidecar_runs_if_a_server_names_it() {
+    for setting in [
+        "environment: [DCS=e1:2379]",
+        "command: kv http://dcs:2379",
+        "env_file: conf",
+        "volumes: ['./conf:/conf']",
+    ] {
+        let compose = format!(
+            "services:
+  kv: {{image: kv, {setting}}}
+  e1: {{image: etcd, privileged: true, container_name: dcs}}
+  e2: {{image: etcd, privileged: true}}
+  agent: {{image: agent, privileged: true}}"
+        );
+        let dir = project(&[("compose.yml", &compose), ("conf", "DCS=e2")]);
+        let (system, _) = import(&dir, "compose: compose.yml\nservers: kv").unwrap();
+        assert_eq!(
+            Vec::from_iter(system.sidecars.keys()),
+            ["e1", "e2"],
+            "{setting}"
+        );
+    }
+}
+
+#[test]
+fn store_that_built_servers_use_is_a_candidate() {
+    for setting in ["depends_on: [db]", "environment: [URL=redis://db:6379]"] {
+        let compose =
+            format!("services: {{db: {{image: redis}}, app: {{build: ., scale: 2, {setting}}}}}");
+        let (_, notes) = scaffold(&compose).unwrap();
+        assert!(notes.contains("`--services db`"), "{notes}");
     }
 }

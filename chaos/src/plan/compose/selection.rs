@@ -153,16 +153,20 @@ impl Lowering {
         let is_needed = |name: &str| needed.iter().any(|service| service.name == name);
         let mut running = import.enabled(servers);
         let is_alone = running.len() == 1;
-        let mut skipped: Vec<&str> = import.without.iter().map(|(name, _)| *name).collect();
+        let mut privileged = running.clone();
+        privileged.retain(|service| needs_privileges(*service, &needed).is_some());
+        let mut used = self.named_services(&needed, privileged, import);
+        used.extend(&needed);
+        let mut skipped: BTreeSet<&str> = import.without.iter().map(|(name, _)| *name).collect();
         for service in &running {
             let (name, is_server) = (service.name, servers.contains(&service.name));
             let obstacle = support::obstacle(*service, import.file, is_server, is_alone);
             if !is_needed(name) {
                 let reason = obstacle.map(|obstacle| obstacle.reason);
-                if let Some(reason) = reason.or_else(|| needs_privileges(*service, &needed)) {
+                if let Some(reason) = reason.or_else(|| needs_privileges(*service, &used)) {
                     self.errors
                         .note(format!("the service `{name}` is skipped: it {reason}"));
-                    skipped.push(name);
+                    skipped.insert(name);
                 }
             } else if let Some(Obstacle { span, reason, help }) = obstacle {
                 let help = match is_server {
@@ -189,12 +193,13 @@ impl Lowering {
             self.errors.note(format!(
                 "the service `{name}` is skipped: it depends on `{missing}`, which is skipped"
             ));
-            skipped.push(name);
+            skipped.insert(name);
         }
     }
 }
 
-/// A privileged sidecar usually inspects the host. One with the image of a server only copies the servers' settings.
+/// A privileged sidecar usually inspects the host. It runs only if it has the image of a server, or of a service
+/// that the servers use.
 fn needs_privileges(sidecar: Service, needed: &[Service]) -> Option<String> {
     let has_same_image =
         |other: &Service| text(other.config, "image") == text(sidecar.config, "image");

@@ -2,14 +2,13 @@
 //!
 //! <https://docs.docker.com/reference/compose-file/services/>
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Import;
 use super::file::{ComposeFile, Service, entry, flag, items, nested, text};
 use super::scalars::{self, Words};
 use crate::plan::lower::Lowering;
-use crate::plan::raw::{RawEntry, entries};
+use crate::plan::raw::RawEntry;
 use crate::plan::yaml::{Content, YamlNode};
 use crate::system::{
     Command, Container, HealthTiming, Hook, NodeOptions, Overrides, Process, ReadinessProbe,
@@ -92,49 +91,6 @@ impl Lowering {
         }
         let words = words.iter().filter_map(YamlNode::text);
         Some(words.map(escape_braces).collect())
-    }
-
-    /// Merges `env_file` and `environment`, which takes precedence.
-    fn environment(&mut self, config: &YamlNode, file: &ComposeFile) -> BTreeMap<String, String> {
-        let mut env = BTreeMap::new();
-        for item in items(config, "env_file") {
-            let mut scope = file.scope(item).clone();
-            let path = scope.path(item.text().or(text(item, "path")).unwrap_or_default());
-            if flag(item, "required") == Some(false) && !path.exists() {
-                continue;
-            }
-            if text(item, "format") == Some("raw") {
-                let source = self.read_source(&path, item.span);
-                let lines = source.iter().flat_map(|(_, source)| source.lines());
-                let lines = lines.filter(|line| !line.trim_start().starts_with('#'));
-                let pairs = lines.filter_map(|line| line.trim_start().split_once('='));
-                env.extend(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())));
-            } else {
-                // A file may refer to the variables of the files before it.
-                scope.defaults = env.clone().into_iter().chain(scope.defaults).collect();
-                env.extend(self.env_file(&path, item.span, &scope));
-            }
-        }
-        for item in items(config, "environment") {
-            let listed = item.text().map(|text| match text.split_once('=') {
-                Some((name, value)) => (name, Some(value)),
-                None => (text, None),
-            });
-            let mapped = entries(item).map(|(name, raw_entry)| (name, raw_entry.value.text()));
-            for (name, value) in listed.into_iter().chain(mapped) {
-                // A variable without a value inherits the caller's.
-                let inherited = || file.scope(item).variable(name);
-                match value.map(str::to_owned).or_else(inherited) {
-                    Some(value) => env.insert(name.to_owned(), value),
-                    None => env.remove(name),
-                };
-            }
-        }
-        // Keys that begin with `=` hold a node's options, and no variable has such a name.
-        env.retain(|name, _| !name.is_empty() && !name.contains('='));
-        env.into_iter()
-            .map(|(name, value)| (name, escape_braces(&value)))
-            .collect()
     }
 
     /// `None` if the image's own health check applies. A disabled check becomes a probe for a listening port.

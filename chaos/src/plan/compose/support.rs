@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::file::{ComposeFile, Service, flag, items, nested, text};
 use super::network::PortMapping;
-use super::volumes;
+use super::{image, volumes};
 use crate::plan::error::{SourceSpan, did_you_mean};
 use crate::plan::lower::Lowering;
 use crate::plan::raw::entries;
@@ -103,8 +103,7 @@ fn unapplied_settings(service: Service, file: &ComposeFile) -> Vec<String> {
     if signal.is_some_and(|signal| crate::system::StopSignal::named(signal).is_none()) {
         all.push("stop_signal");
     }
-    let policy = text(config, "pull_policy").unwrap_or_default();
-    if ["always", "daily", "weekly"].contains(&policy) || policy.starts_with("every_") {
+    if image::refreshes_image(service) {
         all.push("pull_policy");
     }
     let networks = items(config, "networks").iter().flat_map(entries);

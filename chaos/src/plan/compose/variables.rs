@@ -2,7 +2,10 @@
 //!
 //! <https://docs.docker.com/reference/compose-file/interpolation/>
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::limits::Budget;
+use crate::plan::yaml::NODE_BYTES;
 
 /// Finds the value of a variable.
 pub(super) type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -87,17 +90,28 @@ fn expand_braced(inside: &str, lookup: Lookup, depth: u8) -> Result<String, Stri
     }
 }
 
-/// Parses a file such as `.env`. Values may refer to variables of `outer` and to earlier lines.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum EnvFileError {
+    Invalid(String),
+    /// The budget is exceeded.
+    TooLarge,
+}
+
+/// Adds the variables of a file such as `.env` to `all`. Values refer to `outer` first, and then to `all`. Returns the
+/// unset variables that they use.
 ///
 /// # Errors
 /// The one-based number of an invalid line, and the reason.
 pub(super) fn parse_env_file(
     text: &str,
     outer: Lookup,
-) -> Result<BTreeMap<String, String>, (usize, String)> {
-    let mut all = BTreeMap::new();
+    all: &mut BTreeMap<String, String>,
+    budget: &Budget,
+) -> Result<BTreeSet<String>, (usize, EnvFileError)> {
+    let mut missing = BTreeSet::new();
     let mut lines = text.lines().zip(1..);
     while let Some((line, number)) = lines.next() {
+        let invalid = |reason| (number, EnvFileError::Invalid(reason));
         let line = line.trim_start();
         let line = line.strip_prefix("export ").unwrap_or(line);
         if line.trim().is_empty() || line.starts_with('#') {
@@ -108,9 +122,13 @@ pub(super) fn parse_env_file(
             None => (line.trim(), None),
         };
         if name.is_empty() || name.contains(char::is_whitespace) {
-            return Err((number, format!("`{name}` is not a valid variable name")));
+            return Err(invalid(format!("`{name}` is not a valid variable name")));
         }
-        let lookup = |name: &str| outer(name).or_else(|| all.get(name).cloned());
+        let lookup = |name: &str| outer(name).or_else(|| Some(budget.copy(all.get(name)?)));
+        let mut expand = |text: &str| {
+            missing.extend(unset(text, &lookup).into_iter().map(str::to_owned));
+            interpolate(text, &lookup)
+        };
         let value = match value.map(|value| (value.chars().next(), value)) {
             None => outer(name).map(Ok),
             Some((Some(quote @ ('"' | '\'')), value)) => {
@@ -118,7 +136,7 @@ pub(super) fn parse_env_file(
                 let text = quoted(quote, &value[1..], more).ok_or("unclosed quote".to_owned());
                 Some(text.and_then(|text| {
                     if quote == '"' {
-                        interpolate(&text, &lookup)
+                        expand(&text)
                     } else {
                         Ok(text)
                     }
@@ -126,13 +144,17 @@ pub(super) fn parse_env_file(
             }
             Some((_, value)) => {
                 let value = value.split(" #").next().unwrap_or(value);
-                Some(interpolate(value.trim_end(), &lookup))
+                Some(expand(value.trim_end()))
             }
         };
-        let value = value.transpose().map_err(|reason| (number, reason))?;
+        budget.charge(NODE_BYTES);
+        if budget.is_exceeded() {
+            return Err((number, EnvFileError::TooLarge));
+        }
+        let value = value.transpose().map_err(invalid)?;
         all.extend(value.map(|value| (name.to_owned(), value)));
     }
-    Ok(all)
+    Ok(missing)
 }
 
 /// Reads a value up to its closing quote, which may be on a later line.
@@ -198,7 +220,8 @@ mod tests {
     #[test]
     fn a_file_of_variables_is_read_as_compose_does_it() {
         let text = "# note\r\n\r\nexport B = b=c # note\r\nC=\"$B\\n\\$A \\\"x\\\"\" # note\nD='$A\\n\ntwo'\nA\nE\nF=a#b";
-        let all = parse_env_file(text, &lookup).expect("a sound file");
+        let (mut all, budget) = (BTreeMap::new(), Budget::default());
+        parse_env_file(text, &lookup, &mut all, &budget).expect("a sound file");
         let all: Vec<(&str, &str)> = all
             .iter()
             .map(|(name, value)| (&**name, &**value))
@@ -212,8 +235,8 @@ mod tests {
         ];
         assert_eq!(all, expected);
         assert_eq!(
-            parse_env_file("A=1\nB=\"x\n", &lookup),
-            Err((2, "unclosed quote".into()))
+            parse_env_file("A=1\nB=\"x\n", &lookup, &mut BTreeMap::new(), &budget),
+            Err((2, EnvFileError::Invalid("unclosed quote".into())))
         );
     }
 }

@@ -296,7 +296,16 @@ impl Lowering {
         let part = |part| nested(&file.root, &[key, name, part]);
         let path = part("file").and_then(|node| Some(file.scope(node).path(node.text()?)));
         let variable = part("environment").and_then(|node| file.scope(node).variable(node.text()?));
-        let content = part("content").and_then(YamlNode::text).map(str::to_owned);
+        let content = part("content").and_then(YamlNode::text);
+        let content = content.map(|content| file.project.budget.copy(content));
+        if let Some((path, node)) = path.as_ref().filter(|it| !it.exists()).zip(part("file")) {
+            let message = format!("{} does not exist", display_path(path));
+            let help = format!(
+                "create the file of `{name}` in `{key}`; the path is relative to the Compose file"
+            );
+            self.errors.error_with_help(node.span, message, help);
+            return None;
+        }
         let Some(from) = path
             .map(Source::Path)
             .or(content.or(variable).map(Source::Inline))

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use paxosctl_engine::system::{Description, ProtocolSpec};
+use paxosctl_engine::workload::Model;
 use paxosctl_text::sanitize;
 
 use super::hints::{missing_files, single_server_warning};
@@ -19,6 +21,7 @@ pub fn check(file: &Path, smoke_test: bool) -> Result<Exit, Failure> {
     if let Some(reason) = single_server_warning(&description) {
         note(&format!("warning: in the command of a server, {reason}"));
     }
+    check_workloads(&description)?;
     if smoke_test {
         local::pin(&mut description)?;
         return attempt(&description);
@@ -38,4 +41,31 @@ pub fn check(file: &Path, smoke_test: bool) -> Result<Exit, Failure> {
     let path = sanitize(&file.display().to_string());
     print(&format!("{path}: system `{}` is fine\n", description.name))?;
     Ok(Exit::Success)
+}
+
+/// Reports the listed workloads that the built-in client lacks: as a warning, or as an error if no other is listed.
+fn check_workloads(description: &Description) -> Result<(), Failure> {
+    let (client, listed) = (&description.client, &description.workloads);
+    // A command with a `--model` of its own does not follow the plan's workload.
+    let follows_plan = client.0.iter().any(|arg| arg.contains("{workload}"));
+    let Some(protocol) = ProtocolSpec::from_command(client).filter(|_| follows_plan) else {
+        return Ok(());
+    };
+    let missing = listed.iter().filter(|model| !protocol.supports(**model));
+    let missing: Vec<&str> = missing.map(|model| model.as_str()).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let supported = Model::for_external_systems().filter(|model| protocol.supports(*model));
+    let message = format!(
+        "`speaks: {}` does not support the {} workload\n  = help: under `workloads`, list any of {}",
+        protocol.name,
+        missing.join(" or "),
+        Vec::from_iter(supported.map(Model::as_str)).join(", ")
+    );
+    if missing.len() == listed.len() {
+        return Err(Failure::Usage(message));
+    }
+    note(&format!("warning: {message}"));
+    Ok(())
 }
