@@ -16,6 +16,7 @@ use std::path::Path;
 
 use super::ComposeNodes;
 use super::file::{ComposeFile, nested};
+use super::limits::Budget;
 use super::variables::parse_env_file;
 use crate::passwords::{
     SECRETS_DIR, Sources, is_option, is_secret_variable, occurrences, passwords_in, references,
@@ -58,7 +59,10 @@ fn read_variables(path: &Path, is_raw: bool) -> BTreeMap<String, String> {
     let bytes = read_regular(path, files::MAX_FILE_BYTES).unwrap_or_default();
     let text = paxosctl_text::decode(bytes).unwrap_or_default();
     if !is_raw {
-        return parse_env_file(&text, &|name| std::env::var(name).ok()).unwrap_or_default();
+        let (mut all, budget) = (BTreeMap::new(), Budget::default());
+        let inherited = |name: &str| Some(budget.copy(&std::env::var(name).ok()?));
+        let parsed = parse_env_file(&text, &inherited, &mut all, &budget);
+        return parsed.map(|_| all).unwrap_or_default();
     }
     let lines = text.lines().map(str::trim_start);
     let pairs = (lines.filter(|it| !it.starts_with('#'))).filter_map(|it| it.split_once('='));
