@@ -25,7 +25,7 @@ system:
   workloads: [set]
   claims: durable
 cluster: {{servers: 1}}
-traffic: [{{at: 0s, as: ann, add: 1}}]
+traffic: [{{at: 1s, as: ann, add: 1}}]
 settle: 60s
 "
     );
@@ -57,11 +57,13 @@ fn lagging_set() {
 fn final_reads_wait_for_a_server_that_lags() {
     let output = run("lagging_set", "", "{speaks: lines}");
     output.expect_code(0);
-    assert!(
-        output.stderr.contains("retrying the final reads"),
-        "{}",
-        output.stderr
-    );
+    let log = &output.stderr;
+    let (_, rest) = log
+        .split_once("retrying the final reads for up to ")
+        .expect(log);
+    let (seconds, _) = rest.split_once('s').expect(log);
+    // The write is at 1 s, so the deadline itself is later than `settle`.
+    assert!(seconds.parse::<f64>().expect(log) <= 60.0, "{log}");
 }
 
 #[apply(slow!)]
@@ -69,7 +71,12 @@ fn final_reads_wait_for_a_client_that_starts_slowly() {
     let delay = "sh -c 'sleep 7; exec \"$0\" \"$@\"'";
     let program = env!("CARGO_BIN_EXE_paxosctl");
     let client = format!("{delay} '{program}' speak lines --model set {{server:7000}}");
-    run("memory_store", "", &format!("{{run: {client:?}}}")).expect_code(0);
+    let output = run("memory_store", "", &format!("{{run: {client:?}}}"));
+    let log = &output.expect_code(0).stderr;
+    assert!(
+        log.contains("still waiting for the final reads: 0 answered"),
+        "{log}"
+    );
 }
 
 #[apply(slow!)]

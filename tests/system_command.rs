@@ -139,6 +139,45 @@ fn smoke_test_passes_and_leaves_no_files() {
     assert!(leftovers(&workdir).is_empty(), "after a success");
 }
 
+#[apply(fast!)]
+fn smoke_test_quotes_the_servers_after_a_timeout() {
+    require(&[Need::Hosts]);
+    let client = CLIENT.replace(r#"\"ok\"}"#, r#"\"info\",\"error\":\"timed out\"}"#);
+    let output = smoke_test(&Workdir::new(), DESCRIPTION, &client);
+    let steps = &output.expect_code(3).stdout;
+    for part in ["timed out", "last output of s3:", "| up", "= help: "] {
+        assert!(steps.contains(part), "{steps}");
+    }
+}
+
+#[apply(fast!)]
+fn the_template_is_short_and_points_to_the_reference() {
+    let workdir = Workdir::new();
+    workdir.run(&["system", "new"]).expect_code(0);
+    let template = fs::read_to_string(workdir.path().join("kv.yaml")).expect("a template");
+    assert!(template.lines().count() <= 24 && template.contains("system show reference"));
+    let reference = workdir.run(&["system", "show", "reference"]);
+    assert!(reference.expect_code(0).stdout.contains("shard_size"));
+}
+
+#[apply(fast!)]
+fn an_install_hint_appears_once_in_merged_output() {
+    require(&[Need::Hosts]);
+    let workdir = Workdir::new();
+    workdir.write_file(
+        "kv.yaml",
+        &format!("{DESCRIPTION}needs: {{absent-kv: fetch-kv}}\n"),
+    );
+    let plan =
+        "version: 1\nsystem: kv.yaml\ncluster: {servers: 1}\ntraffic: [{at: 0s, as: ann, read: x}]";
+    workdir.write_file("plan.yaml", plan);
+    for line in ["paxosctl run plan.yaml 2>&1", "paxosctl run plan.yaml"] {
+        let output = crate::support::wait_for_exit(workdir.shell(line).spawn().expect("a shell"));
+        let shown = &output.expect_code(3).stdout;
+        assert_eq!(shown.matches("fetch-kv").count(), 1, "{line}: {shown}");
+    }
+}
+
 #[apply(slow!)]
 fn smoke_test_failures_have_hints() {
     let workdir = Workdir::new();

@@ -8,6 +8,7 @@ mod examples;
 mod explore;
 mod groups;
 mod image;
+mod index;
 mod inject;
 mod maelstrom;
 mod node;
@@ -30,8 +31,9 @@ pub use cluster::{ChatArgs, DiskArg, ExecArgs, LogsArgs, PsArgs, UpArgs};
 pub use compose::ComposeOptions;
 pub use explore::ExploreArgs;
 pub use image::ImageCommand;
-pub(crate) use inject::quoting_hint;
+pub(crate) use index::command_index;
 pub use inject::{ClusterArg, FaultCommand, MembersCommand};
+pub(crate) use inject::{link_hint, quoting_hint};
 pub use maelstrom::{LatencyDist, MaelstromArgs, MaelstromCommand};
 pub use node::{
     BalancerArgs, ClientArgs, CompanionArgs, NodeArgs, NodeCommand, OnDamageArg, ServerArgs,
@@ -191,13 +193,15 @@ pub enum CliCommand {
         after_long_help = crate::program::clients::EXAMPLE
     )]
     Speak(SpeakCommand),
-    /// Serve a program that handles operations on stdin and stdout, such as a wrapper around an embedded database
+    /// Turn a JSON-lines program, such as an embedded database wrapper, into a server
     Serve(ServeArgs),
     /// Run one node of the Paxos chat in the foreground (used by other commands)
     #[command(subcommand)]
     Node(NodeCommand),
     /// Search for bugs without a plan: generate faults, minimize findings
     Explore(ExploreArgs),
+    /// List every command with a summary, grouped by task
+    Commands,
 }
 
 #[derive(Debug, Args)]

@@ -138,6 +138,18 @@ fn styled(terminal: bool, variable: impl Fn(&str) -> Option<String>) -> bool {
         && variable("TERM").as_deref() != Some("dumb")
 }
 
+/// Whether stdout and stderr lead to the same terminal, pipe or file.
+pub(crate) fn streams_are_merged() -> bool {
+    use std::os::unix::fs::MetadataExt;
+    let identity = |path| {
+        std::fs::metadata(path)
+            .ok()
+            .map(|file| (file.dev(), file.ino()))
+    };
+    let [stdout, stderr] = ["/proc/self/fd/1", "/proc/self/fd/2"].map(identity);
+    stdout.is_some() && stdout == stderr
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

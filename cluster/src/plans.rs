@@ -178,7 +178,8 @@ pub fn load(arg: &Path) -> Result<Plan, PlanErrors> {
 /// A reference to a loaded plan that does not depend on the working directory: the name of a built-in plan or system,
 /// or else an absolute path.
 pub fn stable_path(path: &Path) -> PathBuf {
-    let is_system = path.to_str().and_then(builtin).is_some();
+    let is_chat = path == Path::new(paxosctl_engine::system::BuiltIn::CHAT.name);
+    let is_system = is_chat || path.to_str().and_then(builtin).is_some();
     if (is_system || BuiltIn::find(path).is_some()) && file(path).is_none() {
         return path.to_owned();
     }

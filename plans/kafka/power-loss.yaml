@@ -10,4 +10,4 @@ traffic:
 faults:
   - {when: {acked: 30}, power_off: brokers}
 settle: 90s
-expect: {violated: [lost, lost or offsets or doubled or poll-skip or nonmonotonic-poll]}
+expect: {violated: [lost], may_violate: [offsets, doubled, poll-skip, nonmonotonic-poll]}

@@ -13,4 +13,4 @@ faults:
   # Acknowledgements resume only when the leader has removed its followers from the in-sync replicas.
   - {when: {acked: 50}, kill: leader}
 settle: 90s
-expect: {violated: [lost, lost or offsets or doubled or poll-skip or nonmonotonic-poll]}
+expect: {violated: [lost], may_violate: [offsets, doubled, poll-skip, nonmonotonic-poll]}

@@ -81,6 +81,13 @@ fn tips_follow_meaning_before_spelling() {
             "cluster: {servers: 5}",
             "--seed",
         ),
+        ("delay s2 200ms", "\"s2 <-> rest\" --by TIME", "redirection"),
+        (
+            "delay leader --by 200ms",
+            "\"leader <-> rest\"",
+            "redirection",
+        ),
+        ("drop all", "\"servers <-> servers\"", "rest"),
         ("run quickstart --sead 5", "`--seed`", "as a value"),
         ("up etcd --fresch", "unexpected argument", "--fresh"),
         ("pause s1 --duration 2s", "`--for 5s`", "as a value"),
@@ -119,4 +126,33 @@ fn an_unquoted_link_is_explained() {
             "{line}: {error}"
         );
     }
+}
+
+#[apply(fast!)]
+fn commands_has_one_line_for_each_command() {
+    let output = Workdir::new().run(&["commands"]);
+    let index = &output.expect_code(0).stdout;
+    assert!(
+        index.lines().all(|line| line.chars().count() <= 100),
+        "{index}"
+    );
+    let rows = index
+        .lines()
+        .filter_map(|line| line.strip_prefix("  ")?.split_once(' '));
+    let mut listed: Vec<&str> = rows.map(|(name, _)| name).collect();
+    let root = Cli::command();
+    let visible = root.get_subcommands().filter(|it| !it.is_hide_set());
+    let mut all: Vec<&str> = visible.map(|it| it.get_name()).chain(["help"]).collect();
+    listed.sort_unstable();
+    all.sort_unstable();
+    assert_eq!(listed, all);
+}
+
+#[apply(fast!)]
+fn up_without_a_plan_starts_the_chat() {
+    let workdir = Workdir::new();
+    workdir.run(&["up", "-d"]).expect_code(0);
+    let status = workdir.run(&["ps"]).stdout;
+    workdir.run(&["down"]).expect_code(0);
+    assert_eq!(status.lines().next(), Some("cluster chat  plan chat"));
 }

@@ -68,4 +68,5 @@ expect:
   # stable_latency: {p50: 400ms, max: 600ms}   # for sets: time until an element is in every read
   # messages_per_op: 30           # for Maelstrom nodes: messages between servers
   # violated: [linearizable]      # an expected failure: the run passes if exactly these checks are violated
+  # may_violate: [agreement]      # with `violated`: checks that may be violated too
   # anomalies: [G2-item]          # for transactions: exactly these anomalies must be found

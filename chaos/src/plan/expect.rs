@@ -61,7 +61,10 @@ pub struct AckLatency {
     pub max: Option<Duration>,
 }
 
-/// Every key of `expect`.
+/// The key of `expect` for optional violations. It is shorthand for an entry of `violated`.
+pub(crate) const MAY_VIOLATE: &str = "may_violate";
+
+/// Every other key of `expect`.
 pub(crate) const EXPECTATIONS: [(&str, ExpectationType); 15] = {
     use ExpectationType::*;
     [

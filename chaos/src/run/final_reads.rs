@@ -34,6 +34,10 @@ const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// A violation that the plan expects is accepted once the reads have not changed for this long.
 const EXPECTED_STABLE_FOR: Duration = Duration::from_secs(2);
 
+/// A round reports its progress after this time, and then at [`PROGRESS_INTERVAL`].
+const FIRST_PROGRESS: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
+
 impl Run<'_> {
     /// End of the quiet period for replicas that converged at `since`.
     ///
@@ -95,10 +99,14 @@ impl Run<'_> {
                 Some(_) => begun,
                 None if is_last => begun,
                 None => {
+                    let remaining = deadline.saturating_sub(now);
+                    let extent = match remaining < MIN_PAUSE {
+                        true => "once more".to_owned(),
+                        false => format!("for up to {:.1}s", remaining.as_secs_f64()),
+                    };
                     let line = format!(
                         "replicas have not converged, or lack acknowledged writes: retrying the \
-                         final reads for up to {:.1}s",
-                        deadline.as_secs_f64()
+                         final reads {extent}"
                     );
                     (self.progress)(Progress::Logged {
                         at: now,
@@ -136,14 +144,28 @@ impl Run<'_> {
         let startups = 2 * u32::from(self.plan.cluster.servers);
         let (_, acked_before, _) = self.tracker.counts();
         let turns = u32::from(self.plan.cluster.servers).div_ceil(SERVERS_PER_TIMEOUT);
+        let mut report_at = begun + FIRST_PROGRESS;
         while !self.tracker.has_read_all() {
             let timeout = match self.tracker.counts() {
                 (_, acked, _) if acked == acked_before => self.first_response_timeout(),
                 _ => ROUND_TIMEOUT * turns,
             };
             let limit = begun + timeout + self.backend.client_startup() * startups;
-            if self.backend.now() >= limit {
+            let now = self.backend.now();
+            if now >= limit {
                 return Ok(false);
+            }
+            if now >= report_at {
+                report_at = now + PROGRESS_INTERVAL;
+                let (_, acked, _) = self.tracker.counts();
+                let line = format!(
+                    "still waiting for the final reads: {} answered so far",
+                    acked - acked_before
+                );
+                (self.progress)(Progress::Logged {
+                    at: now,
+                    line: &line,
+                });
             }
             self.wait(limit)?;
         }

@@ -10,7 +10,7 @@
 # {others:7000} {s1.ip}      all other servers; the address of s1
 # {server:7000}              in a client command: the server assigned to the client
 # {secret:TOKEN}             the environment variable TOKEN, shown as ***
-# {program:./kv}             marks the server's binary inside a wrapper command, for `upgrade`
+# {program:./kv}             marks the server's binary inside a wrapper command, for a plan's `program`
 version: 1
 name: kv
 about: a key-value store of my own

@@ -13,7 +13,7 @@ use crate::program::backend::external::PublishRequest;
 pub struct UpArgs {
     /// A plan (file or built-in name; its traffic and faults are ignored), a built-in system such as etcd, a system
     /// description, or a Compose file
-    #[arg(value_parser = PlanParser, hide_possible_values = true)]
+    #[arg(default_value = "chat", value_parser = PlanParser, hide_possible_values = true)]
     pub plan: PathBuf,
     /// Number of servers [default: the plan's, or 3]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(paxosctl_engine::system::MAX_SERVERS)))]

@@ -33,6 +33,8 @@ explore etcd --for 1h --report junit=night.xml # in CI
 explore my.yaml --fail-fast # start from a plan
 crash sqlite # test crash states for 60 s
 crash kv.yaml --for 5m --servers 3 # your own system
+commands # one line for each command
+up -d # the Paxos chat, in the background
 up etcd -d # three etcd servers, in the background
 up quickstart --watch # the Paxos chat, with a dashboard
 up compose.yaml -d # the services of a Compose file
@@ -40,7 +42,7 @@ up redis -d --disk breakable # allow disk faults
 down # the only running cluster
 down --cluster etcd # one of several
 down --all # all that were started in this directory
-ps # nodes, roles and active faults
+ps # nodes, the leader and active faults
 ps --cluster etcd --json # for scripts
 logs # all nodes
 logs s1 s2 --tail 20 # the last 20 lines of each

@@ -38,28 +38,55 @@ const MAIN: [(&str, &str); 8] = [
         "crash",
         "Test recovery from a power loss at every point of a run",
     ),
-    ("up, down", "Start a cluster and keep it running; stop it"),
+    (
+        "report, shrink",
+        "Show a saved run's report; minimize the plan of a failed run",
+    ),
+    (
+        "up, down, watch",
+        "Start a cluster and keep it running; stop it; watch it live",
+    ),
     (
         "ps, logs, exec",
         "Show its nodes or their logs; run a command in a node",
     ),
-    ("watch", "Open a live dashboard, or replay a saved run"),
 ];
 
-const OTHER: &str = "report shrink export schema image maelstrom speak serve completions help";
-const CHAT_ONLY: &str = "chat members add remove replace log selftest bench node";
+const OTHER: &str = "export schema image maelstrom speak serve completions commands help";
+pub(super) const CHAT_ONLY: &str = "chat members add remove replace mode log selftest bench node";
 
-/// The fault commands: those for processes, the network and disks, then those that undo them.
-fn fault_commands() -> Vec<String> {
-    let class = |kind: &FaultKind| match kind.default_effect() {
-        effect if effect.is_disk_fault() => 2,
-        FaultEffect::Links(_) => 1,
-        FaultEffect::Modes | FaultEffect::Step(_) => 3,
-        _ => 0,
+/// A group of the fault commands that are not specific to the chat.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FaultGroup {
+    Process,
+    Network,
+    Disk,
+    /// Operator actions, and the commands that end faults.
+    Recovery,
+}
+
+/// The commands of a group, separated by spaces.
+pub(super) fn fault_commands(group: FaultGroup) -> String {
+    let group_of = |kind: &FaultKind| match kind.default_effect() {
+        effect if effect.is_disk_fault() => Some(FaultGroup::Disk),
+        FaultEffect::Links(_) => Some(FaultGroup::Network),
+        FaultEffect::Step(_) => Some(FaultGroup::Recovery),
+        FaultEffect::Modes => None,
+        _ => Some(FaultGroup::Process),
     };
-    let in_class = |wanted| manual_fault_kinds().filter(move |kind| class(kind) == wanted);
-    let faults = (0..4).flat_map(in_class).map(command_name);
-    faults.chain(["resume".into(), "heal".into()]).collect()
+    let kinds = manual_fault_kinds().filter(|kind| group_of(kind) == Some(group));
+    let mut names: Vec<String> = kinds.map(command_name).collect();
+    if group == FaultGroup::Recovery {
+        names.extend(["resume".into(), "heal".into()]);
+    }
+    names.join(" ")
+}
+
+fn all_fault_commands() -> String {
+    use FaultGroup::{Disk, Network, Process, Recovery};
+    [Process, Network, Disk, Recovery]
+        .map(fault_commands)
+        .join(" ")
 }
 
 /// The template of the top-level help.
@@ -72,7 +99,7 @@ pub fn template() -> StyledStr {
     }
     let _ = writeln!(
         text,
-        "\n{header}Usage:{header:#} paxosctl <COMMAND> [--help], or paxosctl --version"
+        "\n{header}Usage:{header:#} paxosctl <COMMAND> [--help] | --version; `paxosctl commands` explains all"
     );
     for (names, summary) in MAIN {
         let _ = writeln!(text, "  {literal}{names:<16}{literal:#}{summary}");
@@ -81,7 +108,7 @@ pub fn template() -> StyledStr {
         text,
         "\n{header}Faults{header:#}, for a cluster started by `up`:"
     );
-    for line in wrap(&fault_commands().join(" "), COLUMNS - 2) {
+    for line in wrap(&all_fault_commands(), COLUMNS - 2) {
         let _ = writeln!(text, "  {literal}{line}{literal:#}");
     }
     let _ = write!(
@@ -122,9 +149,9 @@ mod tests {
         let visible = commands.get_subcommands().filter(|one| !one.is_hide_set());
         let mut all: Vec<&str> = visible.map(Command::get_name).collect();
         all.push("help");
-        let faults = fault_commands();
+        let faults = all_fault_commands();
         let mut listed: Vec<&str> = (MAIN.iter().flat_map(|(names, _)| names.split(", ")))
-            .chain(faults.iter().map(String::as_str))
+            .chain(faults.split(' '))
             .chain(OTHER.split(' ').chain(CHAT_ONLY.split(' ')))
             .collect();
         all.sort_unstable();

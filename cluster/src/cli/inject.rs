@@ -133,6 +133,23 @@ pub(crate) fn quoting_hint(kind: &FaultKind) -> String {
     }
 }
 
+/// Advice for a link fault that was given nodes: the command for all their links, with its required options.
+pub(crate) fn link_hint(kind: &FaultKind, nodes: &str) -> String {
+    let required = kind.keys.iter().filter(|key| key.needed.is_some());
+    let options: String = required
+        .map(|key| format!(" --{} {}", key.name, value_name(key.takes)))
+        .collect();
+    let link = match nodes {
+        // These targets leave no server for `rest`.
+        "all" | "servers" | "rest" => "servers <-> servers".to_owned(),
+        _ => format!("{nodes} <-> rest"),
+    };
+    format!(
+        "name both ends of the link, and give values as options: paxosctl {} \"{link}\"{options}",
+        command_name(kind)
+    )
+}
+
 fn value_name(param_type: ParamType) -> &'static str {
     match param_type {
         ParamType::Time | ParamType::SomeTime | ParamType::Jump => "TIME",
@@ -217,7 +234,7 @@ pub enum MembersCommand {
         #[command(flatten)]
         on: ClusterArg,
     },
-    /// Paxos chat: replace a server's lost, corrupt or rolled-back disk with an empty one, so that it votes again
+    /// Paxos chat: give a server an empty disk for its damaged one, so that it votes again
     Replace {
         /// The server: s2, leader, follower, "server-of(ann)", …
         target: String,

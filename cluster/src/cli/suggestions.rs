@@ -13,7 +13,7 @@ use paxosctl_engine::plan::closest;
 use paxosctl_engine::run::shell_quote;
 use paxosctl_text::sanitize;
 
-use super::inject::{command_name, manual_fault_kinds, quoting_hint};
+use super::inject::{command_name, link_hint, manual_fault_kinds, quoting_hint};
 use super::synonyms;
 use crate::program::plans::{self, BuiltIn};
 
@@ -120,8 +120,11 @@ fn for_argument(command: &Command, path: &str, typed: &str) -> Option<String> {
     let fault = manual_fault_kinds().find(|kind| command_name(kind) == path);
     let name = typed.trim_start_matches('-');
     if name.is_empty() || name == typed {
-        // An extra positional argument: probably part of a link or partition that was not quoted.
+        // An extra positional argument: a value without its option, or part of a link or partition that was not quoted.
         return fault.and_then(|kind| match kind.target {
+            SelectorKind::Links if typed.starts_with(|c: char| c.is_ascii_digit()) => {
+                Some(link_hint(kind, "s2"))
+            }
             SelectorKind::Links | SelectorKind::Groups => Some(quoting_hint(kind)),
             _ => None,
         });

@@ -12,7 +12,8 @@ pub enum SystemCommand {
     List,
     /// Print a built-in system description or a bundled client, as a starting point for your own
     Show {
-        /// The system's name in `paxosctl system list`, or the NAME of a `{bundled:NAME}` placeholder
+        /// The system's name in `paxosctl system list`, the NAME of a `{bundled:NAME}` placeholder, or `reference` for a
+        /// description that explains every key
         name: String,
     },
     /// Validate a system description

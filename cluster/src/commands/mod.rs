@@ -39,9 +39,12 @@ mod watch;
 
 pub use bench::serve_in_host;
 
+use clap::CommandFactory;
 use paxosctl_engine::plan;
 
-use crate::program::cli::{Cli, CliCommand, ExampleFor, LogCommand, MaelstromCommand, PlanCommand};
+use crate::program::cli::{
+    Cli, CliCommand, ExampleFor, LogCommand, MaelstromCommand, PlanCommand, command_index,
+};
 use crate::program::clients::{serve, speak};
 use crate::program::exit::{Exit, Failure};
 use crate::program::output::print;
@@ -66,6 +69,7 @@ pub fn execute(args: Cli) -> Result<Exit, Failure> {
             Err(maelstrom::unsupported_command(&argv))
         }
         CliCommand::Report(report) => report::report(report),
+        CliCommand::Commands => print(&command_index(Cli::command())).map(|()| Exit::Success),
         CliCommand::Schema { of } => schema::schema(of),
         CliCommand::Check(check) => match check.model {
             Some(model) => check_history::check_histories(check, model),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Lowering;
 use crate::plan::error::did_you_mean;
-use crate::plan::expect::{EXPECTATIONS, ExpectationType, Limits};
+use crate::plan::expect::{EXPECTATIONS, ExpectationType, Limits, MAY_VIOLATE};
 use crate::plan::raw::{KeyMap, RawEntry};
 use crate::plan::{AckLatency, Expect, Fault, checks};
 use crate::units::{boolean, share};
@@ -19,7 +19,8 @@ const MAX_TRAFFIC: u64 = 1_000_000_000;
 impl Lowering {
     pub(super) fn expect(&mut self, entry: Option<RawEntry>, faults: &[Fault]) -> Expect {
         let mut expect = Expect::default();
-        let keys = EXPECTATIONS.each_ref().map(|(key, _)| *key);
+        let keys = EXPECTATIONS.iter().map(|(key, _)| *key);
+        let keys: Vec<_> = keys.chain([MAY_VIOLATE]).collect();
         let key_map = entry.and_then(|entry| {
             KeyMap::read(entry.value, "`expect`", &keys, false, &mut self.errors)
         });
@@ -66,7 +67,27 @@ impl Lowering {
         if !expect.anomalies.is_empty() && !expect.violated.iter().any(|name| name == ISOLATION) {
             expect.violated.push(ISOLATION.to_owned());
         }
+        if let Some(entry) = key_map.get(MAY_VIOLATE) {
+            self.may_violate(entry, &mut expect.violated);
+        }
         expect
+    }
+
+    /// Adds the optional violations as alternatives to a required one: `[a, a or b]` requires `a` and allows `b`.
+    fn may_violate(&mut self, entry: RawEntry, violated: &mut Vec<String>) {
+        let mut alternatives = self.violated(entry);
+        match violated.first() {
+            _ if alternatives.is_empty() => {}
+            Some(required) => {
+                alternatives.insert(0, required.clone());
+                violated.push(alternatives.join(Expect::OR));
+            }
+            None => self.errors.error_with_help(
+                entry.key.span,
+                "`may_violate` needs a check in `violated`",
+                "name the violation that the plan demonstrates, as in violated: [lost]",
+            ),
+        }
     }
 
     fn require_true(&mut self, entry: RawEntry) {
@@ -164,5 +185,29 @@ impl Lowering {
             known => format!("this plan's faults are {}", known.join(", ")),
         };
         self.known_names(entry, str::to_owned, &known, "unknown fault", &help)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use crate::plan::parse;
+
+    #[test]
+    fn optional_violations_accompany_a_required_one() {
+        let violated = |expect: &str| {
+            let text =
+                format!("version: 1\nsystem: redis\ncluster: {{servers: 3}}\nexpect: {{{expect}}}");
+            let plan = parse(Path::new("plan.yaml"), &text);
+            plan.map(|plan| plan.expect.violated)
+                .map_err(|errors| errors.to_string())
+        };
+        let both = violated("violated: [lost], may_violate: [stale, doubled]");
+        assert_eq!(both.unwrap(), ["lost", "lost or stale or doubled"]);
+        let alone = violated("may_violate: [stale]");
+        assert!(alone.unwrap_err().contains("needs a check in `violated`"));
+        let misspelled = violated("violated: [lost], may_violate: [stael]");
+        assert!(misspelled.unwrap_err().contains("unknown check `stael`"));
     }
 }

@@ -4,7 +4,7 @@ use super::RawCluster;
 use crate::fault::FaultKind;
 use crate::name::looks_like_server;
 use crate::plan::error::Diagnostics;
-use crate::plan::expect::EXPECTATIONS;
+use crate::plan::expect::{EXPECTATIONS, MAY_VIOLATE};
 use crate::plan::synonyms::{by_meaning, by_spelling};
 use crate::plan::yaml::{Content, YamlNode};
 
@@ -133,7 +133,7 @@ const KEY_HINTS: [(&str, &str, &str); 38] = [
 
 /// The section that a key belongs to, if it was misplaced at the top level of a plan.
 fn belongs_to(section: &str, name: &str) -> Option<&'static str> {
-    let is_expected = EXPECTATIONS.iter().any(|(key, _)| *key == name);
+    let is_expected = name == MAY_VIOLATE || EXPECTATIONS.iter().any(|(key, _)| *key == name);
     match section {
         "a plan" if RawCluster::KEYS.contains(&name) => Some("cluster"),
         "a plan" if is_expected => Some("expect"),

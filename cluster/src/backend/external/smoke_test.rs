@@ -189,6 +189,12 @@ impl SmokeCluster {
         self.died.clear();
     }
 
+    /// Each server's name and last lines of output.
+    pub(crate) fn output_by_server(&self) -> impl Iterator<Item = (&str, Vec<String>)> {
+        let servers = self.system.servers.iter();
+        servers.map(|server| (server.name.as_str(), server.last_output(&self.system.map)))
+    }
+
     /// The servers' last lines of output, sanitized for a terminal.
     pub fn last_output(&self) -> Vec<String> {
         let servers = self.system.servers.iter();

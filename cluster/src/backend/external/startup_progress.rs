@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
-use paxosctl_text::message;
+use paxosctl_text::{message, truncate};
 
 use super::diagnose::{self, ListenAddrs};
 use super::start::LAST_LINES;
 use super::start_order::Startup;
 use super::{ExternalBackend, monotonic};
+
+/// Characters shown of an output line. The error of a failed start quotes more.
+const MAX_LINE_LENGTH: usize = 120;
 
 /// Something that is not ready yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,8 +39,13 @@ impl NotReadyInfo {
 /// Periodically reports what the startup is waiting for.
 pub struct ProgressReporter<'a> {
     first_delay: Duration,
+    /// Start of the first phase, from which reported times count.
+    origin: Duration,
+    /// Start of the current phase, from which `next` counts.
     begun: Duration,
     next: Duration,
+    /// The output that was last reported, which is not repeated.
+    quoted: Vec<String>,
     report: &'a mut dyn FnMut(Duration, &[NotReadyInfo]),
 }
 
@@ -50,13 +58,15 @@ impl<'a> ProgressReporter<'a> {
     ) -> ProgressReporter<'a> {
         ProgressReporter {
             first_delay,
+            origin: monotonic(),
             begun: monotonic(),
+            quoted: Vec::new(),
             next: first_delay,
             report,
         }
     }
 
-    /// Restarts the timer for a new startup phase.
+    /// Restarts the backoff for a new startup phase.
     pub(super) fn reset(&mut self) {
         (self.begun, self.next) = (monotonic(), self.first_delay);
     }
@@ -66,7 +76,14 @@ impl<'a> ProgressReporter<'a> {
         let waited = monotonic().saturating_sub(self.begun);
         if waited >= self.next {
             self.next = waited * 2;
-            (self.report)(waited, &late());
+            let mut late = late();
+            if let Some(first) = late.first_mut().filter(|it| !it.last_lines.is_empty()) {
+                match first.last_lines == self.quoted {
+                    true => first.last_lines.clear(),
+                    false => self.quoted.clone_from(&first.last_lines),
+                }
+            }
+            (self.report)(monotonic().saturating_sub(self.origin), &late);
         }
     }
 }
@@ -127,7 +144,7 @@ pub fn still_waiting(late: &[NotReadyInfo], lines: usize) -> String {
     }
     let skipped = first.last_lines.len().saturating_sub(lines);
     for line in &first.last_lines[skipped..] {
-        text.push_str(&format!("\n  | {}", message(line)));
+        text.push_str(&format!("\n  | {}", truncate(line, MAX_LINE_LENGTH)));
     }
     if let Some(help) = &first.help {
         text.push_str(&format!("\n= help: {help}"));
@@ -150,6 +167,24 @@ mod tests {
         );
         let leader = NotReadyInfo::new("a leader", "");
         assert_eq!(still_waiting(&[leader], 1), "still waiting for a leader");
+    }
+
+    #[test]
+    fn phases_share_a_clock_and_quote_a_long_line_once() {
+        let mut late = NotReadyInfo::new("s1", "");
+        late.last_lines = vec!["x".repeat(350)];
+        let mut reports = Vec::new();
+        let mut report = |at, late: &[NotReadyInfo]| reports.push((at, still_waiting(late, 1)));
+        let mut progress = ProgressReporter::new(Duration::ZERO, &mut report);
+        let earlier = Duration::from_secs(5);
+        progress.origin -= earlier;
+        for _ in 0..2 {
+            progress.reset();
+            progress.report_if_due(|| vec![late.clone()]);
+        }
+        assert!(reports.iter().all(|(at, _)| *at >= earlier));
+        assert!(reports[0].1.ends_with("x…"), "{reports:?}");
+        assert_eq!(reports[1].1, "still waiting for s1");
     }
 
     #[test]

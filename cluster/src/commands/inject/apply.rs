@@ -21,7 +21,7 @@ use super::heal::{heal_disks, heal_links};
 use super::timed;
 use super::{affected_nodes, exited, is_change, paused, unchanged};
 use crate::program::backend::external::is_installed;
-use crate::program::cli::quoting_hint;
+use crate::program::cli::{link_hint, quoting_hint};
 use crate::program::clock::monotonic;
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
@@ -57,7 +57,7 @@ struct InjectedFault {
 
 /// Injects the fault and returns once its effect is observed, or, if it has a duration, once it is healed.
 pub fn inject_fault(request: &InjectRequest) -> Result<Exit, Failure> {
-    require_quoted(&request.fault)?;
+    require_link(&request.fault)?;
     if request.duration.is_none() {
         inject_in_process(request)
     } else if timed::is_child() {
@@ -68,8 +68,11 @@ pub fn inject_fault(request: &InjectRequest) -> Result<Exit, Failure> {
 }
 
 /// # Errors
-/// The shell took the `>` of an unquoted `s1->s2` for a redirection, and passed only `s1-`.
-fn require_quoted(fault: &RawFault) -> Result<(), Failure> {
+/// The shell took the `>` of an unquoted `s1->s2` for a redirection, and passed only `s1-`; or a link fault names only
+/// one end.
+fn require_link(fault: &RawFault) -> Result<(), Failure> {
+    let is_in_target = |c: char| c.is_alphanumeric() || ",.()_-".contains(c);
+    let is_one_end = !fault.on.is_empty() && fault.on.chars().all(is_in_target);
     let takes_arrow =
         |kind: &&FaultKind| matches!(kind.target, SelectorKind::Links | SelectorKind::Groups);
     match fault.fault_kind().filter(takes_arrow) {
@@ -79,6 +82,13 @@ fn require_quoted(fault: &RawFault) -> Result<(), Failure> {
                  the other node",
                 message(&fault.on),
                 quoting_hint(kind)
+            )))
+        }
+        Some(kind) if kind.target == SelectorKind::Links && is_one_end => {
+            let nodes = message(&fault.on);
+            let help = link_hint(kind, &nodes);
+            Err(Failure::Usage(format!(
+                "`{nodes}` is not a link\n  = help: {help}"
             )))
         }
         _ => Ok(()),

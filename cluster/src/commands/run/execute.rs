@@ -28,7 +28,7 @@ use crate::program::commands::watch::Dashboard;
 use crate::program::commands::{shrink, timeline};
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
-use crate::program::output::{note, print, width};
+use crate::program::output::{note, print, streams_are_merged, width};
 use crate::program::process::file_limit;
 use crate::program::progress::ProgressBoard;
 use crate::program::state::{RunDir, RunLocation};
@@ -289,6 +289,16 @@ impl<'a> Reporter<'a> {
         is_simulated: bool,
     ) -> Result<(), Failure> {
         let reports = &self.request.reports;
+        // A single run that could not start ends with its full reason on stderr, so the footer need not show it there too.
+        let ends_with_error = checked.result.verdict == Verdict::CouldNotRun
+            && !self.request.runs.is_series()
+            && !self.request.watch;
+        let without_reasons = (ends_with_error && streams_are_merged()).then(|| {
+            let mut result = checked.result.clone();
+            result.reasons.clear();
+            CheckedRun::from(result)
+        });
+        let in_footer = without_reasons.as_ref().unwrap_or(checked);
         self.detailed += usize::from(is_simulated);
         let shrinks =
             self.may_shrink && is_simulated && checked.result.verdict == Verdict::Violated;
@@ -298,7 +308,7 @@ impl<'a> Reporter<'a> {
         let explanation = self.explain_failure(plan, checked, shrinks)?;
         self.shrink_interrupted |= shrinks && !was_set && self.interrupt.is_set();
         self.board
-            .suspend(|| reports.show_footer(checked, &explanation))
+            .suspend(|| reports.show_footer(in_footer, &explanation))
     }
 
     /// Explains a simulated run that did not pass: the preceding events if they were traced, and, if `shrinks`, the

@@ -49,6 +49,10 @@ fn show(name: &str) -> Result<Exit, Failure> {
         print(file.text)?;
         return Ok(Exit::Success);
     }
+    if name == "reference" {
+        print(system::EXAMPLE)?;
+        return Ok(Exit::Success);
+    }
     if name == "chat" {
         return Err(Failure::Usage(
             "the built-in Paxos chat has no system description; `paxosctl plan example` shows a plan for it"

@@ -4,7 +4,6 @@ use std::io::Write;
 use std::path::Path;
 
 use paxosctl_engine::plan::ComposeProject;
-use paxosctl_engine::system::EXAMPLE;
 use paxosctl_text::sanitize;
 
 use crate::program::exit::{Exit, Failure};
@@ -64,9 +63,9 @@ pub fn from_compose(project: &ComposeProject, name: Option<&str>) -> Result<Exit
     Ok(Exit::Success)
 }
 
-/// The example description with every key, under this name.
+/// The template with the keys that most systems need, under this name.
 fn description(name: &str) -> String {
-    EXAMPLE.replace("\nname: kv\n", &format!("\nname: {name}\n"))
+    include_str!("template.yaml").replace("\nname: kv\n", &format!("\nname: {name}\n"))
 }
 
 /// Writes the worked example.

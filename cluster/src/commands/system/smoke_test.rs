@@ -26,6 +26,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// If the first response takes longer, the readiness probe succeeded too early.
 const MAX_FIRST_RESPONSE: Duration = Duration::from_secs(1);
+/// Lines of each server's output that are quoted after a failed operation.
+const SERVER_LINES: usize = 4;
 
 /// Reason that the smoke test cannot continue.
 enum Abort {
@@ -224,7 +226,7 @@ impl SmokeTest<'_> {
                 without_cas = true;
                 continue;
             }
-            return Ok(Some(self.with_context(model, op, problem)));
+            return Ok(Some(self.with_context(model, op, response, problem)));
         }
         let functions = model.functions().iter();
         let functions = functions.filter(|f| !(without_cas && **f == OpKind::Cas));
@@ -277,8 +279,14 @@ impl SmokeTest<'_> {
         stderr.iter().any(|line| malformed_log::is_entry(line))
     }
 
-    /// Adds the operation and the client's stderr to a problem.
-    fn with_context(&self, model: Model, op: &SmokeOp, problem: Problem) -> Problem {
+    /// Adds the operation and the client's stderr to a problem, and the servers' output if they may have caused an error.
+    fn with_context(
+        &self,
+        model: Model,
+        op: &SmokeOp,
+        outcome: Outcome,
+        problem: Problem,
+    ) -> Problem {
         let mut message = format!(
             "{}: `{}`: {}",
             model.as_str(),
@@ -286,7 +294,7 @@ impl SmokeTest<'_> {
             problem.message
         );
         let stderr = self.trial.client_stderr();
-        let help = match self.is_malformed() {
+        let mut help = match self.is_malformed() {
             true => Some(
                 "stdout is only for responses, one JSON object per line: \
                  {\"id\":7,\"type\":\"ok\"}; write everything else to stderr"
@@ -295,6 +303,17 @@ impl SmokeTest<'_> {
             false => (problem.help).or_else(|| hint(self.description, &stderr.join("\n"))),
         };
         message += &quote_output(&stderr);
+        if outcome != Outcome::Ok && !self.is_malformed() {
+            for (server, lines) in self.trial.output_by_server() {
+                let last = &lines[lines.len().saturating_sub(SERVER_LINES)..];
+                if !last.is_empty() {
+                    message += &format!("\nlast output of {server}:{}", quote_output(last));
+                }
+            }
+            help.get_or_insert_with(|| {
+                "if the servers were still starting or electing a leader, make `ready` or `once_ready` wait for that".into()
+            });
+        }
         Problem { message, help }
     }
 
@@ -337,7 +356,7 @@ impl SmokeTest<'_> {
             let op = final_op(*model);
             let (response, checked) = self.invoke(&op, RESPONSE_TIMEOUT)?;
             let Err(problem) = checked else { continue };
-            let mut problem = self.with_context(*model, &op, problem);
+            let mut problem = self.with_context(*model, &op, response, problem);
             problem.message = format!("after the restart, {}", problem.message);
             if response != Outcome::Ok && index == 0 {
                 problem.help = Some("a client must reconnect after its connection breaks".into());
