@@ -1,5 +1,5 @@
-# A leader's clock almost stops and its messages are dropped, while other servers lead. Only one client
-# writes: a leader with a message in flight serves no read until the message is chosen.
+# A leader's clock almost stops and its messages are dropped, while other servers lead. A leader with a message in
+# flight serves no read until the message is chosen, so only one client writes, and only once the partition is in force.
 version: 1
 name: clocks
 cluster:
@@ -7,7 +7,10 @@ cluster:
   first_leader: s1
   clients: [ann, bob, cy]
 traffic:
-  - {at: 200ms, for: 9s, load: {clients: 1, rate: 60/s, bytes: 16..64}}
+  - {at: 0s, every: 9500ms, times: 2, as: ann, say: "hello"}
+  - {at: 1100ms, every: 100ms, times: 15, as: cy, say: "news"}
+  - {at: 4100ms, every: 100ms, times: 15, as: bob, say: "news"}
+  - {at: 7100ms, every: 100ms, times: 15, as: ann, say: "news"}
   - {at: 1s, every: 50ms, times: 160, read: ann}
   - {at: 1s, every: 50ms, times: 160, read: bob}
   - {at: 1s, every: 50ms, times: 160, read: cy}
