@@ -155,7 +155,7 @@ fn a_fault_strikes_exactly_before_or_after_a_file_operation() {
     assert!(counts.contains(&renames), "{counts:?}");
 }
 
-#[apply(slow!)]
+#[apply(alone!)]
 fn a_held_operation_delays_no_fault_and_triggers_repeat() {
     require(&[Need::Disks]);
     let kinds = [
