@@ -341,6 +341,8 @@ impl ExternalBackend {
                 queries.advance(&mut self.servers[queries.index], &command, &self.map);
             }
             self.wait(FAST_POLL_INTERVAL);
+            // A server that was shutting down will never answer.
+            queries.retain(|query| self.servers[query.index].is_up(None));
         }
         let known = queries.iter();
         let known = known.filter_map(|queries| Some((queries.position?, queries.index)));
