@@ -23,7 +23,9 @@ pub(super) fn pruned(plan: &Plan, trace: &Trace) -> Plan {
             .firings_of(&fault.id)
             .filter(|it| it.at <= limit)
             .count() as u32;
-        if times > 0 {
+        // A fault without effect would make the plan inconclusive on a corrected system.
+        let is_idle = trace.has_idle_fault && !trace.firings_of(&fault.id).any(|it| it.took_effect);
+        if times > 0 && !is_idle {
             faults.push(Fault {
                 times,
                 every: fault.every.filter(|_| times > 1),

@@ -151,7 +151,7 @@ pub(super) fn run(
     let (before, after) = (original.faults.len(), first.faults.len());
     if after < before {
         (search.progress)(&format!(
-            "dropped {} of {before} faults that did not fire or came after the violation",
+            "dropped {} of {before} faults that had no effect or came after the violation",
             before - after
         ));
     }
