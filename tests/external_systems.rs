@@ -221,3 +221,23 @@ fn a_module_is_looked_for_where_the_servers_look() {
     assert!(!printed.contains("json"), "{printed}");
     assert_eq!(warnings("PYTHONPATH: \"{here}\""), "");
 }
+
+#[apply(slow!)]
+fn a_stream_that_a_client_creates_again_is_named() {
+    require(&[Need::Disks, Need::Program("nats-server")]);
+    let workdir = Workdir::new();
+    let plan = "version: 1
+system: nats
+workload: set
+cluster: {servers: 1}
+traffic: [{at: 0s, for: 3s, load: {clients: 1, rate: 20/s, mix: {add: 1}}}]
+faults: [{when: {acked: 1}, wipe: s1, restart_after: 10ms}]
+settle: 5s
+";
+    workdir.write_file("plan.yaml", plan);
+    let output = workdir.run(&["run", "plan.yaml", "--out", "out"]);
+    let expected = "the stream paxosctl_set had vanished";
+    assert!(output.stderr.contains(expected), "{}", output.stderr);
+    let checked = workdir.run(&["check", "out", "--report=json"]);
+    assert!(checked.stdout.contains(expected), "{}", checked.stdout);
+}

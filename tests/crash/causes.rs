@@ -51,6 +51,7 @@ fn buggy_store_role() {
     log.sync_all().expect("synced");
 
     println!("{}", json!({"type": "ready"}));
+    let mut is_electing = bug == "first-write-times-out";
     for line in stdin().lines() {
         let request: Json = serde_json::from_str(&line.expect("text")).expect("an operation");
         let mut response = json!({"id": request["id"], "type": "ok"});
@@ -69,6 +70,9 @@ fn buggy_store_role() {
             }
             fs::remove_file("intent").expect("removed");
             elements.push(element);
+            if std::mem::take(&mut is_electing) {
+                response["type"] = "info".into();
+            }
         } else {
             response["value"] = json!(elements);
         }
@@ -97,7 +101,11 @@ faults: [{{at: 500ms, kill: s1, restart_after: 500ms}}]
     let workdir = Workdir::new();
     workdir.write_file("store.yaml", &plan);
     let lasts = if property == "traffic" { "1ms" } else { "10m" };
-    let search = ["crash", "store.yaml", "--seed", "1", "--for", lasts, JOBS];
+    let source = match bug {
+        "first-write-times-out" => super::record(&workdir, "store.yaml"),
+        _ => "store.yaml",
+    };
+    let search = ["crash", source, "--seed", "1", "--for", lasts, JOBS];
     let output = workdir.run(&[&search[..], &["--report", "json"]].concat());
     let result: Json = serde_json::from_str(&output.stdout).expect(&output.stderr);
     let mut checks = result["checks"].as_array().expect("checks").iter();
@@ -149,4 +157,10 @@ fn a_kill_is_not_enough_where_tmp_matters() {
 fn a_recording_is_extended_beyond_a_slow_restart() {
     let traffic = check("slow-restart", "traffic");
     assert_eq!(traffic["outcome"], "holds", "{traffic:#}");
+}
+
+#[apply(slow!)]
+fn an_indeterminate_write_after_a_recovery_is_no_violation() {
+    let check = check("first-write-times-out", "power-cuts");
+    assert_eq!(check["outcome"], "holds", "{check:#}");
 }

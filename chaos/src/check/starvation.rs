@@ -142,8 +142,13 @@ impl Starvation<'_> {
         let last_us = gaps.ack_required.last().map_or(0, |span| span.1);
         let excuses = check.violations.iter().map(|violation| {
             let from_us = violation.at_us?;
-            // An outage may begin with an acknowledgement.
-            let to_us = gaps.next_ack_us(from_us + 1).unwrap_or(last_us);
+            let to_us = match self.result.write_stall {
+                Some(stall) if stall.from_us <= from_us && check.property == "recovered" => {
+                    stall.to_us
+                }
+                // An outage may begin with an acknowledgement.
+                _ => gaps.next_ack_us(from_us + 1).unwrap_or(last_us),
+            };
             self.within(from_us, to_us, limit_us)
         });
         excuses.collect::<Option<Vec<_>>>()?.into_iter().next()

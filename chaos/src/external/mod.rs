@@ -1,6 +1,7 @@
 //! Runs of external systems under test: their parsed history, their checks, and their report data.
 
 pub mod check;
+pub mod crash;
 pub mod export;
 mod history;
 pub mod import;

@@ -1,5 +1,8 @@
 //! The circumstances of a run on real processes, which the last line of its history holds.
 
+use std::fmt;
+
+use paxosctl_text::{sanitize, timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Measurements and events that qualify a run's results. A simulated run has none.
@@ -16,6 +19,8 @@ pub struct Circumstances {
     pub sidecar_states: Vec<SidecarState>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cut_writes: Vec<CutWrite>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub recreations: Vec<Recreation>,
     /// In time order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub role_leaders: Vec<RoleLeader>,
@@ -55,6 +60,24 @@ pub struct CutWrite {
     pub server: String,
     /// The disk's description of what remains of the write.
     pub description: String,
+}
+
+/// A built-in client created a stream, table or queue that had existed before a fault.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recreation {
+    pub at_us: u64,
+    /// `the stream paxosctl_set`
+    pub object: String,
+}
+
+impl fmt::Display for Recreation {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        let (object, at) = (sanitize(&self.object), timestamp(self.at_us));
+        write!(
+            f,
+            "{object} had vanished, and a client created it again at {at}"
+        )
+    }
 }
 
 impl Circumstances {

@@ -9,7 +9,7 @@ mod outside;
 
 pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
-pub use circumstances::{Circumstances, CpuWait, CutWrite, RoleLeader, SidecarState};
+pub use circumstances::{Circumstances, CpuWait, CutWrite, Recreation, RoleLeader, SidecarState};
 pub use clock_gaps::ClockGaps;
 pub use outside::{Fate, OutsideData};
 

@@ -18,7 +18,8 @@ pub use key_event::{KeyEvent, KeyEventKind};
 pub use model::{
     CheckResult, ClientRow, ErrorRow, FaultRow, GroupRow, HeldValue, InconclusiveCause, Latency,
     LinkRow, MachineDelays, MemberRow, MessageCounts, OperationRow, Outcome, ReplicaRow, RunResult,
-    RunResults, SCHEMA_VERSION, Stable, TrafficSummary, Verdict, Violation, WindowRow, mode_name,
+    RunResults, SCHEMA_VERSION, Stable, TrafficSummary, Verdict, Violation, WindowRow, WriteStall,
+    mode_name,
 };
 pub(crate) use reason::EXAMPLE;
 pub use reason::Reason;

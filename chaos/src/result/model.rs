@@ -92,6 +92,20 @@ pub struct RunResult {
     /// In time order. Present for a violated run whose logs were saved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub key_events: Vec<KeyEvent>,
+    /// Present if the last writes to an external system all failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "WriteStall"))]
+    pub write_stall: Option<WriteStall>,
+}
+
+/// A period at the end of the traffic in which writes were invoked, and none of them was acknowledged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct WriteStall {
+    /// The invocation of the first such write.
+    pub from_us: u64,
+    /// The completion of the last.
+    pub to_us: u64,
 }
 
 /// The delays of a run on real processes.
@@ -549,6 +563,7 @@ impl RunResult {
             assertions: Vec::new(),
             machine: None,
             key_events: Vec::new(),
+            write_stall: None,
         }
     }
 

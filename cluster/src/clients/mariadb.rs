@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::address::Address;
 use super::args::Isolation;
 use super::bank;
+use super::creation;
 use super::login::Login;
 use super::mariadb_client::MariaDbClient;
 use super::operation::{Action, Model, Operation};
@@ -138,7 +139,11 @@ impl Protocol for MariaDb {
         }
         client.query(&format!("use {database}")).await?;
         if creates {
+            let found = client.query("show tables like 'register'").await?;
             client.query(CREATE_TABLE).await?;
+            if found.first().is_none() {
+                creation::announce("the table register");
+            }
             self.table_exists.set(true);
         }
         Ok(client)

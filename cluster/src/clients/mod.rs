@@ -12,6 +12,7 @@ mod address;
 mod args;
 mod bank;
 mod chat;
+pub(crate) mod creation;
 mod etcd;
 mod etcd_client;
 mod http;

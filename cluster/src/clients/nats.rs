@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::address::Address;
+use super::creation;
 use super::leaders::LeaderView;
 use super::login::Login;
 use super::nats_client::NatsClient;
@@ -179,9 +180,12 @@ impl Nats {
             Model::Queue => stream["retention"] = "workqueue".into(),
             _ => {}
         }
-        api(client, "STREAM.CREATE", self.stream(), &stream)
-            .await
-            .map(drop)
+        let created = api(client, "STREAM.CREATE", self.stream(), &stream).await?;
+        // The request also succeeds for an existing stream that one server did not know yet.
+        if created.state.last_seq == 0 {
+            creation::announce(&format!("the stream {}", self.stream()));
+        }
+        Ok(())
     }
 
     /// Fetches the stream's state, including the message count of `subject`.

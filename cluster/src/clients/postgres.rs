@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::address::Address;
 use super::args::{Isolation, Warnings};
 use super::bank;
+use super::creation;
 use super::leaders::LeaderView;
 use super::login::Login;
 use super::operation::{Action, Model, Operation};
@@ -126,7 +127,13 @@ impl Protocol for Postgres {
         let mut client = PostgresClient::handshake(wire, &self.login).await?;
         client.warnings = self.warnings;
         if !self.tables_exist.get() && !is_replica(&mut client).await? {
+            let found = client
+                .query("select to_regclass('paxosctl_register')")
+                .await?;
             client.query(CREATE_TABLES).await?;
+            if found.first().is_none() {
+                creation::announce("the schema of the paxosctl_* tables");
+            }
             self.tables_exist.set(true);
         }
         Ok(client)

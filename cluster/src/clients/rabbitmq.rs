@@ -10,6 +10,7 @@ use bytes::{Buf, BufMut, Bytes};
 use serde_json::Value;
 
 use super::address::Address;
+use super::creation;
 use super::login::{LOGIN_REFUSED, Login, refused};
 use super::operation::{Action, Model, Operation};
 use super::protocol::Protocol;
@@ -48,6 +49,7 @@ const BODY: u8 = 3;
 const FRAME_END: u8 = 0xce;
 /// Maximum number of body bytes per frame. Every server accepts this size.
 const MAX_BODY_FRAME: usize = 4000;
+const PASSIVE: u8 = 1;
 const DURABLE: u8 = 2;
 /// Publish flag that makes the server return unroutable messages.
 const MANDATORY: u8 = 1;
@@ -189,10 +191,30 @@ impl Channel {
         }
         let sent = short_string(&name);
         if !self.declared.contains(&name) {
+            let existed = self.exists(&sent).await?;
             self.declare(&sent, servers).await?;
+            if !existed {
+                creation::announce(&format!("the queue {name}"));
+            }
             self.declared.insert(name);
         }
         Ok(sent)
+    }
+
+    async fn exists(&mut self, queue: &[u8]) -> Result<bool, OpError> {
+        let arguments: [&[u8]; 4] = [&[0, 0], queue, &[PASSIVE], &long_string(b"")];
+        match self.call(DECLARE, &arguments).await {
+            Err(OpError::Indeterminate(reason)) if reason.starts_with("404") => {
+                self.reopen().await.map(|()| false)
+            }
+            found => found.map(|()| true),
+        }
+    }
+
+    /// Replaces the channel after a refusal has closed it.
+    async fn reopen(&mut self) -> Result<(), OpError> {
+        self.wire.send(&method(CLOSE_CHANNEL_OK, &[])).await?;
+        self.open().await
     }
 
     async fn declare(&mut self, queue: &[u8], servers: usize) -> Result<(), OpError> {
@@ -206,12 +228,11 @@ impl Channel {
             .call(DECLARE, &[&[0, 0], queue, &[DURABLE], &arguments])
             .await
         {
-            // The queue exists: a client with other addresses declared it. The refusal closed the channel.
+            // The queue exists: a client with other addresses declared it.
             Err(OpError::Indeterminate(reason))
                 if reason.starts_with("406") && reason.contains(GROUP_SIZE) =>
             {
-                self.wire.send(&method(CLOSE_CHANNEL_OK, &[])).await?;
-                self.open().await
+                self.reopen().await
             }
             declared => declared,
         }

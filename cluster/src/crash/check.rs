@@ -3,16 +3,13 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use paxosctl_engine::external::{self, check};
-use paxosctl_engine::history::{HistoryWriter, Line, Phase};
+use paxosctl_engine::external::crash::{Cut, check_recovery};
+use paxosctl_engine::history::Line;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::result::Outcome as Judged;
-use paxosctl_engine::workload::{Call, Operation, Outcome, Return, Workload};
+use paxosctl_engine::workload::{Operation, Outcome, Return};
 
 use super::RecordedRun;
-
-/// First ID of the operations after the cut.
-const FIRST_POST_CRASH_ID: u64 = 1 << 48;
 
 /// An operation invoked after the cut, and its completion.
 pub type CompletedOp = (Operation, Return);
@@ -80,60 +77,9 @@ impl AckedState<'_> {
         let end_us = self.last_response_us() + 1;
         let since = |at: Duration| at.saturating_sub(self.recorded.ready).as_micros();
         let us = |at: Duration| since(at).min(end_us.into()) as u64;
-        let cut_us = us(before);
-        let durable_us = cut_us.saturating_sub(self.may_lose.as_micros() as u64);
-        let mut writer = HistoryWriter::new(Vec::new());
-        let mut put = |line: &Line| writer.write(line).expect("into memory");
-        let at_risk = lines.iter().filter_map(|line| match line {
-            Line::Return(completion) if completion.at_us >= durable_us => Some(completion.id),
-            _ => None,
-        });
-        let at_risk: HashSet<u64> = at_risk.collect();
-        for line in lines {
-            match line {
-                // A read that may have seen a losable write proves nothing.
-                Line::Call(call) if at_risk.contains(&call.id) && call.operation.only_reads() => {}
-                Line::Call(call) if call.at_us < cut_us => put(line),
-                Line::Return(completion) if completion.at_us < durable_us => put(line),
-                Line::Call(_) | Line::Return(_) => {}
-                _ => put(line),
-            }
-        }
-        let mut at_us = cut_us;
-        let reads_us = after
-            .iter()
-            .position(|(operation, _)| operation.only_reads());
-        for (number, (operation, completion)) in after.iter().enumerate() {
-            if Some(number) == reads_us {
-                put(&Line::Phase {
-                    at_us,
-                    phase: Phase::FinalReads,
-                });
-            }
-            let id = FIRST_POST_CRASH_ID + number as u64;
-            put(&Line::Call(Call {
-                at_us,
-                id,
-                client: "reader".to_owned(),
-                process: id,
-                operation: operation.clone(),
-            }));
-            put(&Line::Return(Return {
-                at_us: at_us + 1,
-                id,
-                ..completion.clone()
-            }));
-            at_us += 2;
-        }
-        put(&Line::End {
-            at_us,
-            interrupted: false,
-            circumstances: Default::default(),
-        });
-        let bytes = writer.finish().expect("into memory");
-        let history = external::read(&bytes[..]).expect("a history that was written here");
-        let context = check::Context::new(&history, self.plan);
-        let result = check::judge_operations(&context, &Workload::Planned(self.plan.workload));
+        let at_us = us(before);
+        let durable_us = at_us.saturating_sub(self.may_lose.as_micros() as u64);
+        let result = check_recovery(lines, self.plan, Cut { at_us, durable_us }, after);
         let mut checks = result.checks.into_iter();
         let violated = checks.find(|check| check.outcome == Judged::Violated)?;
         let first = violated.violations.into_iter().next().unwrap_or_default();
@@ -164,7 +110,7 @@ mod tests {
 
     use paxosctl_engine::history::RunHeader;
     use paxosctl_engine::plan::parse;
-    use paxosctl_engine::workload::OpKind;
+    use paxosctl_engine::workload::{Call, OpKind};
     use serde_json::{Value, json};
 
     use super::*;

@@ -52,6 +52,8 @@ pub struct Exploration {
     pub of_recoveries: usize,
     /// Number of states whose failure did not recur on retry.
     pub flaky: usize,
+    /// An example of wrong data among those failures. Unlike a timeout, it is no accident of the machine.
+    pub unconfirmed: Option<String>,
     /// Number of states that timed out on an overloaded machine, and did so again when tested alone.
     pub starved: usize,
     pub findings: Vec<CrashFinding>,
@@ -87,6 +89,7 @@ impl Exploration {
         self.tried += earlier.tried;
         self.of_recoveries += earlier.of_recoveries;
         self.flaky += earlier.flaky;
+        self.unconfirmed = earlier.unconfirmed.or(self.unconfirmed.take());
         self.starved += earlier.starved;
         self.loss_test = self.loss_test.max(earlier.loss_test);
         self.earlier_recordings = earlier.earlier_recordings + 1;
@@ -265,11 +268,17 @@ pub fn explore_crash_states(
         failing.extend(problem);
     }
     let mut found = Vec::new();
-    let (mut flaky, mut starved) = (0, 0);
+    let (mut flaky, mut starved, mut unconfirmed) = (0, 0, None);
     for failing in group_failures(failing) {
         match explorer.minimize(&failing)? {
             Retest::Confirmed(one) => found.push(*one),
-            Retest::Flaky => flaky += failing.len(),
+            Retest::Flaky => {
+                flaky += failing.len();
+                let wrong = failing
+                    .iter()
+                    .find(|it| it.failure.is_silent && !it.item.cut.survives.is_torn());
+                unconfirmed = unconfirmed.or(wrong.map(|it| it.failure.message.clone()));
+            }
             Retest::Starved => starved += failing.len(),
         }
     }
@@ -279,6 +288,7 @@ pub fn explore_crash_states(
         is_partial: cuts.is_partial,
         of_recoveries,
         flaky,
+        unconfirmed,
         starved,
         findings: found,
         loss_test,
@@ -461,7 +471,8 @@ impl Explorer<'_> {
         candidates.sort_by_cached_key(cost);
         let mut tester = RecoveryTester::new(self.context, &self.dir.join("least"));
         let was_starved = Cell::new(false);
-        let mut retest = |item: &Candidate| {
+        let mut retest = |item: &Candidate, is_patient: bool| {
+            tester.is_patient = is_patient;
             tester.reset_hosts();
             let mut failure = item.test(&mut tester)?;
             if failure.take_if(|failure| failure.is_starved).is_some() {
@@ -476,14 +487,15 @@ impl Explorer<'_> {
             .filter(|candidate| candidate.item.source.acked_until.is_some() == in_recovery)
             .filter_map(|candidate| candidate.item.lossless());
         for item in lossless.take(MAX_RETRIES) {
-            if let Some(problem) = retest(&item)?.filter(|now| now.kind == first.failure.kind) {
+            if let Some(problem) = retest(&item, true)?.filter(|now| now.kind == first.failure.kind)
+            {
                 reproduced = Some((item, problem));
                 break;
             }
         }
         for candidate in candidates.iter().cycle().take(MAX_RETRIES) {
             if reproduced.is_none() {
-                let problem = retest(&candidate.item)?;
+                let problem = retest(&candidate.item, true)?;
                 reproduced = problem.map(|problem| (candidate.item.clone(), problem));
             }
         }
@@ -503,7 +515,7 @@ impl Explorer<'_> {
                 cut: cut.clone(),
                 ..item.clone()
             };
-            match retest(&item) {
+            match retest(&item, false) {
                 Ok(Some(now)) if now.kind == problem.kind => {
                     problem = now;
                     true

@@ -14,7 +14,7 @@ use super::FailureKind;
 use super::check::{AckedState, CompletedOp, same_reads};
 use super::wait::{Limit, Wait};
 use crate::program::backend::common::final_read_ops::FinalReadOps;
-use crate::program::backend::external::{SmokeCluster, StartError, one_more_write};
+use crate::program::backend::external::{SmokeCluster, StartError, further_writes};
 use crate::program::clock::monotonic;
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
@@ -26,6 +26,8 @@ const CONVERGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay before retrying an operation.
 const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
+/// Indeterminate attempts are spaced so that at most this many fit into the time limit.
+const MAX_INDETERMINATE: u32 = 64;
 /// Delay before repeating a read that may have been stale.
 const STALE_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -57,8 +59,11 @@ pub struct CrashContext<'a> {
 pub struct RecoveryTester<'a> {
     context: CrashContext<'a>,
     plan: Plan,
-    reads: VecDeque<Operation>,
-    write: Option<Operation>,
+    reads: FinalReadOps,
+    /// Alternatives for the write after a recovery.
+    writes: Vec<Operation>,
+    /// Whether each wait lasts for the plan's `settle`, as it must before a system is accused.
+    pub is_patient: bool,
     dir: PathBuf,
     /// Number of trials so far. Each has its own directory.
     trials: u32,
@@ -92,10 +97,6 @@ impl<'a> RecoveryTester<'a> {
         calls
             .clone()
             .for_each(|operation| reads.record_op(operation));
-        let write = one_more_write(plan, calls.count() as u64);
-        write
-            .iter()
-            .for_each(|operation| reads.record_op(operation));
         RecoveryTester {
             context,
             plan: Plan {
@@ -107,8 +108,9 @@ impl<'a> RecoveryTester<'a> {
                 faults: Vec::new(),
                 ..plan.clone()
             },
-            reads: reads.all(),
-            write,
+            reads,
+            writes: further_writes(plan, calls.count() as u64, MAX_INDETERMINATE as usize + 1),
+            is_patient: false,
             dir: dir.to_owned(),
             trials: 0,
             trial: None,
@@ -203,8 +205,8 @@ impl<'a> RecoveryTester<'a> {
             }
         }
         let mut after = Vec::new();
-        if let Some(write) = &self.write {
-            after.push(self.invoke(trial, write, FailureKind::NoWrites)?);
+        if !self.writes.is_empty() {
+            self.invoke(trial, &self.writes, FailureKind::NoWrites, &mut after)?;
         }
         trial.kill_servers();
         self.start(trial, FailureKind::NoStartAfterWrite)?;
@@ -224,11 +226,14 @@ impl<'a> RecoveryTester<'a> {
         writes: &[CompletedOp],
     ) -> Result<Vec<CompletedOp>, AttemptError> {
         let wait = begin_wait(trial);
+        let mut read = Vec::new();
         loop {
-            let read = self.read(trial)?;
+            // Elements that an earlier round dequeued are not lost.
+            read.retain(|(_, response): &CompletedOp| self.reads_mutate() && !is_empty(response));
+            read.extend(self.read(trial, writes)?);
             let all = [writes, &read].concat();
             let loss = trial.cpu_loss();
-            let is_over = wait.is_over(CONVERGE_TIMEOUT, monotonic(), loss);
+            let is_over = wait.is_over(self.limit(CONVERGE_TIMEOUT), monotonic(), loss);
             match self.context.acked.check(before, &all) {
                 None => return Ok(read),
                 Some(_) if self.allows_stale_reads() && !is_over => {
@@ -243,6 +248,13 @@ impl<'a> RecoveryTester<'a> {
                     );
                 }
             }
+        }
+    }
+
+    fn limit(&self, usual: Duration) -> Duration {
+        match self.is_patient {
+            true => usual.max(self.plan.settle),
+            false => usual,
         }
     }
 
@@ -282,16 +294,20 @@ impl<'a> RecoveryTester<'a> {
         })
     }
 
-    fn read(&self, trial: &mut SmokeCluster) -> Result<Vec<CompletedOp>, AttemptError> {
+    fn read(
+        &self,
+        trial: &mut SmokeCluster,
+        writes: &[CompletedOp],
+    ) -> Result<Vec<CompletedOp>, AttemptError> {
+        let mut reads = self.reads.clone();
+        writes.iter().for_each(|(write, _)| reads.record_op(write));
         let mut read = Vec::new();
-        for operation in &self.reads {
+        for operation in reads.all() {
+            let operation = [operation];
+            // Repeat a dequeue until the queue is empty.
             loop {
-                let completed = self.invoke(trial, operation, FailureKind::NoReads)?;
-                let value = completed.1.value.as_ref();
-                let has_more = value.is_some_and(|value| !value.is_null());
-                read.push(completed);
-                // Repeat a dequeue until the queue is empty.
-                if operation.function != OpKind::Dequeue || !has_more {
+                self.invoke(trial, &operation, FailureKind::NoReads, &mut read)?;
+                if !self.reads_mutate() || read.last().is_some_and(|(_, last)| is_empty(last)) {
                     break;
                 }
             }
@@ -299,25 +315,34 @@ impl<'a> RecoveryTester<'a> {
         Ok(read)
     }
 
-    /// Retries an operation until it succeeds: the first connection may still be to the server's previous process.
+    /// Tries the alternatives in turn until one succeeds: the first connection may still be to the server's previous
+    /// process, a leader may not be elected yet, and a transfer may lack funds. Adds each attempt that may have had an
+    /// effect to `completed`.
     fn invoke(
         &self,
         trial: &mut SmokeCluster,
-        operation: &Operation,
+        alternatives: &[Operation],
         kind: FailureKind,
-    ) -> Result<CompletedOp, AttemptError> {
-        let wait = begin_wait(trial);
+        completed: &mut Vec<CompletedOp>,
+    ) -> Result<(), AttemptError> {
+        let (wait, limit) = (begin_wait(trial), self.limit(RESPONSE_TIMEOUT));
+        let mut unused: VecDeque<&Operation> = alternatives.iter().collect();
         loop {
+            let operation = unused.pop_front().expect("an alternative");
             let response: Return = trial.execute(operation.clone()).map_err(Failure::from)?;
             if response.outcome == Outcome::Ok {
-                return Ok((operation.clone(), response));
+                completed.push((operation.clone(), response));
+                return Ok(());
             }
-            // An indeterminate write is not retried.
+            // A value that may have been written is not written again.
             let is_indeterminate = response.outcome == Outcome::Unknown && !operation.only_reads();
+            if !is_indeterminate || matches!(operation.function, OpKind::Dequeue) {
+                unused.push_back(operation);
+            }
             // A server that has exited will not respond later either.
             let (has_exited, loss) = (!trial.died.is_empty(), trial.cpu_loss());
-            if is_indeterminate || has_exited || wait.is_over(RESPONSE_TIMEOUT, monotonic(), loss) {
-                let limit = match is_indeterminate {
+            if unused.is_empty() || has_exited || wait.is_over(limit, monotonic(), loss) {
+                let limit = match unused.is_empty() {
                     true => Limit::Fixed,
                     false => Limit::Extended,
                 };
@@ -325,7 +350,11 @@ impl<'a> RecoveryTester<'a> {
                 let failure = no_response(trial, kind, &format!("{operation}: {error}"));
                 return Err(failure.starved_if(!has_exited && wait.is_starved(limit, loss)));
             }
-            std::thread::sleep(RETRY_INTERVAL);
+            std::thread::sleep(match is_indeterminate {
+                true => limit / MAX_INDETERMINATE,
+                false => RETRY_INTERVAL,
+            });
+            completed.extend(is_indeterminate.then(|| (operation.clone(), response)));
         }
     }
 
@@ -355,7 +384,7 @@ impl<'a> RecoveryTester<'a> {
             self.start(&mut trial, FailureKind::NoStart)
                 .and_then(|()| match self.reads_mutate() {
                     true => Ok(()),
-                    false => self.read(&mut trial).map(drop),
+                    false => self.read(&mut trial, &[]).map(drop),
                 });
         match read {
             Ok(()) => trial.recorded().map(Some).map_err(failed),
@@ -363,6 +392,11 @@ impl<'a> RecoveryTester<'a> {
             Err(AttemptError::Harness(failure)) => Err(failure),
         }
     }
+}
+
+/// Whether a dequeue found no element.
+fn is_empty(response: &Return) -> bool {
+    response.outcome == Outcome::Ok && response.value.as_ref().is_none_or(|value| value.is_null())
 }
 
 fn begin_wait(trial: &mut SmokeCluster) -> Wait {

@@ -129,6 +129,7 @@ impl Convert for RunResult {
             machine: None,
             leader_keys: Default::default(),
             key_events: Vec::new(),
+            write_stall: None,
         };
         stored::result::restore(&mut result);
         result
@@ -163,6 +164,7 @@ impl Convert for RunResult {
             machine: _,
             leader_keys: _,
             key_events: _,
+            write_stall: _,
         } = value;
         RunResult {
             schema_version,

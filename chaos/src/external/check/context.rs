@@ -169,7 +169,7 @@ impl<'a> Context<'a> {
 
     /// The operations that measure availability, without the final reads. Reads count only if there is nothing else,
     /// because a server may serve them although it cannot store anything.
-    pub(crate) fn service_ops(&self) -> impl Iterator<Item = (usize, &'a Operation)> {
+    pub(crate) fn service_ops(&self) -> impl DoubleEndedIterator<Item = (usize, &'a Operation)> {
         service_ops(&self.history.asked, self.workload.end.last_reads_us)
     }
 
@@ -242,7 +242,7 @@ impl<'a> Deref for Context<'a> {
 fn service_ops(
     history: &History,
     last_reads_us: u64,
-) -> impl Iterator<Item = (usize, &Operation)> + Clone {
+) -> impl DoubleEndedIterator<Item = (usize, &Operation)> + Clone {
     let before = history.operations.iter().enumerate();
     let before = before.filter(move |(_, operation)| operation.called_us < last_reads_us);
     let is_passive = |op: &Operation| {

@@ -19,6 +19,7 @@ mod rows;
 mod sidecar_exits;
 mod storage;
 mod transactions;
+mod write_stall;
 
 pub use context::Context;
 
@@ -45,6 +46,7 @@ pub fn judge(history: &OpHistory, plan: &Plan) -> RunResult {
 /// Like [`judge`], with a context that the caller can reuse.
 pub fn judge_context(context: &Context) -> RunResult {
     let mut checks = workload(context);
+    mention_recreation(context, &mut checks);
     let processes = context.history.header.servers.len() + context.history.asked.clients.len();
     checks.push(nodes_alive::check(context, processes));
     let assertions = assertions::rows(context);
@@ -69,6 +71,7 @@ pub fn judge_context(context: &Context) -> RunResult {
         ..empty_result(context)
     };
     result.assertions = assertions;
+    result.write_stall = write_stall::find(context);
     result.groups = rows::groups(context);
     result.leader_keys = rows::leader_keys(context, &result.groups);
     result.extend(checks);
@@ -81,6 +84,16 @@ pub fn judge_context(context: &Context) -> RunResult {
     );
     decide_verdict(&mut result, &context.history.course, context.plan);
     result
+}
+
+/// Adds to the first violation of each check that a whole stream, table or queue was lost.
+fn mention_recreation(context: &Context, checks: &mut [CheckResult]) {
+    let Some(recreation) = context.history.circumstances.recreations.first() else {
+        return;
+    };
+    for violation in checks.iter_mut().filter_map(|it| it.violations.first_mut()) {
+        violation.message += &format!("; {recreation}");
+    }
 }
 
 /// Makes a run inconclusive that would pass although it tested next to nothing. Other runs are left alone: they have
@@ -270,7 +283,8 @@ fn liveness_checks(context: &Context, keys: &KeyAvailability) -> Vec<CheckResult
 fn availability_checks(context: &Context, keys: &KeyAvailability) -> [Option<CheckResult>; 2] {
     [
         unavailable::check(context).map(|check| keys.refine_unavailable(check)),
-        recovery::check(context).map(|check| keys.refine_recovered(check)),
+        recovery::check(context)
+            .map(|check| write_stall::refine_recovered(context, keys.refine_recovered(check))),
     ]
 }
 

@@ -122,7 +122,7 @@ pub(super) fn traffic(context: &Context) -> TrafficSummary {
 }
 
 /// Whether an operation is a read, a poll, or a transaction of polls.
-fn is_read(context: &Context, operation: &Operation) -> bool {
+pub(super) fn is_read(context: &Context, operation: &Operation) -> bool {
     match operation.function {
         OpKind::Read | OpKind::Poll => true,
         OpKind::Txn if context.workload.model == Model::Stream => {

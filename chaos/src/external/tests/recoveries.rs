@@ -144,3 +144,43 @@ fn a_restart_without_a_later_acknowledgement_has_no_recovery_time() {
     });
     assert!(tables.contains("ready in 4.00 s"), "{tables}");
 }
+
+#[test]
+fn an_acknowledgement_after_the_heal_does_not_hide_that_writes_stopped() {
+    // s1 is back at 500 ms.
+    for (outage, stall_ms, expected) in [
+        (700..4_000, Some(700), Outcome::Violated),
+        (3_000..4_000, Some(3_000), Outcome::Holds),
+        (700..3_900, None, Outcome::Holds),
+    ] {
+        let mut run = adds(outage, 4_000);
+        kill(&mut run);
+        run.plan.expect.recovered_within = Some(Duration::from_secs(2));
+        let result = run.check();
+        assert_eq!(result.write_stall.map(|it| it.from_us / 1_000), stall_ms);
+        assert_eq!(outcome(&result, "recovered"), Some(expected));
+    }
+}
+
+#[test]
+fn dequeues_and_read_only_transactions_are_no_recovery() {
+    for (model, write, read) in [
+        (Model::Queue, "enqueue N", "dequeue"),
+        (
+            Model::ListAppend,
+            r#"txn [["append",1,N]]"#,
+            r#"txn [["r",1,[]]]"#,
+        ),
+    ] {
+        let pair = |at: u64| {
+            let (write, to) = (write.replace('N', &at.to_string()), at + 1);
+            format!("ann {at}..{to}! {write}\nbob {at}..{to} {read}\n")
+        };
+        let script: String = (600..4_000).step_by(50).map(pair).collect();
+        let mut run = synthetic_run(model, Claim::Linearizable, &(script + "final 9000"));
+        kill(&mut run);
+        run.plan.expect.recovered_within = Some(Duration::from_secs(2));
+        let recovered = outcome(&run.check(), "recovered");
+        assert_eq!(recovered, Some(Outcome::Violated), "{model:?}");
+    }
+}

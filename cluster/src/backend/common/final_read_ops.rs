@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 const KEYS_PER_TXN: usize = 50;
 
 /// Tracks the keys in use, and builds the operations that read them.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct FinalReadOps {
     model: Model,
     /// Serialized as JSON.

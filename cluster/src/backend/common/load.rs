@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use paxosctl_engine::plan::{Load, Plan, TrafficAction};
+use paxosctl_engine::plan::{Load, Plan, Traffic, TrafficAction};
 use paxosctl_engine::system::Description;
 use paxosctl_engine::workload::{
     KafkaGenerator, Model, OpGenerator, OpKind, OpMix, Operation, Outcome,
@@ -43,33 +43,28 @@ fn generator(load: &Load, model: Model, position: (u64, u64)) -> OpGenerator {
     generator
 }
 
-/// A write like those of the plan's first load, distinct from the `calls` made so far. `None` if the load only reads.
-pub fn one_more_write(plan: &Plan, calls: u64) -> Option<Operation> {
+/// Writes like those of the plan's first load that writes, distinct from the `calls` made so far.
+pub fn further_writes(plan: &Plan, calls: u64, count: usize) -> Vec<Operation> {
     const MAX_TRIES: usize = 1000;
-    let model = plan.workload;
-    let mut loads = plan
-        .traffic
-        .iter()
-        .filter_map(|traffic| match &traffic.what {
-            TrafficAction::Load { load, .. } => Some(load),
-            _ => None,
-        });
-    let load = loads.next()?;
-    let mut generator = generator(load, model, (calls, calls + 1));
-    if plan
-        .system
-        .description()
-        .is_some_and(Description::is_sharded)
-    {
-        generator.enable_collection_keys();
-    }
     // A `cas` may find another value and change nothing.
     let always_writes = |one: &Operation| {
         !matches!(one.function, OpKind::Cas | OpKind::Dequeue) && !one.only_reads()
     };
-    (0..MAX_TRIES)
-        .map(|_| generator.generate())
-        .find(always_writes)
+    let of_load = |traffic: &Traffic| {
+        let TrafficAction::Load { load, .. } = &traffic.what else {
+            return None;
+        };
+        // The loads interleave their values.
+        let used = calls * self::count(plan);
+        let mut generator = generator(load, plan.workload, (used, used + 1));
+        if (plan.system.description()).is_some_and(Description::is_sharded) {
+            generator.enable_collection_keys();
+        }
+        let operations = (0..MAX_TRIES).map(|_| generator.generate());
+        let writes: Vec<Operation> = operations.filter(always_writes).take(count).collect();
+        (!writes.is_empty()).then_some(writes)
+    };
+    plan.traffic.iter().find_map(of_load).unwrap_or_default()
 }
 
 /// The source of a client's operations.

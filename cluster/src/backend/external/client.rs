@@ -87,6 +87,7 @@ impl Client {
     ) -> Result<Client, StartError> {
         let sandbox = Sandbox::start(name, map, network)?;
         let path = stderr_path(name, map);
+        map.creations.add_client_log(path.clone());
         let stderr_log = OutputLog::open(&path).map_err(|error| StartError::File(path, error))?;
         let mut client = Client {
             name: name.to_owned(),

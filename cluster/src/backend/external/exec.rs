@@ -126,6 +126,7 @@ impl Exec {
             self.ended = sandbox.take_exit(self.pid);
         }
         self.read();
+        sandbox.creations.extract(&mut self.printed);
         if self.ended.is_none() && monotonic() >= self.deadline {
             sandbox
                 .host

@@ -24,6 +24,7 @@ pub(crate) mod malformed_log;
 mod node_map;
 mod published_ports;
 mod readiness;
+mod recreations;
 mod restart_policy;
 mod restart_wait;
 mod role_leaders;
@@ -73,7 +74,7 @@ use paxosctl_engine::workload::Model;
 use paxosctl_hosts::{Disk, Network, Recording};
 
 pub(crate) use super::common::final_read_ops::FinalReadOps;
-pub(crate) use super::common::load::{OpSource, RunningLoad, count as count_loads, one_more_write};
+pub(crate) use super::common::load::{OpSource, RunningLoad, count as count_loads, further_writes};
 use super::common::output_capture::last_lines;
 pub(crate) use super::common::output_capture::last_lines as last_words;
 use crate::program::clock::monotonic;
@@ -369,6 +370,7 @@ impl Backend for ExternalBackend {
 
     fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
         self.refusals.note_fault();
+        self.map.creations.note_fault(monotonic());
         let changes = self.execute(action)?;
         let clock_gaps = self.survey_changed_clocks(&changes);
         Ok(Effect {
@@ -458,7 +460,15 @@ impl Backend for ExternalBackend {
 
     fn circumstances(&mut self) -> Circumstances {
         self.sample_cpu();
+        let recreations = self
+            .map
+            .creations
+            .recreations(self.ready.unwrap_or_default());
+        if let Some(first) = recreations.first() {
+            crate::program::output::note(&format!("warning: {first}"));
+        }
         Circumstances {
+            recreations,
             cpu_waits: self.cpu.waits().to_vec(),
             ..self.circumstances.clone()
         }

@@ -137,6 +137,7 @@ pub struct NodeMap {
     /// The description's images, once they are fetched.
     pub(super) images: Images,
     pub(super) bundled: Option<BundledDir>,
+    pub(super) creations: super::recreations::CreationLog,
     pub(super) assertion_outputs: super::assertions::Outputs,
 }
 
@@ -210,6 +211,7 @@ impl NodeMap {
             awaited: plan.awaited_texts(),
             own_servers: plan.cluster.own_servers.clone(),
             images: Images::new(),
+            creations: Default::default(),
             assertion_outputs: Default::default(),
             bundled: BundledDir::new(plan, description, dir),
         }

@@ -13,6 +13,7 @@ use paxosctl_engine::under_test::ExitStatus;
 use paxosctl_hosts::{Disk, Host, HostError, Network, Program, RootFs};
 
 use super::node_map::NodeMap;
+use super::recreations::CreationLog;
 use super::start::{SMALL_CLUSTER, StartError};
 use crate::program::private_fs;
 use crate::program::process::file_limit;
@@ -21,6 +22,7 @@ use crate::program::process::file_limit;
 #[derive(Debug)]
 pub struct Sandbox {
     pub host: Host,
+    pub(super) creations: CreationLog,
     exits: BTreeMap<Pid, String>,
     state: FaultState,
 }
@@ -74,6 +76,7 @@ impl Sandbox {
         }
         Ok(Sandbox {
             host,
+            creations: map.creations.clone(),
             exits: BTreeMap::new(),
             state: FaultState::Unaffected,
         })

@@ -45,6 +45,7 @@ impl Exploration {
             true if self.loss_test != LossTest::Tested || is_few || self.starved > 0 => {
                 Outcome::Inconclusive
             }
+            true if self.unconfirmed.is_some() => Outcome::Inconclusive,
             true => Outcome::Holds,
         };
         let mut summary = self.summary();
@@ -55,6 +56,10 @@ impl Exploration {
         }
         if self.flaky > 0 {
             summary += &format!("; {} failed once but did not reproduce", self.flaky);
+        }
+        if let Some(example) = &self.unconfirmed {
+            summary +=
+                &format!(", with wrong data ({example}): repeat the test with another --seed");
         }
         if self.starved > 0 {
             summary += &format!(
@@ -285,6 +290,16 @@ mod tests {
             further.summary(),
             "32 of 120 crash states tested, in 2 recordings"
         );
+    }
+
+    #[test]
+    fn wrong_data_that_does_not_repeat_prevents_a_pass() {
+        let mut further = explored(80, 200, LossTest::Tested);
+        further.include(Exploration {
+            unconfirmed: Some("7 is missing".to_owned()),
+            ..explored(30, 30, LossTest::Tested)
+        });
+        assert_eq!(outcome(&further), Outcome::Inconclusive);
     }
 
     #[test]

@@ -5,13 +5,14 @@
 //! - A history that passes a claim is never violated under a weaker one.
 //! - No check passes without a comparison, and a pass has comparisons of the claim itself.
 //!
-//! [`search`] runs `explore` and `shrink` on the same stores and bugs.
+//! [`search`] runs `explore` and `shrink` on the same stores and bugs, and [`crash`] the check of crash states.
 //!
 //! Workloads and claims come from the product's tables. A new one fails `every_cell_has_a_correct_store_and_a_bug`, or
 //! does not compile, until `store` and `bugs` cover it.
 
 mod bugs;
 mod claims;
+mod crash;
 mod kafka;
 mod search;
 mod semantics;

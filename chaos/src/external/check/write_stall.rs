@@ -1,0 +1,90 @@
+//! Detects writes that stopped for good.
+//!
+//! The first acknowledgement after a heal does not show a recovery. It may answer a request from before the fault, a
+//! dequeue or a read-only transaction, or come just before the system turns read-only.
+
+use paxosctl_judge::workloads::{Operation, steps};
+use paxosctl_text::{count, time, timestamp};
+
+use super::context::Context;
+use super::{error_rate, rows};
+use crate::check::Findings;
+use crate::history::micros;
+use crate::result::{CheckResult, Outcome, WriteStall};
+use crate::workload::{Model, OpKind};
+
+/// Fewer failed writes, or a shorter period, are ordinary errors.
+const MIN_ATTEMPTS: usize = 3;
+const MIN_LENGTH_US: u64 = 500_000;
+/// The failed writes after the last heal that violate `recovered`. A few may all have gone to one faulty server.
+const MIN_CONCLUSIVE: usize = 20;
+
+/// The period at the end of the traffic in which every write failed.
+pub(super) fn find(context: &Context) -> Option<WriteStall> {
+    let failures = last_failures(context);
+    let from_us = failures.iter().map(|write| write.called_us).min()?;
+    let end_us = (context.history.end_us).min(context.workload.end.last_reads_us);
+    let to_us = failures.iter().map(|it| it.returned_us.min(end_us)).max()?;
+    (failures.len() >= MIN_ATTEMPTS && to_us >= from_us + MIN_LENGTH_US)
+        .then_some(WriteStall { from_us, to_us })
+}
+
+/// Replaces a `recovered` check that holds if writes then failed, with no fault active, for longer than its limit.
+pub(super) fn refine_recovered(context: &Context, check: CheckResult) -> CheckResult {
+    let limit_us = context.plan.expect.recovered_within.map(micros);
+    let Some(limit_us) = limit_us.filter(|_| check.outcome == Outcome::Holds) else {
+        return check;
+    };
+    let faults_us = context.history.fault_intervals_us();
+    let healed_us = faults_us.iter().map(|span| span.1).max().unwrap_or(0);
+    let calls = last_failures(context).into_iter().map(|it| it.called_us);
+    let calls_us: Vec<u64> = calls.filter(|&at_us| at_us >= healed_us).collect();
+    let Some((&from_us, &to_us)) = calls_us.iter().min().zip(calls_us.iter().max()) else {
+        return check;
+    };
+    if calls_us.len() < MIN_CONCLUSIVE || to_us - from_us <= limit_us {
+        return check;
+    }
+    let mut findings = Findings::new(context, "recovered");
+    findings.extent.add(None, Some((healed_us, to_us)));
+    findings.violate_with(Some(from_us), || {
+        format!(
+            "all faults were healed, but no write was acknowledged from {} on, in {} over {}",
+            timestamp(from_us),
+            count(calls_us.len() as u64, "attempt"),
+            time(to_us - from_us)
+        )
+    });
+    let predicate = format!("of writes exceeded the limit of {}", time(limit_us));
+    findings.count_as(None, "outage", &predicate);
+    findings.finish(1, String::new())
+}
+
+/// The writes that were invoked after the last acknowledged write, and failed although a response was required.
+fn last_failures<'a>(context: &Context<'a>) -> Vec<&'a Operation> {
+    let operations = context.service_ops().map(|(_, operation)| operation);
+    let writes = operations.filter(|operation| is_write(context, operation));
+    // Operations are in the order of their invocations.
+    let later = writes.rev().take_while(|write| !write.is_ok());
+    let failures = later.filter(|write| {
+        let to_us = write.returned_us.min(context.history.end_us);
+        let request = (context.history).open_request(write, to_us.max(write.called_us + 1));
+        // A healthy bank refuses some transfers, but not all.
+        (write.function == OpKind::Transfer || error_rate::is_error(context, write))
+            && context.gaps.required_ack(&request)
+    });
+    failures.collect()
+}
+
+/// Whether the operation stores new data. A lock does not count, because it may stay taken after an indeterminate
+/// acquisition.
+fn is_write(context: &Context, operation: &Operation) -> bool {
+    let values = &context.history.asked.values;
+    match operation.function {
+        OpKind::Dequeue | OpKind::Acquire | OpKind::Release => false,
+        OpKind::Txn if context.workload.model != Model::Stream => {
+            steps(&context.workload, operation).any(|(name, ..)| !values.is(name, &"r".into()))
+        }
+        _ => !rows::is_read(context, operation),
+    }
+}

@@ -1,0 +1,31 @@
+//! The line on stderr with which a built-in client or probe announces that it created a stream, table or queue.
+
+use std::time::Duration;
+
+use crate::program::clock::monotonic;
+use crate::program::output::note;
+
+const PREFIX: &str = "paxosctl.created ";
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Creation {
+    /// On the monotonic clock, which all hosts share.
+    pub at: Duration,
+    /// `the stream paxosctl_set`
+    pub object: String,
+}
+
+impl Creation {
+    pub fn parse(line: &[u8]) -> Option<Creation> {
+        let rest = std::str::from_utf8(line.strip_prefix(PREFIX.as_bytes())?).ok()?;
+        let (at_us, object) = rest.strip_suffix('\n')?.split_once(' ')?;
+        Some(Creation {
+            at: Duration::from_micros(at_us.parse().ok()?),
+            object: object.to_owned(),
+        })
+    }
+}
+
+pub(super) fn announce(object: &str) {
+    note(&format!("{PREFIX}{} {object}", monotonic().as_micros()));
+}
