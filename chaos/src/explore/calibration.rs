@@ -31,6 +31,8 @@ use crate::workload::Model;
 const QUIET_LENGTH: f64 = 2.0;
 /// The factor by which a repetition of such a run is longer.
 const RETRY_FACTOR: f64 = 3.0;
+/// Seconds of traffic after a fault in which a delayed failure can show, however fast the system fails over.
+const MIN_TAIL: f64 = 4.0;
 /// Seconds for which each attempt to measure the failover time keeps the leader away.
 const OUTAGES: [f64; 3] = [2.5, 12.0, 45.0];
 
@@ -186,20 +188,25 @@ impl Explorer {
         let first = schedule.leader();
         let action = schedule.action(kind, &first);
         schedule.add_after_recovery(1.0, 2.5, action);
+        let gap = if self.subject.spares_majority() {
+            2.5
+        } else {
+            1.0
+        };
         if let Some(second) = second {
             let action = schedule.action(kind, &second);
-            let gap = if self.subject.spares_majority() {
-                2.5
-            } else {
-                1.0
-            };
             schedule.add_after_recovery(gap, 1.0, action);
         }
-        let length = 8.0 * pace + 2.0 * self.timing.restart.as_secs_f64();
+        let length = (4.5 + gap) * pace + 2.0 * self.timing.restart.as_secs_f64() + self.tail();
         self.calibration_trial(name, Purpose::Alone(kind.name), workload, schedule, length)
     }
 
-    fn calibration_trial(
+    /// Seconds of traffic after the last heal of a run that tries fault kinds.
+    pub(super) fn tail(&self) -> f64 {
+        MIN_TAIL.max(2.5 * self.timing.pace().1)
+    }
+
+    pub(super) fn calibration_trial(
         &self,
         name: String,
         purpose: Purpose,

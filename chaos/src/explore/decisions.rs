@@ -63,7 +63,7 @@ impl Explorer {
                     (&known.workload, known.kind.as_deref(), &known.check)
                         == (&workload, Some(*kind), &check.property)
                 });
-                let is_alone = matches!(trial.purpose, Purpose::Alone(_));
+                let is_alone = matches!(trial.purpose, Purpose::Alone(_) | Purpose::Sweep);
                 if is_tracked || (is_default && is_essential(kind)) || (is_alone && is_open) {
                     evidence.add_decision(decision(Some(*kind)));
                 }

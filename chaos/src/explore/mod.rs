@@ -20,6 +20,7 @@ mod failover;
 mod kinds;
 mod modes;
 mod overload;
+mod postponed;
 mod quorums;
 mod recovery;
 mod scenarios;
@@ -150,6 +151,8 @@ enum Purpose {
     Failover(&'static str),
     /// One fault kind alone.
     Alone(&'static str),
+    /// The kinds that restart nothing, one after the other, if calibration had no time to try each alone.
+    Sweep,
     /// A run of the search, with the name of its strategy.
     Search(&'static str),
 }
@@ -319,6 +322,7 @@ impl Trial {
         match self.purpose {
             Purpose::Baseline | Purpose::Variant => "no faults".to_owned(),
             Purpose::Failover(kind) | Purpose::Alone(kind) => format!("`{kind}` alone"),
+            Purpose::Sweep => "one fault of each remaining kind".to_owned(),
             Purpose::Search(strategy) => format!("strategy `{strategy}`"),
         }
     }

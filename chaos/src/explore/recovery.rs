@@ -129,7 +129,8 @@ impl Explorer {
                 }
                 None
             }
-            Purpose::Alone(kind) => return self.repeat_alone(trial, kind, symptom, probe),
+            Purpose::Alone(kind) => return self.repeat_alone(trial, Some(kind), symptom, probe),
+            Purpose::Sweep => return self.repeat_alone(trial, None, symptom, probe),
             Purpose::Search(_) if trial.attempt == Attempt::First => {
                 symptom.and_then(|symptom| self.repeat_search(trial, result, symptom, &probe))
             }
@@ -162,24 +163,30 @@ impl Explorer {
         let latest = trial.length.saturating_sub(usual + self.timing.restart);
         let recovered = result.check("recovered");
         let has_recovered = recovered.is_some_and(|check| check.outcome == Outcome::Holds);
+        let stall_us = result.write_stall.map(|it| it.to_us - it.from_us);
+        let has_stopped = match has_recovered {
+            // The stall began too late in the repetition to exceed its limit.
+            true => stall_us > Some(micros(trial.settle / 2)),
+            // A run of the search often ends before the system is back.
+            false => is_silent_before(result, latest) || (stall_us.is_some() && !trial.is_search()),
+        };
         match is_unreadable {
             true => Some(Symptom::FinalReadsIncomplete),
-            false => (is_silent_before(result, latest) && !has_recovered)
-                .then_some(Symptom::WritesStopped),
+            false => has_stopped.then_some(Symptom::WritesStopped),
         }
     }
 
     fn repeat_alone(
         &mut self,
         trial: &Trial,
-        kind: &str,
+        kind: Option<&str>,
         symptom: Option<Symptom>,
         probe: Trial,
     ) -> Option<Trial> {
         let is_first = trial.attempt == Attempt::First;
         let extended = || with_more_traffic(trial, "extended", trial.length.max(MIN_EXTENSION));
         let Some(symptom) = symptom else {
-            return (is_first && self.has_undecided_check(trial, Some(kind))).then(extended);
+            return (is_first && self.has_undecided_check(trial, kind)).then(extended);
         };
         self.suspect(trial, symptom, Some(&probe));
         if is_first && symptom == Symptom::WritesStopped {
@@ -236,10 +243,16 @@ impl Explorer {
     }
 }
 
-/// Whether nothing was acknowledged after some fault that was healed before `limit`.
+/// Whether writes stopped for good before `limit`. If a fault was active then, their silence counts from its heal.
 fn is_silent_before(result: &RunResult, limit: Duration) -> bool {
     let unanswered = result.faults.iter().filter(|row| row.recovery_us.is_none());
-    (unanswered.filter_map(|row| row.healed_at_us)).any(|at_us| at_us < micros(limit))
+    let stalled_us = result.write_stall.map(|stall| {
+        let heals = result.faults.iter().filter_map(|row| row.healed_at_us);
+        let next = heals.filter(|&at_us| at_us >= stall.from_us).min();
+        next.unwrap_or(stall.from_us)
+    });
+    let mut starts = (unanswered.filter_map(|row| row.healed_at_us)).chain(stalled_us);
+    starts.any(|at_us| at_us < micros(limit))
 }
 
 /// A repetition of a trial, with a light load for `more` after its own traffic.

@@ -93,6 +93,7 @@ impl Explorer {
             return recorded;
         }
         self.count_decisions(trial, plan, result);
+        self.note_kinds(trial, plan, result);
         (self.report.evidence).clear_suspicion(Some(&trial.first_name));
         let restarts = result.faults.iter().filter_map(|fault| fault.ready_us);
         match trial.purpose {
@@ -223,7 +224,7 @@ impl Explorer {
                 }
                 format!("`{kind}` is left out: {first_line}")
             }
-            Purpose::Failover(_) | Purpose::Search(_) => {
+            Purpose::Failover(_) | Purpose::Sweep | Purpose::Search(_) => {
                 self.report.runs.could_not_run += 1;
                 format!("a run could not be started: {first_line}")
             }
@@ -243,7 +244,7 @@ impl Explorer {
     }
 
     /// Whether the trial admits a workload or a mode to the search. A pass needs every such trial.
-    pub fn tries_workload(&self, trial: &Trial) -> bool {
+    pub(super) fn tries_workload(&self, trial: &Trial) -> bool {
         trial.purpose == Purpose::Variant && trial.servers == self.sizes[0]
     }
 
@@ -357,7 +358,7 @@ impl Explorer {
                     _ => (Origin::SingleKind, Some(kind)),
                 }
             }
-            Purpose::Search(_) => (Origin::Search, None),
+            Purpose::Sweep | Purpose::Search(_) => (Origin::Search, None),
         };
         for violated in result.violated().filter(|_| origin != Origin::Unclaimed) {
             let coverage = self.report.checks.entry(violated.to_owned()).or_default();

@@ -376,3 +376,45 @@ fn the_verdict_line_has_the_total_time() {
             .contains("90 s, of which 30 s to minimize")
     );
 }
+
+#[test]
+fn writes_that_stop_some_time_after_a_fault_prevent_a_pass() {
+    let mut explorer = with_workloads("set", "");
+    record_search(&mut explorer, 8, holds);
+    let trial = alone(&explorer, "pause");
+    assert!(trial.length > FAILOVER * 6 + Duration::from_secs(3));
+    let to_us = crate::history::micros(trial.length);
+    let from_us = to_us - 600_000;
+    let retry = retry_of(&mut explorer, &trial, |plan| RunResult {
+        write_stall: Some(crate::result::WriteStall { from_us, to_us }),
+        ..holds(plan)
+    });
+    assert!(reasons(&explorer).contains("after `pause` alone"));
+    record(&mut explorer, &retry.expect("a repetition"), holds);
+    assert_eq!(reasons(&explorer), "");
+}
+
+#[test]
+fn a_pass_needs_each_postponed_kind_without_a_later_restart() {
+    let claim = "survives: [kill, stop, pause, network, disk_full]";
+    let mut explorer = calibrated(described(3, claim), 1);
+    let (required, _) = explorer.postpone(explorer.single_trials());
+    let names: Vec<&str> = required.iter().map(Trial::name).collect();
+    assert_eq!(
+        names,
+        [
+            "remaining-kinds",
+            "only-kill",
+            "only-stop",
+            "only-disk-full"
+        ]
+    );
+    record_search(&mut explorer, 8, holds);
+    for trial in &required {
+        assert!(reasons(&explorer).starts_with("claimed fault kinds not tried alone"));
+        record(&mut explorer, trial, holds);
+    }
+    assert_eq!(reasons(&explorer), "");
+    assert!(retry_of(&mut explorer, &required[0], silent).is_some());
+    assert!(reasons(&explorer).contains("at the end of remaining-kinds"));
+}

@@ -1,7 +1,7 @@
 //! The questions that an exploration must answer before it can pass: was each check decided under faults, was each
 //! suspicious run cleared by a repetition, and was each mode of a workload tried?
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +15,8 @@ pub(crate) struct Evidence {
     pub suspicions: Vec<Suspicion>,
     /// The optional modes of the workloads, such as `kafka with transactions`.
     pub modes: BTreeMap<String, ModeStatus>,
+    /// The claimed fault kinds whose calibration run was postponed, and has not taken place.
+    pub untried_kinds: BTreeSet<String>,
 }
 
 /// The outcomes of one applicable check in the runs in which a claimed fault took effect.
@@ -125,6 +127,7 @@ impl Evidence {
     }
 
     pub fn merge(&mut self, other: Evidence) {
+        (self.untried_kinds).retain(|kind| other.untried_kinds.contains(kind));
         for decision in other.decisions {
             self.add_decision(decision);
         }

@@ -326,19 +326,7 @@ impl Exploration {
                 "too few faults took effect: {effective} of {injected}"
             ));
         }
-        let essential = FaultKind::explored().into_iter();
-        let essential = essential.filter(|(_, profile)| profile.is_essential);
-        for name in essential.map(|(kind, _)| kind.name) {
-            match self.kinds.get(name).map(|it| (it.status, it.injected)) {
-                Some((KindStatus::Claimed, 0)) if runs.search > 0 => gaps.push(format!(
-                    "`{name}` is claimed, but was never injected; allow more time with --for"
-                )),
-                Some((KindStatus::Unavailable, _)) => gaps.push(format!(
-                    "`{name}` is claimed, but could not be injected; see the notes, or leave it out of `survives`"
-                )),
-                _ => {}
-            }
-        }
+        gaps.extend(self.untested_kinds());
         if runs.search > 0 && !self.untried_workloads.is_empty() {
             gaps.push(format!(
                 "workloads not tried: {}; allow more time with --for, or choose one with --workload",
@@ -368,6 +356,32 @@ impl Exploration {
             ));
         }
         gaps.extend(self.missed_storage.clone());
+        gaps
+    }
+
+    /// The reasons that some claimed fault kinds were not tested.
+    fn untested_kinds(&self) -> Vec<String> {
+        let (mut gaps, mut untried) = (Vec::new(), Vec::new());
+        for (kind, profile) in FaultKind::explored() {
+            let name = kind.name;
+            match self.kinds.get(name).map(|it| (it.status, it.injected)) {
+                Some((KindStatus::Unavailable, _)) => gaps.push(format!(
+                    "`{name}` is claimed, but could not be injected; see the notes, or leave it out of `survives`"
+                )),
+                _ if self.runs.search == 0 => {}
+                Some((KindStatus::Claimed, 0)) if profile.is_essential => gaps.push(format!(
+                    "`{name}` is claimed, but was never injected; allow more time with --for"
+                )),
+                _ if self.evidence.untried_kinds.contains(name) => untried.push(name),
+                _ => {}
+            }
+        }
+        if !untried.is_empty() {
+            gaps.push(format!(
+                "claimed fault kinds not tried alone: {}; allow more time with --for",
+                untried.join(", ")
+            ));
+        }
         gaps
     }
 

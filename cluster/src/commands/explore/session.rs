@@ -139,9 +139,7 @@ impl<'a> Session<'a> {
             budget.admits(explorer.expected_duration(trial))
         };
         // A pass needs these runs, so they go first.
-        let is_required = |trial: &Trial| self.explorer.tries_workload(trial);
-        let (mut required, postponed): (Vec<_>, Vec<_>) =
-            postponed.into_iter().partition(is_required);
+        let (mut required, postponed) = self.explorer.postpone(postponed);
         required.extend(self.explorer.take_deferred());
         let mut singles = postponed
             .into_iter()
