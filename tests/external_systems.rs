@@ -227,8 +227,11 @@ fn a_stream_that_a_client_creates_again_is_named() {
     require(&[Need::Disks, Need::Program("nats-server")]);
     let workdir = Workdir::new();
     let plan = "version: 1
-system: nats
-workload: set
+system:
+  servers: {start: 'nats-server -js -sd {dir}/js', ready: {speaks: nats}}
+  clients: {speaks: nats}
+  workloads: [set]
+  claims: durable
 cluster: {servers: 1}
 traffic: [{at: 0s, for: 3s, load: {clients: 1, rate: 20/s, mix: {add: 1}}}]
 faults: [{when: {acked: 1}, wipe: s1, restart_after: 10ms}]

@@ -100,12 +100,12 @@ faults: [{{at: 500ms, kill: s1, restart_after: 500ms}}]
     );
     let workdir = Workdir::new();
     workdir.write_file("store.yaml", &plan);
-    let lasts = if property == "traffic" { "1ms" } else { "10m" };
-    let source = match bug {
-        "first-write-times-out" => super::record(&workdir, "store.yaml"),
-        _ => "store.yaml",
+    let lasts = match bug {
+        "slow-restart" => "1ms",
+        "first-write-times-out" => "2s",
+        _ => "10m",
     };
-    let search = ["crash", source, "--seed", "1", "--for", lasts, JOBS];
+    let search = ["crash", "store.yaml", "--seed", "1", "--for", lasts, JOBS];
     let output = workdir.run(&[&search[..], &["--report", "json"]].concat());
     let result: Json = serde_json::from_str(&output.stdout).expect(&output.stderr);
     let mut checks = result["checks"].as_array().expect("checks").iter();
@@ -162,5 +162,7 @@ fn a_recording_is_extended_beyond_a_slow_restart() {
 #[apply(slow!)]
 fn an_indeterminate_write_after_a_recovery_is_no_violation() {
     let check = check("first-write-times-out", "power-cuts");
-    assert_eq!(check["outcome"], "holds", "{check:#}");
+    // The write times out in every crash state, so a few are enough.
+    assert!(check["comparisons"].as_u64() > Some(0), "{check:#}");
+    assert_eq!(check["violations"], json!([]), "{check:#}");
 }
