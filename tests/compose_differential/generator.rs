@@ -117,6 +117,9 @@ pub fn write_project(workdir: &Workdir, seed: u64) -> Vec<&'static str> {
         for name in [".env", "one.env", "two.env"] {
             generator.env_file(dir, name);
         }
+        for name in ["key", "token"] {
+            workdir.write_file(&format!("{dir}/{name}"), &format!("{name}-of-{dir}"));
+        }
     }
     generator.compose_file("lib/compose.yml", &[]);
     generator.compose_file("common/compose.yml", &[]);
@@ -184,7 +187,7 @@ impl Generator<'_> {
             "include: [{}]\nnetworks: {{front: {{}}, back: {{}}}}\n",
             includes.join(", ")
         );
-        text += "secrets: {key: {file: one.env}, token: {file: two.env}}\n";
+        text += "secrets: {key: {file: key}, token: {file: token}}\n";
         text +=
             &self.pick(&["x-shared: &shared {user: shared#, environment: {S: '%'}}\nservices:\n"]);
         let is_base = path.starts_with("lib/");
