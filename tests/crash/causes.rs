@@ -44,6 +44,7 @@ fn buggy_store_role() {
     let records = bytes.chunks_exact(RECORD);
     let parse = |record| str::from_utf8(record).ok()?.trim().parse().ok();
     let mut elements: Vec<u64> = records.map_while(parse).collect();
+    let is_repaired = bytes.len() > elements.len() * RECORD;
     let open = |path| File::options().create(true).append(true).open(path);
     let mut log = open("log").expect("open");
     log.set_len((elements.len() * RECORD) as u64)
@@ -55,7 +56,10 @@ fn buggy_store_role() {
     for line in stdin().lines() {
         let request: Json = serde_json::from_str(&line.expect("text")).expect("an operation");
         let mut response = json!({"id": request["id"], "type": "ok"});
-        if let Some(element) = request["value"].as_u64() {
+        let is_degraded = bug == "forgets-after-repair" && is_repaired;
+        if let Some(element) = request["value"].as_u64().filter(|_| is_degraded) {
+            elements.push(element);
+        } else if let Some(element) = request["value"].as_u64() {
             open("intent").expect("created");
             log.write_all(format!("{element:RECORD$}").as_bytes())
                 .expect("written");
@@ -165,4 +169,9 @@ fn an_indeterminate_write_after_a_recovery_is_no_violation() {
     // The write times out in every crash state, so a few are enough.
     assert!(check["comparisons"].as_u64() > Some(0), "{check:#}");
     assert_eq!(check["violations"], json!([]), "{check:#}");
+}
+
+#[apply(slow!)]
+fn a_write_right_after_a_repair_must_survive() {
+    assert_reports("forgets-after-repair", "lost: ");
 }

@@ -8,6 +8,8 @@ use crate::plan::Plan;
 use crate::result::RunResult;
 use crate::workload::{Call, OpKind, Operation, Return, Workload};
 
+/// First process of the operations whose responses are withheld.
+const FIRST_OPEN_PROCESS: u64 = 1 << 47;
 /// First ID of the operations after the power loss.
 const FIRST_POST_CRASH_ID: u64 = 1 << 48;
 
@@ -38,7 +40,13 @@ pub fn check_recovery(
             Line::Run(_) => put(line),
             // A read that may have seen a losable write proves nothing.
             Line::Call(call) if at_risk.contains(&call.id) && call.operation.only_reads() => {}
-            Line::Call(call) if call.at_us < cut.at_us => put(line),
+            Line::Call(call) if call.at_us >= cut.at_us => {}
+            // The operation stays open, so it cannot share a process with the next.
+            Line::Call(call) if at_risk.contains(&call.id) => put(&Line::Call(Call {
+                process: FIRST_OPEN_PROCESS + call.id,
+                ..call.clone()
+            })),
+            Line::Call(_) => put(line),
             Line::Return(completion) if completion.at_us < cut.durable_us => put(line),
             _ => {}
         }

@@ -62,6 +62,7 @@ pub struct RecoveryTester<'a> {
     reads: FinalReadOps,
     /// Alternatives for the write after a recovery.
     writes: Vec<Operation>,
+    empty_refusal: Option<&'a Return>,
     /// Whether each wait lasts for the plan's `settle`, as it must before a system is accused.
     pub is_patient: bool,
     dir: PathBuf,
@@ -110,6 +111,7 @@ impl<'a> RecoveryTester<'a> {
             },
             reads,
             writes: further_writes(plan, calls.count() as u64, MAX_INDETERMINATE as usize + 1),
+            empty_refusal: empty_refusal(&recorded.lines),
             is_patient: false,
             dir: dir.to_owned(),
             trials: 0,
@@ -131,7 +133,7 @@ impl<'a> RecoveryTester<'a> {
             None => self.new_trial()?,
         };
         trial.restore_disks(disks)?;
-        match self.run_recovery_cycle(&mut trial, before) {
+        match self.run_recovery_cycle(&mut trial, before, |it| it.restore_disks(disks)) {
             Ok(()) => {
                 self.trial = Some(trial);
                 Ok(None)
@@ -151,7 +153,11 @@ impl<'a> RecoveryTester<'a> {
         hosts: &mut SmokeCluster,
         before: Duration,
     ) -> Result<Option<RecoveryFailure>, Failure> {
-        match self.run_recovery_cycle(hosts, before) {
+        let kill = |hosts: &mut SmokeCluster| {
+            hosts.kill_servers();
+            Ok(())
+        };
+        match self.run_recovery_cycle(hosts, before, kill) {
             Ok(()) => Ok(None),
             Err(AttemptError::Recovery(failure)) => Ok(Some(failure)),
             Err(AttemptError::Harness(failure)) => Err(failure),
@@ -186,30 +192,62 @@ impl<'a> RecoveryTester<'a> {
         dir
     }
 
-    /// Starts the system three times: acknowledged writes must be present, a second start must show the same state, and
-    /// a write made then must survive a third start.
+    /// Tests two futures of a crash state, each with two starts. Either could hide the other's bug: a write may persist what
+    /// the recovery kept only in memory, and a restart may end a degraded mode. `reset` restores the crash state.
     fn run_recovery_cycle(
+        &self,
+        trial: &mut SmokeCluster,
+        before: Duration,
+        reset: impl FnOnce(&mut SmokeCluster) -> Result<(), StartError>,
+    ) -> Result<(), AttemptError> {
+        if !self.reads_mutate() {
+            self.restart_unchanged(trial, before)?;
+            reset(trial)?;
+        }
+        self.restart_after_write(trial, before)
+    }
+
+    /// Acknowledged writes must be present, and a second start must show the same state.
+    fn restart_unchanged(
+        &self,
+        trial: &mut SmokeCluster,
+        before: Duration,
+    ) -> Result<(), AttemptError> {
+        self.start(trial, FailureKind::NoStart)?;
+        let first = self.read_and_check(trial, before, &[])?;
+        trial.kill_servers();
+        self.start(trial, FailureKind::NoSecondStart)?;
+        let second = self.read_and_check(trial, before, &[])?;
+        if !self.allows_stale_reads() && !same_reads(&first, &second) {
+            let message = "a second start returns different data than the first";
+            return Err(wrong_data_error(trial, FailureKind::DataChanged, message));
+        }
+        Ok(())
+    }
+
+    /// A write right after the recovery must survive a second start.
+    fn restart_after_write(
         &self,
         trial: &mut SmokeCluster,
         before: Duration,
     ) -> Result<(), AttemptError> {
         self.start(trial, FailureKind::NoStart)?;
         if !self.reads_mutate() {
-            let first = self.read_and_check(trial, before, &[])?;
-            trial.kill_servers();
-            self.start(trial, FailureKind::NoSecondStart)?;
-            let second = self.read_and_check(trial, before, &[])?;
-            if !self.allows_stale_reads() && !same_reads(&first, &second) {
-                let message = "a second start returns different data than the first";
-                return Err(wrong_data_error(trial, FailureKind::DataChanged, message));
-            }
+            // A read finds a dead connection without becoming indeterminate.
+            self.read(trial, &[])?;
         }
         let mut after = Vec::new();
-        if !self.writes.is_empty() {
-            self.invoke(trial, &self.writes, FailureKind::NoWrites, &mut after)?;
-        }
+        let mut write = |trial: &mut SmokeCluster| match self.writes.is_empty() {
+            true => Ok(()),
+            false => self.invoke(trial, &self.writes, FailureKind::NoWrites, &mut after),
+        };
+        write(trial)?;
         trial.kill_servers();
         self.start(trial, FailureKind::NoStartAfterWrite)?;
+        if self.plan.workload == Model::UniqueIds {
+            // Only another id can show that the last was forgotten.
+            write(trial)?;
+        }
         self.read_and_check(trial, before, &after).map(drop)
     }
 
@@ -329,7 +367,14 @@ impl<'a> RecoveryTester<'a> {
         let mut unused: VecDeque<&Operation> = alternatives.iter().collect();
         loop {
             let operation = unused.pop_front().expect("an alternative");
-            let response: Return = trial.execute(operation.clone()).map_err(Failure::from)?;
+            let mut response: Return = trial.execute(operation.clone()).map_err(Failure::from)?;
+            if (operation.function, response.outcome) == (OpKind::Dequeue, Outcome::Fail)
+                && self
+                    .empty_refusal
+                    .is_some_and(|it| it.error == response.error)
+            {
+                (response.outcome, response.value) = (Outcome::Ok, None);
+            }
             if response.outcome == Outcome::Ok {
                 completed.push((operation.clone(), response));
                 return Ok(());
@@ -397,6 +442,15 @@ impl<'a> RecoveryTester<'a> {
 /// Whether a dequeue found no element.
 fn is_empty(response: &Return) -> bool {
     response.outcome == Outcome::Ok && response.value.as_ref().is_none_or(|value| value.is_null())
+}
+
+/// The response of a client that reports an empty queue as a failure. A recording ends with the draining of its queues.
+fn empty_refusal(lines: &[Line]) -> Option<&Return> {
+    let last = lines.iter().rev().find_map(|line| match line {
+        Line::Return(response) => Some(response),
+        _ => None,
+    });
+    last.filter(|response| response.outcome == Outcome::Fail)
 }
 
 fn begin_wait(trial: &mut SmokeCluster) -> Wait {

@@ -77,11 +77,11 @@ fn last_failures<'a>(context: &Context<'a>) -> Vec<&'a Operation> {
 }
 
 /// Whether the operation stores new data. A lock does not count, because it may stay taken after an indeterminate
-/// acquisition.
+/// acquisition. Nor does a `cas`, whose failures are ordinary.
 fn is_write(context: &Context, operation: &Operation) -> bool {
     let values = &context.history.asked.values;
     match operation.function {
-        OpKind::Dequeue | OpKind::Acquire | OpKind::Release => false,
+        OpKind::Cas | OpKind::Dequeue | OpKind::Acquire | OpKind::Release => false,
         OpKind::Txn if context.workload.model != Model::Stream => {
             steps(&context.workload, operation).any(|(name, ..)| !values.is(name, &"r".into()))
         }

@@ -33,7 +33,7 @@ fn cells() -> Vec<(Model, StoreKind, Claim)> {
 }
 
 /// `durable_percent` is the share of the traffic that `may_lose` does not cover.
-fn recovered(mut run: SyntheticRun, claim: Claim, durable_percent: u64) -> RunResult {
+fn recovered(mut run: SyntheticRun, claim: Claim, durable_percent: usize) -> RunResult {
     run.plan.claims = Some(claim);
     let (lines, at_us) = (run.all_lines(), run.final_ms * 1_000);
     let (mut calls, mut after) = (Vec::new(), Vec::new());
@@ -48,7 +48,12 @@ fn recovered(mut run: SyntheticRun, claim: Claim, durable_percent: u64) -> RunRe
             _ => {}
         }
     }
-    let durable_us = at_us * durable_percent / 100;
+    let responses = lines.iter().filter_map(|line| match line {
+        Line::Return(response) if response.at_us < at_us => Some(response.at_us),
+        _ => None,
+    });
+    let responses: Vec<u64> = responses.chain([at_us]).collect();
+    let durable_us = responses[(responses.len() - 1) * durable_percent / 100];
     check_recovery(&lines, &run.plan, Cut { at_us, durable_us }, &after)
 }
 
@@ -57,7 +62,7 @@ fn a_correct_store_is_never_accused() {
     let mut errors = MatrixErrors::default();
     for (seed, (model, kind, claim)) in (0..).zip(cells()) {
         let run = simulate(kind, model, Network::Unreliable, &[], seed);
-        for percent in [100, 90] {
+        for percent in [100, 50] {
             let result = recovered(run.clone(), claim, percent);
             if result.verdict == Verdict::Violated {
                 errors.add(
