@@ -108,8 +108,8 @@ fn http_sends_no_request_after_a_repeated_response() {
 fn postgres_sends_no_statement_after_a_repeated_response() {
     let ready = "Z\0\0\0\x05I";
     let done = format!("C\0\0\0\x0fINSERT 0 1\0{ready}");
-    // The login and the creation of the tables take three responses.
-    let responses = [ready, ready, ready, &done.repeat(2)];
+    // The login, and finding and creating the tables, take four responses.
+    let responses = [ready, ready, ready, ready, &done.repeat(2)];
     let postgres = Postgres::new(Model::Register, None, Warnings::Heed);
     let actions = [write(), Action::Read];
     assert_eq!(outcomes(postgres, &actions, &responses), "ok, fail");
