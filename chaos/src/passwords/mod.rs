@@ -53,6 +53,14 @@ impl Passwords {
             self.insert(&value);
             passwords_in(&value).iter().for_each(|it| self.insert(it));
         }
+        for text in sources.files.iter().filter_map(|file| secret(file)) {
+            let settings = text
+                .lines()
+                .filter(|line| !line.trim_start().starts_with('#'));
+            settings
+                .flat_map(passwords_in)
+                .for_each(|it| self.insert(&it));
+        }
         let resolve = |value: &Option<String>| match Passwords::secret_name(value.as_ref()?) {
             Some(name) => secret(name),
             None => value.clone(),

@@ -31,6 +31,8 @@ pub(crate) struct Sources {
     pub literals: BTreeSet<String>,
     /// The arguments of `{secret:…}`. A mounted secret is listed as `@FILE`.
     pub references: BTreeSet<String>,
+    /// The other mounted files, as `@FILE`. A configuration file may contain passwords.
+    pub files: BTreeSet<String>,
 }
 
 /// The passwords that a description contains in clear text.
@@ -105,8 +107,12 @@ impl Sources {
             let is_named = variables.any(|(name, path)| {
                 path == to && is_secret_variable(name.trim_end_matches("_FILE"), to)
             });
+            let is_secret = is_named || to.starts_with(SECRETS_DIR);
             match mount["from"].as_str().map(MountSource::parse) {
-                _ if !is_named && !to.starts_with(SECRETS_DIR) => {}
+                Some(MountSource::Path(path)) if !is_secret => {
+                    self.files.extend([format!("@{path}")])
+                }
+                _ if !is_secret => {}
                 Some(MountSource::Inline(text)) => self.add(&text),
                 Some(MountSource::Path(path)) => self.references.extend([format!("@{path}")]),
                 _ => {}
@@ -145,7 +151,7 @@ pub(crate) fn passwords_in(text: &str) -> Vec<String> {
         let rest = &text[offset..];
         let name = piece.trim_end_matches([' ', '\t', '=']);
         let name = name
-            .rsplit(['"', '\'', '?', '&', ';'])
+            .rsplit(['"', '\'', '?', '&', ';', ':'])
             .next()
             .unwrap_or(name);
         if is_option(name) {

@@ -16,7 +16,7 @@ use super::http1::{HttpConnection, HttpResponse};
 use super::login::{Login, refused};
 use super::operation::{Action, Model, Operation};
 use super::protocol::Protocol;
-use super::stream::{BufferedStream, OpError};
+use super::stream::{BufferedStream, OpError, excerpt};
 use super::value_codec::{canonical_json, decode_value, encode_value};
 
 pub struct HttpApi {
@@ -144,7 +144,7 @@ impl HttpApi {
             matchers.as_ref()?.check(operation, *status, body)
         };
         let describe = |describe: &str| {
-            let body = String::from_utf8_lossy(&body[..body.len().min(300)]);
+            let body = excerpt(body, 300);
             let body = match body.trim() {
                 "" => String::new(),
                 body => format!(": {body}"),

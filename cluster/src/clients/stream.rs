@@ -92,9 +92,15 @@ pub fn take_bytes(response: &mut Bytes, requested: usize) -> Result<Bytes, OpErr
     }
 }
 
+/// The first `limit` bytes of a response. The ellipsis lets a password that was cut be recognized and masked.
+pub(super) fn excerpt(bytes: &[u8], limit: usize) -> String {
+    let text = String::from_utf8_lossy(&bytes[..bytes.len().min(limit)]);
+    format!("{text}{}", if bytes.len() > limit { "…" } else { "" })
+}
+
 /// Error for a response that violates the protocol.
 pub fn protocol_error(protocol: &str, bytes: &[u8]) -> OpError {
-    let prefix = String::from_utf8_lossy(&bytes[..bytes.len().min(80)]);
+    let prefix = excerpt(bytes, 80);
     OpError::Indeterminate(format!("invalid response from {protocol}: {prefix}"))
 }
 

@@ -8,6 +8,7 @@
 //! | `{secret:NAME@FILE}` | a file such as `.env` |
 //! | `{secret:NAME@raw:FILE}` | an `env_file` with `format: raw` |
 //! | `{secret:@FILE}` | a whole file, without trailing whitespace |
+//! | `{secret:N:REFERENCE}` | the Nth word of another reference, which was interpolated into a command |
 //!
 //! A reference replaces only the exact text that it resolves to, so the services get what they would get without it.
 
@@ -17,6 +18,7 @@ use std::path::Path;
 use super::ComposeNodes;
 use super::file::{ComposeFile, nested};
 use super::limits::Budget;
+use super::scalars::split_command;
 use super::variables::parse_env_file;
 use crate::passwords::{
     SECRETS_DIR, Sources, is_option, is_secret_variable, occurrences, passwords_in, references,
@@ -30,11 +32,50 @@ use crate::system::{
 
 /// A larger file is not taken for a secret.
 const MAX_SECRET_BYTES: u64 = 64 << 10;
+/// Options whose literal arguments need not be passwords, as in `initdb --auth trust`.
+const AMBIGUOUS_OPTIONS: [&str; 3] = ["--auth", "-auth", "-pass"];
+/// Bound on the references to the words of one variable.
+const MAX_WORDS: usize = 256;
 const RAW: &str = "raw:";
 
 /// The value of `{secret:REFERENCE}` in a description whose directory is `here`. If a variable's file does not define
 /// it, as on another machine, the environment may.
 pub fn resolve_secret(reference: &str, here: &Path) -> Option<String> {
+    if let Some((number, whole)) = reference.split_once(':')
+        && let Ok(number) = number.parse::<usize>()
+    {
+        let words = command_words(&resolve_whole(whole, here)?);
+        return words.into_iter().nth(number.checked_sub(1)?);
+    }
+    resolve_whole(reference, here)
+}
+
+fn command_words(value: &str) -> Vec<String> {
+    split_command(value).map_or(Vec::new(), |it| it.words)
+}
+
+/// References to the secret words of a variable, if a command would not keep its value as it is.
+fn word_references((reference, value): &(String, String)) -> Vec<(String, String)> {
+    // A list of options is secret only in its passwords.
+    let passwords = passwords_in(value);
+    let words = (1..=MAX_WORDS).zip(command_words(value));
+    let secret = words.filter(|(_, word)| {
+        word != value && (passwords.is_empty() || passwords.iter().any(|it| word.contains(it)))
+    });
+    secret
+        .map(|(number, word)| (format!("{number}:{reference}"), word))
+        .collect()
+}
+
+/// The variables that a Compose file passes to [`AMBIGUOUS_OPTIONS`].
+fn login_variables(yaml: &str) -> impl Iterator<Item = &str> {
+    let words = yaml.split(|ch: char| !ch.is_ascii_alphanumeric() && !"_-".contains(ch));
+    let words = words.filter(|word| !["", "-"].contains(word));
+    let pairs = words.clone().zip(words.skip(1));
+    pairs.filter_map(|(option, name)| AMBIGUOUS_OPTIONS.contains(&option).then_some(name))
+}
+
+fn resolve_whole(reference: &str, here: &Path) -> Option<String> {
     match reference.split_once('@') {
         None => std::env::var(reference).ok(),
         Some(("", file)) => Some(read_secret(&here.join(file))?.trim_end().to_owned()),
@@ -146,11 +187,14 @@ impl<'a> Secrets<'a> {
         // The plan or the description may call a variable a secret, whatever its name.
         let declared = read.files().flat_map(|(_, _, text)| references(text));
         (used.literals).extend(declared.filter_map(|it| resolve_secret(it, here)));
+        let logins: BTreeSet<&str> = yaml.iter().flat_map(|text| login_variables(text)).collect();
         candidates.retain(|(reference, value)| {
-            is_secret_variable(variable_of(reference), value)
+            logins.contains(variable_of(reference))
+                || is_secret_variable(variable_of(reference), value)
                 || used.literals.contains(value)
                 || !passwords_in(value).is_empty()
         });
+        candidates.extend(Vec::from_iter(candidates.iter().flat_map(word_references)));
         for path in used.references.iter().filter_map(|it| it.strip_prefix('@')) {
             let reference = format!("@{}", relative(Path::new(path), here));
             candidates.extend(resolve_secret(&reference, here).map(|value| (reference, value)));
@@ -300,6 +344,35 @@ services:
     secrets: [license, {source: key, target: /etc/key}]
 secrets: {license: {environment: LICENSE}, key: {file: key.txt}}
 ";
+
+    #[test]
+    fn secrets_are_found_in_configurations_and_split_commands() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let here = dir.path();
+        let compose = "services: {db: {image: redis, command: 'db ${A_PASSWORD} ${B_PASSWORD} --auth ${C}', \
+                       volumes: ['./r.conf:/r.conf'], configs: [c]}}\nconfigs: {c: {content: 'masterauth ${D}'}}";
+        for (name, text) in [
+            ("compose.yml", compose),
+            (
+                "db.yaml",
+                "version: 1\ncompose: compose.yml\nservers: [db]\nclients: {speaks: redis}\nworkloads: [set]",
+            ),
+            (
+                ".env",
+                "A_PASSWORD='hidden1 hidden2'\nB_PASSWORD='hidden\\3'\nC=hidden4\nD=hidden5",
+            ),
+            ("r.conf", "# requirepass example\nrequirepass hidden6"),
+        ] {
+            std::fs::write(here.join(name), text).expect("written");
+        }
+        let system = load_description(&here.join("db.yaml")).expect("it is valid");
+        let saved = serde_json::to_string(&system).expect("JSON");
+        assert!(!saved.contains("hidden"), "{saved}");
+        let mut passwords = crate::passwords::Passwords::new();
+        passwords.add(&system, &|it| resolve_secret(it, here));
+        let masked = passwords.mask("hidden1 hidden2 hidden3 hidden4 hidden5 hidden6 example");
+        assert_eq!(masked, "******* ".repeat(6) + "example");
+    }
 
     #[test]
     fn secrets_become_references_to_their_sources() {

@@ -45,8 +45,12 @@ fn interpolate_at(text: &str, lookup: Lookup, depth: u8) -> Result<String, Strin
         filled.push_str(before);
         let length = after.find(|ch| !is_name_char(ch)).unwrap_or(after.len());
         rest = if let Some(inside) = after.strip_prefix('{') {
-            let end = closing_brace(inside).filter(|_| depth < MAX_DEPTH);
-            let end = end.ok_or("unclosed `${`")?;
+            if depth >= MAX_DEPTH {
+                return Err(format!(
+                    "variables are nested too deeply; the limit is {MAX_DEPTH}"
+                ));
+            }
+            let end = closing_brace(inside).ok_or("unclosed `${`")?;
             filled += &expand_braced(&inside[..end], lookup, depth + 1)?;
             &inside[end + 1..]
         } else if length == 0 || after.starts_with(|ch: char| ch.is_ascii_digit()) {
