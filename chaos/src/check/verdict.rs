@@ -139,6 +139,8 @@ fn expected(result: &RunResult, expect: &Expect) -> Vec<String> {
             false => expected.extend(violated),
         }
     }
+    let mut seen = std::collections::BTreeSet::new();
+    expected.retain(|name| seen.insert(*name));
     expected.into_iter().map(str::to_owned).collect()
 }
 

@@ -198,16 +198,23 @@ fn suite(result: &RunResult, class: &str) -> Suite {
         suite.open_case(class, "run", "0");
         suite.error(kind, &message, &text);
     }
+    // The plan expects a violation that did not occur.
+    if result.verdict == Verdict::Violated && result.violated().next().is_none() {
+        suite.open_case(class, "run", "0");
+        suite.violated(&format!("{}\n{rerun}", result.reason_texts().join("\n")));
+    }
     for check in &result.checks {
         suite.open_case(class, &check.property, "0");
         let title = check_title(&check.property).unwrap_or(&check.property);
         match check.outcome {
             Outcome::Holds => suite.passed(&format!("{title}: {}\n{rerun}", check.evidence)),
-            Outcome::Violated if result.expected => {
+            // An unexpected violation would have decided the verdict.
+            Outcome::Violated if result.expected || result.verdict == Verdict::Inconclusive => {
                 let text = failure(result, check, &rerun);
                 suite.passed(&format!("violated, as the plan expects: {text}"));
             }
             Outcome::Violated => suite.violated(&failure(result, check, &rerun)),
+            Outcome::Inconclusive if result.expected => suite.skipped(&check.evidence),
             Outcome::Inconclusive => {
                 let text = format!("{}\n{rerun}", check.evidence);
                 suite.error("inconclusive", &check.evidence, &text);

@@ -22,12 +22,14 @@ mod names;
 mod nodes;
 mod servers;
 mod simplify_faults;
+mod target;
 mod targets;
 mod times;
 
 use std::collections::BTreeSet;
 
 pub use failure_rate::FailureRate;
+pub use target::target_check;
 
 use paxosctl_judge::OrderBy;
 

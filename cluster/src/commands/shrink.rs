@@ -9,7 +9,7 @@ use paxosctl_engine::chat::sim::{self, PlantedBug, SimOptions};
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::result::{FailureSignature, RunResult};
 use paxosctl_engine::schedule::expand_random;
-use paxosctl_engine::shrink::{Budget, ShrinkResult, StopReason, shrink};
+use paxosctl_engine::shrink::{Budget, ShrinkResult, StopReason, shrink, target_check};
 use paxosctl_engine::under_test::ExecutionMode;
 
 use super::check_run;
@@ -57,6 +57,7 @@ impl ShrinkRequest {
         let options = MinimizeOptions {
             time: args.time_limit.unwrap_or(defaults.time),
             jobs: args.jobs.map_or(defaults.jobs, usize::from),
+            check: target_check(&result, &plan).map(str::to_owned),
             runs: args.runs,
             tries: args.tries,
             ..defaults
@@ -123,7 +124,7 @@ pub(super) fn simulated(
     runs: u32,
     interrupt: &Interrupt,
 ) -> Result<ShrinkReport, Failure> {
-    let Some(signature) = FailureSignature::of_run(result, None) else {
+    let Some(signature) = FailureSignature::of_run(result, target_check(result, plan)) else {
         return Ok(ShrinkReport::default());
     };
     let stop = || interrupt.is_set();

@@ -185,3 +185,13 @@ fn the_timeline_has_each_operation_with_its_client_and_key() {
         (&json!(0), &json!(55_000))
     );
 }
+
+#[test]
+fn a_missing_violation_is_one_failure_in_junit() {
+    let mut run = super::recoveries::adds(0..0, 100);
+    run.plan.expect.violated = vec!["lost".to_owned(), "lost or doubled".to_owned()];
+    let result = run.check();
+    assert_eq!(result.reasons.len(), 1, "{:?}", result.reasons);
+    let junit = crate::result::RunResult::junit_of([("plan", &result)]);
+    assert_eq!(junit.matches("<failure").count(), 1, "{junit}");
+}
