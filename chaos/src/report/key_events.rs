@@ -164,6 +164,8 @@ fn violation(check: &CheckResult, damage: &Damage) -> Vec<KeyEvent> {
         (Some(at_us), _, _) if damage.acknowledged => {
             vec![at(at_us, "the affected writes are acknowledged")]
         }
+        // The exit is an event already.
+        _ if check.property == "nodes-alive" => Vec::new(),
         (_, _, Some(first)) => {
             let text = first.message.lines().next().unwrap_or_default();
             Vec::from_iter(first.at_us.map(|at_us| at(at_us, text)))

@@ -281,7 +281,14 @@ fn damage_views(result: &RunResult) -> Vec<DamageView> {
             .take_while(|other| other.property != check.property);
         let first: usize = earlier.map(|other| other.violations.len()).sum();
         let example = check.violations.first();
-        let example = example.map(|violation| violation.message.lines().take(2).map(sanitize));
+        let example = example.map(|violation| {
+            // Any of the last lines of a process may give the cause of its exit.
+            let is_exit = matches!(violation.kind, crate::result::ViolationKind::Exit { .. });
+            let lines = violation.message.lines();
+            lines
+                .take(if is_exit { usize::MAX } else { 2 })
+                .map(sanitize)
+        });
         DamageView {
             lines: result.damage_lines(&check.property),
             example: example.map(|lines| Vec::from_iter(lines).join("\n")),

@@ -115,9 +115,8 @@ fn severity_of(level: &str) -> Option<Severity> {
         "d" | "dbg" | "debug" | "trc" | "trace" => Severity::Debug,
         "i" | "inf" | "info" | "log" | "note" | "notice" => Severity::Info,
         "w" | "wrn" | "warn" | "warning" => Severity::Warning,
-        "e" | "err" | "error" | "f" | "ftl" | "fatal" | "panic" | "critical" | "severe" => {
-            Severity::Error
-        }
+        "c" | "crit" | "e" | "err" | "error" | "f" | "ftl" | "fatal" | "panic" | "critical"
+        | "severe" => Severity::Error,
         _ => return None,
     })
 }
@@ -128,7 +127,10 @@ fn plain_severity(line: &str, text: &str) -> Severity {
     let first = line.split(' ').next().and_then(|it| it.split_at_checked(1));
     let glog = first.filter(|(_, date)| date.len() >= 4 && date.parse::<u32>().is_ok());
     let levels = glog.map(|(level, _)| level).into_iter();
-    let initial = text.split(' ').next().filter(|it| ["E", "W"].contains(it));
+    let initial = text
+        .split(' ')
+        .next()
+        .filter(|it| ["C", "E", "F", "W"].contains(it));
     let is_exception = |word: &str| word.ends_with("Error") || word.ends_with("Exception");
     let mut levels = levels.chain(initial).chain(words(text).take(HEADER_TOKENS));
     match starts_stack_trace(line) || words(text).next().is_some_and(is_exception) {

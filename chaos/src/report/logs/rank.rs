@@ -23,7 +23,7 @@ const BURST_US: u64 = 300_000;
 
 /// The beginnings of words and phrases about harm to data, about a change of role, and about other trouble.
 const DATA_TERMS: &str = "rollback,roll back,rolling back,rolled back,truncat,corrupt,discard,diverg,mismatch,\
-    inconsisten,checksum,resync,rewind,unclean,torn,data loss,overwrit,conflict,repair,rebuild,panic,assert";
+    inconsisten,checksum,resync,rewind,unclean,torn,data loss,overwrit,conflict,repair,rebuild,evict,panic,assert";
 const ROLE_TERMS: &str = "step down,stepping down,stepped down,stepdown,promot,demot,failover,elected,became,\
     new leader,new primary,new master,transition to,quorum,majority,fenc,takeover,switch";
 const TROUBLE_TERMS: &str = "lost,missing,invalid,expire,stale,recover,restored,interrupt,crash,abort,cancel,fail,\
@@ -76,7 +76,11 @@ pub(in crate::report) fn best<'a>(logs: &'a Logs, course: &Course, count: usize)
     }
     let mut picks = Vec::new();
     while picks.len() < count {
-        candidates.retain(|candidate| candidate.score >= MIN_SCORE);
+        // Any new line of a restart may describe a faulty recovery, but most do not: they only fill a short list.
+        let has_room = picks.len() < count / 2;
+        candidates.retain(|it| {
+            it.score >= MIN_SCORE || (has_room && it.score > 0.0 && course.is_restarting(it.line))
+        });
         candidates.sort_by(|a, b| b.score.total_cmp(&a.score));
         if candidates.is_empty() {
             break;

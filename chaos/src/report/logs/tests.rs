@@ -144,7 +144,9 @@ fn unusual_lines_outrank_routine_and_start_up_lines() {
         restarts_us: vec![vec![restart]],
         is_involved: vec![false],
     };
-    let picks = best(&logs, &course, 12);
+    let filler = &best(&logs, &course, 12)[2..];
+    assert!(matches!(filler, [it] if it.line.message.text == "opening segment 4"));
+    let picks = best(&logs, &course, 4);
     let mut picks = Vec::from_iter(picks.iter().map(|it| (&*it.line.message.text, it.similar)));
     picks.sort_unstable();
     assert_eq!(
