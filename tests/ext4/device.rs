@@ -63,8 +63,12 @@ pub fn log(dir: &Path, event: &Event) {
 pub fn events(dir: &Path) -> Vec<Event> {
     let log = fs::read(dir.join(LOG)).expect("a log");
     let (mut rest, mut events) = (&log[..], Vec::new());
-    while let Some(kind) = rest.first() {
+    // A read may overlap the `write` of the last event, and see only a part of it.
+    while let Some([kind, ..]) = rest.first_chunk::<17>() {
         let (number, end) = (u64_at(rest, 1), 17 + u64_at(rest, 9) as usize);
+        if end > rest.len() {
+            break;
+        }
         events.push(match kind {
             b'W' => Event::Write {
                 offset: number,
