@@ -16,6 +16,7 @@ mod plan;
 mod report;
 mod runs;
 mod shard;
+mod spawned;
 mod suggestions;
 mod synonyms;
 mod system;
@@ -82,6 +83,9 @@ pub struct Cli {
 /// # Errors
 /// A usage error, or a request for help or the version.
 pub(crate) fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
+    if let Some(command) = spawned::parse(arguments) {
+        return Ok(Cli { command });
+    }
     Cli::try_parse_from(arguments).map_err(|error| {
         suggestions::improve(
             error,
