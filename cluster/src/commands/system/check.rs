@@ -53,7 +53,8 @@ fn check_workloads(description: &Description) -> Result<(), Failure> {
     };
     let missing = listed.iter().filter(|model| !protocol.supports(**model));
     let missing: Vec<&str> = missing.map(|model| model.as_str()).collect();
-    if missing.is_empty() {
+    // A description that lists no workloads allows all.
+    if missing.is_empty() || *listed == Model::ALL {
         return Ok(());
     }
     let supported = Model::for_external_systems().filter(|model| protocol.supports(*model));
