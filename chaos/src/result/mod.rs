@@ -4,6 +4,7 @@ pub(crate) mod anomalies;
 mod assertions;
 mod check;
 mod damage;
+mod delays;
 mod key_event;
 mod model;
 mod reason;
@@ -14,12 +15,12 @@ mod violation;
 pub use assertions::{AssertionKind, AssertionRow, AssertionStatus};
 pub use damage::Damage;
 pub(crate) use damage::OpDamage;
+pub use delays::{MachineDelays, WriteStall};
 pub use key_event::{KeyEvent, KeyEventKind};
 pub use model::{
     CheckResult, ClientRow, ErrorRow, FaultRow, GroupRow, HeldValue, InconclusiveCause, Latency,
-    LinkRow, MachineDelays, MemberRow, MessageCounts, OperationRow, Outcome, ReplicaRow, RunResult,
-    RunResults, SCHEMA_VERSION, Stable, TrafficSummary, Verdict, Violation, WindowRow, WriteStall,
-    mode_name,
+    LinkRow, MemberRow, MessageCounts, OperationRow, Outcome, ReplicaRow, RunResult, RunResults,
+    SCHEMA_VERSION, Stable, TrafficSummary, Verdict, Violation, WindowRow, mode_name,
 };
 pub(crate) use reason::EXAMPLE;
 pub use reason::Reason;
