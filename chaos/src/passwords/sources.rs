@@ -23,12 +23,16 @@ const MIN_KEY_BYTES: usize = 8;
 /// Parts of names whose variables hold no secret, as in `ALLOW_EMPTY_PASSWORD=yes`.
 const PUBLIC_WORDS: &str = "ALLOW_ EMPTY_ RANDOM_ ONETIME_ PUBLIC_ CLUSTER_TOKEN";
 /// The words of commands, configuration files and headers that precede a password.
-const OPTIONS: &str = "--requirepass --masterauth --pass --password requirepass masterauth Bearer";
+const OPTIONS: &str = "--requirepass --masterauth --pass --password requirepass masterauth REQUIREPASS MASTERAUTH Bearer";
+/// Options whose arguments need not be passwords, as in `initdb --auth trust`.
+const AMBIGUOUS_OPTIONS: [&str; 3] = ["--auth", "-auth", "-pass"];
 
 /// Deliberately not printable.
 #[derive(Default)]
 pub(crate) struct Sources {
     pub literals: BTreeSet<String>,
+    /// The arguments of [`AMBIGUOUS_OPTIONS`], which are secret if they come from a variable.
+    pub possible: BTreeSet<String>,
     /// The arguments of `{secret:…}`. A mounted secret is listed as `@FILE`.
     pub references: BTreeSet<String>,
     /// The other mounted files, as `@FILE`. A configuration file may contain passwords.
@@ -59,6 +63,14 @@ impl Sources {
             Json::String(text) => {
                 self.references.extend(references(text).map(str::to_owned));
                 passwords_in(text).iter().for_each(|it| self.add(it));
+                for (at, option) in AMBIGUOUS_OPTIONS
+                    .iter()
+                    .flat_map(|it| text.match_indices(it))
+                {
+                    let rest = text[at + option.len()..].strip_prefix([' ', '\t', '=']);
+                    self.possible
+                        .extend(rest.map(|it| unescape_braces(first_word(it.trim_start()))));
+                }
             }
             Json::Array(items) => {
                 let words: Vec<&str> = items.iter().filter_map(Json::as_str).collect();
@@ -66,6 +78,9 @@ impl Sources {
                     let next = words.get(at + 1).filter(|it| !it.starts_with("--"));
                     match word.split_once('=').or(next.map(|next| (*word, *next))) {
                         Some((option, value)) if is_option(option) => self.add(value),
+                        Some((option, value)) if AMBIGUOUS_OPTIONS.contains(&option) => {
+                            self.possible.insert(unescape_braces(value));
+                        }
                         _ => {}
                     }
                 }

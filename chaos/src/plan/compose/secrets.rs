@@ -32,8 +32,6 @@ use crate::system::{
 
 /// A larger file is not taken for a secret.
 const MAX_SECRET_BYTES: u64 = 64 << 10;
-/// Options whose literal arguments need not be passwords, as in `initdb --auth trust`.
-const AMBIGUOUS_OPTIONS: [&str; 3] = ["--auth", "-auth", "-pass"];
 /// Bound on the references to the words of one variable.
 const MAX_WORDS: usize = 256;
 const RAW: &str = "raw:";
@@ -51,7 +49,12 @@ pub fn resolve_secret(reference: &str, here: &Path) -> Option<String> {
 }
 
 fn command_words(value: &str) -> Vec<String> {
-    split_command(value).map_or(Vec::new(), |it| it.words)
+    // The value may close a quote that the command opened.
+    let split = |quote| split_command(&format!("{quote}{value}"));
+    ["", "\"", "'"]
+        .into_iter()
+        .find_map(split)
+        .map_or(Vec::new(), |it| it.words)
 }
 
 /// References to the secret words of a variable, if a command would not keep its value as it is.
@@ -65,14 +68,6 @@ fn word_references((reference, value): &(String, String)) -> Vec<(String, String
     secret
         .map(|(number, word)| (format!("{number}:{reference}"), word))
         .collect()
-}
-
-/// The variables that a Compose file passes to [`AMBIGUOUS_OPTIONS`].
-fn login_variables(yaml: &str) -> impl Iterator<Item = &str> {
-    let words = yaml.split(|ch: char| !ch.is_ascii_alphanumeric() && !"_-".contains(ch));
-    let words = words.filter(|word| !["", "-"].contains(word));
-    let pairs = words.clone().zip(words.skip(1));
-    pairs.filter_map(|(option, name)| AMBIGUOUS_OPTIONS.contains(&option).then_some(name))
 }
 
 fn resolve_whole(reference: &str, here: &Path) -> Option<String> {
@@ -187,11 +182,13 @@ impl<'a> Secrets<'a> {
         // The plan or the description may call a variable a secret, whatever its name.
         let declared = read.files().flat_map(|(_, _, text)| references(text));
         (used.literals).extend(declared.filter_map(|it| resolve_secret(it, here)));
-        let logins: BTreeSet<&str> = yaml.iter().flat_map(|text| login_variables(text)).collect();
+        let is_in_password = |value: &str| {
+            let mut passwords = used.literals.iter().chain(&used.possible);
+            passwords.any(|it| it.contains(value) && !occurrences(it.as_bytes(), value).is_empty())
+        };
         candidates.retain(|(reference, value)| {
-            logins.contains(variable_of(reference))
-                || is_secret_variable(variable_of(reference), value)
-                || used.literals.contains(value)
+            is_secret_variable(variable_of(reference), value)
+                || is_in_password(value)
                 || !passwords_in(value).is_empty()
         });
         candidates.extend(Vec::from_iter(candidates.iter().flat_map(word_references)));
@@ -349,8 +346,8 @@ secrets: {license: {environment: LICENSE}, key: {file: key.txt}}
     fn secrets_are_found_in_configurations_and_split_commands() {
         let dir = tempfile::tempdir().expect("a directory");
         let here = dir.path();
-        let compose = "services: {db: {image: redis, command: 'db ${A_PASSWORD} ${B_PASSWORD} --auth ${C}', \
-                       volumes: ['./r.conf:/r.conf'], configs: [c]}}\nconfigs: {c: {content: 'masterauth ${D}'}}";
+        let compose = "services: {db: {image: redis, command: 'db ${A_PASSWORD} ${B_PASSWORD} --auth x-${UNSET:-${C}}', \
+                       volumes: ['./r.conf:/r.conf'], configs: [c]}}\nconfigs: {c: {content: 'MASTERAUTH x-${D}'}}";
         for (name, text) in [
             ("compose.yml", compose),
             (
