@@ -54,6 +54,7 @@ impl RunResult {
                 cause_us.unwrap_or(0),
                 span_us.1.saturating_add(FOCUS_TAIL_US),
             ),
+            damage_us: span_us.0 as i64,
             moments_us,
             restarts_us: (logs.sources.iter())
                 .map(|it| restarts(it, timeline, &fired))

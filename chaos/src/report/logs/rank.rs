@@ -39,6 +39,8 @@ const NETWORK_TERMS: &str = "connect,reconnect,dial,socket,broken pipe,heartbeat
 pub(in crate::report) struct Course {
     /// Lines are picked from this period. Earlier lines are the baseline.
     pub period_us: Range<i64>,
+    /// The beginning of the damage. If it precedes the first fault, so may its cause.
+    pub damage_us: i64,
     /// The time from the cause of the first violation, as far as that is known, until it was observed.
     pub focus_us: Range<i64>,
     /// Faults, heals, exits and changes of leader, in time order.
@@ -65,6 +67,7 @@ pub(in crate::report) struct Pick<'a> {
 struct Usage {
     in_baseline: u64,
     in_period: u64,
+    precedes_damage: bool,
 }
 
 /// Up to `count` lines, the best first.
@@ -102,6 +105,7 @@ fn candidates<'a>(logs: &'a Logs, course: &Course) -> Vec<Pick<'a>> {
     for line in &logs.lines {
         let usage = usages.entry(line.message.template).or_default();
         usage.in_period += u64::from(course.period_us.contains(&line.at_us));
+        usage.precedes_damage |= line.at_us < course.damage_us;
         if line.at_us < course.period_us.start {
             usage.in_baseline += 1;
             baseline.insert((line.message.template, line.source));
@@ -109,17 +113,23 @@ fn candidates<'a>(logs: &'a Logs, course: &Course) -> Vec<Pick<'a>> {
     }
     let mut seen = HashSet::new();
     let mut candidates = Vec::new();
-    for line in (logs.lines.iter()).filter(|line| course.period_us.contains(&line.at_us)) {
+    for line in (logs.lines.iter()).filter(|line| line.at_us < course.period_us.end) {
         let key = (line.message.template, line.source);
         let usage = &usages[&line.message.template];
+        let is_early = line.at_us < course.period_us.start;
+        if is_early && usage.precedes_damage {
+            continue;
+        }
         let is_routine_start = usage.in_baseline > 0 && course.is_restarting(line);
-        if is_routine_start || !seen.insert((key, course.focus_us.contains(&line.at_us))) {
+        if is_routine_start || !seen.insert((key, is_early, course.focus_us.contains(&line.at_us)))
+        {
             continue;
         }
         let novelty = match usage.in_baseline {
             // A second start prints much that the first did not, only because there is data now.
             0 if course.is_restarting(line) => 0.0,
             0 => 2.5,
+            _ if is_early => 0.0,
             _ if baseline.contains(&key) => -1.0,
             _ => 1.0,
         };
@@ -128,7 +138,7 @@ fn candidates<'a>(logs: &'a Logs, course: &Course) -> Vec<Pick<'a>> {
         candidates.push(Pick {
             line,
             term,
-            similar: usage.in_period - 1,
+            similar: usage.in_period + if is_early { usage.in_baseline } else { 0 } - 1,
             score: novelty - (0.4 * frequency).min(1.5) + content + course.relevance(line),
         });
     }

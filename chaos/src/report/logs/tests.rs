@@ -139,6 +139,7 @@ fn unusual_lines_outrank_routine_and_start_up_lines() {
     let restart = 4_000_000..6_000_000;
     let course = Course {
         period_us: 2_000_000..9_000_000,
+        damage_us: 2_000_000,
         focus_us: 2_000_000..9_000_000,
         moments_us: vec![2_000_000, 5_000_000],
         restarts_us: vec![vec![restart]],
@@ -168,4 +169,22 @@ fn a_page_thins_out_frequent_lines_and_says_so() {
     let page = result.html(None, None);
     assert!(page.len() < (2 << 20) + 100_000, "{}", page.len());
     assert!(page.contains("a rare line") && page.contains("The page holds 2 MiB of logs"));
+}
+
+#[test]
+fn harm_before_the_first_fault_is_shown_if_the_damage_began_earlier() {
+    let lines = [(1500, "discarding old entries"), (1600, "served a request")];
+    let dir = run_dir(&lines.map(|(at, text)| (at, text.to_owned())));
+    let logs = Logs::read_around(dir.path(), &[], MAX_BYTES).expect("logs");
+    for (damage_us, shown) in [(1_000_000, 1), (2_000_000, 0)] {
+        let course = Course {
+            period_us: 2_000_000..9_000_000,
+            damage_us,
+            focus_us: 0..9_000_000,
+            restarts_us: vec![Vec::new()],
+            is_involved: vec![true],
+            ..Course::default()
+        };
+        assert_eq!(best(&logs, &course, 12).len(), shown);
+    }
 }
