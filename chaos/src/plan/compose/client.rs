@@ -220,8 +220,10 @@ impl<'a> ServerSettings<'a> {
         let workdir = Path::new(self.server.container.workdir.as_deref().unwrap_or("/data"));
         let mut texts = paths.filter_map(|path| self.mounted_text(workdir.join(path).to_str()?));
         texts.find_map(|text| {
-            let mut lines = text.lines().rev();
-            let value = lines.find_map(|line| line.trim().strip_prefix(name)?.strip_prefix(' '))?;
+            let mut settings = text
+                .lines()
+                .filter_map(|line| line.trim().split_once([' ', '\t']));
+            let (_, value) = settings.rfind(|(key, _)| key.eq_ignore_ascii_case(name))?;
             Some(unquote(value.trim()).to_owned()).filter(|value| !value.is_empty())
         })
     }
