@@ -23,7 +23,7 @@ const MIN_KEY_BYTES: usize = 8;
 /// Parts of names whose variables hold no secret, as in `ALLOW_EMPTY_PASSWORD=yes`.
 const PUBLIC_WORDS: &str = "ALLOW_ EMPTY_ RANDOM_ ONETIME_ PUBLIC_ CLUSTER_TOKEN";
 /// The words of commands, configuration files and headers that precede a password.
-const OPTIONS: &str = "--requirepass --masterauth --pass --password requirepass masterauth REQUIREPASS MASTERAUTH Bearer";
+const OPTIONS: &str = "--requirepass --masterauth --pass --password requirepass masterauth Bearer";
 /// Options whose arguments need not be passwords, as in `initdb --auth trust`.
 const AMBIGUOUS_OPTIONS: [&str; 3] = ["--auth", "-auth", "-pass"];
 
@@ -154,7 +154,11 @@ pub(crate) fn is_secret_variable(name: &str, value: &str) -> bool {
 
 /// Whether a password follows this word.
 pub(crate) fn is_option(word: &str) -> bool {
-    OPTIONS.split(' ').any(|option| option == word)
+    // Redis ignores the case of its directives. In lower case, `bearer` is an ordinary word.
+    word != "bearer"
+        && OPTIONS
+            .split(' ')
+            .any(|option| option.eq_ignore_ascii_case(word))
 }
 
 /// The passwords in a script or a file: after [`OPTIONS`], in assignments such as `PGPASSWORD=x`, and in URLs.

@@ -217,9 +217,11 @@ impl<'a> Secrets<'a> {
     }
 
     pub fn conceal_login(&self, mut login: ClientAccess) -> ClientAccess {
-        let is_password = |it: &&Secret| Some(&it.value) == login.password.as_ref();
-        if let Some(secret) = self.all.iter().find(is_password) {
-            login.password = Some(secret.placeholder());
+        if let Some(password) = &mut login.password {
+            let template = self.template(password, true);
+            if template != escape_braces(password) {
+                *password = template;
+            }
         }
         self.conceal_variables(&mut login.env);
         login
@@ -347,7 +349,7 @@ secrets: {license: {environment: LICENSE}, key: {file: key.txt}}
         let dir = tempfile::tempdir().expect("a directory");
         let here = dir.path();
         let compose = "services: {db: {image: redis, command: 'db ${A_PASSWORD} ${B_PASSWORD} --auth x-${UNSET:-${C}}', \
-                       volumes: ['./r.conf:/r.conf'], configs: [c]}}\nconfigs: {c: {content: 'MASTERAUTH x-${D}'}}";
+                       volumes: ['./r.conf:/r.conf'], configs: [c]}}\nconfigs: {c: {content: 'MasterAuth x-${D}'}}";
         for (name, text) in [
             ("compose.yml", compose),
             (
@@ -419,5 +421,14 @@ secrets: {license: {environment: LICENSE}, key: {file: key.txt}}
         };
         let (scaffold, _) = project.scaffold(None).expect("it is valid");
         assert!(scaffold.description.contains("password: \"{secret:DB@"));
+
+        let composite = COMPOSE.replace("PASSWORD: ${DB}", "PASSWORD: x-${LICENSE}");
+        std::fs::write(here.join("compose.yml"), composite).expect("written");
+        let (scaffold, _) = project.scaffold(None).expect("it is valid");
+        assert!(
+            scaffold
+                .description
+                .contains("password: \"x-{secret:LICENSE@")
+        );
     }
 }

@@ -57,6 +57,8 @@ impl NodeMap {
         ] {
             let value = match value {
                 Some(value) if Passwords::secret_name(&value).is_some() => fill(&value)?,
+                // A literal password may look like part of a reference.
+                Some(value) if value.contains("{secret:") => fill(&value).unwrap_or(value),
                 Some(literal) => literal,
                 None => continue,
             };
