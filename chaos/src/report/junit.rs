@@ -6,7 +6,7 @@ use std::fmt::Write;
 use super::ascii_timeline::render_timeline;
 use super::phrases;
 use super::text::{count, sanitize};
-use crate::result::{CheckResult, Outcome, RunResult, Verdict, check_title, mode_name};
+use crate::result::{CheckResult, Outcome, Reason, RunResult, Verdict, check_title, mode_name};
 
 /// Width of ASCII timelines, in columns.
 const WIDTH: usize = 120;
@@ -198,8 +198,9 @@ fn suite(result: &RunResult, class: &str) -> Suite {
         suite.open_case(class, "run", "0");
         suite.error(kind, &message, &text);
     }
-    // The plan expects a violation that did not occur.
-    if result.verdict == Verdict::Violated && result.violated().next().is_none() {
+    // No check fails for an expected violation that did not occur.
+    let is_missing = |reason: &Reason| matches!(reason, Reason::MissingViolation { .. });
+    if result.verdict == Verdict::Violated && result.reasons.iter().any(is_missing) {
         suite.open_case(class, "run", "0");
         suite.violated(&format!("{}\n{rerun}", result.reason_texts().join("\n")));
     }

@@ -64,6 +64,7 @@ fn dominant_error(result: &RunResult, shown: &[&str]) -> Option<String> {
 /// The command that minimizes a violated run. Simulations and crash states are minimized as they are found.
 pub(super) fn shrink_command(result: &RunResult) -> Option<String> {
     let is_shrinkable = result.verdict == Verdict::Violated
+        && result.violated().next().is_some()
         && result.world != ExecutionMode::Simulation
         && result.check("power-cuts").is_none();
     let dir = result.run_dir.as_ref().filter(|_| is_shrinkable)?;
