@@ -14,7 +14,7 @@ permissions:
   contents: read
 
 env:
-  # Seeds per plan, over all shards.
+  # Seeds per plan, over all parts.
   RUNS: 40
   CACHE_KEY: paxosctl-ubuntu-24.04-X64-${{ vars.PAXOSCTL_COMMIT }}
 
@@ -65,8 +65,8 @@ jobs:
       - name: Install the system under test
         run: sudo apt-get update && sudo apt-get install -y etcd-server
 
-      # All shards need the same first seed. The run number gives each night its own seeds.
-      - name: Run this shard
+      # All parts need the same first seed. The run number gives each night its own seeds.
+      - name: Run this part
         run: paxosctl run plans/*.yaml --runs "$RUNS" --seed "$((GITHUB_RUN_NUMBER * RUNS))" --shard "$SHARD/$SHARDS" --out "parts/$SHARD"
 
       # upload-artifact refuses file names with a colon, which servers may create.
@@ -98,10 +98,10 @@ jobs:
           pattern: shard-*
           merge-multiple: true
 
-      - name: Unpack the shards
+      - name: Unpack the parts
         run: cat shard-*.tar.gz | tar --extract --gzip --ignore-zeros
 
-      - name: Merge the shards
+      - name: Merge the parts
         run: paxosctl report merge parts --report junit=reports/junit.xml --report markdown=reports/summary.md --report html=reports/index.html
 
       - name: Write the job summary

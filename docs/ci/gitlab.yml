@@ -1,5 +1,5 @@
 # Runs every plan in plans/ for merge requests and the default branch. A scheduled pipeline runs them with many seeds, in
-# four shards.
+# four parts.
 #
 # Copy this file to .gitlab-ci.yml, and set two CI/CD variables:
 #   PAXOSCTL_REPOSITORY  the Git URL of paxosctl
@@ -16,7 +16,7 @@ workflow:
 stages: [install, test, verdict]
 
 variables:
-  # Seeds per plan in a scheduled pipeline, over all shards.
+  # Seeds per plan in a scheduled pipeline, over all parts.
   RUNS: "40"
 
 default:
@@ -59,7 +59,7 @@ shard:
     - if: $CI_PIPELINE_SOURCE == "schedule"
   parallel: 4
   script:
-    # All shards need the same first seed. The pipeline number gives each pipeline its own seeds.
+    # All parts need the same first seed. The pipeline number gives each pipeline its own seeds.
     - paxosctl run plans/*.yaml --runs "$RUNS" --seed "$((CI_PIPELINE_IID * RUNS))" --shard auto --out parts
   artifacts:
     when: always
