@@ -1,0 +1,2 @@
+# shellcheck shell=bash
+python_packages "pysyncobj==$1"
