@@ -3,7 +3,9 @@
 # them its whole WAL before it exits, so any of them can be promoted. A killed primary does not: see lost-rows.yaml.
 version: 1
 name: postgres-switchover
-system: postgres
+# A stopping primary serves only the replicas that are still connected. With the description's timeout of 3 s, they
+# disconnect before TCP retransmits if the partition is healed late.
+system: {use: postgres, arguments: "-c wal_receiver_timeout=60s"}
 workload: set
 cluster: {servers: 3}
 traffic:
