@@ -4,7 +4,6 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use crate::program::clients::probes::negative_answer;
-use paxosctl_engine::passwords::Passwords;
 use paxosctl_engine::system::{ClientAccess, Command, Description, ProtocolSpec, ReadinessProbe};
 use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::Outcome;
@@ -56,9 +55,7 @@ impl NodeMap {
             (SERVER_NAME_ENV, server_name),
         ] {
             let value = match value {
-                Some(value) if Passwords::secret_name(&value).is_some() => fill(&value)?,
-                // A literal password may look like part of a reference.
-                Some(value) if value.contains("{secret:") => fill(&value).unwrap_or(value),
+                Some(value) if value.contains("{secret:") => fill(&value)?,
                 Some(literal) => literal,
                 None => continue,
             };
