@@ -28,6 +28,8 @@ pub struct Exec {
     pid: Pid,
     output: std::fs::File,
     printed: Vec<u8>,
+    /// Number of bytes that were read since the last search for announcements.
+    unscanned: usize,
     ended: Option<ExitStatus>,
     deadline: Duration,
 }
@@ -115,6 +117,7 @@ impl Exec {
             pid,
             output: output.into(),
             printed: Vec::new(),
+            unscanned: 0,
             ended: None,
             deadline: monotonic() + timeout,
         })
@@ -126,7 +129,9 @@ impl Exec {
             self.ended = sandbox.take_exit(self.pid);
         }
         self.read();
-        sandbox.creations.extract(&mut self.printed);
+        let scanned = self.printed.len().saturating_sub(self.unscanned);
+        sandbox.creations.extract(&mut self.printed, scanned);
+        self.unscanned = 0;
         if self.ended.is_none() && monotonic() >= self.deadline {
             sandbox
                 .host
@@ -169,7 +174,10 @@ impl Exec {
         while monotonic() < until {
             match self.output.read(&mut chunk) {
                 Ok(0) | Err(_) => return,
-                Ok(count) => self.printed.extend_from_slice(&chunk[..count]),
+                Ok(count) => {
+                    self.printed.extend_from_slice(&chunk[..count]);
+                    self.unscanned += count;
+                }
             }
             if self.printed.len() > 2 * OUTPUT_TAIL_BYTES {
                 self.printed.drain(..self.printed.len() - OUTPUT_TAIL_BYTES);

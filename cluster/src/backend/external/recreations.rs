@@ -31,16 +31,20 @@ impl CreationLog {
         self.0.lock().expect("no holder panics")
     }
 
-    /// Moves the announcements out of a program's output.
-    pub fn extract(&self, output: &mut Vec<u8>) {
-        let mut rest = Vec::new();
-        for line in output.split_inclusive(|byte| *byte == b'\n') {
+    /// Moves the announcements out of a program's output. An earlier call has seen the first `scanned` bytes.
+    pub fn extract(&self, output: &mut Vec<u8>, scanned: usize) {
+        let is_newline = |byte: &u8| *byte == b'\n';
+        let (old, new) = output.split_at(scanned);
+        if !new.iter().any(is_newline) {
+            return;
+        }
+        let line_start = old.iter().rposition(is_newline).map_or(0, |end| end + 1);
+        for line in output.split_off(line_start).split_inclusive(is_newline) {
             match Creation::parse(line) {
                 Some(creation) => self.state().creations.extend([creation]),
-                None => rest.extend(line),
+                None => output.extend(line),
             }
         }
-        *output = rest;
     }
 
     pub fn add_client_log(&self, path: PathBuf) {
@@ -55,7 +59,7 @@ impl CreationLog {
     pub fn recreations(&self, start: Duration) -> Vec<Recreation> {
         let logs = self.state().client_logs.clone();
         for path in logs {
-            self.extract(&mut fs::read(path).unwrap_or_default());
+            self.extract(&mut fs::read(path).unwrap_or_default(), 0);
         }
         let (state, mut previous) = (self.state(), BTreeMap::new());
         let repeated = state.creations.iter().filter(|creation| {
@@ -85,7 +89,7 @@ mod tests {
         let lines =
             ["10 a", "11 a", "30 b", "40 a", "41 a"].map(|it| format!("paxosctl.created {it}\n"));
         let mut output = format!("s1\n{}s2", lines.concat()).into_bytes();
-        log.extract(&mut output);
+        log.extract(&mut output, 0);
         assert_eq!(output, b"s1\ns2");
         log.note_fault(Duration::from_micros(20));
         let (at_us, object) = (25, "a".to_owned());
@@ -93,5 +97,15 @@ mod tests {
             log.recreations(Duration::from_micros(15)),
             [Recreation { at_us, object }]
         );
+    }
+
+    #[test]
+    fn only_lines_that_end_in_new_bytes_are_scanned() {
+        let (old, new) = ("paxosctl.created 1 a\n", "paxosctl.created 2 b\n");
+        for split in 0..new.len() {
+            let mut output = format!("{old}{new}s1").into_bytes();
+            CreationLog::default().extract(&mut output, old.len() + split);
+            assert_eq!(output, format!("{old}s1").as_bytes());
+        }
     }
 }
