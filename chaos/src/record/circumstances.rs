@@ -41,6 +41,9 @@ pub struct CpuWait {
     pub to_us: u64,
     /// The run queue delay of the node that waited longest, without the share that the run caused itself.
     pub waited_us: u64,
+    /// Whether one node had enough runnable threads to occupy every core, for most of the interval.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_saturating: bool,
 }
 
 /// A sidecar exited without a fault, or that outage ended.
@@ -95,14 +98,17 @@ impl CpuWait {
 
     /// The time that was lost between two moments. Within a sample, it counts as evenly spread.
     pub(crate) fn total(samples: &[CpuWait], from_us: u64, to_us: u64) -> CpuWait {
-        let lost_us = |sample: &CpuWait| {
-            let overlap_us = (sample.to_us.min(to_us)).saturating_sub(sample.from_us.max(from_us));
-            (overlap_us as f64 * sample.share()) as u64
+        let overlap_us = |sample: &CpuWait| {
+            (sample.to_us.min(to_us)).saturating_sub(sample.from_us.max(from_us))
         };
+        let lost_us = |sample: &CpuWait| (overlap_us(sample) as f64 * sample.share()) as u64;
+        let saturating = samples.iter().filter(|sample| sample.is_saturating);
+        let saturating_us = saturating.map(overlap_us).fold(0, u64::saturating_add);
         CpuWait {
             from_us,
             to_us,
             waited_us: samples.iter().map(lost_us).fold(0, u64::saturating_add),
+            is_saturating: saturating_us > to_us.saturating_sub(from_us) / 2,
         }
     }
 

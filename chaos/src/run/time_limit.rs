@@ -11,6 +11,9 @@ use crate::record::CpuWait;
 const MIN_LOST_SHARE: f64 = 0.05;
 /// An extended limit lasts at most this many times as long as planned.
 const MAX_FACTOR: u32 = 3;
+/// The further extension for a node that saturates the cores. Such a node loses time to any other work, and only its
+/// whole limit tells an endless loop from a recovery on many threads.
+const SATURATED_EXTENSION: Duration = Duration::from_secs(120);
 /// The step by which a deadline moves while it waits for the next sample.
 const STEP: Duration = Duration::from_millis(100);
 
@@ -32,8 +35,12 @@ impl TimeLimit {
         let sampled_us = waits.last().map_or(0, |last| last.to_us);
         let lost = CpuWait::total(waits, micros(self.from), sampled_us);
         let extended = (self.planned()).saturating_add(Duration::from_micros(lost.waited_us));
-        let latest = (self.from).saturating_add(self.length.saturating_mul(MAX_FACTOR));
-        if lost.share() < MIN_LOST_SHARE {
+        let mut latest = (self.from).saturating_add(self.length.saturating_mul(MAX_FACTOR));
+        if lost.is_saturating {
+            latest = latest.saturating_add(SATURATED_EXTENSION);
+        }
+        // Any work since the last sample has taken time from a saturating node.
+        if lost.share() < MIN_LOST_SHARE && !lost.is_saturating {
             self.planned()
         } else if lost.usable_us() >= micros(self.length) {
             extended.min(latest)
@@ -54,7 +61,7 @@ mod tests {
     use super::*;
 
     /// The second at which a limit of 10 s expires, if this many milliseconds of each second are lost.
-    fn expires_at(lost_ms: u64) -> u64 {
+    fn expires_at(lost_ms: u64, is_saturating: bool) -> u64 {
         let limit = TimeLimit {
             from: Duration::ZERO,
             length: Duration::from_secs(10),
@@ -65,15 +72,27 @@ mod tests {
                 from_us: (second - 1) * 1_000_000,
                 to_us: second * 1_000_000,
                 waited_us: lost_ms * 1000,
+                is_saturating,
             });
             let now = Duration::from_secs(*second);
             now >= limit.deadline(&waits, now)
         };
-        (1..100).find(has_expired).expect("it expires")
+        (1..1000).find(has_expired).expect("it expires")
     }
 
     #[test]
     fn lost_time_extends_a_limit_up_to_threefold() {
-        assert_eq!([0, 40, 500, 990].map(expires_at), [10, 10, 20, 30]);
+        assert_eq!(
+            [0, 40, 500, 990].map(|ms| expires_at(ms, false)),
+            [10, 10, 20, 30]
+        );
+    }
+
+    #[test]
+    fn a_node_that_saturates_the_cores_gets_its_whole_limit() {
+        assert_eq!(
+            [0, 500, 875, 990].map(|ms| expires_at(ms, true)),
+            [10, 20, 80, 150]
+        );
     }
 }

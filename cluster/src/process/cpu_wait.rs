@@ -21,6 +21,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// `USER_HZ`, the unit of CPU times in `/proc`.
 const TICKS_PER_SECOND: f64 = 100.0;
 
+/// A node saturates the cores from this many runnable threads per core on.
+const SATURATING_LOAD: f64 = 0.9;
+
 /// The number of monitors in this process, whose runs share its CPU time.
 static MONITORS: AtomicU64 = AtomicU64::new(0);
 
@@ -130,6 +133,7 @@ impl CpuMonitor {
                     from_us: micros(now - covered),
                     to_us: micros(now),
                     waited_us: micros(covered.mul_f64(self.total.share_since(before))),
+                    is_saturating: counters.is_saturating_since(last, cores),
                 });
             }
         }
@@ -171,20 +175,41 @@ impl CpuMonitor {
 }
 
 impl Counters {
+    /// Each node's run queue delay since `before`.
+    fn delays_since(&self, before: &Counters) -> BTreeMap<u32, Duration> {
+        let mut by_node = BTreeMap::new();
+        for (key, ns) in &self.delays {
+            let earlier = before.delays.get(key).copied().unwrap_or(0);
+            *by_node.entry(key.0).or_default() += Duration::from_nanos(ns.saturating_sub(earlier));
+        }
+        by_node
+    }
+
+    fn ticks_since(&self, before: &Counters, root: u32) -> u64 {
+        let ticks = |counters: &Counters| counters.node_ticks.get(&root).copied().unwrap_or(0);
+        ticks(self).saturating_sub(ticks(before))
+    }
+
+    /// Whether the threads of one node ran or waited for long enough to occupy every core. A single thread never counts.
+    fn is_saturating_since(&self, before: &Counters, cores: usize) -> bool {
+        let capacity = (self.at - before.at).as_secs_f64() * cores.max(2) as f64;
+        self.delays_since(before).into_iter().any(|(root, delay)| {
+            let running = self.ticks_since(before, root) as f64 / TICKS_PER_SECOND;
+            running + delay.as_secs_f64() >= SATURATING_LOAD * capacity
+        })
+    }
+
     /// The time lost to other work since `before`, while this process executed `runs` runs.
     fn lost_since(&self, before: &Counters, cores: usize, runs: u64) -> Duration {
         let interval = self.at - before.at;
-        let mut by_node: BTreeMap<u32, u64> = BTreeMap::new();
-        for (key, ns) in &self.delays {
-            let earlier = before.delays.get(key).copied().unwrap_or(0);
-            *by_node.entry(key.0).or_default() += ns.saturating_sub(earlier);
-        }
-        let worst = Duration::from_nanos(by_node.into_values().max().unwrap_or(0));
-        let used = |(root, ticks): (&u32, &u64)| {
-            ticks.saturating_sub(before.node_ticks.get(root).copied().unwrap_or(0))
-        };
+        let worst = self
+            .delays_since(before)
+            .into_values()
+            .max()
+            .unwrap_or_default();
+        let used = |root: &u32| self.ticks_since(before, *root);
         let harness = self.harness_ticks.saturating_sub(before.harness_ticks) / runs.max(1);
-        let own = (self.node_ticks.iter().map(used).sum::<u64>() + harness) as f64;
+        let own = (self.node_ticks.keys().map(used).sum::<u64>() + harness) as f64;
         // Under a CPU quota or an affinity mask, the machine has more cores than the run may use.
         let allowed = interval.as_secs_f64() * TICKS_PER_SECOND * cores as f64;
         let all = (self.machine_ticks.saturating_sub(before.machine_ticks) as f64).min(allowed);
@@ -223,8 +248,8 @@ pub fn machine_ticks() -> Option<MachineTicks> {
 mod tests {
     use super::*;
 
-    /// The milliseconds lost in one second on two cores, given each thread's node and delay in milliseconds.
-    fn lost_ms(threads: &[(u32, u64)], node_ticks: u64, machine_ticks: u64) -> u128 {
+    /// The counters before and after one second, given each thread's node and delay in milliseconds.
+    fn one_second(threads: &[(u32, u64)], node_ticks: u64, machine_ticks: u64) -> [Counters; 2] {
         let before = Counters {
             at: Instant::now(),
             delays: BTreeMap::new(),
@@ -241,6 +266,12 @@ mod tests {
             machine_ticks,
             ..before.clone()
         };
+        [before, after]
+    }
+
+    /// The milliseconds of that second that are lost on two cores.
+    fn lost_ms(threads: &[(u32, u64)], node_ticks: u64, machine_ticks: u64) -> u128 {
+        let [before, after] = one_second(threads, node_ticks, machine_ticks);
         after.lost_since(&before, 2, 1).as_millis()
     }
 
@@ -264,5 +295,16 @@ mod tests {
         assert_eq!(lost_ms(&[(1, 900)], 200, 6400), 0);
         assert_eq!(lost_ms(&[(1, 900)], 80, 80), 0);
         assert_eq!(lost_ms(&[(1, 1000)], 100, 200), 500);
+    }
+
+    #[test]
+    fn saturation_depends_on_the_demand_of_one_node() {
+        let is_saturating = |threads: &[(u32, u64)], node_ticks| {
+            let [before, after] = one_second(threads, node_ticks, 200);
+            after.is_saturating_since(&before, 2)
+        };
+        assert!(is_saturating(&[(1, 0), (1, 0)], 200));
+        assert!(is_saturating(&[(1, 800), (1, 800)], 40));
+        assert!(!is_saturating(&[(1, 800), (2, 900), (3, 900)], 20));
     }
 }

@@ -16,6 +16,7 @@ fn starved(mut run: SyntheticRun, ms: Range<u64>, percent: u64) -> RunResult {
         from_us: ms.start * 1000,
         to_us: ms.end * 1000,
         waited_us: (ms.end - ms.start) * 10 * percent,
+        is_saturating: false,
     }];
     run.check()
 }

@@ -316,6 +316,7 @@ fn starvation_excuses_no_notification_that_was_never_due() {
         from_us: 0,
         to_us: *at_us,
         waited_us: *at_us / 2,
+        is_saturating: false,
     }];
     assert_violated(&story.check(), &["told-no-majority"]);
 }
