@@ -184,3 +184,17 @@ fn dequeues_and_read_only_transactions_are_no_recovery() {
         assert_eq!(recovered, Some(Outcome::Violated), "{model:?}");
     }
 }
+
+#[test]
+fn a_register_that_accepts_only_cas_has_not_recovered() {
+    let pair = |at: u64| {
+        let (to, old) = (at + 1, at - 50);
+        format!("ann {at}..{to}! write x {to}\nbob {at}..{to} cas x [{old},{at}]\n")
+    };
+    let pairs: String = (600..4_000).step_by(50).map(pair).collect();
+    let script = format!("ann 10..20 write x 550\n{pairs}final 9000");
+    let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
+    kill(&mut run);
+    run.plan.expect.recovered_within = Some(Duration::from_secs(2));
+    assert_eq!(outcome(&run.check(), "recovered"), Some(Outcome::Violated));
+}

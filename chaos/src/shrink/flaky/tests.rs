@@ -433,3 +433,27 @@ fn faults_are_rewritten_by_role_and_event() {
         Some(&NodeSelector::Named(vec!["s1".into()]))
     );
 }
+
+#[test]
+fn a_fault_is_pruned_if_its_lack_of_effect_would_prevent_a_pass() {
+    let text = "version: 1\nsystem: etcd\ncluster: {servers: 3}\nfaults:
+  - {at: 1s, for: 100ms, pause: s1}
+  - {at: 2s, for: 100ms, pause: s2, every: 1s, times: 2}";
+    let plan = plan::parse(Path::new("a.yaml"), text).expect("a plan");
+    let firings = [("f1", false), ("f2", false), ("f2", true)].map(|(id, took_effect)| Firing {
+        fault: id.to_owned(),
+        took_effect,
+        ..Firing::default()
+    });
+    let kept = |has_idle_fault| -> Vec<String> {
+        let trace = Trace {
+            firings: firings.to_vec(),
+            has_idle_fault,
+            ..Trace::default()
+        };
+        let faults = rewrite::pruned(&plan, &trace).faults;
+        faults.into_iter().map(|fault| fault.id).collect()
+    };
+    assert_eq!(kept(true), ["f2"]);
+    assert_eq!(kept(false), ["f1", "f2"]);
+}
