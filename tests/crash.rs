@@ -2,6 +2,7 @@
 //! correct version and the chat's own WAL.
 
 mod causes;
+mod lag;
 
 use std::io::stdin;
 use std::path::Path;

@@ -36,6 +36,7 @@ fn buggy_store_role() {
         _ => false,
     };
     assert!(!(is_rebooted && exists("intent")), "an open intent");
+    let is_rolled_back = bug == "forgets-after-rollback" && fs::remove_file("intent").is_ok();
     let block = fs::read("block").expect("read");
     assert!(block.iter().all(|byte| *byte == block[0]), "a mixed block");
 
@@ -56,7 +57,7 @@ fn buggy_store_role() {
     for line in stdin().lines() {
         let request: Json = serde_json::from_str(&line.expect("text")).expect("an operation");
         let mut response = json!({"id": request["id"], "type": "ok"});
-        let is_degraded = bug == "forgets-after-repair" && is_repaired;
+        let is_degraded = is_rolled_back || (bug == "forgets-after-repair" && is_repaired);
         if let Some(element) = request["value"].as_u64().filter(|_| is_degraded) {
             elements.push(element);
         } else if let Some(element) = request["value"].as_u64() {
@@ -112,6 +113,7 @@ faults: [{{at: 500ms, kill: s1, restart_after: 500ms}}]
     let search = ["crash", "store.yaml", "--seed", "1", "--for", lasts, JOBS];
     let output = workdir.run(&[&search[..], &["--report", "json"]].concat());
     let result: Json = serde_json::from_str(&output.stdout).expect(&output.stderr);
+    assert!(output.stderr.contains("total time: "), "{}", output.stderr);
     let mut checks = result["checks"].as_array().expect("checks").iter();
     let check = checks.find(|check| check["property"] == property);
     check.expect("a check").clone()
@@ -174,4 +176,10 @@ fn an_indeterminate_write_after_a_recovery_is_no_violation() {
 #[apply(slow!)]
 fn a_write_right_after_a_repair_must_survive() {
     assert_reports("forgets-after-repair", "lost: ");
+}
+
+/// The first start removes the cause of the bug, so the kill shows it only on restored files.
+#[apply(slow!)]
+fn a_kill_is_enough_for_a_bug_that_a_second_start_hides() {
+    assert_reports("forgets-after-rollback", "no power loss is needed");
 }

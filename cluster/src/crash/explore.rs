@@ -13,6 +13,7 @@ use paxosctl_hosts::{Condition, DiskSnapshot, LostChange, Recording};
 use paxosctl_judge::OrderBy;
 
 use super::crash_states::{CrashPoint, PowerCut, SurvivingState, cuts};
+use super::drain::is_drained;
 use super::minimize::minimize_loss;
 use super::recover::{CrashContext, RecoveryFailure, RecoveryTester};
 use crate::program::exit::Failure;
@@ -70,6 +71,8 @@ pub enum LossTest {
     /// No write was acknowledged.
     #[default]
     NoWrites,
+    /// The queues of the recording were not drained, so no crash state was tested.
+    NotDrained,
     /// `may_lose` covers every write of the recording.
     WithinMayLose,
     /// The time ran out before a state was tested in which a write must survive.
@@ -200,6 +203,12 @@ pub fn explore_crash_states(
     progress: &(dyn Fn(usize, usize, usize) + Sync),
 ) -> Result<Exploration, Failure> {
     let recorded = context.acked.recorded;
+    if !is_drained(&recorded.lines) {
+        return Ok(Exploration {
+            loss_test: LossTest::NotDrained,
+            ..Exploration::default()
+        });
+    }
     let source = Arc::new(RecordingSource {
         disks: Arc::clone(&recorded.disks),
         acked_until: None,

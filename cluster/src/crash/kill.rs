@@ -11,7 +11,7 @@ use paxosctl_hosts::DiskSnapshot;
 
 use super::crash_states::{CrashPoint, SurvivingState};
 use super::explore::{Cause, CrashFinding};
-use super::recover::{CrashContext, RecoveryTester};
+use super::recover::{CrashContext, RecoveryTester, Sequel};
 use crate::program::backend::external::SmokeCluster;
 use crate::program::exit::Failure;
 
@@ -33,16 +33,30 @@ pub fn check_kills(
     let last = last.apply(&SurvivingState::All).disks;
     let mut tester = RecoveryTester::new(context, &dir.join("kill"));
     let after_reboot = tester.test(&last, Duration::MAX)?;
-    let kind_in = |hosts: &mut SmokeCluster, before: Duration| {
-        let failure = tester.test_restart(hosts, before)?;
-        Ok::<_, Failure>(failure.map(|failure| failure.kind))
-    };
+    let (first, later) = tester.sequels().split_at(1);
     // The servers were killed when the run ended, and their files are untouched.
-    let after_kill = kind_in(&mut hosts, Duration::MAX)?;
-    let mut kind_on = |disks: &[DiskSnapshot], before: Duration| {
-        hosts.swap_files(disks)?;
-        kind_in(&mut hosts, before)
+    let untouched = tester.test_restart(&mut hosts, first[0], Duration::MAX)?;
+    let mut kind_after = |sequels: &[Sequel], disks: &[DiskSnapshot], before: Duration| {
+        for &sequel in sequels {
+            hosts.swap_files(disks)?;
+            if let Some(failure) = tester.test_restart(&mut hosts, sequel, before)? {
+                return Ok(Some(failure.kind));
+            }
+        }
+        Ok::<_, Failure>(None)
     };
+    let after_kill = match untouched {
+        Some(failure) => Some(failure.kind),
+        None => {
+            let kind = kind_after(later, &last, Duration::MAX)?;
+            // If what passed on the untouched files fails too, the exchange breaks the servers, and decides nothing.
+            if kind.is_some() && kind_after(first, &last, Duration::MAX)?.is_some() {
+                return Ok(hosts.swap_files(&last)?);
+            }
+            kind
+        }
+    };
+    let mut kind_on = |disks: &[DiskSnapshot], before| kind_after(tester.sequels(), disks, before);
     for found in found.iter_mut().filter(|found| is_open(found)) {
         let kind = Some(&found.failure.kind);
         found.cause = match (after_kill.as_ref(), &after_reboot) {

@@ -8,6 +8,7 @@
 
 mod check;
 mod crash_states;
+mod drain;
 mod explore;
 mod failure_kind;
 mod kill;

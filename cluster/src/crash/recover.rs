@@ -12,6 +12,7 @@ use paxosctl_hosts::{DiskSnapshot, Recording};
 
 use super::FailureKind;
 use super::check::{AckedState, CompletedOp, same_reads};
+use super::drain::is_empty;
 use super::wait::{Limit, Wait};
 use crate::program::backend::common::final_read_ops::FinalReadOps;
 use crate::program::backend::external::{SmokeCluster, StartError, further_writes};
@@ -21,8 +22,6 @@ use crate::program::interrupt::Interrupt;
 
 /// Time allowed for a ready server to respond to an operation.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Time allowed for replicas to converge, if the claim permits stale reads.
-const CONVERGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay before retrying an operation.
 const RETRY_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -62,13 +61,20 @@ pub struct RecoveryTester<'a> {
     reads: FinalReadOps,
     /// Alternatives for the write after a recovery.
     writes: Vec<Operation>,
-    empty_refusal: Option<&'a Return>,
-    /// Whether each wait lasts for the plan's `settle`, as it must before a system is accused.
+    /// Whether a response is awaited for the plan's `settle`, as it must before a system is accused.
     pub is_patient: bool,
     dir: PathBuf,
     /// Number of trials so far. Each has its own directory.
     trials: u32,
     trial: Option<SmokeCluster>,
+}
+
+/// The events between the two starts on a crash state. Each sequel needs the original files, because it could hide the
+/// other's bug: a write may persist what the recovery kept only in memory, and a restart may end a degraded mode.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Sequel {
+    Read,
+    Write,
 }
 
 /// Reason that an attempt ended early.
@@ -111,7 +117,6 @@ impl<'a> RecoveryTester<'a> {
             },
             reads,
             writes: further_writes(plan, calls.count() as u64, MAX_INDETERMINATE as usize + 1),
-            empty_refusal: empty_refusal(&recorded.lines),
             is_patient: false,
             dir: dir.to_owned(),
             trials: 0,
@@ -132,15 +137,22 @@ impl<'a> RecoveryTester<'a> {
             Some(trial) => trial,
             None => self.new_trial()?,
         };
-        trial.restore_disks(disks)?;
-        match self.run_recovery_cycle(&mut trial, before, |it| it.restore_disks(disks)) {
-            Ok(()) => {
-                self.trial = Some(trial);
-                Ok(None)
+        for &sequel in self.sequels() {
+            trial.restore_disks(disks)?;
+            if let Some(failure) = self.test_restart(&mut trial, sequel, before)? {
+                // Dropping the trial destroys its hosts and any leftover processes.
+                return Ok(Some(failure));
             }
-            // Dropping the trial destroys its hosts and any leftover processes.
-            Err(AttemptError::Recovery(problem)) => Ok(Some(problem)),
-            Err(AttemptError::Harness(failure)) => Err(failure),
+        }
+        self.trial = Some(trial);
+        Ok(None)
+    }
+
+    /// The sequels that a crash state must pass.
+    pub(super) fn sequels(&self) -> &'static [Sequel] {
+        match self.reads_mutate() {
+            true => &[Sequel::Write],
+            false => &[Sequel::Read, Sequel::Write],
         }
     }
 
@@ -148,16 +160,17 @@ impl<'a> RecoveryTester<'a> {
     ///
     /// # Errors
     /// A host operation fails, or the user interrupts.
-    pub fn test_restart(
+    pub(super) fn test_restart(
         &self,
         hosts: &mut SmokeCluster,
+        sequel: Sequel,
         before: Duration,
     ) -> Result<Option<RecoveryFailure>, Failure> {
-        let kill = |hosts: &mut SmokeCluster| {
-            hosts.kill_servers();
-            Ok(())
+        let attempt = match sequel {
+            Sequel::Read => self.restart_unchanged(hosts, before),
+            Sequel::Write => self.restart_after_write(hosts, before),
         };
-        match self.run_recovery_cycle(hosts, before, kill) {
+        match attempt {
             Ok(()) => Ok(None),
             Err(AttemptError::Recovery(failure)) => Ok(Some(failure)),
             Err(AttemptError::Harness(failure)) => Err(failure),
@@ -190,21 +203,6 @@ impl<'a> RecoveryTester<'a> {
         // The directory may be left over from an earlier process or tester.
         let _ = paxosctl_hosts::remove_all(&dir);
         dir
-    }
-
-    /// Tests two futures of a crash state, each with two starts. Either could hide the other's bug: a write may persist what
-    /// the recovery kept only in memory, and a restart may end a degraded mode. `reset` restores the crash state.
-    fn run_recovery_cycle(
-        &self,
-        trial: &mut SmokeCluster,
-        before: Duration,
-        reset: impl FnOnce(&mut SmokeCluster) -> Result<(), StartError>,
-    ) -> Result<(), AttemptError> {
-        if !self.reads_mutate() {
-            self.restart_unchanged(trial, before)?;
-            reset(trial)?;
-        }
-        self.restart_after_write(trial, before)
     }
 
     /// Acknowledged writes must be present, and a second start must show the same state.
@@ -271,7 +269,8 @@ impl<'a> RecoveryTester<'a> {
             read.extend(self.read(trial, writes)?);
             let all = [writes, &read].concat();
             let loss = trial.cpu_loss();
-            let is_over = wait.is_over(self.limit(CONVERGE_TIMEOUT), monotonic(), loss);
+            // With a shorter limit, a retest could not tell lag from wrong data that does not repeat.
+            let is_over = wait.is_over(self.plan.settle, monotonic(), loss);
             match self.context.acked.check(before, &all) {
                 None => return Ok(read),
                 Some(_) if self.allows_stale_reads() && !is_over => {
@@ -289,10 +288,10 @@ impl<'a> RecoveryTester<'a> {
         }
     }
 
-    fn limit(&self, usual: Duration) -> Duration {
+    fn response_limit(&self) -> Duration {
         match self.is_patient {
-            true => usual.max(self.plan.settle),
-            false => usual,
+            true => RESPONSE_TIMEOUT.max(self.plan.settle),
+            false => RESPONSE_TIMEOUT,
         }
     }
 
@@ -363,18 +362,11 @@ impl<'a> RecoveryTester<'a> {
         kind: FailureKind,
         completed: &mut Vec<CompletedOp>,
     ) -> Result<(), AttemptError> {
-        let (wait, limit) = (begin_wait(trial), self.limit(RESPONSE_TIMEOUT));
+        let (wait, limit) = (begin_wait(trial), self.response_limit());
         let mut unused: VecDeque<&Operation> = alternatives.iter().collect();
         loop {
             let operation = unused.pop_front().expect("an alternative");
-            let mut response: Return = trial.execute(operation.clone()).map_err(Failure::from)?;
-            if (operation.function, response.outcome) == (OpKind::Dequeue, Outcome::Fail)
-                && self
-                    .empty_refusal
-                    .is_some_and(|it| it.error == response.error)
-            {
-                (response.outcome, response.value) = (Outcome::Ok, None);
-            }
+            let response: Return = trial.execute(operation.clone()).map_err(Failure::from)?;
             if response.outcome == Outcome::Ok {
                 completed.push((operation.clone(), response));
                 return Ok(());
@@ -437,20 +429,6 @@ impl<'a> RecoveryTester<'a> {
             Err(AttemptError::Harness(failure)) => Err(failure),
         }
     }
-}
-
-/// Whether a dequeue found no element.
-fn is_empty(response: &Return) -> bool {
-    response.outcome == Outcome::Ok && response.value.as_ref().is_none_or(|value| value.is_null())
-}
-
-/// The response of a client that reports an empty queue as a failure. A recording ends with the draining of its queues.
-fn empty_refusal(lines: &[Line]) -> Option<&Return> {
-    let last = lines.iter().rev().find_map(|line| match line {
-        Line::Return(response) => Some(response),
-        _ => None,
-    });
-    last.filter(|response| response.outcome == Outcome::Fail)
 }
 
 fn begin_wait(trial: &mut SmokeCluster) -> Wait {

@@ -1,5 +1,6 @@
 //! Code shared by the external and Maelstrom backends: load generation, output capture and program lookup.
 
+pub(crate) mod dequeue;
 pub(crate) mod final_read_ops;
 mod installations;
 pub(crate) mod load;

@@ -13,6 +13,7 @@ use serde_json::json;
 use super::client::Client;
 use super::node_map::NodeMap;
 use super::start::StartError;
+use crate::program::backend::common::dequeue::is_empty_dequeue;
 use crate::program::backend::common::load::CompletedOp;
 use crate::program::backend::common::load::OpSource;
 use crate::program::redact;
@@ -41,8 +42,8 @@ fn take_next(number: &mut u64) -> u64 {
     *number - 1
 }
 
-/// Normalizes a response for the history. A response that does not match its transaction is indeterminate, and an
-/// account missing from a bank read holds 0.
+/// Normalizes a response for the history. A response that does not match its transaction is indeterminate, an
+/// account missing from a bank read holds 0, and a dequeue from an empty queue succeeds.
 fn normalize(mut returned: CompletedOp, model: Model) -> CompletedOp {
     if (model, returned.operation.function, returned.outcome)
         == (Model::Bank, OpKind::Read, Outcome::Ok)
@@ -56,6 +57,11 @@ fn normalize(mut returned: CompletedOp, model: Model) -> CompletedOp {
         }
     }
     let function = returned.operation.function;
+    if (function, returned.outcome) == (OpKind::Dequeue, Outcome::Fail)
+        && is_empty_dequeue(returned.outcome, None, returned.error.as_deref())
+    {
+        (returned.outcome, returned.value, returned.error) = (Outcome::Ok, None, None);
+    }
     if (function == OpKind::Txn || model == Model::Stream) && returned.outcome == Outcome::Ok {
         let request = returned.operation.value.clone().unwrap_or_default();
         let response = returned.value.take();
@@ -166,6 +172,39 @@ impl Worker {
                 server: returned.server,
                 session: returned.began_with,
             }));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use paxosctl_engine::workload::Operation;
+
+    use super::*;
+
+    #[test]
+    fn only_a_dequeue_that_fails_as_empty_becomes_a_success() {
+        for (function, outcome, error, expected) in [
+            (OpKind::Dequeue, Outcome::Fail, "empty", Outcome::Ok),
+            (OpKind::Dequeue, Outcome::Fail, "empty reply", Outcome::Fail),
+            (OpKind::Dequeue, Outcome::Unknown, "empty", Outcome::Unknown),
+            (OpKind::Enqueue, Outcome::Fail, "exhausted", Outcome::Fail),
+        ] {
+            let returned = CompletedOp {
+                id: 1,
+                session: 0,
+                operation: Operation {
+                    function,
+                    key: None,
+                    value: None,
+                },
+                outcome,
+                value: None,
+                error: Some(error.to_owned()),
+                server: None,
+                began_with: None,
+            };
+            assert_eq!(normalize(returned, Model::Queue).outcome, expected);
         }
     }
 }

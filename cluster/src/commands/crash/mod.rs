@@ -1,6 +1,7 @@
 //! `crash`: crash-consistency testing. Simulates a power cut at every point of a recorded run, and restarts the system
 //! on each crash state.
 
+mod overtime;
 mod record;
 mod report;
 mod service;
@@ -11,14 +12,16 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::result::Verdict;
 use paxosctl_engine::run::{image_options, shell_quote};
 use paxosctl_engine::system::Description;
 use paxosctl_engine::workload::Model;
-use paxosctl_text::sanitize;
+use paxosctl_text::{sanitize, time};
 use serde_json::json;
 
+use self::overtime::notify_after;
 use self::record::{Recorder, Run};
 use super::check_run;
 use super::reporting::Reports;
@@ -41,12 +44,15 @@ use crate::program::state::{RunDir, RunLocation, home};
 
 /// Interval between progress lines when there is no progress bar.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+/// A search that exceeds `--for` by this much says so.
+const NOTABLE_OVERTIME: Duration = Duration::from_secs(5);
 /// Default of `--for`.
 const DEFAULT_DURATION: Duration = Duration::from_secs(60);
 /// More jobs than cores, because a server's startup is mostly waiting.
 const JOBS_PER_CORE: usize = 4;
 
 pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
+    let begun = Instant::now();
     let reports = Reports::new(args.reports.clone(), false)?.with_verbose(args.verbose);
     let interrupt = Interrupt::install()?;
     let board = ProgressBoard::new(args.progress, 0);
@@ -125,15 +131,21 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
     let mut checked = check_run::saved_run(&dir, &plan)?;
     let system = shell_quote(&args.system.display().to_string());
     checked.result.command = format!("paxosctl crash {system} --seed {seed}{options}");
-    let checked = save::finish(&dir, checked, run.truncated)?;
+    let mut checked = save::finish(&dir, checked, run.truncated)?;
     reports.report_to_ci(&checked.result, &plan);
     reports.collect(&checked)?;
     reports.show_details(&checked)?;
     // An inconclusive result already includes this summary.
-    let summary = match checked.result.verdict {
+    let mut summary = match checked.result.verdict {
         Verdict::Inconclusive => String::new(),
         _ => format!("{}\n", tried.summary()),
     };
+    // The verdict line shows the total. Saved reports keep the duration of the history.
+    let total_us = micros(begun.elapsed());
+    checked.result.duration_us = total_us;
+    if !reports.has_tables() {
+        summary += &format!("total time: {}\n", time(total_us));
+    }
     reports.show_footer(&checked, &summary)?;
     reports.finish()?;
     check_run::exit_status(&checked.result)
@@ -156,7 +168,12 @@ fn search(
     let mut earlier = None;
     loop {
         let crash = CrashTest::new(recorder, plan);
-        let tried = crash.explore(&run.recorded, run.hosts.take(), budget, recorder.board);
+        let board = recorder.board;
+        let tried = notify_after(
+            budget.duration.saturating_add(NOTABLE_OVERTIME),
+            || announce_overtime(board),
+            || crash.explore(&run.recorded, run.hosts.take(), budget, board),
+        );
         if let Err(Failure::Interrupted { .. }) = tried {
             let dir = shell_quote(&dir.path().display().to_string());
             note(&format!(
@@ -179,6 +196,12 @@ fn search(
         }
         (earlier, budget.duration) = (Some(tried), time_left());
     }
+}
+
+fn announce_overtime(board: &ProgressBoard) {
+    let mut display = board.run(None);
+    display.message("--for has passed: finishing the tests, and confirming and minimizing any failures, can take minutes");
+    display.finish();
 }
 
 /// Total size of the files in a directory, in bytes.

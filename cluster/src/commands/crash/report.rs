@@ -115,6 +115,10 @@ impl Exploration {
         let untested = match self.loss_test {
             LossTest::Tested => None,
             LossTest::NoWrites => Some("no write was acknowledged"),
+            LossTest::NotDrained => {
+                return "no crash state was tested, because the recording did not drain the queue: a dequeue from an empty \
+                        queue must return null, or fail with the error `empty`".to_owned();
+            }
             LossTest::WithinMayLose => Some("`may_lose` is longer than the recording"),
             LossTest::NotReached => Some("none of these states had to keep a write"),
         };
@@ -274,6 +278,7 @@ mod tests {
         );
         for untested in [
             LossTest::NoWrites,
+            LossTest::NotDrained,
             LossTest::WithinMayLose,
             LossTest::NotReached,
         ] {
