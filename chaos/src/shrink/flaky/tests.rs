@@ -438,7 +438,8 @@ fn faults_are_rewritten_by_role_and_event() {
 fn a_fault_is_pruned_if_its_lack_of_effect_would_prevent_a_pass() {
     let text = "version: 1\nsystem: etcd\ncluster: {servers: 3}\nfaults:
   - {at: 1s, for: 100ms, pause: s1}
-  - {at: 2s, for: 100ms, pause: s2, every: 1s, times: 2}";
+  - {at: 2s, for: 100ms, pause: s2, every: 1s, times: 2}
+traffic: [{at: 0s, for: 5s, load: {clients: 1, rate: 5/s}}]";
     let plan = plan::parse(Path::new("a.yaml"), text).expect("a plan");
     let firings = [("f1", false), ("f2", false), ("f2", true)].map(|(id, took_effect)| Firing {
         fault: id.to_owned(),
