@@ -87,8 +87,7 @@ fn the_report_of_a_violation_does_not_show_the_password() {
 #[apply(slow!)]
 fn an_unset_variable_inside_a_password_is_named() {
     let workdir = Workdir::new();
-    let rest =
-        "  ready: {speaks: redis}\nclients: {speaks: redis, password: 'x-{secret:KV_UNSET}'}";
+    let rest = "  ready: {tcp: 6379}\nclients: {speaks: redis, password: 'x-{secret:KV_UNSET}'}";
     describe(&workdir, "", rest);
     let printed = format!("{:?}", run(&workdir, "../kv.yaml", "").expect_code(3));
     assert!(printed.contains("KV_UNSET is not set"), "{printed}");
