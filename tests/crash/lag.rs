@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 use crate::harness::{Need, ROLE_FLAG, require};
 use crate::support::Workdir;
 
-const LAG: Duration = Duration::from_secs(12);
+const LAG: Duration = Duration::from_secs(25);
 
 /// A durable set whose reads are stale for a while after a reboot.
 #[apply(role!)]
@@ -37,7 +37,7 @@ fn lagging_store_role() {
     }
 }
 
-/// It takes over 20 s.
+/// It takes over 30 s.
 #[apply(slow!)]
 fn manual_lag_within_settle_is_no_wrong_data() {
     require(&[Need::Disks]);
@@ -49,7 +49,7 @@ system:
     count: 2
     start: \"paxosctl serve {{ip}}:7000 {} {ROLE_FLAG} lagging_store_role\"
     ready: {{tcp: 7000}}
-  clients: {{run: 'paxosctl speak lines {{s1.ip}}:7000'}}
+  clients: {{run: 'paxosctl speak lines --model set {{s1.ip}}:7000'}}
   workloads: [set]
   claims: durable
 traffic: [{{at: 0s, for: 1s, load: {{clients: 1, rate: 3/s, mix: {{add: 1}}}}}}]
