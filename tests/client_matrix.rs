@@ -64,7 +64,7 @@ impl Fixture {
     fn supports(&self, workload: Model) -> bool {
         match self.protocol {
             // The description determines which workloads an HTTP API supports.
-            Some(protocol) if protocol.name != "http" => protocol.supports(workload),
+            Some(protocol) if protocol.name != "http" => workload.has_client(protocol),
             _ => self.offered.contains(&workload),
         }
     }
@@ -106,7 +106,9 @@ impl Fixture {
 inventory::submit!(Tests(|| {
     let mut tests = Vec::new();
     for subject in Fixture::all() {
-        for workload in Model::for_external_systems().filter(|workload| subject.supports(*workload))
+        for workload in Model::for_external_systems()
+            .chain([Model::Watch])
+            .filter(|workload| subject.supports(*workload))
         {
             tests.push(subject.test(workload.as_str(), workload, LOAD));
         }

@@ -80,6 +80,7 @@ mod tampered_history;
 mod tracer;
 mod unexpected_exits;
 mod watch;
+mod watch_workload;
 
 fn main() -> std::process::ExitCode {
     harness::main()

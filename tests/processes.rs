@@ -234,6 +234,7 @@ fn clients_receive_operations_and_exit_gracefully() {
             burst: None,
             mix: Mix::default(),
             kafka: Default::default(),
+            watch: Default::default(),
             work: None,
             bytes: (1, 2),
             lasts: Duration::from_secs(1),

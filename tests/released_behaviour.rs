@@ -59,6 +59,11 @@ fn every_valid_plan_survives_conversion_and_has_one_stored_form() {
         plans.push(plan.unwrap_or_else(|errors| panic!("{errors}")));
     }
     for plan in plans {
+        if !plan.workload.is_released() {
+            let refusal = plan::load(&plan.path).expect_err("the types cannot hold it");
+            assert!(refusal.to_string().contains("has no Rust API"));
+            continue;
+        }
         let released = Plan::from_engine(plan.clone());
         assert_eq!(json!(released), json!(plan), "{}", plan.path.display());
         assert_eq!(released.into_engine(), plan);

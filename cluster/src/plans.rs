@@ -57,6 +57,7 @@ pub const BUILT_IN: &[BuiltIn] = built_in![
     "etcd/leader-kill"
     "etcd/peer-port"
     "etcd/stale-reads"
+    "etcd/watch"
     "etcd/fresh-reads"
     "etcd/divergence"
     "etcd/power-loss"

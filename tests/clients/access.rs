@@ -237,6 +237,15 @@ fn etcd_renews_its_token_without_duplicating_a_write() {
     // This invalidates all tokens.
     etcdctl("e --user root:r auth disable; e auth enable");
     assert_eq!(revisions.ok("generate", NULL, NULL), before + 1);
+
+    // Watches use gRPC, with the same certificates and login.
+    let arguments = &["etcd", &server.address, "--model", "watch"];
+    let mut feed = Target { workdir, arguments }.client(&[TLS, ANN]);
+    let revision = feed.ok("send", &json!("k"), &json!(7));
+    let poll = json!({"watches": [{"id": 1, "from": 1}]});
+    wait_until("the event arrives", || {
+        (feed.ok("poll", NULL, &poll) == json!([{"events": [[revision, "k", 7]]}])).then_some(())
+    });
 }
 
 #[apply(slow!)]

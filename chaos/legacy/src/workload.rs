@@ -9,12 +9,24 @@ use crate::internal::{Convert, convert_wrapper, released};
 use crate::system::MaelstromConfig;
 
 pub use paxosctl_engine::workload::{
-    ACCOUNTS, Call, JepsenWorkload, Model, OpKind, OpMix, Operation, Outcome, Return, Workload,
-    interner,
+    ACCOUNTS, Call, JepsenWorkload, OpKind, OpMix, Operation, Outcome, Return, interner,
 };
+pub use paxosctl_judge::workloads::{Model, Workload};
 
 #[doc(hidden)]
 pub use crate::aliases::workload::*;
+
+impl Convert for Model {
+    type Engine = engine::workload::Model;
+
+    fn into_engine(self) -> Self::Engine {
+        self.into()
+    }
+
+    fn from_engine(model: Self::Engine) -> Model {
+        model.base()
+    }
+}
 
 /// Generates operations from a seed. Its written values are unique across all loads of the plan.
 #[derive(Debug)]
@@ -47,7 +59,11 @@ impl OpGenerator {
         load_index: (u64, u64),
     ) -> OpGenerator {
         released(engine::workload::OpGenerator::new(
-            model, work, bytes, seed, load_index,
+            model.into(),
+            work,
+            bytes,
+            seed,
+            load_index,
         ))
     }
 

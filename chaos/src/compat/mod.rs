@@ -27,6 +27,13 @@ into_hits!(
     OutsideData => OutsideData
 );
 
+impl crate::system::ProtocolSpec {
+    /// Whether this client implements the operations of a workload.
+    pub fn supports(&self, workload: paxosctl_judge::workloads::Model) -> bool {
+        crate::workload::Model::from(workload).has_client(self)
+    }
+}
+
 impl LinkHits {
     /// The `rule` of the lines that count, by port instead of by link, the packets that this port fault did not select.
     pub fn other_ports_rule(fault: &str) -> String {

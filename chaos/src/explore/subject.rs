@@ -29,7 +29,7 @@ pub(super) fn weight(workload: Model) -> u32 {
         Model::Log | Model::Stream => 12,
         Model::Set | Model::ListAppend => 9,
         Model::Register => 6,
-        Model::Queue | Model::Counter | Model::RwRegister => 2,
+        Model::Queue | Model::Counter | Model::RwRegister | Model::Watch => 2,
         _ => 1,
     }
 }

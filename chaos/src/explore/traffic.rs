@@ -27,6 +27,18 @@ pub(super) enum Intensity {
     Heavy,
 }
 
+/// The rate and options of a load that only polls, and so keeps its streams busy while writes block.
+fn watchers(intensity: Intensity, rng: &mut ChaCha8Rng) -> (f64, String) {
+    let (rate, options) = match (intensity, rng.random_range(0..3)) {
+        (Intensity::Sparse | Intensity::Moderate, _) | (_, 0) => (40.0, ""),
+        // Few runs request progress, or a server that always answers too early would hide its other bugs.
+        (_, 1) => (40.0, ", progress: true"),
+        // Slow consumers of many watches fill the server's buffers.
+        _ => (4.0, ", watches: 48"),
+    };
+    (rate, format!(", mix: {{poll: 1}}{options}"))
+}
+
 impl Subject {
     /// The `traffic` section for `length` seconds; empty if the user's plan has loads. `options` are
     /// further entries of the main load.
@@ -66,6 +78,10 @@ impl Subject {
             Model::Counter => (log_uniform(rng, 40.0, 120.0), "add"),
             Model::Set => (log_uniform(rng, 15.0, 50.0).min(3000.0 / rate), "add"),
             Model::Log => (log_uniform(rng, 15.0, 50.0).min(3000.0 / rate), "append"),
+            Model::Watch => {
+                let (rate, options) = watchers(intensity, rng);
+                return text + &item(sessions[1], rate, &options);
+            }
             _ => return text,
         };
         // A slow system has long runs, and long windows for stale reads.
@@ -90,7 +106,7 @@ impl Subject {
         let description = self.base.system.description();
         let is_built_in = |known: &Description| ProtocolSpec::from_command(&known.client).is_some();
         // These sessions each need a client process or a connection of their own.
-        let is_costly = matches!(workload, Model::Mutex | Model::Stream)
+        let is_costly = matches!(workload, Model::Mutex | Model::Stream | Model::Watch)
             || matches!(Claim::for_plan(&self.base), Claim::Ordered(_));
         match description {
             _ if is_costly => [2, 1, 0],

@@ -70,8 +70,12 @@ pub struct CheckedHistory {
 /// The input is not a valid history for this workload.
 pub fn check(input: &mut dyn BufRead, request: &Request) -> Result<CheckedHistory, ImportError> {
     let (keys_in_values, memory_limit) = (request.keys_in_values, request.memory_limit);
-    let (imported, export) =
-        workloads::import_with_end(input, &request.workload, keys_in_values, memory_limit)?;
+    let (imported, export) = workloads::import_with_end(
+        input,
+        &request.workload.base(),
+        keys_in_values,
+        memory_limit,
+    )?;
     let history = to_op_history(imported, (&request.file, &request.command));
     let run_checks = |workload: &Workload| {
         let plan = plan("history".as_ref(), workload, request.claim);
@@ -127,7 +131,7 @@ pub fn import(
     memory_limit: usize,
     (file, command): (&str, &str),
 ) -> Result<OpHistory, ImportError> {
-    let imported = workloads::import(input, workload, keys_in_values, memory_limit)?;
+    let imported = workloads::import(input, &workload.base(), keys_in_values, memory_limit)?;
     Ok(to_op_history(imported, (file, command)))
 }
 

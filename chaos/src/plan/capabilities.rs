@@ -52,7 +52,7 @@ const EXTERNAL_ONLY_HINT: &str =
     "the chat has a fixed workload and fixed checks; choose another system: system: etcd";
 
 /// Keys that only external systems support.
-const EXTERNAL_ONLY: [Restriction; 23] = [
+const EXTERNAL_ONLY: [Restriction; 25] = [
     (
         "cluster.clocks",
         "the chat does not depend on wall clocks; to skew one, use a fault: {at: 1s, clock: {node: s2, jump: 30s}}",
@@ -74,6 +74,8 @@ const EXTERNAL_ONLY: [Restriction; 23] = [
     ("traffic.poll", SAY_HINT),
     ("traffic.load.consumers", EXTERNAL_ONLY_HINT),
     ("traffic.load.aborts", EXTERNAL_ONLY_HINT),
+    ("traffic.load.watches", EXTERNAL_ONLY_HINT),
+    ("traffic.load.progress", EXTERNAL_ONLY_HINT),
     ("traffic.sees", SAY_HINT),
     ("traffic.key", SAY_HINT),
     ("expect.anomalies", EXTERNAL_ONLY_HINT),

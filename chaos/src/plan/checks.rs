@@ -43,7 +43,7 @@ const CHAT_ONLY: [&str; 27] = [
     "rerouted",
 ];
 
-const EXTERNAL_ONLY: [&str; 31] = [
+const EXTERNAL_ONLY: [&str; 35] = [
     "linearizable",
     "lost",
     "invented",
@@ -60,6 +60,10 @@ const EXTERNAL_ONLY: [&str; 31] = [
     "aborted-read",
     "poll-skip",
     "nonmonotonic-poll",
+    "revisions",
+    "watch-order",
+    "watch-gap",
+    "watch-progress",
     "sequential",
     "read-your-writes",
     "monotonic-reads",
@@ -103,6 +107,7 @@ mod tests {
         for (dir, is_chat) in [
             ("src/chat/check", true),
             ("src/external/check", false),
+            ("src/external/check/watch", false),
             ("judge/src/workloads", false),
             ("judge/src/workloads/kafka", false),
             ("src/check", true),

@@ -40,6 +40,7 @@ traffic:                          # a client that acts without joining is also p
   # unique-ids   generate: one
   # list-append  txn: [[r, x, null], [append, y, 4]]         # rw-register: [w, y, 4]
   # kafka      send: {k0: 7}, poll: {assign: [k0]}; in a load, consumers: subscribe, aborts: 10%
+  # watch      send: {k0: 7}, send: {k0: null}, poll: {from: 1}; in a load, watches: 8, progress: true
   - {at: 2s, join: cy}
   - {at: 500ms, for: 11s, load: {clients: 8, rate: 200/s}}   # 10 keys, read, write and cas 2:2:1
   - at: 1s                        # without a rate, a load is closed-loop

@@ -6,6 +6,7 @@ use paxosctl_node::client::{ChatLoad, Pace};
 use serde::{Deserialize, Serialize};
 
 use super::{Arrivals, Burst, Mix};
+use crate::workload::watch::WatchOptions;
 use crate::workload::{KafkaOptions, OpMix};
 
 /// A stream of operations from many sessions in one process.
@@ -27,6 +28,8 @@ pub struct Load {
     pub work: Option<OpMix>,
     #[serde(skip)]
     pub kafka: KafkaOptions,
+    #[serde(default, skip_serializing_if = "WatchOptions::is_default")]
+    pub watch: WatchOptions,
     /// Inclusive range of text lengths in bytes. For an external system, the size of values, where 0 means no padding.
     pub bytes: (u32, u32),
     /// Duration of the load.

@@ -99,6 +99,23 @@ pub fn load(path: &Path) -> Result<Plan, PlanErrors> {
     parse(path, &read_text(path, "the plan")?)
 }
 
+/// Passes on a plan whose workload the released Rust types can hold.
+///
+/// # Errors
+/// The workload is newer than those types.
+pub fn require_released_workload(plan: Plan) -> Result<Plan, PlanErrors> {
+    if plan.workload.is_released() {
+        return Ok(plan);
+    }
+    let reason = format!("the {} workload has no Rust API", plan.workload.as_str());
+    Err(PlanErrors::unreadable(
+        &plan.path,
+        "the plan",
+        &reason,
+        "use `paxosctl run`",
+    ))
+}
+
 /// Reads a text file in any supported encoding. `subject` names its role in errors: `the plan`.
 fn read_text(path: &Path, subject: &str) -> Result<String, PlanErrors> {
     let bytes = files::read(path, files::MAX_FILE_BYTES).map_err(|error| {

@@ -163,6 +163,7 @@ keys! {
     RawLoad, "`load`", free: false, {
         clients: "clients", rate: "rate", arrivals: "arrivals", burst: "burst", mix: "mix",
         bytes: "bytes", keys: "keys", consumers: "consumers", aborts: "aborts",
+        watches: "watches", progress: "progress",
     }
 }
 

@@ -58,6 +58,7 @@ const TITLES: &[(&str, &str)] = &[
     ("recovered", "recovery time within its limit"),
     ("reordered", "one order of log entries"),
     ("rerouted", "clients fail over"),
+    ("revisions", "one revision for each change"),
     ("seen-by", "messages delivered in time"),
     ("sees", "reads return the expected values"),
     ("sequential", "sequential consistency"),
@@ -81,6 +82,9 @@ const TITLES: &[(&str, &str)] = &[
     ("unavailable", "downtime within its limit"),
     ("unique", "unique ids"),
     ("voters", "no vote after losing a disk"),
+    ("watch-gap", "watches miss no event"),
+    ("watch-order", "events arrive in order, and once"),
+    ("watch-progress", "progress never overtakes events"),
     ("writes-follow-reads", "a write follows its session's reads"),
 ];
 

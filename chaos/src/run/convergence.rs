@@ -84,6 +84,9 @@ impl Convergence {
 
     /// Records a call. Returns whether it is a read that a later round supersedes; a dequeue is not, as it changes the queue.
     pub fn record_call(&mut self, call: &Call) -> bool {
+        if (self.model, call.operation.function) == (Model::Watch, OpKind::Poll) {
+            return false;
+        }
         let is_read = call.operation.only_reads();
         let in_round = is_read && self.round_us != NEVER && !self.clients.contains(&call.client);
         // A transaction's reads show which indeterminate transactions committed.
@@ -135,7 +138,8 @@ impl Convergence {
             Outcome::Unknown if is_dequeue && self.claim == Claim::AtLeastOnce => Outcome::Fail,
             outcome => outcome,
         };
-        let has_results = self.model.has_steps() || self.model == Model::Stream;
+        let has_results =
+            self.model.has_steps() || matches!(self.model, Model::Stream | Model::Watch);
         let value = match &response.value {
             _ if !in_round && !is_dequeue && !has_results => operation.value,
             Some(value) => history.values.intern(value),
@@ -147,6 +151,9 @@ impl Convergence {
 
     /// Returns the anomalies of the current round that may disappear in a later round.
     pub fn lag(&self) -> Option<Lag> {
+        if self.model == Model::Watch {
+            return self.revision_lag();
+        }
         let servers = self.history.servers.len();
         let end = FinalReads {
             last_reads_us: self.round_us,
@@ -154,11 +161,11 @@ impl Convergence {
             servers,
             running: servers,
         };
-        let mut context = Context::new(&self.history, self.model, false, end);
+        let mut context = Context::new(&self.history, self.model.base(), false, end);
         if self.claim.allows_dirty_reads() {
             context.allow_dirty_reads();
         }
-        let found = workloads::judge(&context, &Workload::Planned(self.model));
+        let found = workloads::judge(&context, &Workload::Planned(self.model).base());
         let is_open =
             |found: &Findings| found.property == "lost" && found.verdict() == Verdict::Undecided;
         let is_decided = !found.iter().any(is_open);
@@ -189,6 +196,24 @@ impl Convergence {
             checks,
             is_indeterminate,
             digest: self.digest(),
+        })
+    }
+
+    /// The lag of a round of the `watch` workload: a read is behind an acknowledged revision.
+    fn revision_lag(&self) -> Option<Lag> {
+        let operations = &self.history.operations;
+        let value = |operation: &Operation| self.history.values.json(operation.value);
+        let acks = operations
+            .iter()
+            .filter(|it| it.function == OpKind::Send && it.is_ok());
+        let acked = acks.filter_map(|send| value(send)[0].as_u64()).max()?;
+        let reads = self.round.iter().map(|&index| &operations[index as usize]);
+        let revisions = reads.filter_map(|read| value(read)["revision"].as_u64());
+        let behind = revisions.filter(|&revision| revision < acked);
+        behind.reduce(u64::wrapping_add).map(|digest| Lag {
+            checks: vec!["lost"],
+            is_indeterminate: false,
+            digest,
         })
     }
 

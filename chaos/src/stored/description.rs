@@ -16,6 +16,7 @@ use serde_json::{Map, Value as Json};
 use crate::system::{
     ClientAccess, Description, ListScope, NodeOptions, Overrides, Role, ServerSpec, Survives,
 };
+use crate::workload::Model;
 
 /// An `env` map.
 pub type Env = BTreeMap<String, String>;
@@ -24,6 +25,7 @@ const PREFIX: char = '=';
 const ROLES: &str = "roles";
 const LIST_SCOPES: &str = "list_scopes";
 const SURVIVES: &str = "survives";
+const NEWER_WORKLOADS: &str = "newer_workloads";
 const CLIENTS: &str = "clients";
 
 /// Whether this key of a stored `env` holds a setting instead of an environment variable.
@@ -154,6 +156,25 @@ impl DescriptionSettings {
     }
 }
 
+/// Moves the workloads that earlier releases cannot parse to an `env`, each with its index. Those releases then still
+/// open the runs of a system's other workloads.
+pub fn encode_workloads(workloads: &mut Vec<Model>, env: &mut Env) {
+    let indexed = workloads.iter().copied().enumerate();
+    let newer: Vec<_> = indexed.filter(|(_, model)| !model.is_released()).collect();
+    write_setting(env, NEWER_WORKLOADS, &newer);
+    workloads.retain(|model| model.is_released());
+}
+
+/// Reverses [`encode_workloads`]. A workload that this release does not know is left out.
+pub fn decode_workloads(workloads: &mut Vec<Model>, env: &Env) {
+    let newer: Vec<(usize, Json)> = read_setting(env, NEWER_WORKLOADS).unwrap_or_default();
+    for (index, name) in newer {
+        if let Ok(model) = Model::deserialize(name) {
+            workloads.insert(index.min(workloads.len()), model);
+        }
+    }
+}
+
 fn decode_spec(spec: &mut ServerSpec) -> Result<(), String> {
     spec.options = try_decode_options(&spec.env)?;
     spec.env.retain(|key, _| !is_setting(key));
@@ -167,6 +188,7 @@ pub(super) fn decode_description(description: &mut Description) -> Result<(), St
     description.list_scopes = read_setting(env, LIST_SCOPES)?;
     description.survives = read_setting(env, SURVIVES)?;
     description.client_access = read_setting(env, CLIENTS)?;
+    decode_workloads(&mut description.workloads, env);
     decode_spec(&mut description.servers)
 }
 
@@ -179,6 +201,7 @@ impl Serialize for Description {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let mut stored = self.clone();
         DescriptionSettings::of(self).encode(&mut stored.servers.env);
+        encode_workloads(&mut stored.workloads, &mut stored.servers.env);
         Description::serialize(&stored, to)
     }
 }

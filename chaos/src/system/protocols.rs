@@ -82,6 +82,26 @@ impl Command {
     }
 }
 
+impl Model {
+    /// Whether a built-in client implements the operations of this workload.
+    pub fn has_client(self, protocol: &ProtocolSpec) -> bool {
+        use Model::*;
+        match protocol.name {
+            _ if self == Stream => false,
+            name if self == Watch => name == "etcd",
+            "etcd" | "redis" => !matches!(self, ListAppend | RwRegister),
+            "nats" => matches!(self, Register | Set | Log | Queue | UniqueIds),
+            "mariadb" => matches!(self, Register | RwRegister | ListAppend | Bank | LongFork),
+            "zookeeper" => !matches!(self, ListAppend | RwRegister | Bank | LongFork),
+            "rabbitmq" => self == Queue,
+            // A store behind `paxosctl serve` does not learn which client sends a request, so a lock has no holder.
+            "lines" => self != Mutex,
+            "http" => matches!(self, Register | Set | Log | Queue | Counter),
+            _ => true,
+        }
+    }
+}
+
 impl ProtocolSpec {
     /// Looks up a protocol by name.
     pub fn find(name: &str) -> Option<&'static ProtocolSpec> {
@@ -95,26 +115,6 @@ impl ProtocolSpec {
                 ProtocolSpec::find(name)
             }
             _ => None,
-        }
-    }
-
-    /// Whether this client implements the operations of a workload.
-    pub fn supports(&self, workload: Model) -> bool {
-        use Model::*;
-        match self.name {
-            _ if workload == Stream => false,
-            "etcd" | "redis" => !matches!(workload, ListAppend | RwRegister),
-            "nats" => matches!(workload, Register | Set | Log | Queue | UniqueIds),
-            "mariadb" => matches!(
-                workload,
-                Register | RwRegister | ListAppend | Bank | LongFork
-            ),
-            "zookeeper" => !matches!(workload, ListAppend | RwRegister | Bank | LongFork),
-            "rabbitmq" => workload == Queue,
-            // A store behind `paxosctl serve` does not learn which client sends a request, so a lock has no holder.
-            "lines" => workload != Mutex,
-            "http" => matches!(workload, Register | Set | Log | Queue | Counter),
-            _ => true,
         }
     }
 

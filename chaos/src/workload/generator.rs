@@ -305,7 +305,7 @@ impl OpGenerator {
         key
     }
 
-    fn pick_key(&mut self) -> u32 {
+    pub(super) fn pick_key(&mut self) -> u32 {
         match self.zipf_cdf.last() {
             None => self.rng.random_range(0..self.work.keys.max(1)),
             Some(&sum) => {
@@ -316,7 +316,7 @@ impl OpGenerator {
     }
 
     /// Returns a number that was never used before.
-    fn fresh_number(&mut self) -> u64 {
+    pub(super) fn fresh_number(&mut self) -> u64 {
         self.next += self.stride;
         self.next - self.stride
     }

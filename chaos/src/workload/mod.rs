@@ -5,6 +5,8 @@
 
 mod generator;
 mod kafka;
+mod model;
+pub mod watch;
 
 use std::fmt;
 
@@ -13,8 +15,9 @@ use serde_json::Value as Json;
 
 pub use generator::OpGenerator;
 pub use kafka::{KafkaGenerator, KafkaOptions};
+pub use model::{Model, Workload};
 pub use paxosctl_judge::interner;
-pub use paxosctl_judge::workloads::{ACCOUNTS, JepsenWorkload, Model, OpKind, Outcome, Workload};
+pub use paxosctl_judge::workloads::{ACCOUNTS, JepsenWorkload, OpKind, Outcome};
 
 /// An operation that a client is to execute.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -144,15 +144,17 @@ pub enum HistoryModel {
     RwRegister,
     /// send, poll, txn, read: an exported run of the kafka workload
     Kafka,
+    /// send, poll, read: an exported run of the watch workload
+    Watch,
 }
 
 impl HistoryModel {
     /// Whether stdout gets a table for a single file. Other models print only the verdict, as elle-cli does.
     pub fn has_table(self) -> bool {
-        use HistoryModel::{CasRegister, Counter, Kafka, Kv, Log, Queue, Register, Set};
+        use HistoryModel::{CasRegister, Counter, Kafka, Kv, Log, Queue, Register, Set, Watch};
         matches!(
             self,
-            Register | CasRegister | Kv | Log | Set | Queue | Counter | Kafka
+            Register | CasRegister | Kv | Log | Set | Queue | Counter | Kafka | Watch
         )
     }
 }
@@ -223,6 +225,7 @@ impl CheckArgs {
                 Model::Mutex
             }
             HistoryModel::Kafka => Model::Stream,
+            HistoryModel::Watch => Model::Watch,
             HistoryModel::Log if is_durable => Model::Log,
             HistoryModel::Register | HistoryModel::CasRegister if is_durable => Model::Register,
             HistoryModel::Kv if is_durable => {

@@ -33,6 +33,7 @@ unknown. Nothing that may have taken effect is retried. The operations depend on
   rw-register   txn with steps such as ["w","y",4]
   long-fork     as rw-register
   unique-ids    generate
+  watch         send, read, poll with "value":{"watches":[{"id":1,"from":1}]}
 
 With --who-leads, --ready or --position, the client runs one probe instead.
 Your own system needs a program with this line protocol, or `speak http` if it has an HTTP API.

@@ -10,6 +10,12 @@
 //! | mutex | a key with a lease, created if absent; its revision is the fencing token |
 //! | unique-ids | the revision of a write |
 //! | bank, long-fork | keys, in one transaction |
+//! | watch | keys below `watch/`, and one gRPC watch stream |
+
+mod feed;
+mod watch;
+#[cfg(test)]
+mod watch_tests;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -25,6 +31,7 @@ use super::address::Address;
 use super::args::Reads;
 use super::bank;
 use super::etcd_client::{Authenticator, EtcdClient};
+use super::feed::FeedRequest;
 use super::http1::HttpConnection;
 use super::leaders::LeaderView;
 use super::login::Login;
@@ -48,6 +55,8 @@ pub struct Etcd {
     ttl: Duration,
     /// Lease ids of the locks that this client holds, by lock name.
     leases: RefCell<BTreeMap<String, String>>,
+    /// The watch stream between polls, with the address of its server.
+    stream: Cell<Option<(String, watch::WatchStream)>>,
 }
 
 /// Union of the fields used from all etcd responses. etcd omits values that are 0, false or empty, and encodes 64-bit
@@ -58,6 +67,8 @@ struct EtcdResponse {
     header: Header,
     kvs: Vec<KeyValue>,
     succeeded: bool,
+    /// Number of keys deleted.
+    deleted: String,
     leader: String,
     /// Lease id.
     #[serde(rename = "ID")]
@@ -93,6 +104,7 @@ impl Etcd {
             entries: Cell::new(0),
             ttl,
             leases: RefCell::default(),
+            stream: Cell::default(),
         }
     }
 
@@ -212,6 +224,7 @@ impl Protocol for Etcd {
         address: &Address,
     ) -> Result<EtcdClient, OpError> {
         Ok(EtcdClient {
+            address: address.clone(),
             http: HttpConnection::new(wire, address),
             auth: self.auth.clone(),
         })
@@ -299,6 +312,14 @@ impl Protocol for Etcd {
                 let now = self.read(client, &key).await?.unwrap_or_default();
                 total(&now).map(|total| Some(total.into()))
             }
+        }
+    }
+
+    async fn feed(&self, client: &mut EtcdClient, request: &FeedRequest) -> Result<Value, OpError> {
+        match request {
+            FeedRequest::Send(key, value) => feed::send(client, key, value.as_ref()).await,
+            FeedRequest::Poll(poll) => self.poll(client, poll).await,
+            FeedRequest::Read => self.snapshot(client).await,
         }
     }
 

@@ -13,6 +13,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
+use super::address::Address;
 use super::http_status;
 use super::http1::{HttpConnection, HttpResponse};
 use super::login::{Login, refused};
@@ -46,9 +47,16 @@ impl Authenticator {
             renewal: Mutex::default(),
         }
     }
+
+    /// The current token, if etcd has issued one.
+    pub fn token(&self) -> Option<String> {
+        let header = self.header.borrow();
+        Some(header.as_ref()?.split_once(':')?.1.trim().to_owned())
+    }
 }
 
 pub struct EtcdClient {
+    pub address: Address,
     pub http: HttpConnection,
     pub auth: Rc<Authenticator>,
 }
@@ -167,7 +175,6 @@ pub fn classify_error(response: &HttpResponse) -> OpError {
 
 #[cfg(test)]
 mod tests {
-    use super::super::address::Address;
     use super::super::stream::played::with_responding_server;
     use super::*;
 
@@ -182,6 +189,7 @@ mod tests {
             let address = Address::resolve("127.0.0.1", 2379).expect("an address");
             let mut client = EtcdClient {
                 http: HttpConnection::new(wire, &address),
+                address,
                 auth: Rc::new(Authenticator::new(Login {
                     password: Some("pw".into()),
                     ..Login::default()

@@ -15,6 +15,8 @@ mod chat;
 pub(crate) mod creation;
 mod etcd;
 mod etcd_client;
+mod feed;
+pub(crate) mod grpc;
 mod http;
 mod http1;
 pub(crate) mod http_status;
@@ -31,6 +33,7 @@ mod operation;
 mod postgres;
 mod postgres_client;
 pub(crate) mod probes;
+pub(crate) mod protobuf;
 mod protocol;
 mod rabbitmq;
 mod redis;
@@ -220,11 +223,12 @@ mod tests {
                 "http" => http::HttpApi::supports,
                 other => panic!("add {other} here"),
             };
-            for workload in workload::Model::for_external_systems() {
+            for workload in workload::Model::for_external_systems().chain([workload::Model::Watch])
+            {
                 let (name, workload_name) = (protocol.name, workload.as_str());
                 let model = Model::from_str(workload_name, false).expect(workload_name);
                 assert_eq!(
-                    protocol.supports(workload),
+                    workload.has_client(&protocol),
                     has(model),
                     "{name}: {workload_name}"
                 );

@@ -31,6 +31,8 @@ pub enum Model {
     LongFork,
     /// Numbers of which none is given twice
     UniqueIds,
+    /// Puts and deletions, and watches of their change feed
+    Watch,
 }
 
 impl Model {
@@ -47,10 +49,11 @@ impl Model {
             Model::Bank => "bank",
             Model::LongFork => "long-fork",
             Model::UniqueIds => "unique-ids",
+            Model::Watch => "watch",
         }
     }
 
-    fn functions(self) -> &'static str {
+    pub(super) fn functions(self) -> &'static str {
         match self {
             Model::Register => "read, write, cas",
             Model::Set | Model::Counter => "add, read",
@@ -60,6 +63,7 @@ impl Model {
             Model::Mutex => "acquire, release",
             Model::Bank => "transfer, read",
             Model::UniqueIds => "generate",
+            Model::Watch => "send, poll, read",
         }
     }
 }

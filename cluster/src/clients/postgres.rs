@@ -114,8 +114,8 @@ impl Protocol for Postgres {
     const DEFAULT_PORT: u16 = 5432;
     const NEGOTIATES_TLS: bool = true;
 
-    fn supports(_: Model) -> bool {
-        true
+    fn supports(model: Model) -> bool {
+        model != Model::Watch
     }
 
     async fn handshake(

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use serde_json::Value;
 
 use super::address::Address;
+use super::feed::FeedRequest;
 use super::leaders::{self, LeaderView};
 use super::operation::{Model, Operation};
 use super::stream::{BufferedStream, OpError};
@@ -54,6 +55,15 @@ pub trait Protocol: Sized + 'static {
         Err(OpError::Rejected(
             "transactions are not supported by this client".into(),
         ))
+    }
+
+    /// Executes an operation of the `watch` workload.
+    async fn feed(
+        &self,
+        _connection: &mut Self::Connection,
+        _request: &FeedRequest,
+    ) -> Result<Value, OpError> {
+        Err(OpError::unsupported())
     }
 
     /// Whether the operation in flight has progressed far enough to take effect. If not, a timeout or a lost connection

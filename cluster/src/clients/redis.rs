@@ -199,7 +199,7 @@ impl Protocol for Redis {
     const DEFAULT_PORT: u16 = 6379;
 
     fn supports(model: Model) -> bool {
-        !matches!(model, Model::ListAppend | Model::RwRegister)
+        !matches!(model, Model::ListAppend | Model::RwRegister | Model::Watch)
     }
 
     async fn handshake(

@@ -74,7 +74,7 @@ impl Protocol for StdioStore {
     const DEFAULT_PORT: u16 = 7000;
 
     fn supports(model: Model) -> bool {
-        model != Model::Mutex
+        !matches!(model, Model::Mutex | Model::Watch)
     }
 
     async fn handshake(

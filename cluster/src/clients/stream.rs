@@ -13,7 +13,7 @@ use super::login::is_refusal;
 use super::tls::{self, TlsConfig, TlsSession};
 
 /// Maximum response size, in bytes. A system under test may send anything.
-const MAX_RESPONSE_BYTES: usize = 128 << 20;
+pub const MAX_RESPONSE_BYTES: usize = 128 << 20;
 /// Maximum length of a protocol line, in bytes.
 const MAX_LINE_BYTES: usize = 1 << 20;
 /// Buffer capacity reserved for reads, in bytes.

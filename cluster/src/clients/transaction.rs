@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::feed::FeedRequest;
 use super::jsonl::Request;
 use super::operation::{Model, Operation};
 
@@ -11,6 +12,7 @@ pub enum ParsedRequest {
     One(Operation),
     /// Steps that are executed atomically.
     Transaction(Vec<TxnStep>),
+    Feed(FeedRequest),
 }
 
 /// A micro-operation on one key.
@@ -31,6 +33,7 @@ impl ParsedRequest {
         match (model, request.f.as_str()) {
             (Model::ListAppend, "txn") => steps(request.value, "append"),
             (Model::RwRegister | Model::LongFork, "txn") => steps(request.value, "w"),
+            (Model::Watch, _) => FeedRequest::parse(request).map(ParsedRequest::Feed),
             _ => Operation::from_request(model, request).map(ParsedRequest::One),
         }
     }
@@ -38,6 +41,7 @@ impl ParsedRequest {
     pub fn is_read_only(&self) -> bool {
         match self {
             ParsedRequest::One(operation) => operation.action.is_read_only(),
+            ParsedRequest::Feed(request) => !matches!(request, FeedRequest::Send(..)),
             ParsedRequest::Transaction(steps) => {
                 steps.iter().all(|step| matches!(step, TxnStep::Read(_)))
             }

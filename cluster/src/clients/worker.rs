@@ -153,6 +153,7 @@ impl<P: Protocol> Worker<P> {
         let done = async {
             match parsed {
                 ParsedRequest::One(operation) => protocol.perform(connection, operation).await,
+                ParsedRequest::Feed(request) => protocol.feed(connection, request).await.map(Some),
                 ParsedRequest::Transaction(steps) => {
                     protocol.transact(connection, steps).await.map(Some)
                 }

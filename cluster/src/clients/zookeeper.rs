@@ -56,7 +56,7 @@ impl Protocol for ZooKeeper {
     fn supports(model: Model) -> bool {
         !matches!(
             model,
-            Model::ListAppend | Model::RwRegister | Model::Bank | Model::LongFork
+            Model::ListAppend | Model::RwRegister | Model::Bank | Model::LongFork | Model::Watch
         )
     }
 

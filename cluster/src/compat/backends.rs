@@ -46,6 +46,19 @@ impl ExternalBackend {
 }
 
 impl SmokeCluster {
+    /// Starts a new client process for this workload.
+    pub fn connect(&mut self, workload: paxosctl_chaos::workload::Model) -> Result<(), StartError> {
+        self.start_client(workload.into())
+    }
+
+    /// Keeps the existing client process, or starts one.
+    pub fn ensure_connected(
+        &mut self,
+        workload: paxosctl_chaos::workload::Model,
+    ) -> Result<(), StartError> {
+        self.ensure_client(workload.into())
+    }
+
     /// Prepares a cluster of the description's default size.
     pub fn new(
         description: &Description,

@@ -126,7 +126,7 @@ convert_enum!(FaultRecord = working::FaultRecord {
 convert_struct!(RecordHeader = working::RecordHeader {
     version, name, plan, servers, absent, nodes, ready_us, ready_ms; subject
 });
-convert_struct!(ExternalSystem = working::ExternalSystem { workload, clocks; system });
+convert_struct!(ExternalSystem = working::ExternalSystem { clocks; workload, system });
 
 impl RawFault {
     /// The kind of the fault, if it is known.

@@ -305,8 +305,8 @@ impl<'a> RecoveryTester<'a> {
         let started = trial.start_recovering();
         let started = started.and_then(|()| match self.reads_mutate() {
             // Reconnect, because a dequeue sent over a dead connection would be indeterminate.
-            true => trial.connect(self.plan.workload),
-            false => trial.ensure_connected(self.plan.workload),
+            true => trial.start_client(self.plan.workload),
+            false => trial.ensure_client(self.plan.workload),
         });
         started.map_err(|error| match error {
             StartError::Interrupted { .. } | StartError::Refused(_) | StartError::File(..) => {

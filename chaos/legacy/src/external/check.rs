@@ -71,7 +71,7 @@ pub fn judge_context(context: &Context) -> RunResult {
 pub fn judge_operations(context: &Context, workload: &Workload) -> RunResult {
     released(engine::external::check::judge_operations(
         context.engine(),
-        workload,
+        &workload.clone().into(),
     ))
 }
 
@@ -80,6 +80,6 @@ pub fn judge_operations(context: &Context, workload: &Workload) -> RunResult {
 pub fn judge_operations_counted(context: &Context, requested: &Workload) -> CountedResult {
     released(engine::external::check::judge_operations(
         context.engine(),
-        requested,
+        &requested.clone().into(),
     ))
 }

@@ -64,7 +64,7 @@ pub struct CheckedHistory {
 /// Imports a history and applies the checks of a run.
 pub fn check(input: &mut dyn BufRead, request: &Request) -> Result<CheckedHistory, ImportError> {
     let mut converted = engine::external::import::Request::new(
-        request.workload.clone(),
+        request.workload.clone().into(),
         request.claim.into_engine(),
     );
     converted.keys_in_values = request.keys_in_values;
@@ -93,7 +93,7 @@ pub fn import(
 ) -> Result<OpHistory, ImportError> {
     engine::external::import::import(
         input,
-        workload,
+        &workload.clone().into(),
         keys_in_values,
         memory_limit,
         (file, command),
@@ -105,7 +105,7 @@ pub fn import(
 pub fn plan(file: &Path, workload: &Workload, claims: Claim) -> Plan {
     released(engine::external::import::plan(
         file,
-        workload,
+        &workload.clone().into(),
         claims.into_engine(),
     ))
 }

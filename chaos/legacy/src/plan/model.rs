@@ -47,7 +47,7 @@ pub struct Plan {
 }
 
 convert_struct!(Plan = engine::plan::Plan {
-    path, source, name, seed, workload, cluster, settle, expect, time_scale; claims, traffic, faults
+    path, source, name, seed, cluster, settle, expect, time_scale; workload, claims, traffic, faults
 } into_engine(system, random) {
     let mut random = random.into_engine();
     for block in &mut random {

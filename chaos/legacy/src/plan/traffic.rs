@@ -41,7 +41,10 @@ convert_struct!(Load = engine::plan::Load {
     clients, rate, arrivals, burst, work, bytes, lasts, seed
 } into_engine(mix) {
     let (mix, kafka) = stored::load::decode_mix(mix, work.is_some());
-} from_engine(mix, kafka) {
+    let watch = Default::default();
+} from_engine(mix, kafka, watch) {
+    // `plan::parse` refuses the workload that these options belong to.
+    let _ = watch;
     let mix = stored::load::encode_mix(mix, kafka);
 });
 

@@ -61,14 +61,19 @@ pub struct Description {
 }
 
 convert_struct!(Description = engine::system::Description {
-    name, about, used, here, needs, lists, once_ready, leader, position, steps, client, workloads,
+    name, about, used, here, needs, lists, once_ready, leader, position, steps, client,
     crash, sessions; only, beside as sidecars, claims, maelstrom
-} into_engine(servers) {
+} into_engine(servers, workloads) {
+    let mut workloads = workloads.into_engine();
+    engine::stored::description::decode_workloads(&mut workloads, &servers.env);
     let DescriptionSettings { server_groups, list_scopes, survives, client_access } =
         DescriptionSettings::decode(&servers.env);
     let servers = servers.into_engine();
-} from_engine(servers, server_groups, list_scopes, survives, client_access) {
+} from_engine(servers, workloads, server_groups, list_scopes, survives, client_access) {
     let mut servers: ServerSpec = released(servers);
+    let mut workloads = workloads;
+    engine::stored::description::encode_workloads(&mut workloads, &mut servers.env);
+    let workloads = released(workloads);
     DescriptionSettings { server_groups, list_scopes, survives, client_access }.encode(&mut servers.env);
 });
 
@@ -265,7 +270,7 @@ impl Placeholders<'_> {
             dir,
             own,
             concurrency,
-            workload,
+            workload: workload.into(),
             secret,
         };
         placeholders.expand(text)

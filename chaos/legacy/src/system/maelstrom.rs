@@ -98,7 +98,7 @@ impl MaelstromWorkload {
 
     /// The model that its operations are checked against.
     pub fn model(self) -> Model {
-        self.into_engine().model()
+        self.into_engine().model().base()
     }
 
     /// The message types of client requests. The response to `read` is `read_ok`.

@@ -86,13 +86,13 @@ impl Claim {
 
     /// Whether the claim is meaningful for this workload.
     pub fn applies_to(self, model: Model) -> bool {
-        self.into_engine().applies_to(model)
+        self.into_engine().applies_to(model.into())
     }
 
     /// The claim as it applies to this workload. A claim that does not fit becomes the workload's weakest claim, except
     /// that linearizable transactions are checked for strict serializability.
     pub fn for_workload(self, model: Model) -> Claim {
-        released(self.into_engine().for_workload(model))
+        released(self.into_engine().for_workload(model.into()))
     }
 }
 

@@ -28,6 +28,7 @@ pub(crate) fn deciding_checks(model: Model, claim: Claim) -> Vec<&'static str> {
         (Model::Echo, _) => "echoed",
         (Model::UniqueIds, _) => "unique",
         (Model::Stream, _) => "offsets",
+        (Model::Watch, _) => "watch-gap",
         (Model::Bank, _) => "total",
         (Model::LongFork, _) => "long-fork",
         (Model::ListAppend | Model::RwRegister, _) => "isolation",
@@ -78,7 +79,7 @@ pub(super) fn reads_precede_writes(context: &Context) -> bool {
         return false;
     };
     let observes = |operation: &Operation| match operation.function {
-        OpKind::Txn => context.workload.model.has_transactions() || is_read(operation),
+        OpKind::Txn => context.plan.workload.has_transactions() || is_read(operation),
         function => function.returns_value() || function == OpKind::Cas,
     };
     let mut later = history.operations.iter().rev();

@@ -52,7 +52,7 @@ impl<'a> Context<'a> {
         let claim = Claim::for_plan(plan);
         let is_linearizable = claim == Claim::Linearizable;
         let mut workload =
-            workloads::Context::new(&history.asked, plan.workload, is_linearizable, end);
+            workloads::Context::new(&history.asked, plan.workload.base(), is_linearizable, end);
         if claim.allows_dirty_reads() {
             workload.allow_dirty_reads();
         }
@@ -213,9 +213,12 @@ impl Claim {
     pub(crate) fn allows_lag(plan: &Plan) -> bool {
         let claim = Claim::for_plan(plan);
         match claim {
-            // The checks of these workloads are the same under every claim, and allow stale reads.
+            // The checks of these workloads allow stale reads under every claim.
             Claim::Linearizable => {
-                matches!(plan.workload, Model::Bank | Model::LongFork | Model::Stream)
+                matches!(
+                    plan.workload,
+                    Model::Bank | Model::LongFork | Model::Stream | Model::Watch
+                )
             }
             Claim::Isolation(_) => !claim.forbids_stale_transactions(),
             _ => true,

@@ -25,7 +25,7 @@ pub(super) fn require_spanning_data(context: &Context, mut found: CheckResult) -
     for injection in injections.filter(|injection| must_be_spanned(context, injection)) {
         if !is_spanned(context, &witnessed, injection) {
             let fault = format!("{}, firing {}", injection.describe(), injection.number);
-            findings.undecided(match context.workload.model {
+            findings.undecided(match context.plan.workload {
                 Model::Queue => format!(
                     "no element that was enqueued before {fault}, was dequeued after it, so a loss would not show: leave some elements in the queue"
                 ),
@@ -45,7 +45,7 @@ pub(super) fn require_spanning_data(context: &Context, mut found: CheckResult) -
 
 /// Whether data must span every fault, and not only those that harm most servers.
 fn is_durable(context: &Context) -> bool {
-    context.claim.allows_stale_reads() && context.workload.model == Model::Register
+    context.claim.allows_stale_reads() && context.plan.workload == Model::Register
 }
 
 fn must_be_spanned(context: &Context, injection: &Injection) -> bool {

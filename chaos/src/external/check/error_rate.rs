@@ -81,7 +81,7 @@ pub(super) fn excess(context: &Context, faults_us: Vec<(u64, u64)>) -> Option<St
 
 /// Describes a set, log or queue that never acknowledged a write while others did. Its shard was not tested.
 fn of_one_key(context: &Context, faults_us: Vec<(u64, u64)>) -> Option<String> {
-    if !context.workload.model.is_collection() {
+    if !context.plan.workload.is_collection() {
         return None;
     }
     let is_write = |write: &&Operation| !write.key.is_null() && !write.function.returns_value();

@@ -25,7 +25,7 @@ const MIN_MISSING: usize = 10;
 
 /// The inconclusive check that replaces those of the workload; `None` unless the keys were ignored.
 pub(super) fn check(context: &Context) -> Option<CheckResult> {
-    let (history, model) = (&context.history.asked, context.workload.model);
+    let (history, model) = (&context.history.asked, context.plan.workload);
     let mut keys = history.operations.iter().map(|operation| operation.key);
     let first = keys.next()?;
     if !model.is_collection() || !context.workload.is_run() || keys.all(|key| key == first) {
@@ -101,7 +101,7 @@ fn keeps_keys_apart(context: &Context, written: &HashSet<(ValueId, ValueId)>) ->
             .product()
     };
     let reads: Vec<&Operation> = reads.into_iter().filter(|read| read.is_ok()).collect();
-    if context.workload.model == Model::Queue {
+    if context.plan.workload == Model::Queue {
         let mut streak = 1.0;
         // A long history has more chances of a lucky streak.
         return reads.iter().any(|read| {

@@ -19,6 +19,7 @@ mod rows;
 mod sidecar_exits;
 mod storage;
 mod transactions;
+mod watch;
 mod write_stall;
 
 pub use context::Context;
@@ -102,7 +103,7 @@ fn reject_vacuous_pass(context: &Context, keys: &KeyAvailability, checks: &mut [
     if !would_pass(checks) {
         return;
     }
-    claimed::require(checks, context.workload.model, context.claim);
+    claimed::require(checks, context.plan.workload, context.claim);
     let traffic = checks.iter_mut().find(|check| check.property == "traffic");
     let faults_us = context.history.fault_intervals_us();
     let without_cause = |reason| (reason, None);
@@ -131,7 +132,7 @@ pub fn judge_operations(context: &Context, requested: &Workload) -> RunResult {
         Workload::Planned(_) => workload(context),
         Workload::Foreign(_) => operations(context, requested),
     };
-    if context.workload.model == Model::Counter
+    if context.plan.workload == Model::Counter
         && context.workload.is_linearizable()
         && !context.workload.is_run()
     {
@@ -207,7 +208,7 @@ pub fn judge_operations(context: &Context, requested: &Workload) -> RunResult {
 
 /// The checks that the workload's model and the system's claim require.
 fn workload(context: &Context) -> Vec<CheckResult> {
-    let model = context.workload.model;
+    let model = context.plan.workload;
     let mut checks = match model.has_transactions() {
         true => transactions::check(context),
         false => Vec::new(),
@@ -236,6 +237,9 @@ fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
     if let Some(check) = ignored_keys::check(context) {
         return vec![check];
     }
+    if workload.model() == Model::Watch {
+        return watch::check(context);
+    }
     let has_consumers = workload.model() == Model::Stream
         && context.plan.system.maelstrom().is_none()
         && !workloads::kafka::has_positioned_polls(&context.history.asked);
@@ -246,8 +250,8 @@ fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
             found
         }
         Claim::Ordered(order) => workloads::check_sessions(&context.workload, order),
-        Claim::AtLeastOnce => workloads::check_at_least_once(&context.workload, workload),
-        _ => workloads::check(&context.workload, workload),
+        Claim::AtLeastOnce => workloads::check_at_least_once(&context.workload, &workload.base()),
+        _ => workloads::check(&context.workload, &workload.base()),
     };
     let checks = found.into_iter().map(|found| {
         let mut check = context.to_check(found);

@@ -56,7 +56,7 @@ pub(super) fn unanswered_final_reads(context: &Context) -> Option<String> {
 /// the final reads of very many keys may just run out of time.
 pub(super) fn unread_registers(context: &Context) -> Option<String> {
     let workload = &context.workload;
-    if workload.model != Model::Register || !workload.is_linearizable() {
+    if context.plan.workload != Model::Register || !workload.is_linearizable() {
         return None;
     }
     let history = &context.history.asked;

@@ -86,7 +86,7 @@ pub(super) fn leader_keys(context: &Context, groups: &[GroupRow]) -> BTreeMap<St
 pub(super) fn traffic(context: &Context) -> TrafficSummary {
     let sorted = context.latencies();
     let gap = context.gaps.longest;
-    let may_be_stale = context.workload.model == Model::Set && !context.workload.is_linearizable();
+    let may_be_stale = context.plan.workload == Model::Set && !context.workload.is_linearizable();
     let mut traffic = TrafficSummary {
         latency: latency(&sorted),
         longest_gap_us: gap.map(|gap| gap.length_us()),
@@ -125,7 +125,7 @@ pub(super) fn traffic(context: &Context) -> TrafficSummary {
 pub(super) fn is_read(context: &Context, operation: &Operation) -> bool {
     match operation.function {
         OpKind::Read | OpKind::Poll => true,
-        OpKind::Txn if context.workload.model == Model::Stream => {
+        OpKind::Txn if context.plan.workload == Model::Stream => {
             let steps = context.history.asked.values.json(operation.value);
             kafka::sent_keys(&steps).next().is_none()
         }

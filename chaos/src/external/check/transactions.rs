@@ -20,7 +20,7 @@ const MAX_BYTES: usize = 4 << 30;
 
 pub(crate) fn check(context: &Context) -> Vec<CheckResult> {
     let mut findings = Findings::new(context, "isolation");
-    let model = match context.workload.model {
+    let model = match context.plan.workload {
         Model::RwRegister => txn::Model::RwRegister,
         _ => txn::Model::ListAppend,
     };

@@ -82,7 +82,7 @@ fn is_write(context: &Context, operation: &Operation) -> bool {
     let values = &context.history.asked.values;
     match operation.function {
         OpKind::Cas | OpKind::Dequeue | OpKind::Acquire | OpKind::Release => false,
-        OpKind::Txn if context.workload.model != Model::Stream => {
+        OpKind::Txn if context.plan.workload != Model::Stream => {
             steps(&context.workload, operation).any(|(name, ..)| !values.is(name, &"r".into()))
         }
         _ => !rows::is_read(context, operation),

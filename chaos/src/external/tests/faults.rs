@@ -287,6 +287,7 @@ fn a_load_that_does_not_get_through_proves_nothing() {
         burst: None,
         mix: Default::default(),
         kafka: Default::default(),
+        watch: Default::default(),
         work: None,
         bytes: (0, 0),
         lasts: Duration::from_millis(900),

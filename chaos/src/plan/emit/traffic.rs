@@ -263,7 +263,7 @@ fn emit_load(load: &Load, plan: &Plan) -> String {
         }
     }
     if load.work.is_some() {
-        for (key, value) in load.kafka.plan_entries() {
+        for (key, value) in load.kafka.plan_entries().chain(load.watch.plan_entries()) {
             map.put(key, value);
         }
     } else if load.mix != Mix::default() {

@@ -5,6 +5,7 @@ use crate::plan::raw::{RawBurst, RawEntry, RawLoad, RawMix, RawTraffic};
 use crate::plan::{Arrivals, Burst, Load, Mix};
 use crate::units;
 use crate::workload::KafkaOptions;
+use crate::workload::watch::WatchOptions;
 
 /// Maximum number of sessions in one process.
 const MAX_CLIENTS: u64 = 10_000;
@@ -32,8 +33,10 @@ impl Lowering {
         let burst = raw.burst.map(|burst| self.burst(burst));
         // By default, the values of operations are not padded.
         let (mut mix, mut kafka) = (Some(Mix::default()), Some(KafkaOptions::default()));
+        let mut watch = Some(WatchOptions::default());
         let (work, default_bytes) = if self.supports("workload") {
             let work = self.work(raw.keys, raw.mix);
+            watch = self.watch_options(&raw, work.as_ref());
             kafka = self.kafka_options(&raw, work.as_ref());
             (Some(work), (0, 0))
         } else {
@@ -72,6 +75,7 @@ impl Lowering {
             mix: mix?,
             work: optional(work)?,
             kafka: kafka?,
+            watch: watch?,
             bytes: bytes?,
             lasts,
             seed: 0,

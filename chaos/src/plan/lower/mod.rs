@@ -20,6 +20,7 @@ mod system;
 mod system_choice;
 mod traffic;
 mod values;
+mod watch;
 mod workload;
 
 use std::collections::BTreeMap;

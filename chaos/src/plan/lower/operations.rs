@@ -162,6 +162,9 @@ impl Lowering {
             self.reject_foreign_operation(function, entry);
             return None;
         }
+        if model == Model::Watch && function != OpKind::Read {
+            return self.watch_operation(function, entry);
+        }
         if model == Model::Stream {
             return self.kafka_operation(function, entry);
         }

@@ -75,7 +75,7 @@ impl Lowering {
             return;
         };
         let is_used = follows_plan && self.is_workload_known && raw.traffic.is_some();
-        if !is_used || protocol.supports(self.workload) {
+        if !is_used || self.workload.has_client(protocol) {
             return;
         }
         let listed = match &system.value.content {
@@ -88,7 +88,7 @@ impl Lowering {
         let node = named
             .or(listed.map(|(_, value)| value))
             .unwrap_or(system.value);
-        let supported = Model::for_external_systems().filter(|model| protocol.supports(*model));
+        let supported = Model::describable().filter(|model| model.has_client(protocol));
         let supported: Vec<&str> = supported.map(Model::as_str).collect();
         let workload = self.workload.as_str();
         let message = format!(

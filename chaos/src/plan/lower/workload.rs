@@ -27,6 +27,7 @@ pub(in crate::plan) fn default_mix(
         Model::Log => vec![(OpKind::Read, 1), (OpKind::Append, 20)],
         Model::Queue => vec![(OpKind::Enqueue, 1), (OpKind::Dequeue, 1)],
         Model::Counter => vec![(OpKind::Read, 1), (OpKind::Add, 1)],
+        Model::Watch => vec![(OpKind::Send, 10), (OpKind::Poll, 10), (OpKind::Read, 1)],
         _ => model.functions().iter().map(|only| (*only, 1)).collect(),
     };
     // The capabilities of a custom client are unknown.

@@ -27,6 +27,6 @@ clients: {speaks: etcd, port: 2379, reads: linearizable, talk_to: own}
 leader: {speaks: etcd}
 position: {speaks: etcd}
 
-workloads: [register, set, mutex, bank, long-fork, unique-ids]
+workloads: [register, set, mutex, bank, long-fork, unique-ids, watch]
 # A lease may expire while its holder relies on it, so the revision serves as a fencing token.
-claims: {register: linearizable, set: linearizable, mutex: fenced}
+claims: {register: linearizable, set: linearizable, mutex: fenced, watch: linearizable}

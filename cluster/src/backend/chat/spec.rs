@@ -219,6 +219,7 @@ mod tests {
             burst: None,
             mix: Mix::default(),
             kafka: Default::default(),
+            watch: Default::default(),
             bytes: (32, 256),
             lasts: Duration::from_secs(40),
             seed: 9,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use paxosctl_engine::plan::{Load, Plan, Traffic, TrafficAction};
 use paxosctl_engine::system::Description;
+use paxosctl_engine::workload::watch::WatchGenerator;
 use paxosctl_engine::workload::{
     KafkaGenerator, Model, OpGenerator, OpKind, OpMix, Operation, Outcome,
 };
@@ -84,6 +85,8 @@ pub struct RunningLoad {
     generator: OpGenerator,
     /// Replaces `generator` in the `kafka` workload of an external system.
     kafka: Option<KafkaGenerator>,
+    /// Replaces `generator` in the `watch` workload.
+    watch: Option<WatchGenerator>,
     rng: ChaCha8Rng,
     /// Queue of the sessions that are due for an operation.
     free: VecDeque<u32>,
@@ -106,8 +109,18 @@ impl RunningLoad {
                 position,
             )
         });
+        let watch = (model == Model::Watch).then(|| {
+            WatchGenerator::new(
+                &work(load, model),
+                load.watch,
+                load.bytes,
+                load.seed,
+                position,
+            )
+        });
         RunningLoad {
             kafka,
+            watch,
             ..RunningLoad::with_generator(load, generator(load, model, position), now)
         }
     }
@@ -118,6 +131,7 @@ impl RunningLoad {
             turns: Pacer::new(load.pace(), now),
             generator,
             kafka: None,
+            watch: None,
             rng: ChaCha8Rng::seed_from_u64(load.seed),
             free: VecDeque::new(),
             outstanding: vec![0; load.clients as usize],
@@ -175,6 +189,9 @@ impl OpSource {
                 if let Some(kafka) = &mut load.kafka {
                     return Some((session, None, kafka.generate(session)));
                 }
+                if let Some(watch) = &mut load.watch {
+                    return Some((session, None, watch.generate(session)));
+                }
                 Some((session, None, load.generator.generate()))
             }
         }
@@ -203,6 +220,14 @@ impl OpSource {
                     load.free.push_back(completed.session);
                 }
                 load.turns.on_response(completed.session);
+                if let (Some(watch), OpKind::Poll) = (&mut load.watch, completed.operation.function)
+                {
+                    let recorded = completed
+                        .value
+                        .as_ref()
+                        .filter(|_| completed.outcome == Outcome::Ok);
+                    watch.complete_poll(completed.session, recorded);
+                }
                 if completed.outcome == Outcome::Ok {
                     (load.generator).record_ok(&completed.operation, completed.value.as_ref());
                 }

@@ -302,7 +302,7 @@ impl NodeMap {
 
     /// Whether each session of a client needs a process of its own.
     pub fn needs_process_per_session(&self) -> bool {
-        matches!(self.workload, Model::Mutex | Model::Stream)
+        matches!(self.workload, Model::Mutex | Model::Stream | Model::Watch)
             || matches!(self.claim(), Claim::Ordered(_))
     }
 

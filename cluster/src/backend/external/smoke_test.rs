@@ -269,10 +269,10 @@ impl SmokeCluster {
     ///
     /// # Errors
     /// The client does not report that it is ready.
-    pub fn ensure_connected(&mut self, workload: Model) -> Result<(), StartError> {
+    pub(crate) fn ensure_client(&mut self, workload: Model) -> Result<(), StartError> {
         match self.system.worker(self.client) {
             Some(_) => Ok(()),
-            None => self.connect(workload),
+            None => self.start_client(workload),
         }
     }
 
@@ -280,7 +280,7 @@ impl SmokeCluster {
     ///
     /// # Errors
     /// The client does not report that it is ready.
-    pub fn connect(&mut self, workload: Model) -> Result<(), StartError> {
+    pub(crate) fn start_client(&mut self, workload: Model) -> Result<(), StartError> {
         let client = self.client.to_owned();
         self.system.submit(Op::Leave { client });
         self.system.workload = workload;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use paxosctl_engine::history::micros;
 use paxosctl_engine::under_test::Observation;
-use paxosctl_engine::workload::{ACCOUNTS, Call, Model, OpKind, Outcome, Return};
+use paxosctl_engine::workload::{ACCOUNTS, Call, Model, OpKind, Outcome, Return, watch};
 use paxosctl_hosts::{Network, Pid};
 use paxosctl_judge::txn;
 use paxosctl_judge::workloads::kafka;
@@ -62,11 +62,14 @@ fn normalize(mut returned: CompletedOp, model: Model) -> CompletedOp {
     {
         (returned.outcome, returned.value, returned.error) = (Outcome::Ok, None, None);
     }
-    if (function == OpKind::Txn || model == Model::Stream) && returned.outcome == Outcome::Ok {
+    if (function == OpKind::Txn || matches!(model, Model::Stream | Model::Watch))
+        && returned.outcome == Outcome::Ok
+    {
         let request = returned.operation.value.clone().unwrap_or_default();
         let response = returned.value.take();
         let recorded = match model {
             Model::Stream => kafka::record(function, &request, &response.unwrap_or_default()),
+            Model::Watch => watch::record(function, &request, &response.unwrap_or_default()),
             _ => txn::answer(&request, response),
         };
         match recorded {

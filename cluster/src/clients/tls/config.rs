@@ -97,6 +97,16 @@ impl TlsConfig {
         })
     }
 
+    /// The same settings, with HTTP/2 requested by ALPN.
+    pub fn for_http2(&self) -> TlsConfig {
+        let mut client = ClientConfig::clone(&self.client);
+        client.alpn_protocols = vec![b"h2".to_vec()];
+        TlsConfig {
+            client: Arc::new(client),
+            server_name: self.server_name.clone(),
+        }
+    }
+
     pub(super) fn connection(&self, host: &str) -> io::Result<ClientConnection> {
         let name = match &self.server_name {
             Some(name) => name.clone(),

@@ -89,6 +89,10 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
         let reason = "crash states cannot be tested with the kafka workload: use `workload: log`, or `power_off` in a plan";
         return Err(Failure::Usage(reason.into()));
     }
+    if plan.workload == Model::Watch {
+        let reason = "crash states cannot be tested with the watch workload, because a recovery is checked by reads and resumes no watch: use `workload: register`, or `power_off` in a plan";
+        return Err(Failure::Usage(reason.into()));
+    }
     if plan.workload == Model::Mutex {
         let reason = "a lock ends with its holder, and is nothing that a disk must keep: try another workload";
         return Err(Failure::Usage(reason.into()));

@@ -179,6 +179,7 @@ fn traffic(lasts: Duration, work: Option<OpMix>, messages: &[(i64, &ChatMessage)
             burst: None,
             mix: Mix::default(),
             kafka: Default::default(),
+            watch: Default::default(),
             work,
             bytes: (32, 128),
             lasts,

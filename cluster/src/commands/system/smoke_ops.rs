@@ -27,6 +27,8 @@ pub enum ExpectedResponse {
     Unordered(Vec<Json>),
     /// A poll or a page of [`PARTITION`] that includes a record with this value.
     Record(Json),
+    /// A poll or a read of the `watch` workload that includes a change to this value.
+    Change(Json),
 }
 
 fn op(function: OpKind, value: Option<Json>, right: ExpectedResponse) -> SmokeOp {
@@ -58,6 +60,26 @@ pub fn smoke_ops(model: Model) -> Vec<SmokeOp> {
             ];
             let [before, after] = polls.map(poll);
             return vec![before, send, after, final_op(model)];
+        }
+        Model::Watch => {
+            let send = |value| {
+                let mut send = done(OpKind::Send, value);
+                send.operation.key = Some("x".into());
+                send
+            };
+            let watches = json!({"watches": [{"from": 1}]});
+            let poll = op(
+                OpKind::Poll,
+                Some(watches),
+                ExpectedResponse::Change(Json::Null),
+            );
+            return vec![
+                send(json!(1)),
+                send(Json::Null),
+                send(json!(2)),
+                poll,
+                final_op(model),
+            ];
         }
         Model::Register => vec![
             read(ExpectedResponse::Empty),
@@ -131,6 +153,7 @@ pub fn final_op(model: Model) -> SmokeOp {
             read.operation.key = Some(PARTITION.into());
             return read;
         }
+        Model::Watch => (OpKind::Read, ExpectedResponse::Change(json!(2))),
         Model::Register => (OpKind::Read, ExpectedResponse::Value(json!(4))),
         Model::Set => (OpKind::Read, ExpectedResponse::Unordered(both())),
         Model::Log => (OpKind::Read, ExpectedResponse::Value(json!(both()))),
@@ -181,7 +204,10 @@ pub struct Problem {
 impl SmokeOp {
     /// Whether a valid response may come too early to be the expected one.
     pub fn awaits_record(&self) -> bool {
-        matches!(self.expected, ExpectedResponse::Record(_))
+        matches!(
+            self.expected,
+            ExpectedResponse::Record(_) | ExpectedResponse::Change(_)
+        )
     }
 
     /// Whether the operation can be repeated without changing the data.
@@ -252,6 +278,10 @@ impl ExpectedResponse {
                 *found == Json::Null || *found == json!([]) || *found == json!(0)
             }
             ExpectedResponse::Value(value) => found == value,
+            ExpectedResponse::Change(value) => {
+                let events = found.pointer("/deliveries/0/1").unwrap_or(found)["events"].as_array();
+                events.is_some_and(|all| all.iter().any(|event| event.get(2) == Some(value)))
+            }
             ExpectedResponse::Record(value) => {
                 let records = &found["records"];
                 let records = records.get(PARTITION).unwrap_or(records).as_array();
@@ -284,6 +314,7 @@ impl std::fmt::Display for ExpectedResponse {
             ExpectedResponse::Empty => f.write_str("null"),
             ExpectedResponse::Value(value) => write!(f, "{value}"),
             ExpectedResponse::Record(value) => write!(f, "a record with the value {value}"),
+            ExpectedResponse::Change(value) => write!(f, "an event with the value {value}"),
             ExpectedResponse::Unordered(values) => write!(f, "{} in any order", json!(values)),
         }
     }
@@ -320,6 +351,9 @@ mod tests {
             ExpectedResponse::Rejected => response_with(Outcome::Fail, None),
             ExpectedResponse::Empty => response_with(Outcome::Ok, Some(Json::Null)),
             ExpectedResponse::Value(value) => response_with(Outcome::Ok, Some(value.clone())),
+            ExpectedResponse::Change(value) => {
+                response_with(Outcome::Ok, Some(json!({"events": [[1, "x", value]]})))
+            }
             ExpectedResponse::Record(value) => {
                 response_with(Outcome::Ok, Some(json!({"records": [[0, value]]})))
             }
@@ -332,7 +366,7 @@ mod tests {
 
     #[test]
     fn every_operation_is_covered_and_correct_responses_pass() {
-        for model in Model::ALL.into_iter().chain([Model::Stream]) {
+        for model in Model::ALL.into_iter().chain([Model::Stream, Model::Watch]) {
             let ops = smoke_ops(model);
             for function in model.functions() {
                 let is_it = |op: &SmokeOp| op.operation.function == *function;

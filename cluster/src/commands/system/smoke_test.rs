@@ -205,7 +205,7 @@ impl SmokeTest<'_> {
     /// Runs every operation of a workload once. Returns the first problem.
     fn workload(&mut self, model: Model, timeout: Duration) -> Result<Option<Problem>, Abort> {
         self.connected = Some(model);
-        self.trial.connect(model)?;
+        self.trial.start_client(model)?;
         let mut without_cas = false;
         let started = Instant::now();
         let mut slowest = Duration::ZERO;
@@ -343,7 +343,7 @@ impl SmokeTest<'_> {
         for (index, model) in working.iter().rev().enumerate() {
             if index > 0 || self.connected != Some(*model) {
                 self.connected = Some(*model);
-                self.trial.connect(*model)?;
+                self.trial.start_client(*model)?;
             }
             if let Some(operation) = reconnect_probe(*model) {
                 let begun = Instant::now();

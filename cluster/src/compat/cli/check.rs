@@ -19,6 +19,9 @@ const NO_TOKEN_YET: &str = "{:token nil}";
 /// The initial state that makes [`HistoryModel::Log`] stand for `kafka`.
 const NO_PARTITIONS: &str = "{:partitions nil}";
 
+/// The initial state that makes [`HistoryModel::Log`] stand for `watch`.
+const NO_REVISION: &str = "{:revision nil}";
+
 #[derive(Debug, Clone)]
 pub struct CheckArgs {
     /// The directory of a saved run; or, with --model, history files
@@ -117,6 +120,7 @@ macro_rules! convert_models {
                     $(working::HistoryModel::$model => (Self::$model, None),)*
                     working::HistoryModel::ReentrantFencedMutex => (Self::ReentrantMutex, Some(NO_TOKEN_YET)),
                     working::HistoryModel::Kafka => (Self::Log, Some(NO_PARTITIONS)),
+                    working::HistoryModel::Watch => (Self::Log, Some(NO_REVISION)),
                 }
             }
         }
@@ -141,9 +145,17 @@ impl CheckArgs {
     /// # Errors
     /// The claim does not fit the model.
     pub fn workload(&self, model: HistoryModel) -> Result<Option<Workload>, String> {
-        self.clone()
+        match self
+            .clone()
             .into_working()
-            .workload(self.working_model(model))
+            .workload(self.working_model(model))?
+        {
+            Some(workload) if !workload.model().is_released() => Err(format!(
+                "the {} workload has no Rust API",
+                workload.model().as_str()
+            )),
+            workload => Ok(workload.map(|it| it.base())),
+        }
     }
 
     /// # Errors
@@ -156,7 +168,11 @@ impl CheckArgs {
 
     /// The system's consistency claim. As in Jepsen, stale reads in `set-full` are violations only if requested.
     pub fn claim_for(&self, workload: &Workload) -> Claim {
-        released(self.clone().into_working().claim_for(workload))
+        released(
+            self.clone()
+                .into_working()
+                .claim_for(&workload.clone().into()),
+        )
     }
 
     /// # Errors
@@ -205,6 +221,7 @@ impl CheckArgs {
                 Some(working::HistoryModel::ReentrantFencedMutex)
             }
             (HistoryModel::Log, NO_PARTITIONS) => Some(working::HistoryModel::Kafka),
+            (HistoryModel::Log, NO_REVISION) => Some(working::HistoryModel::Watch),
             _ => None,
         }
     }

@@ -2,7 +2,7 @@ use std::path::PathBuf;
 
 use clap::error::ErrorKind;
 use clap::{Args, Command, CommandFactory, Parser, Subcommand, ValueEnum};
-use paxosctl_engine::workload::{Model, Workload};
+use paxosctl_chaos::workload::{Model, Workload};
 
 use super::*;
 

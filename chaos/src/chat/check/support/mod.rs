@@ -289,6 +289,7 @@ impl TestHistory {
                     burst: None,
                     mix: Default::default(),
                     kafka: Default::default(),
+                    watch: Default::default(),
                     work: None,
                     bytes: (1, 2),
                     lasts: Duration::from_secs(1),

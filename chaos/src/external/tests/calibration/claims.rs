@@ -6,10 +6,12 @@ use paxosctl_judge::workloads::SessionOrder;
 use crate::system::{self, Claim};
 use crate::workload::Model;
 
-/// Every workload that a plan can name, for external systems and for Maelstrom nodes.
+/// Every workload that a plan can name, for external systems and for Maelstrom nodes, except `watch`, which has
+/// its own store.
 pub fn models() -> Vec<Model> {
     let maelstrom = system::MaelstromWorkload::NAMES.map(|(_, workload)| workload.model());
-    let mut models: Vec<Model> = Model::for_external_systems().chain(maelstrom).collect();
+    let mut models: Vec<Model> = maelstrom.into();
+    models.extend(Model::describable().filter(|model| *model != Model::Watch));
     models.sort();
     models.dedup();
     models

@@ -18,6 +18,7 @@ mod search;
 mod semantics;
 mod simulation;
 mod store;
+mod watch;
 
 use std::ops::Range;
 

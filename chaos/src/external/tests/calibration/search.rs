@@ -12,6 +12,7 @@ use std::time::Duration;
 use super::bugs::bugs;
 use super::simulation::{Network, simulate};
 use super::store::StoreKind;
+use super::watch;
 use crate::explore::{Explorer, Subject, Trial};
 use crate::external::{check, read};
 use crate::history::{HistoryWriter, Line, micros};
@@ -27,9 +28,7 @@ const SEARCH_RUNS: u64 = 6;
 
 /// The workloads that a description can name.
 fn models() -> Vec<Model> {
-    let mut models = super::claims::models();
-    models.retain(|model| *model != Model::Echo);
-    models
+    Model::describable().collect()
 }
 
 fn plan_text(model: Model, survives: &str, rest: &str) -> Plan {
@@ -43,6 +42,9 @@ fn plan_text(model: Model, survives: &str, rest: &str) -> Plan {
 
 /// The first correct store of a workload, under the first claim that it satisfies.
 fn correct(model: Model) -> RunResult {
+    if model == Model::Watch {
+        return watch::simulate(None, 1).check();
+    }
     let kind = StoreKind::offering(model).next().expect("a store");
     let mut run = simulate(kind, model, Network::Reliable, &[], 1);
     run.plan.claims = Some(kind.satisfied(model)[0]);
@@ -50,14 +52,21 @@ fn correct(model: Model) -> RunResult {
 }
 
 /// The result of each bug in that store, under a claim that the bug breaks.
-fn buggy(model: Model) -> impl Iterator<Item = (&'static str, RunResult)> {
+fn buggy(model: Model) -> Box<dyn Iterator<Item = (&'static str, RunResult)>> {
+    if model == Model::Watch {
+        // A search sees only the violated check, so a sample suffices.
+        let bugs = (0..).zip(watch::BUGS).step_by(3);
+        return Box::new(
+            bugs.map(|(seed, (bug, check, _))| (check, watch::simulate(Some(bug), seed).check())),
+        );
+    }
     let kind = StoreKind::offering(model).next().expect("a store");
-    bugs(model).into_iter().filter_map(move |bug| {
+    Box::new(bugs(model).into_iter().filter_map(move |bug| {
         let mut run = simulate(kind, model, Network::Reliable, &bug.script, 1);
         let mut claims = kind.satisfied(model).into_iter();
         run.plan.claims = Some(claims.find(|claim| bug.breaks(model, *claim))?);
         Some((bug.name, run.check()))
-    })
+    }))
 }
 
 /// The result with the plan's faults, each of which took effect and was recovered from.
@@ -173,12 +182,19 @@ fn a_check_that_one_fault_kind_leaves_undecided_prevents_a_pass() {
 #[test]
 fn a_terminated_search_never_accuses_a_store_that_lags() {
     for model in models() {
-        for (seed, kind) in (0..).zip(StoreKind::offering(model)) {
+        let run_store = |(seed, kind): (u64, StoreKind)| {
             let mut run = simulate(kind, model, Network::Unreliable, &[], seed);
-            let Some(claim) = kind.satisfied(model).first().copied() else {
-                continue;
-            };
-            run.plan.claims = Some(claim);
+            run.plan.claims = Some(*kind.satisfied(model).first()?);
+            Some((Some(kind), run))
+        };
+        let runs = match model {
+            Model::Watch => vec![(None, watch::simulate(None, 0))],
+            _ => (0..)
+                .zip(StoreKind::offering(model))
+                .filter_map(run_store)
+                .collect(),
+        };
+        for (kind, run) in runs {
             let lines = run.all_lines();
             // The last lines are the final reads.
             for kept in [lines.len() / 2, lines.len() - 4, lines.len() - 2] {

@@ -433,12 +433,11 @@ impl Lowering {
     /// Parses a workload name.
     pub(super) fn model(&mut self, node: &YamlNode) -> Option<Model> {
         let name = node.text().unwrap_or_default().trim();
-        let models = || Model::for_external_systems().chain([Model::Stream]);
-        let found = models().find(|model| model.as_str() == name);
+        let found = Model::describable().find(|model| model.as_str() == name);
         if found.is_none() {
             let help = suggest_or_list(
                 name,
-                &models().map(Model::as_str).collect::<Vec<_>>(),
+                &Model::describable().map(Model::as_str).collect::<Vec<_>>(),
                 "there are",
             );
             let message = format!("unknown workload `{name}`");

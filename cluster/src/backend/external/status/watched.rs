@@ -36,6 +36,7 @@ impl ExternalBackend {
             burst: None,
             mix: Default::default(),
             kafka: Default::default(),
+            watch: Default::default(),
             work: None,
             bytes: (0, 0),
             lasts: Duration::from_secs(365 * 86_400),

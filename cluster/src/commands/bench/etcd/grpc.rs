@@ -1,13 +1,14 @@
-//! Minimal gRPC client for two etcd RPCs: message framing
-//! (<https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>) and protobuf field encoding
-//! (<https://protobuf.dev/programming-guides/encoding/>).
+//! Minimal gRPC client for two unary RPCs of etcd.
 
 use std::net::SocketAddr;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use h2::client::SendRequest;
 use http::{HeaderMap, Method, Request, Uri, Version};
 use tokio::net::TcpStream;
+
+use crate::program::clients::grpc::frame;
+use crate::program::clients::protobuf::{Message, bytes_field, number_field};
 
 /// Error of a gRPC call.
 #[derive(Debug, thiserror::Error)]
@@ -138,15 +139,6 @@ impl Procedure {
     }
 }
 
-/// Prefixes a message with the gRPC header: an "uncompressed" flag and the length.
-pub fn frame(message: &[u8]) -> Bytes {
-    let mut buffer = BytesMut::with_capacity(5 + message.len());
-    buffer.put_u8(0);
-    buffer.put_u32(u32::try_from(message.len()).unwrap_or(u32::MAX));
-    buffer.put_slice(message);
-    buffer.freeze()
-}
-
 fn unframe(bytes: Bytes) -> Result<Bytes, CallError> {
     let length = bytes.get(1..5).and_then(|length| length.try_into().ok());
     let length = length.map(u32::from_be_bytes).ok_or(CallError::Malformed)?;
@@ -169,60 +161,13 @@ pub fn count(from: &[u8], before: &[u8]) -> Vec<u8> {
     let mut message = Vec::new();
     bytes_field(&mut message, 1, from);
     bytes_field(&mut message, 2, before);
-    varint(&mut message, 9 << 3);
-    varint(&mut message, 1);
+    number_field(&mut message, 9, 1);
     message
 }
 
 /// Extracts the count from a `RangeResponse`.
 pub fn parse_count(message: &[u8]) -> Option<u64> {
-    let mut rest = message;
-    // Protobuf omits a field whose value is 0.
-    let mut count = 0;
-    while !rest.is_empty() {
-        let tag = take_varint(&mut rest)?;
-        match tag & 7 {
-            0 => {
-                let value = take_varint(&mut rest)?;
-                if tag >> 3 == 4 {
-                    count = value;
-                }
-            }
-            2 => {
-                let length = usize::try_from(take_varint(&mut rest)?).ok()?;
-                rest = rest.get(length..)?;
-            }
-            _ => return None,
-        }
-    }
-    Some(count)
-}
-
-fn bytes_field(message: &mut Vec<u8>, field: u64, bytes: &[u8]) {
-    varint(message, field << 3 | 2);
-    varint(message, bytes.len() as u64);
-    message.extend_from_slice(bytes);
-}
-
-fn varint(message: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        message.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    message.push(value as u8);
-}
-
-fn take_varint(bytes: &mut &[u8]) -> Option<u64> {
-    let mut value = 0;
-    for index in 0..10 {
-        let (&byte, rest) = bytes.split_first()?;
-        *bytes = rest;
-        value |= u64::from(byte & 0x7f) << (7 * index);
-        if byte < 0x80 {
-            return Some(value);
-        }
-    }
-    None
+    Some(Message::parse(message)?.number(4))
 }
 
 #[cfg(test)]
@@ -242,8 +187,7 @@ mod tests {
         let mut response = Vec::new();
         bytes_field(&mut response, 1, b"a header");
         assert_eq!(parse_count(&response), Some(0));
-        varint(&mut response, 4 << 3);
-        varint(&mut response, 1_000_000);
+        number_field(&mut response, 4, 1_000_000);
         assert_eq!(parse_count(&response), Some(1_000_000));
         assert_eq!(parse_count(&response[..4]), None);
         assert_eq!(parse_count(&[0xff; 11]), None);

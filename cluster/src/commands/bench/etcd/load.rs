@@ -222,7 +222,7 @@ mod tests {
         end.insert("grpc-status", status.parse().expect("a header"));
         end.insert("grpc-message", message.parse().expect("a header"));
         let mut sending = sender.send_response(Response::new(()), false)?;
-        sending.send_data(grpc::frame(b""), false)?;
+        sending.send_data(crate::program::clients::grpc::frame(b""), false)?;
         sending.send_trailers(end)
     }
 

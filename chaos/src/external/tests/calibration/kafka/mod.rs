@@ -107,11 +107,14 @@ impl Bug {
 }
 
 /// Asserts that the export of a run gets the outcomes that the run got, in the format whose turn it is.
-fn assert_export_agrees(case: &str, run: &SyntheticRun, seed: u64) {
+pub(super) fn assert_export_agrees(case: &str, run: &SyntheticRun, seed: u64) {
     let format = [Format::Edn, Format::JsonLines][(seed % 3 % 2) as usize];
     let mut text = Vec::new();
     export::write(&run.parsed_history(), format, &mut text).expect("memory");
-    let request = Request::new(Workload::Planned(Model::Stream), Claim::Durable);
+    let request = Request::new(
+        Workload::Planned(run.plan.workload),
+        Claim::for_plan(&run.plan),
+    );
     let imported = import::check(&mut &text[..], &request).expect("a valid history");
     let original = run.check();
     assert_eq!(imported.result.verdict, original.verdict, "{case}");

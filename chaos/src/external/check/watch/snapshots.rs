@@ -1,0 +1,101 @@
+//! `lost`: a read reflects every change up to its revision, and the final reads reach every acknowledged revision.
+
+use std::collections::{BTreeMap, HashMap};
+
+use paxosctl_text::count;
+
+use super::feed::{Change, Feed, Report};
+use super::{Context, Witness, violate};
+use crate::check::Findings;
+use crate::result::{CheckResult, InconclusiveCause};
+use crate::workload::watch::Snapshot;
+
+pub(super) fn check(context: &Context, feed: &Feed) -> CheckResult {
+    let (workload, keys) = (&context.workload, feed.keys());
+    let mut findings = Findings::new(context, "lost");
+    // By revision: a lost change, and the first read that lacks it.
+    let mut lost = BTreeMap::new();
+    let (mut comparisons, mut final_reads) = (0, 0);
+    for (read, snapshot) in &feed.snapshots {
+        let covered = 0..snapshot.revision.saturating_add(1);
+        let latest = keys
+            .iter()
+            .filter_map(|key| feed.range(Some(key), covered.clone()).next_back());
+        let latest: Vec<&Report> = latest.collect();
+        comparisons += latest.len() as u64;
+        let mut missing = unreflected(feed, snapshot, latest);
+        // An interruption may have ended the wait for a lagging server.
+        if workload.end.is_complete && workload.is_final(workload.operation(*read)) {
+            final_reads += 1;
+            let is_due = |ack: &&Report| {
+                workload.operation(ack.operation).returned_us < workload.end.last_reads_us
+            };
+            let due = feed.acks.iter().filter(is_due);
+            comparisons += due.clone().count() as u64;
+            missing.extend(due.filter(|ack| ack.revision > snapshot.revision));
+        }
+        for change in missing {
+            lost.entry(change.revision)
+                .or_insert((change, *read, snapshot.revision));
+        }
+    }
+    for (change, operation, revision) in lost.into_values() {
+        let message = match change.revision > revision {
+            true => {
+                format!("{change} was acknowledged, but a final read is at revision {revision}")
+            }
+            false => format!("a read at revision {revision} does not reflect {change}"),
+        };
+        let text = format!("read → revision {revision}");
+        violate(
+            context,
+            &mut findings,
+            message,
+            &[change.witness(), Witness { operation, text }],
+        );
+    }
+    findings.count_as(
+        feed.changes.len() as u64,
+        "change",
+        "are missing from a read",
+    );
+    if final_reads == 0 {
+        findings.cause = Some(InconclusiveCause::FinalReads);
+        findings.undecided("the final reads did not complete".to_owned());
+    }
+    let reads = count(feed.snapshots.len() as u64, "read");
+    findings.finish(
+        comparisons,
+        format!("{reads} of {}", count(keys.len() as u64, "key")),
+    )
+}
+
+/// Those of the keys' latest changes that the snapshot neither shows nor can have superseded.
+fn unreflected<'a>(
+    feed: &Feed,
+    snapshot: &Snapshot,
+    mut latest: Vec<&'a Report>,
+) -> Vec<&'a Report> {
+    let shown: HashMap<&String, u64> = snapshot
+        .events
+        .iter()
+        .map(|(revision, key, _)| (key, *revision))
+        .collect();
+    latest.retain(|report| match shown.get(&report.change.key) {
+        Some(&revision) => revision < report.revision,
+        None => {
+            let deletion = Change {
+                key: report.change.key.clone(),
+                value: None,
+            };
+            let may_be_deleted = feed
+                .unreported
+                .get(&deletion)
+                .is_some_and(|&writes| writes > 0);
+            // A revision that is in conflict may be the deletion, and `revisions` reports it.
+            let mut conflicts = feed.conflicts.range(report.revision..=snapshot.revision);
+            report.change != deletion && !may_be_deleted && conflicts.next().is_none()
+        }
+    });
+    latest
+}
