@@ -2,6 +2,7 @@
 //! must exit with 0.
 
 mod installations;
+mod operator;
 mod positions;
 
 mod sdk_assertions;

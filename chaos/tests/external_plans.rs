@@ -416,7 +416,7 @@ fn unsupported_features_are_rejected_with_alternatives() {
             "name servers or clients",
         ),
         (
-            "etcd",
+            "zookeeper",
             "faults+{at: 2s, do: {promote: s1}}",
             "8:19",
             "add it to the system description",

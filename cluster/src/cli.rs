@@ -55,6 +55,7 @@ use std::path::PathBuf;
 use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 
+use crate::program::clients::operate::OperateArgs;
 use crate::program::clients::{ServeArgs, SpeakCommand};
 
 const VERSION: &str = if cfg!(debug_assertions) {
@@ -197,6 +198,12 @@ pub enum CliCommand {
         after_long_help = crate::program::clients::EXAMPLE
     )]
     Speak(SpeakCommand),
+    /// Run an operator action of a built-in system (used by their descriptions)
+    #[command(
+        hide = true,
+        after_help = "Examples:\n  paxosctl operate etcd digest s1:2379"
+    )]
+    Operate(OperateArgs),
     /// Turn a JSON-lines program, such as an embedded database wrapper, into a server
     Serve(ServeArgs),
     /// Run one node of the Paxos chat in the foreground (used by other commands)

@@ -89,7 +89,7 @@ pub(super) fn hit_only_idle_links(injection: &Injection, impact: &dyn FaultImpac
     let is_silent = || {
         let (from, to) = generation_range(injection);
         impact.sees_every_message()
-            && execution_error(injection).is_none()
+            && execution_error(injection, &[]).is_none()
             && impact.hits(injection.fault, from, to) == 0
     };
     injection.is_link_fault() && (impact.has_silent_servers() || is_silent())
@@ -101,7 +101,7 @@ pub(super) fn why_ineffective(
     injection: &Injection,
     impact: &dyn FaultImpact,
 ) -> Option<String> {
-    if let Some(reason) = execution_error(injection) {
+    if let Some(reason) = execution_error(injection, interruptions(base, injection)) {
         return Some(reason);
     }
     if injection.is_link_fault() {
@@ -147,9 +147,46 @@ fn affects_all_messages(injection: &Injection) -> bool {
         .all(|rule| rule.probability >= 1.0 && rule.kinds.is_empty() && rule.types.is_empty())
 }
 
-/// Describes the first step of an injection that failed or was not observed.
-fn execution_error(injection: &Injection) -> Option<String> {
-    let steps = injection.breaks.iter().map(|line| (line, "broken"));
+/// The fault among `actions` that terminated a server while this line's operator action ran on it and then failed.
+fn interrupter<'a>(line: &ActionLine, actions: &'a [ActionLine]) -> Option<&'a str> {
+    let (Action::Step { .. }, [NodeChange::Nothing { node, .. }]) =
+        (&line.action, &line.changes[..])
+    else {
+        return None;
+    };
+    let ends_server = |change: &NodeChange| matches!(change, NodeChange::Exited { node: ended, .. } if server_of(ended) == node);
+    let mut others = actions.iter().filter(|other| other.fault != line.fault);
+    let found = others.find(|other| {
+        (line.at_us..line.done_us).contains(&other.at_us) && other.changes.iter().any(ends_server)
+    });
+    found.map(|other| other.fault.as_str())
+}
+
+/// The actions that can interrupt an injection: none unless it is an operator action with a single attempt.
+fn interruptions<'a>(base: &'a CheckBase, injection: &Injection) -> &'a [ActionLine] {
+    let has_one_attempt = |line: &&ActionLine| match (&line.action, base.plan.system.description())
+    {
+        (Action::Step { step, .. }, Some(system)) => system
+            .operator
+            .actions
+            .get(step)
+            .is_some_and(|it| !it.retry),
+        _ => false,
+    };
+    match injection.breaks.iter().any(has_one_attempt) {
+        true => &base.record.actions,
+        false => &[],
+    }
+}
+
+/// Describes the first step of an injection that failed or was not observed. An operator action that one of
+/// `interruptions` cut short has had its effect.
+fn execution_error(injection: &Injection, interruptions: &[ActionLine]) -> Option<String> {
+    let steps = injection
+        .breaks
+        .iter()
+        .filter(|line| interrupter(line, interruptions).is_none());
+    let steps = steps.map(|line| (line, "broken"));
     // Skip heals without nodes: another fault took the node over, and heals it.
     let own_heals = injection
         .heals
@@ -393,9 +430,17 @@ fn describe_effect(base: &CheckBase, injection: &Injection, impact: &dyn FaultIm
             NodeChange::Resumed { node } => format!("{node} resumed"),
             NodeChange::Joined { node, from } => format!("{node} votes from slot {from} on"),
             NodeChange::Left { node, from } => format!("{node} stops voting at slot {from}"),
+            NodeChange::Stepped { node, printed } if printed.is_empty() => format!("{node}: done"),
             NodeChange::Stepped { node, printed } => format!("{node}: {}", sanitize(printed)),
             NodeChange::Nothing { node, reason } => {
-                format!("{node} unchanged: {}", sanitize(reason))
+                let mut own = injection
+                    .breaks
+                    .iter()
+                    .filter(|line| line.resolved.contains(node));
+                match own.find_map(|line| interrupter(line, interruptions(base, injection))) {
+                    Some(fault) => format!("{node}: interrupted by {fault}"),
+                    None => format!("{node} unchanged: {}", sanitize(reason)),
+                }
             }
             // Its effects are added below.
             NodeChange::Machine { .. } => continue,

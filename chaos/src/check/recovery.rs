@@ -92,7 +92,7 @@ impl CheckBase<'_> {
 
     /// Measures how acknowledgements resumed after an injection's heal. `None` if it was never healed.
     pub(crate) fn ack_recovery(&self, injection: &Injection) -> Option<AckRecovery> {
-        let healed_us = injection.healed_us()?;
+        let healed_us = injection.disturbs_until_us().or(injection.healed_us())?;
         let required_from_us = self.gaps.next_required_us(healed_us);
         let took_us = required_from_us.and_then(|from_us| {
             let acked_us = self.gaps.next_ack_us(from_us)?;
@@ -114,7 +114,13 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
         .iter()
         .filter(|injection| injection.was_attempted())
     {
-        if base.is_late_firing(injection) && base.required_after_us(injection) <= limit_us {
+        let is_cut_short = injection.is_operator_action()
+            && base
+                .ack_recovery(injection)
+                .is_some_and(|it| it.took_us.is_none());
+        if (is_cut_short || base.is_late_firing(injection))
+            && base.required_after_us(injection) <= limit_us
+        {
             continue;
         }
         let Some(recovery) = base.ack_recovery(injection) else {

@@ -46,6 +46,10 @@ pub(crate) fn apply(
         base,
         waits: &circumstances.cpu_waits,
         may_lag,
+        reads_end_us: circumstances
+            .digests
+            .as_ref()
+            .map(|digests| digests.from_us),
         result,
     };
     let whole = run.whole();
@@ -82,6 +86,8 @@ fn withdraw(check: &mut CheckResult, lost: &CpuWait) {
 struct Starvation<'a> {
     base: &'a CheckBase<'a>,
     waits: &'a [CpuWait],
+    /// The end of the final reads, if the run went on after them.
+    reads_end_us: Option<u64>,
     may_lag: bool,
     result: &'a RunResult,
 }
@@ -102,7 +108,9 @@ impl Starvation<'_> {
                 let phases = [Phase::Converged, Phase::FinalReads];
                 self.after_healing(phases.into_iter().find_map(|it| self.base.record.phase(it)))
             }
-            _ if self.may_lag && EXPLAINED_BY_LAG.contains(&name) => self.after_healing(None),
+            _ if self.may_lag && EXPLAINED_BY_LAG.contains(&name) => {
+                self.after_healing(self.reads_end_us)
+            }
             "recovered" => self.outages(check, micros(expect.recovered_within?)),
             "unavailable" => self.outages(check, micros(expect.unavailable_max?)),
             // With a quorum throughout, no notification was due.

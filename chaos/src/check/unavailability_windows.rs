@@ -59,6 +59,7 @@ fn row(base: &CheckBase, gap: Gap, required: bool) -> WindowRow {
         (false, true) => "no quorum was available",
         (false, false) => "the waiting clients could reach no server with a quorum",
     };
+    let mut seen = std::collections::BTreeSet::new();
     WindowRow {
         from_us: gap.from_us,
         to_us: gap.to_us,
@@ -75,6 +76,7 @@ fn row(base: &CheckBase, gap: Gap, required: bool) -> WindowRow {
                         .is_none_or(|healed| healed > gap.from_us)
             })
             .map(|injection| injection.describe())
+            .filter(|fault| seen.insert(fault.clone()))
             .collect(),
     }
 }

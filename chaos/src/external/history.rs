@@ -61,6 +61,7 @@ impl OpHistory {
             layout,
             &self.hits,
         )
+        .with_removals(&self.circumstances.removals)
     }
 
     /// Start of the reads that must show the final state; [`NEVER`] unless the run completed. The last reads of an
@@ -76,7 +77,10 @@ impl OpHistory {
         let layout = &reach.layout;
         let servers = self.header.servers.iter();
         let servers: Vec<&String> = servers.filter(|it| layout.serves_clients(it)).collect();
-        let runs = |server: &str| reach.lifetimes.at_end(server) == ProcessState::Up;
+        let runs = |server: &str| {
+            reach.lifetimes.at_end(server) == ProcessState::Up
+                && !reach.is_absent(server, self.end_us)
+        };
         // However many servers answer, a write may survive in a shard that has lost its quorum.
         let are_groups_up = !layout.is_structured || layout.has_quorums(runs);
         FinalReads {
@@ -98,7 +102,12 @@ impl OpHistory {
             .into_iter()
             .filter(|injection| injection.was_attempted());
         injected
-            .map(|injection| (injection.begun_us(), injection.healed_us().unwrap_or(NEVER)))
+            .map(|injection| {
+                (
+                    injection.begun_us(),
+                    injection.disturbs_until_us().unwrap_or(NEVER),
+                )
+            })
             .collect()
     }
 

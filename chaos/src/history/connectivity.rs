@@ -11,6 +11,7 @@ use paxosctl_tables::link::{LinkFault, MessageKind, Rule, Side};
 
 use super::{FaultSpan, ProcessStates, RunRecord};
 use crate::name;
+use crate::record::Removal;
 use crate::system::Layout;
 use crate::under_test::{Action, LinkHits, NodeChange};
 
@@ -33,6 +34,7 @@ pub struct Connectivity {
     pub(crate) layout: Layout,
     /// Spans in which some sidecar did not serve, besides those in which a fault kept it down.
     sidecar_outages: Vec<(u64, u64)>,
+    removals: Vec<Removal>,
     /// Times at which anything changes, ascending from 0.
     pub(crate) change_times: Vec<u64>,
 }
@@ -104,6 +106,7 @@ impl Connectivity {
         let startups = groups::sidecar_startups(record, &layout.sidecars, &process_states);
         let mut connectivity = Connectivity {
             sidecar_outages: Vec::new(),
+            removals: Vec::new(),
             lifetimes: process_states,
             cuts,
             servers: record.header.servers.clone(),
@@ -114,6 +117,22 @@ impl Connectivity {
         };
         connectivity.add_sidecar_outages(&startups);
         connectivity
+    }
+
+    /// Counts removed servers as possibly down, even while they run.
+    pub(crate) fn with_removals(mut self, removals: &[Removal]) -> Connectivity {
+        self.removals = removals.to_vec();
+        let times = removals.iter().flat_map(|it| [Some(it.from_us), it.to_us]);
+        self.change_times.extend(times.flatten());
+        self.change_times.sort_unstable();
+        self.change_times.dedup();
+        self
+    }
+
+    /// Whether an operator action may have removed the server at this time.
+    pub(crate) fn is_absent(&self, server: &str, at_us: u64) -> bool {
+        let mut own = self.removals.iter().filter(|it| it.server == server);
+        own.any(|it| it.from_us <= at_us && it.to_us.is_none_or(|to_us| at_us < to_us))
     }
 
     /// Number of final members that may still vote at the end: their disk was not damaged, and they did not report that
@@ -195,7 +214,7 @@ impl Connectivity {
     pub(crate) fn serving(&self, at_us: u64) -> Vec<Vec<&str>> {
         let open = self.open_links(
             |span| span.maybe(at_us),
-            |name| self.lifetimes.maybe_out(name, at_us),
+            |name| self.lifetimes.maybe_out(name, at_us) || self.is_absent(name, at_us),
         );
         if self.layout.is_structured {
             return self.serving_in_groups(&open, at_us);

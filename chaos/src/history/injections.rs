@@ -49,8 +49,22 @@ impl Injection<'_> {
         self.heals.iter().map(|line| line.at_us).min()
     }
 
-    /// Time at which its heal was observed.
+    /// Time at which its heal was observed. An operator action ends when its command does.
     pub fn healed_us(&self) -> Option<u64> {
+        if self.is_operator_action() && self.heals.iter().all(|line| line.fault == HEAL) {
+            return Some(self.in_force_us());
+        }
+        self.disturbs_until_us()
+    }
+
+    pub(crate) fn is_operator_action(&self) -> bool {
+        let mut lines = self.breaks.iter();
+        self.was_attempted() && lines.any(|line| matches!(line.action, Action::Step { .. }))
+    }
+
+    /// Like [`Injection::healed_us`], but the consequences of a blocking operator action, such as a promotion, and of a
+    /// permanent removal may last until the final heal.
+    pub(crate) fn disturbs_until_us(&self) -> Option<u64> {
         if self.only_starts() || self.changes_members() {
             return Some(self.in_force_us());
         }
@@ -59,7 +73,9 @@ impl Injection<'_> {
 
     /// Whether the plan heals the fault or it needs no heal, so that it does not last until the final heal.
     pub fn heals_itself(&self) -> bool {
-        self.only_starts() || self.heals.last().is_some_and(|line| line.fault != HEAL)
+        // A plan cannot know when an operator action ends.
+        let is_planned = |line: &&ActionLine| line.fault != HEAL && !self.is_operator_action();
+        self.only_starts() || self.heals.last().is_some_and(is_planned)
     }
 
     /// Whether other faults, such as `restart`, ended the injection.

@@ -43,7 +43,7 @@ const CHAT_ONLY: [&str; 27] = [
     "rerouted",
 ];
 
-const EXTERNAL_ONLY: [&str; 35] = [
+const EXTERNAL_ONLY: [&str; 36] = [
     "linearizable",
     "lost",
     "invented",
@@ -51,6 +51,7 @@ const EXTERNAL_ONLY: [&str; 35] = [
     "reordered",
     "stale",
     "settled",
+    "converged",
     "sees",
     "assertions",
     "echoed",

@@ -98,6 +98,11 @@ impl Expect {
         let mut names = self.violated.iter().flat_map(|one| one.split(Expect::OR));
         names.any(|name| name == check)
     }
+
+    /// Whether the plan expects violations, but not of this check.
+    pub(crate) fn omits(&self, check: &str) -> bool {
+        !self.violated.is_empty() && !self.accepts(check)
+    }
 }
 
 /// The value type of an `expect` key, with the accessor of its field.

@@ -7,7 +7,8 @@ use super::error::Diagnostics;
 use super::yaml::{Content, YamlNode};
 use crate::fault::{FaultKind, KINDS};
 pub(super) use system::{
-    RawAnswer, RawCrash, RawDescription, RawHttp, RawList, RawMaelstrom, RawOverrides,
+    RawAction, RawAnswer, RawCrash, RawDescription, RawDigest, RawHttp, RawList, RawMaelstrom,
+    RawOverrides,
 };
 pub(super) use unknown::{add_unknown_key, is_a_description, is_a_plan, map_entries};
 

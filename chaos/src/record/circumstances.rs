@@ -24,6 +24,18 @@ pub struct Circumstances {
     /// In time order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub role_leaders: Vec<RoleLeader>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub removals: Vec<Removal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub digests: Option<Box<super::Digests>>,
+}
+
+/// The time in which a server may not have been a member: from the first attempt to remove it until it had rejoined.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Removal {
+    pub server: String,
+    pub from_us: u64,
+    pub to_us: Option<u64>,
 }
 
 /// The probe of a role or shard named another leader, or none.

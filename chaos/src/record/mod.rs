@@ -4,13 +4,17 @@ mod assertion;
 mod assertion_kind;
 mod circumstances;
 mod clock_gaps;
+mod digests;
 mod lenient_json;
 mod outside;
 
 pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
-pub use circumstances::{Circumstances, CpuWait, CutWrite, Recreation, RoleLeader, SidecarState};
+pub use circumstances::{
+    Circumstances, CpuWait, CutWrite, Recreation, Removal, RoleLeader, SidecarState,
+};
 pub use clock_gaps::ClockGaps;
+pub use digests::{Digests, ShardDigests};
 pub use outside::{Fate, OutsideData};
 
 /// A fact with the time at which it was observed.

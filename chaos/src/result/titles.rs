@@ -20,6 +20,7 @@ const TITLES: &[(&str, &str)] = &[
     ("client-order", "each client's messages in order"),
     ("clock-skew", "clock skew reached the servers"),
     ("comments", "writes become visible in real-time order"),
+    ("converged", "replicas reach the same state"),
     ("convergence", "replicas converge"),
     ("disks", "logs on disk match the served logs"),
     ("doubled", "no duplicates"),

@@ -9,6 +9,7 @@
 
 mod convergence;
 mod crashes;
+mod digests;
 mod faults;
 mod final_reads;
 mod progress;
@@ -24,14 +25,14 @@ use std::time::Duration;
 use crate::history::{self, FaultStep, Line, Phase, RunHeader, micros};
 use crate::plan::Plan;
 pub use crate::plan::shell_quote;
-use crate::record::Circumstances;
+use crate::record::{Circumstances, Digests};
 use crate::result::RunResult;
 use crate::schedule;
 use crate::under_test::{Backend, BackendError, ExecutionMode, Observation, Op};
 use convergence::Convergence;
 use crashes::Crashes;
 pub use faults::rules;
-use faults::{ActiveFaults, InjectionId};
+use faults::{ActiveFaults, InjectionId, OperatorState};
 pub use progress::Progress;
 use record::leader_hint_time;
 pub use state_tracker::StateTracker;
@@ -94,6 +95,8 @@ pub fn run(
         observed: Vec::new(),
         waiting: Vec::new(),
         faults: ActiveFaults::default(),
+        operations: OperatorState::default(),
+        digests: None,
         convergence: Convergence::new(plan),
         crashes: Crashes::default(),
         round: Vec::new(),
@@ -162,6 +165,8 @@ struct Run<'a> {
     /// Plan indexes of the faults that wait for a trigger.
     waiting: Vec<usize>,
     faults: ActiveFaults,
+    operations: OperatorState,
+    digests: Option<Digests>,
     crashes: Crashes,
     /// `None` if the final reads are never repeated.
     convergence: Option<Convergence>,
@@ -232,6 +237,8 @@ impl Run<'_> {
     /// The run's circumstances, without the delays that every machine has.
     fn circumstances(&mut self) -> Circumstances {
         let mut circumstances = self.backend.circumstances();
+        circumstances.removals = std::mem::take(&mut self.operations.removals);
+        circumstances.digests = self.digests.take().map(Box::new);
         let is_measured = !circumstances.cpu_waits.is_empty();
         (circumstances.cpu_waits).retain(|sample| sample.share() >= MIN_STORED_SHARE);
         circumstances.fault_delay_us =
@@ -244,6 +251,7 @@ impl Run<'_> {
         self.end_watches();
         ended?;
         self.heal_all()?;
+        self.finish_actions()?;
         let mut limit = TimeLimit {
             from: self.backend.now(),
             length: self.plan.settle,
@@ -254,7 +262,9 @@ impl Run<'_> {
         }
         self.settle(limit)?;
         self.abandon_reconfigs();
-        self.final_reads(limit)
+        self.final_reads(limit)?;
+        self.digests = self.compare_digests(limit)?;
+        Ok(())
     }
 
     fn traffic_and_faults(&mut self) -> Result<(), RunAbort> {
@@ -341,6 +351,7 @@ impl Run<'_> {
                     queue.insert((at, Task::Heal(injection)), at);
                 }
                 if fired
+                    && heals_at.is_none()
                     && self.plan.faults[injection.fault]
                         .spec
                         .effect()
@@ -355,6 +366,9 @@ impl Run<'_> {
 
     /// Notes that an injection needs no more healing. The last injection finishes its fault.
     fn finish_injection(&mut self, injection: InjectionId) {
+        if self.operations.defers_finish(injection) {
+            return;
+        }
         let fault = &self.plan.faults[injection.fault];
         if injection.number == fault.times {
             self.triggers.mark_finished(&fault.id);
@@ -435,6 +449,7 @@ impl Run<'_> {
         let _ = self.heal_all();
         let now = self.backend.now();
         self.observe(now, false);
+        self.abandon_actions();
         self.abandon_reconfigs();
     }
 
@@ -462,12 +477,13 @@ impl Run<'_> {
     /// not end the wait.
     fn poll(&mut self, until: Duration, batch: bool) -> Result<(), RunAbort> {
         let now = self.backend.now();
-        let tick = if self.needs_short_tick(now) {
+        let tick = if self.needs_short_tick(now) || self.operations.is_busy() {
             SHORT_TICK
         } else {
             TICK
         };
         self.observe(until.min(now + tick), batch);
+        self.advance_actions();
         let (sent, acked, open) = self.tracker.counts();
         let at = self.backend.now();
         (self.progress)(Progress::Counts {

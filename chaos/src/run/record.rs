@@ -23,6 +23,11 @@ impl Run<'_> {
                 node,
                 status,
                 last_lines,
+            } if self.is_absent(&node) => self.handle_absent_exit(node, status, &last_lines),
+            Observation::Died {
+                node,
+                status,
+                last_lines,
             } => {
                 self.tracker.ended(&node);
                 self.crashes.crashed.insert(node.clone());

@@ -96,7 +96,8 @@ fn heal_text(fault: &Fault) -> &'static str {
         FaultEffect::Machine(host_fault) if host_fault.is_fatal() => "heal the disk and restart",
         FaultEffect::Machine(_) => "heal the disk",
         FaultEffect::Modes => "end the mode",
-        FaultEffect::Members(_) | FaultEffect::Step(_) => "",
+        FaultEffect::Step(_) => "add the server again",
+        FaultEffect::Members(_) => "",
     }
 }
 

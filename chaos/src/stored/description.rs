@@ -14,7 +14,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value as Json};
 
 use crate::system::{
-    ClientAccess, Description, ListScope, NodeOptions, Overrides, Role, ServerSpec, Survives,
+    ClientAccess, Description, ListScope, NodeOptions, Operator, Overrides, Role, ServerSpec,
+    Survives,
 };
 use crate::workload::Model;
 
@@ -26,6 +27,7 @@ const ROLES: &str = "roles";
 const LIST_SCOPES: &str = "list_scopes";
 const SURVIVES: &str = "survives";
 const NEWER_WORKLOADS: &str = "newer_workloads";
+const OPERATOR: &str = "operator";
 const CLIENTS: &str = "clients";
 
 /// Whether this key of a stored `env` holds a setting instead of an environment variable.
@@ -125,6 +127,7 @@ pub struct DescriptionSettings {
     pub list_scopes: BTreeMap<String, ListScope>,
     pub survives: Survives,
     pub client_access: ClientAccess,
+    pub operator: Operator,
 }
 
 impl DescriptionSettings {
@@ -134,6 +137,7 @@ impl DescriptionSettings {
             list_scopes: description.list_scopes.clone(),
             survives: description.survives.clone(),
             client_access: description.client_access.clone(),
+            operator: description.operator.clone(),
         }
     }
 
@@ -144,6 +148,7 @@ impl DescriptionSettings {
             list_scopes: read_setting(env, LIST_SCOPES).unwrap_or_default(),
             survives: read_setting(env, SURVIVES).unwrap_or_default(),
             client_access: read_setting(env, CLIENTS).unwrap_or_default(),
+            operator: read_setting(env, OPERATOR).unwrap_or_default(),
         }
     }
 
@@ -153,6 +158,7 @@ impl DescriptionSettings {
         write_setting(env, LIST_SCOPES, &self.list_scopes);
         write_setting(env, SURVIVES, &self.survives);
         write_setting(env, CLIENTS, &self.client_access);
+        write_setting(env, OPERATOR, &self.operator);
     }
 }
 
@@ -189,6 +195,7 @@ pub(super) fn decode_description(description: &mut Description) -> Result<(), St
     description.survives = read_setting(env, SURVIVES)?;
     description.client_access = read_setting(env, CLIENTS)?;
     decode_workloads(&mut description.workloads, env);
+    description.operator = read_setting(env, OPERATOR)?;
     decode_spec(&mut description.servers)
 }
 

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::MaelstromConfig;
 use super::overrides::marked_programs as marked_in;
 use super::{
-    Claim, ClientAccess, Container, ListScope, NodeOptions, Role, SessionScope, Sidecar,
+    Claim, ClientAccess, Container, ListScope, NodeOptions, Operator, Role, SessionScope, Sidecar,
     StartCondition, Survives,
 };
 use crate::workload::Model;
@@ -59,6 +59,8 @@ pub struct Description {
     pub position: Option<Command>,
     /// Operator steps, by the names that plans use.
     pub steps: BTreeMap<String, Command>,
+    #[serde(skip)]
+    pub operator: Operator,
     /// The client program, which speaks JSON lines on stdin and stdout.
     pub client: Command,
     #[serde(skip)]
@@ -394,6 +396,8 @@ impl Description {
         let leader = self.leader.as_ref().map(|leader| &leader.run);
         let probes = [self.once_ready.as_ref(), leader, self.position.as_ref()];
         let commands = probes.into_iter().flatten().chain(self.steps.values());
+        let digest = self.operator.digest.iter().filter(|it| !it.optional);
+        let commands = commands.chain(digest.map(|it| &it.run));
         let mut commands: Vec<Command> = commands.chain([&self.client]).cloned().collect();
         commands.extend(
             self.roles()

@@ -79,6 +79,12 @@ clients: {run: "./kv-client {server:7000} {servers:7000}"}
 # leader: {run: "./kv leader {ip}:7000"}       # prints the leader's name, address or number
 # position: {run: "./kv position {ip}:7000"}   # prints the replication position, as a number
 # do: {promote: "./kv promote {ip}:7000"}      # operator actions; a plan writes do: {promote: s2}
+# do:                                          # as maps, they run in the background; `explore` uses the safe ones
+#   compact: {run: "./kv compact {ip}:7000", safe: any, role: data}    # or safe: leader, follower
+#   rebalance: {run: "./kv rebalance {ip}:7000", retry: true, server_args: "--admin-api"}
+#   remove: {run: "./kv remove {i} {others:7000}", membership: remove, safe: any}
+#   add: {run: "./kv add {i} {others:7000}", membership: add, wipe: true, args: "--join", start_first: false}
+# digest: {run: "./kv hash {ip}:7000", optional: false}    # prints the same on replicas that have converged
 
 # sessions: client                             # for `claims: session`: a session survives reconnects
 # crash: {servers: 3, may_lose: 2s}            # for `paxosctl crash`: the minimum cluster size, and the window

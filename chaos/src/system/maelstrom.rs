@@ -312,6 +312,7 @@ impl Description {
             // Clients are not separate programs here.
             client: Command(Vec::new()),
             client_access: Default::default(),
+            operator: Default::default(),
             workloads: vec![config.workload.model()],
             claims: config.workload.claim(),
             survives: Default::default(),

@@ -10,6 +10,7 @@ mod layout;
 mod list_scope;
 mod maelstrom;
 mod node_options;
+mod operator;
 mod overrides;
 mod placeholders;
 mod protocols;
@@ -36,6 +37,9 @@ pub use maelstrom::{
     LatencyDistribution, LogKind, MaelstromConfig, MaelstromWorkload, ServerNames, Topology,
 };
 pub use node_options::{HealthTiming, Hook, LocalImage, NodeOptions, PublishedPort, RestartPolicy};
+pub use operator::{
+    DigestProbe, JOIN_PLACEHOLDER, Membership, Operator, OperatorAction, Rejoin, SafeTarget,
+};
 pub use overrides::UnmarkedProgram;
 pub(crate) use placeholders::unescape_braces;
 pub use placeholders::{Host, Placeholders, escape_braces};

@@ -111,7 +111,9 @@ impl ProtocolSpec {
     /// The protocol of a `paxosctl speak` command.
     pub fn from_command(command: &Command) -> Option<&'static ProtocolSpec> {
         match command.0.as_slice() {
-            [program, speak, name, ..] if program == "paxosctl" && speak == "speak" => {
+            [program, verb, name, ..]
+                if program == "paxosctl" && (verb == "speak" || verb == "operate") =>
+            {
                 ProtocolSpec::find(name)
             }
             _ => None,

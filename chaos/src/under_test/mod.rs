@@ -8,6 +8,7 @@ mod exit_status;
 mod expected_exit;
 mod host_fault_rules;
 mod observation;
+mod operator;
 mod preconditions;
 mod query;
 
@@ -33,6 +34,7 @@ pub use exit_status::ExitStatus;
 pub use expected_exit::ExpectedExit;
 pub use host_fault_rules::HostFaultTables;
 pub use observation::{LinkHits, LogSource, MessageCounts, Observation, Readiness, ReplicaLog};
+pub use operator::{CommandId, CommandResult, OperatorBackend};
 pub use paxosctl_tables::host::{Flipped, LostData, MAX_WRITEBACK_DELAY, flip, written_bytes};
 use paxosctl_text::{count, sanitize};
 pub use preconditions::{NodeAction, NodeState};
@@ -124,6 +126,11 @@ pub trait Backend {
 
     /// Disarms a trigger, if it is armed, and releases the file operation that it holds.
     fn end_watch(&mut self, _id: usize) {}
+
+    /// Access to background commands and membership changes, if the backend runs a description's commands.
+    fn operator(&mut self) -> Option<&mut dyn OperatorBackend> {
+        None
+    }
 
     /// The time that the run has lost to other work on the machine so far.
     fn cpu_waits(&self) -> &[CpuWait] {

@@ -5,13 +5,14 @@ use std::ffi::OsString;
 
 use clap::{Args, Command, FromArgMatches, Subcommand};
 
-use super::{CliCommand, NodeCommand, ServeArgs, SpeakCommand};
+use super::{CliCommand, NodeCommand, OperateArgs, ServeArgs, SpeakCommand};
 
 /// `None` for other commands, and for errors and help, which the full parser words.
 pub(super) fn parse(arguments: &[OsString]) -> Option<CliCommand> {
     let rest = arguments.get(1..)?;
     match rest.first()?.to_str()? {
         "speak" => parse_with(SpeakCommand::augment_subcommands, rest).map(CliCommand::Speak),
+        "operate" => parse_with(OperateArgs::augment_args, rest).map(CliCommand::Operate),
         "serve" => parse_with(ServeArgs::augment_args, rest).map(CliCommand::Serve),
         "node" => parse_with(NodeCommand::augment_subcommands, rest).map(CliCommand::Node),
         _ => None,

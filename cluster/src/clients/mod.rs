@@ -29,6 +29,7 @@ mod mariadb;
 mod mariadb_client;
 mod nats;
 mod nats_client;
+pub(crate) mod operate;
 mod operation;
 mod postgres;
 mod postgres_client;

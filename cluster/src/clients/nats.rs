@@ -30,8 +30,8 @@ use super::stream::{BufferedStream, OpError, protocol_error};
 use super::value_codec::{decode_value, encode_value, token};
 
 /// The same environment variables as in the `nats` CLI.
-const USER_ENV: &str = "NATS_USER";
-const PASSWORD_ENV: &str = "NATS_PASSWORD";
+pub(super) const USER_ENV: &str = "NATS_USER";
+pub(super) const PASSWORD_ENV: &str = "NATS_PASSWORD";
 /// Up to this many messages are fetched individually, which needs only the stream's leader. Beyond that a consumer is
 /// used, which takes 50 ms to create and is then five times as fast.
 const MAX_DIRECT_GETS: u64 = 1000;

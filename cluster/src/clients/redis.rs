@@ -9,7 +9,7 @@
 
 mod connection;
 mod errors;
-mod nodes;
+pub(super) mod nodes;
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -60,7 +60,7 @@ pub struct Redis {
     /// TTL and owner id of this client's locks.
     ttl_ms: String,
     owner: String,
-    login: Login,
+    pub(super) login: Login,
     sentinel_login: Login,
     /// In a cluster, the key whose master counts as the leader.
     leader_key: Option<String>,
@@ -120,7 +120,7 @@ impl Redis {
     }
 
     /// Logs in to a server and selects the database.
-    async fn prepare(&self, wire: &mut BufferedStream) -> Result<(), OpError> {
+    pub(super) async fn prepare(&self, wire: &mut BufferedStream) -> Result<(), OpError> {
         log_in(wire, &self.login).await?;
         if let Some(database) = &self.login.database {
             let selected = call(wire, &["SELECT", database]).await;
@@ -479,7 +479,7 @@ async fn log_in(wire: &mut BufferedStream, login: &Login) -> Result<(), OpError>
     }
 }
 
-async fn call(wire: &mut BufferedStream, args: &[&str]) -> Result<Reply, OpError> {
+pub(super) async fn call(wire: &mut BufferedStream, args: &[&str]) -> Result<Reply, OpError> {
     into_result(exchange(wire, args).await?)
 }
 
@@ -523,7 +523,7 @@ async fn info(wire: &mut BufferedStream) -> Result<HashMap<String, String>, OpEr
 }
 
 /// Parses lines of `name:value`.
-fn fields(info: &Reply) -> HashMap<String, String> {
+pub(super) fn fields(info: &Reply) -> HashMap<String, String> {
     let lines = info.text().unwrap_or_default().lines();
     let pairs = lines.filter_map(|line| line.split_once(':'));
     pairs

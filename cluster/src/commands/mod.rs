@@ -45,7 +45,7 @@ use paxosctl_engine::plan;
 use crate::program::cli::{
     Cli, CliCommand, ExampleFor, LogCommand, MaelstromCommand, PlanCommand, command_index,
 };
-use crate::program::clients::{serve, speak};
+use crate::program::clients::{operate, serve, speak};
 use crate::program::exit::{Exit, Failure};
 use crate::program::output::print;
 use crate::program::state::{Clusters, home};
@@ -131,6 +131,7 @@ pub fn execute(args: Cli) -> Result<Exit, Failure> {
         CliCommand::Bench(args) => bench::bench(args),
         CliCommand::Completions { shell } => completions::completions(shell),
         CliCommand::Speak(args) => speak(args),
+        CliCommand::Operate(args) => operate::operate(args),
         CliCommand::Serve(args) => serve(&args),
         CliCommand::Node(args) => node::node(node::lower(args)?),
     }

@@ -8,6 +8,7 @@ use super::context::Context;
 use crate::check::Findings;
 use crate::history::{HEAL, Phase, ProcessState, micros};
 use crate::result::{CheckResult, Violation};
+use crate::under_test::Action;
 
 pub(crate) fn check(context: &Context) -> CheckResult {
     let mut findings = Findings::new(context, "settled");
@@ -18,12 +19,13 @@ pub(crate) fn check(context: &Context) -> CheckResult {
         findings.undecided("the run never reached the healing phase".to_string());
         return findings.finish(0, String::new());
     };
-    // Healing takes time, as when a server must finish its shutdown before it can be started.
+    // Healing takes time, as when a server must finish its shutdown before it can be started, or an operator
+    // action is still running.
     let heals = history
         .course
         .actions
         .iter()
-        .filter(|line| line.fault == HEAL);
+        .filter(|line| line.fault == HEAL || matches!(line.action, Action::Step { .. }));
     let healed_us = heals.map(|line| line.done_us).fold(healed_us, u64::max);
     let until_us = history.phase(Phase::Settle).unwrap_or(history.end_us);
     // A load that had to be stopped was served until then.
@@ -56,7 +58,11 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     }
     findings.count_as(None, "cluster", &predicate);
     let mut down = 0;
-    for server in &history.header.servers {
+    let servers = history.header.servers.iter();
+    let members: Vec<&String> = servers
+        .filter(|it| !context.connectivity.is_absent(it, history.end_us))
+        .collect();
+    for &server in &members {
         let died = history.deaths.iter().any(|death| death.node == *server);
         if !died && context.connectivity.lifetimes.at_end(server) != ProcessState::Up {
             down += 1;
@@ -65,12 +71,12 @@ pub(crate) fn check(context: &Context) -> CheckResult {
         }
     }
     let amount = Amount::new(down, "server", "were not running after healing");
-    findings.set_amount(amount.of(history.header.servers.len() as u64));
+    findings.set_amount(amount.of(members.len() as u64));
     let after = took_us.map_or_else(String::new, |took_us| {
         format!(" ready {} after healing", time(took_us))
     });
-    let servers = count(history.header.servers.len() as u64, "server");
+    let servers = count(members.len() as u64, "server");
     // One comparison with the time limit, and one of each server's state.
-    let comparisons = 1 + history.header.servers.len() as u64;
+    let comparisons = 1 + members.len() as u64;
     findings.finish(comparisons, format!("{servers}{after}"))
 }

@@ -9,6 +9,7 @@ mod context;
 mod convergence;
 mod damage;
 mod data_spans_fault;
+mod digests;
 mod error_rate;
 mod expected_read;
 mod fault_impact;
@@ -56,6 +57,7 @@ pub fn judge_context(context: &Context) -> RunResult {
     if context.history.ending == HistoryEnding::Complete {
         let keys = KeyAvailability::new(context);
         checks.extend(liveness_checks(context, &keys));
+        digests::mention_divergence(context, &mut checks);
         reject_vacuous_pass(context, &keys, &mut checks);
     }
     checks.extend(storage::check(context, &checks));
@@ -266,6 +268,7 @@ fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
 fn liveness_checks(context: &Context, keys: &KeyAvailability) -> Vec<CheckResult> {
     let [unavailable, recovered] = availability_checks(context, keys);
     let mut checks = vec![convergence::check(context)];
+    checks.extend(digests::check(context));
     checks.extend(expected_read::check(context));
     checks.extend(check_acked_share(context));
     checks.extend(unavailable);

@@ -235,6 +235,7 @@ fn plan(model: Model, claim: Claim) -> Plan {
         server_groups: Default::default(),
         list_scopes: Default::default(),
         client_access: Default::default(),
+        operator: Default::default(),
         survives: Default::default(),
     };
     Plan {

@@ -9,6 +9,7 @@
 
 mod expect;
 mod faults;
+mod operator;
 mod roles;
 mod system;
 mod text;

@@ -116,6 +116,7 @@ fn emit_description(description: &Description) -> String {
         leader,
         position,
         steps,
+        operator,
         client,
         client_access,
         workloads,
@@ -167,11 +168,20 @@ fn emit_description(description: &Description) -> String {
     let run = |command_line: &Command| format!("{{run: {}}}", command(command_line));
     map.put_some("leader", leader.as_ref().map(|leader| run(&leader.run)));
     map.put_some("position", position.as_ref().map(run));
+    map.put_some(
+        "digest",
+        operator.digest.as_ref().map(super::operator::digest),
+    );
     let steps = steps.iter();
     put_map(
         &mut map,
         "do",
-        steps.map(|(name, step)| (name, command(step))),
+        steps.map(|(name, step)| {
+            (
+                name,
+                super::operator::action(step, operator.actions.get(name)),
+            )
+        }),
     );
     map.put("clients", clients_map(client, client_access).flow());
     let names: Vec<&str> = workloads.iter().map(|model| model.as_str()).collect();

@@ -190,7 +190,7 @@ impl Lowering {
 
     /// Applies overrides to a known system: `{use: etcd, program: ./bin/etcd, reads: serializable}`.
     fn system_with_overrides(&mut self, entry: RawEntry, path: &Path) -> Option<Description> {
-        const KEYS: [&str; 14] = [
+        const KEYS: [&str; 15] = [
             "use",
             "program",
             "image",
@@ -205,6 +205,7 @@ impl Lowering {
             "password",
             "database",
             "tls",
+            "digest",
         ];
         let pairs = self.pairs(entry, "system: {use: etcd, program: ./bin/etcd}");
         let (_, use_entry) = pairs.iter().find(|(key, _)| *key == "use")?;
@@ -212,6 +213,10 @@ impl Lowering {
         let texts = PlaceholderScope::from_description(&description, self.names.servers);
         let before = description.programs();
         let mut needs = Vec::new();
+        if let Some(inherited) = &mut description.operator.digest {
+            // It may not work with another program, image or login.
+            inherited.optional = true;
+        }
         for (key, entry) in &pairs {
             match *key {
                 "use" | "user" | "password" | "database" | "tls" => {}
@@ -252,6 +257,7 @@ impl Lowering {
                     }
                     description.servers.env.extend(env);
                 }
+                "digest" => description.operator.digest = self.digest(*entry, &texts, &description),
                 "sessions" => description.sessions = self.sessions(*entry).unwrap_or_default(),
                 "survives" => self.survives(Some(*entry), &mut description),
                 "crash" => {

@@ -8,7 +8,7 @@ keys! {
         leader: "leader", position: "position", steps: "do", clients: "clients",
         workloads: "workloads", claims: "claims", crash: "crash", sessions: "sessions",
         compose: "compose", profiles: "profiles", without: "without", images: "images",
-        sidecars: "beside", survives: "survives", roles: "roles",
+        sidecars: "beside", survives: "survives", roles: "roles", digest: "digest",
     }
 }
 
@@ -24,6 +24,17 @@ keys! {
         restart_policy: "restart_policy", health: "health", post_start: "post_start",
         port: "port", local_image: "local_image",
     }
+}
+
+keys! {
+    RawAction, "an operator action", free: false, {
+        run: "run", safe: "safe", role: "role", retry: "retry", server_args: "server_args",
+        membership: "membership", wipe: "wipe", args: "args", start_first: "start_first",
+    }
+}
+
+keys! {
+    RawDigest, "`digest`", free: false, { run: "run", optional: "optional" }
 }
 
 keys! {

@@ -49,6 +49,11 @@ impl Holds {
         (free, held)
     }
 
+    /// Whether a fault holds this server or one of its processes.
+    pub fn is_held(&self, server: &str) -> bool {
+        self.0.keys().any(|node| server_of(node) == server)
+    }
+
     /// Frees all nodes in this state, and returns them.
     pub fn release_all(&mut self, hold: Hold) -> Vec<String> {
         let held = self.0.iter().filter(|(_, (held, _))| *held == hold);

@@ -52,9 +52,9 @@ impl Run<'_> {
     /// Whether the fault is a membership change that must wait, because members change one at a time. A randomly
     /// generated change does not wait, see [`Run::skip_reason`].
     pub(super) fn waits_for_turn(&self, fault: &Fault, late: Duration) -> bool {
-        fault.spec.effect().changes_members()
+        let is_blocked = fault.spec.effect().changes_members() && self.is_changing_members();
+        (is_blocked || self.removal_must_wait(fault))
             && fault.drawn_by.is_none()
-            && self.is_changing_members()
             && late < TURN_TIMEOUT
     }
 

@@ -6,6 +6,8 @@
 mod holds;
 mod host;
 mod members;
+mod operator;
+mod removals;
 mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +18,7 @@ use paxosctl_tables::link::Rule;
 use holds::{Hold, Holds};
 use host::ActiveHostFaults;
 use members::PendingReconfigs;
+pub(super) use operator::OperatorState;
 pub use rules::rules;
 use rules::target_names;
 
@@ -72,6 +75,7 @@ impl Run<'_> {
         }
         let mut rng = injection_rng(self.seed, &fault.id, injection.number);
         let mut view = self.tracker.view();
+        view.down.extend(self.absent_servers().cloned());
         let asked_at = self.backend.now();
         view.trigger = self.trigger_target(injection);
         if fault.spec.selects(&NodeSelector::Ahead) {
@@ -116,7 +120,7 @@ impl Run<'_> {
             }
             FaultEffect::Restart => self.restart(&cause, nodes),
             FaultEffect::Upgrade(program) => self.act(&cause, Action::Upgrade { nodes, program }),
-            FaultEffect::Step(step) => self.act(&cause, Action::Step { nodes, step }),
+            FaultEffect::Step(step) => self.inject_action(injection, &cause, nodes, step),
             FaultEffect::Machine(host_fault) => {
                 self.inject_host_fault(injection, &cause, host_fault, fault.spec.files(), nodes)
             }
@@ -166,11 +170,9 @@ impl Run<'_> {
                 self.apply_links(&cause, target_names(&healed));
             }
             FaultEffect::Machine(_) => self.heal_host_fault(injection, &cause),
+            FaultEffect::Step(_) => self.heal_removal(injection, &cause),
             // These are instantaneous or permanent.
-            FaultEffect::Restart
-            | FaultEffect::Upgrade(_)
-            | FaultEffect::Step(_)
-            | FaultEffect::Members(_) => {}
+            FaultEffect::Restart | FaultEffect::Upgrade(_) | FaultEffect::Members(_) => {}
         }
     }
 
@@ -197,7 +199,8 @@ impl Run<'_> {
         self.heal_all_host_faults(&cause);
         let nodes = self.faults.holds.release_all(Hold::Down);
         if !nodes.is_empty() {
-            self.act(&cause, Action::Start { nodes });
+            let start = |nodes| Action::Start { nodes };
+            self.restore_nodes(&cause, (nodes, Vec::new()), start, "it is removed");
         }
         self.check_target()
     }
@@ -319,10 +322,14 @@ impl Run<'_> {
     fn restore_nodes(
         &mut self,
         cause: &ActionOrigin,
-        (free, held): (Vec<String>, Vec<String>),
+        (mut free, mut held): (Vec<String>, Vec<String>),
         action: impl Fn(Vec<String>) -> Action,
         noop_reason: &str,
     ) {
+        // Only its addition starts a removed server.
+        held.extend(free.extract_if(.., |node| {
+            self.is_absent(node) && self.tracker.down().contains(node)
+        }));
         if !free.is_empty() {
             return self.act(cause, action(free));
         }

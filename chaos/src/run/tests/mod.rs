@@ -2,6 +2,7 @@ mod faults;
 mod final_reads;
 mod format;
 mod members;
+mod operator;
 mod triggers;
 
 use std::cell::Cell;

@@ -26,6 +26,19 @@ servers:
 clients: {speaks: etcd, port: 2379, reads: linearizable, talk_to: own}
 leader: {speaks: etcd}
 position: {speaks: etcd}
+digest: {run: "paxosctl operate etcd digest {ip}:2379", optional: true}
+
+do:
+  compact: {run: "paxosctl operate etcd compact {ip}:2379", safe: any}
+  defrag: {run: "paxosctl operate etcd defrag {ip}:2379", safe: any}
+  transfer-leader: {run: "paxosctl operate etcd transfer-leader {ip}:2379", safe: leader}
+  # etcd refuses a membership change until its members have been connected for five seconds.
+  remove: {run: "paxosctl operate etcd remove {ip}:2379 {others:2379}", membership: remove, safe: any}
+  add:
+    run: "paxosctl operate etcd add {ip}:2379 {others:2379}"
+    membership: add
+    wipe: true
+    args: "--initial-cluster-state existing"
 
 workloads: [register, set, mutex, bank, long-fork, unique-ids, watch]
 # A lease may expire while its holder relies on it, so the revision serves as a fencing token.

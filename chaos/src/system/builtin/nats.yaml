@@ -16,6 +16,10 @@ servers:
       http: "{ip}:8222"
       jetstream { store_dir: "{dir}/store" }
       cluster { name: paxosctl, listen: "{ip}:6222", routes: [{routes}] }
+    # Only a user of the system account may remove a server.
+    operator.conf: |
+      include nats.conf
+      accounts { $SYS { users: [{ user: operator }] } }
   start: nats-server --config {dir}/nats.conf
   # A stream with three replicas exists, or can be created.
   ready: {speaks: nats}
@@ -24,6 +28,22 @@ servers:
 clients: {speaks: nats, port: 4222, talk_to: own}
 leader: {speaks: nats}
 position: {speaks: nats}
+digest: {run: "paxosctl operate nats digest {ip}:8222", optional: true}
+
+do:
+  step-down: {run: "paxosctl operate nats step-down {ip}:4222", safe: leader}
+  remove:
+    run: "paxosctl operate nats remove --name {name} {ip}:4222 {others:4222}"
+    membership: remove
+    safe: any
+    server_args: "--config {dir}/operator.conf"
+  # A removed server can return only under a new name.
+  add:
+    run: "paxosctl operate nats add --name {name} {ip}:4222"
+    membership: add
+    wipe: true
+    args: "--server_name {name}-{join}"
+    start_first: true
 
 # NATS syncs every two minutes, unless `sync_interval` is set.
 crash: {servers: 3, may_lose: 2m}

@@ -60,8 +60,11 @@ only:
 clients: {speaks: postgres, talk_to: leader}
 leader: {speaks: postgres}
 position: {speaks: postgres}
+digest: {run: "paxosctl operate postgres digest {ip}:5432", optional: true}
 
 do:
+  checkpoint: {run: "paxosctl operate postgres checkpoint {ip}:5432", safe: any}
+  vacuum: {run: "paxosctl operate postgres vacuum {ip}:5432", safe: leader}
   promote: "pg_ctl promote -D {dir}/data"
   # Cancels commits that are waiting for a synchronous replica, as a client timeout would.
   cancel: >

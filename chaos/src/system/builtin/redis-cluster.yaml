@@ -49,10 +49,13 @@ once_ready: "sh {dir}/create-cluster.sh"
 clients: {speaks: redis}
 # `leader(k3)` is the master of the key k3, and `leader` that of k0.
 leader: {speaks: redis}
+digest: {run: "paxosctl operate redis digest {ip}:6379", optional: true}
 
 do:
   # On a replica: swaps roles with its master.
   failover: "redis-cli -h {ip} cluster failover"
+  rewrite-aof: {run: "paxosctl operate redis rewrite-aof {ip}:6379", safe: any}
+  migrate-slot: {run: "paxosctl operate redis migrate-slot {ip}:6379 {servers:6379}", safe: any, retry: true}
 
 workloads: [set, register, log, queue, counter, mutex, bank, long-fork, unique-ids]
 # The AOF is synced once a second, unless `appendfsync` is set.

@@ -42,9 +42,11 @@ only:
 clients: {speaks: redis, sentinels: "{servers:26379}", talk_to: leader}
 leader: {speaks: redis, sentinels: "{servers:26379}"}
 position: {speaks: redis}
+digest: {run: "paxosctl operate redis digest {ip}:6379", optional: true}
 
 do:
   failover: "redis-cli -h {ip} -p 26379 sentinel failover main"
+  rewrite-aof: {run: "paxosctl operate redis rewrite-aof {ip}:6379", safe: any}
 
 workloads: [set, register, log, queue, counter, mutex, bank, long-fork, unique-ids]
 # The AOF is synced once a second, unless `appendfsync` is set.

@@ -10,7 +10,7 @@ use paxosctl_engine::under_test::{
 };
 
 use super::ExternalBackend;
-use super::exec::{Exec, ExecResult};
+use super::exec::Exec;
 use super::graceful_stop::STILL_DYING;
 use super::node_map::NodeMap;
 use super::server::Server;
@@ -23,8 +23,6 @@ use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor, survived
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for which a graceful stop blocks other faults.
 const STOP_BLOCK_TIME: Duration = Duration::from_secs(1);
-/// Timeout of an operator step.
-const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time allowed for servers to report their replication position.
 const POSITION_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -271,50 +269,6 @@ impl ExternalBackend {
                 sandbox.pause();
                 NodeChange::Paused { node }
             }
-        }
-    }
-
-    /// Runs a command of the description on a server and waits for it to exit.
-    fn run_at(
-        &mut self,
-        node: &str,
-        command: &Command,
-        timeout: Duration,
-    ) -> Result<ExecResult, StartError> {
-        let unknown = || StartError::Description(format!("no server {node}"));
-        let sidecars = self.sidecars.iter_mut().map(|it| &mut it.server);
-        let server = self
-            .servers
-            .iter_mut()
-            .chain(sidecars)
-            .find(|server| server.name == node);
-        let mut exec: Exec = server
-            .ok_or_else(unknown)?
-            .exec(command, &self.map, timeout)?;
-        loop {
-            if let Some(done) = exec.try_wait(&mut self.server(node).ok_or_else(unknown)?.sandbox) {
-                return Ok(done);
-            }
-            self.wait(FAST_POLL_INTERVAL);
-        }
-    }
-
-    fn step(&mut self, name: &str, step: &str) -> NodeChange {
-        let Some(command) = self.map.description.steps.get(step).cloned() else {
-            return NodeChange::noop(name, &format!("there is no operator action `{step}`"));
-        };
-        if self.server(name).is_some_and(|it| it.sandbox.is_paused()) {
-            // The command would be paused too, and hold up the fault that resumes the server.
-            return NodeChange::noop(name, "it is paused");
-        }
-        let done = self.run_at(name, &command, STEP_TIMEOUT);
-        let done = done.map_err(|error| error.to_string());
-        match done.and_then(|done| done.outcome()) {
-            Ok(printed) => NodeChange::Stepped {
-                node: name.to_owned(),
-                printed,
-            },
-            Err(reason) => NodeChange::noop(name, &format!("{step} failed ({reason})")),
         }
     }
 

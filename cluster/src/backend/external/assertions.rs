@@ -30,7 +30,7 @@ use paxosctl_text::truncate;
 
 use self::plain_files::{MARKER, PlainFiles};
 use super::ExternalBackend;
-use super::node_map::{NodeMap, OBSERVER, PROBER};
+use super::node_map::{NodeMap, OBSERVER, OPERATOR, PROBER};
 use super::start::StartError;
 use crate::program::clock::monotonic;
 use crate::program::{private_fs, redact};
@@ -83,7 +83,7 @@ fn is_off(node: &str, map: &NodeMap) -> bool {
 
 /// Makes the directory append-only in a node's new host, if the machine allows it.
 pub(super) fn protect(host: &mut Host, node: &str, has_image: bool, map: &NodeMap) {
-    if is_off(node, map) || [OBSERVER, PROBER].contains(&node) {
+    if is_off(node, map) || [OBSERVER, OPERATOR, PROBER].contains(&node) {
         return;
     }
     let in_image = has_image.then_some(Path::new(DIR_IN_IMAGE));

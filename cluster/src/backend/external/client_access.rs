@@ -86,6 +86,7 @@ impl NodeMap {
                     role.position.as_ref(),
                 ];
                 system.client == *command
+                    || system.is_operator_command(command)
                     || probes.contains(&Some(command))
                     || ready.contains(&ReadinessProbe::Run(command.clone()))
             }

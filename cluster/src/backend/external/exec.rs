@@ -15,7 +15,7 @@ use crate::program::clients::login::mask_output;
 use crate::program::clock::monotonic;
 
 /// Number of bytes kept from the end of the output.
-const OUTPUT_TAIL_BYTES: usize = 16 << 10;
+pub(super) const OUTPUT_TAIL_BYTES: usize = 16 << 10;
 
 /// Bytes per read.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -30,6 +30,8 @@ pub struct Exec {
     printed: Vec<u8>,
     /// Number of bytes that were read since the last search for announcements.
     unscanned: usize,
+    /// The pipe and the tail of stderr, if that is kept apart from the output.
+    errors: Option<(std::fs::File, Vec<u8>)>,
     ended: Option<ExitStatus>,
     deadline: Duration,
 }
@@ -103,24 +105,41 @@ impl Exec {
         timeout: Duration,
         spawn: impl FnOnce(OwnedFd, OwnedFd) -> Result<Pid, HostError>,
     ) -> Result<Exec, HostError> {
-        let failed = |error: String| HostError::Other(format!("cannot start a command: {error}"));
-        let (output, stdout) =
-            pipe2(OFlag::O_CLOEXEC).map_err(|errno| failed(errno.to_string()))?;
-        let flags = OFlag::O_CLOEXEC | OFlag::O_NONBLOCK;
-        nix::fcntl::fcntl(&output, nix::fcntl::FcntlArg::F_SETFL(flags))
-            .map_err(|errno| failed(errno.to_string()))?;
-        let stderr = stdout
-            .try_clone()
-            .map_err(|error| failed(error.to_string()))?;
+        let (output, stdout) = pipe()?;
+        let stderr = stdout.try_clone().map_err(start_error)?;
         let pid = spawn(stdout, stderr)?;
         Ok(Exec {
             pid,
             output: output.into(),
             printed: Vec::new(),
             unscanned: 0,
+            errors: None,
             ended: None,
             deadline: monotonic() + timeout,
         })
+    }
+
+    /// Like [`Exec::start_with`], but the output is only stdout.
+    pub(super) fn start_with_own_stderr(
+        timeout: Duration,
+        spawn: impl FnOnce(OwnedFd, OwnedFd) -> Result<Pid, HostError>,
+    ) -> Result<Exec, HostError> {
+        let (errors, stderr) = pipe()?;
+        let mut exec = Exec::start_with(timeout, |stdout, _| spawn(stdout, stderr))?;
+        exec.errors = Some((errors.into(), Vec::new()));
+        Ok(exec)
+    }
+
+    /// The last line of a stderr that is kept apart, with passwords masked.
+    pub(super) fn last_error(&self) -> String {
+        let tail = self.errors.as_ref().map_or(&[][..], |(_, tail)| tail);
+        last_line(&mask_output(&String::from_utf8_lossy(tail)))
+    }
+
+    pub(super) fn kill(&self, sandbox: &mut Sandbox) {
+        sandbox
+            .host
+            .signal(self.pid, nix::sys::signal::Signal::SIGKILL);
     }
 
     /// Returns the result if the command has exited. Kills it after the timeout.
@@ -133,9 +152,7 @@ impl Exec {
         sandbox.creations.extract(&mut self.printed, scanned);
         self.unscanned = 0;
         if self.ended.is_none() && monotonic() >= self.deadline {
-            sandbox
-                .host
-                .signal(self.pid, nix::sys::signal::Signal::SIGKILL);
+            self.kill(sandbox);
             self.ended = Some(ExitStatus::TimedOut);
         }
         let status = self.ended.clone()?;
@@ -168,20 +185,42 @@ impl Exec {
     }
 
     fn read(&mut self) {
-        let mut chunk = [0; CHUNK_BYTES];
-        let until = monotonic() + READ_BUDGET;
-        // Bounded, so that a program that never stops printing cannot stall the run.
-        while monotonic() < until {
-            match self.output.read(&mut chunk) {
-                Ok(0) | Err(_) => return,
-                Ok(count) => {
-                    self.printed.extend_from_slice(&chunk[..count]);
-                    self.unscanned += count;
-                }
-            }
-            if self.printed.len() > 2 * OUTPUT_TAIL_BYTES {
-                self.printed.drain(..self.printed.len() - OUTPUT_TAIL_BYTES);
-            }
+        self.unscanned += read_tail(&mut self.output, &mut self.printed);
+        if let Some((pipe, tail)) = &mut self.errors {
+            read_tail(pipe, tail);
         }
     }
+}
+
+fn start_error(error: impl std::fmt::Display) -> HostError {
+    HostError::Other(format!("cannot start a command: {error}"))
+}
+
+/// A pipe whose reading end, the first, does not block.
+fn pipe() -> Result<(OwnedFd, OwnedFd), HostError> {
+    let (reader, writer) = pipe2(OFlag::O_CLOEXEC).map_err(start_error)?;
+    let flags = OFlag::O_CLOEXEC | OFlag::O_NONBLOCK;
+    nix::fcntl::fcntl(&reader, nix::fcntl::FcntlArg::F_SETFL(flags)).map_err(start_error)?;
+    Ok((reader, writer))
+}
+
+/// Returns the number of bytes read.
+fn read_tail(pipe: &mut std::fs::File, tail: &mut Vec<u8>) -> usize {
+    let mut total = 0;
+    let mut chunk = [0; CHUNK_BYTES];
+    let until = monotonic() + READ_BUDGET;
+    // Bounded, so that a program that never stops printing cannot stall the run.
+    while monotonic() < until {
+        match pipe.read(&mut chunk) {
+            Ok(0) | Err(_) => break,
+            Ok(count) => {
+                tail.extend_from_slice(&chunk[..count]);
+                total += count;
+            }
+        }
+        if tail.len() > 2 * OUTPUT_TAIL_BYTES {
+            tail.drain(..tail.len() - OUTPUT_TAIL_BYTES);
+        }
+    }
+    total
 }

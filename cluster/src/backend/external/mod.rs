@@ -22,6 +22,7 @@ mod link_hits;
 mod locate;
 pub(crate) mod malformed_log;
 mod node_map;
+mod operator;
 mod published_ports;
 mod readiness;
 mod recreations;
@@ -67,8 +68,8 @@ use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::Watch;
 use paxosctl_engine::record::{Circumstances, CpuWait, Fact, Record, SidecarState};
 use paxosctl_engine::under_test::{
-    Action, Backend, BackendError, Effect, HostFaultTables, Observation, Op, Readiness,
-    ScheduledOp, ServerQuery,
+    Action, Backend, BackendError, Effect, HostFaultTables, Observation, Op, OperatorBackend,
+    Readiness, ScheduledOp, ServerQuery,
 };
 use paxosctl_engine::workload::Model;
 use paxosctl_hosts::{Disk, Network, Recording};
@@ -129,6 +130,7 @@ pub struct ExternalBackend {
     restarting: BTreeMap<usize, Prober>,
     /// One readiness probe per server, while waiting for the system to settle.
     settling: Option<Vec<Prober>>,
+    operations: operator::Operations,
     numbers: IdCounters,
     background: BackgroundTraffic,
     storage: storage::Storage,
@@ -190,6 +192,11 @@ impl ExternalBackend {
         micros(self.now())
     }
 
+    fn note_fault(&mut self) {
+        self.refusals.note_fault();
+        self.map.creations.note_fault(monotonic());
+    }
+
     /// Reports a fact that was observed just now.
     fn report_fact(&mut self, fact: Fact) {
         let at_us = self.now_us();
@@ -236,6 +243,7 @@ impl ExternalBackend {
             }
         }
         self.poll_stopping();
+        self.poll_commands();
         let since = self.ready.unwrap_or_else(monotonic);
         for worker in &mut self.clients {
             let before = self.inbox.len();
@@ -284,7 +292,9 @@ impl ExternalBackend {
             .map(|(probe, server)| probe.poll(server, &self.map))
             .collect();
         for (index, _) in ready.iter().enumerate().filter(|(_, is_ready)| **is_ready) {
-            self.mark_ready(index);
+            if !self.operations.absent.contains(&self.servers[index].name) {
+                self.mark_ready(index);
+            }
         }
         if !ready.contains(&false) && !self.sidecars.iter().any(|it| it.is_recovering()) {
             self.inbox.push(Observation::Settled);
@@ -369,14 +379,17 @@ impl Backend for ExternalBackend {
     }
 
     fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
-        self.refusals.note_fault();
-        self.map.creations.note_fault(monotonic());
+        self.note_fault();
         let changes = self.execute(action)?;
         let clock_gaps = self.survey_changed_clocks(&changes);
         Ok(Effect {
             changes,
             clock_gaps,
         })
+    }
+
+    fn operator(&mut self) -> Option<&mut dyn OperatorBackend> {
+        Some(self)
     }
 
     fn failure(&self) -> Option<BackendError> {
@@ -417,7 +430,12 @@ impl Backend for ExternalBackend {
             }
             Op::Settle => {
                 let servers = self.servers.iter();
-                let again = servers.map(Prober::new);
+                let again = servers.map(|server| match &self.operations.absent {
+                    absent if absent.is_empty() => Prober::new(server),
+                    absent if absent.contains(&server.name) => Prober::default(),
+                    // A probe of all servers would wait for the removed ones.
+                    _ => Prober::single_server(server, &self.map),
+                });
                 self.settling = Some(again.collect());
             }
             Op::ReadLogs => {

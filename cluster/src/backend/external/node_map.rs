@@ -31,6 +31,8 @@ pub const READER: &str = "reader";
 pub const OBSERVER: &str = "paxosctl";
 /// The host of the probes that run on demand. No fault affects it, and no sidecar can have this name.
 pub const PROBER: &str = "paxosctl.probes";
+/// The host of the operator actions that are retried. No fault affects it.
+pub const OPERATOR: &str = "paxosctl.operator";
 /// Prefixes of the placeholders for a client's own server and for all servers. A port follows.
 pub const OWN_SERVER: &str = "{server:";
 pub const ALL_SERVERS: &str = "{servers:";
@@ -182,7 +184,7 @@ impl NodeMap {
         let mut others: Vec<Place> = clients.map(|(n, name)| entry(name, 1, n)).collect();
         let services = description.sidecars.keys().enumerate();
         others.extend(services.map(|(n, name)| entry(name.clone(), 97, n)));
-        for (part, name) in [(98, READER), (99, OBSERVER), (96, PROBER)] {
+        for (part, name) in [(98, READER), (99, OBSERVER), (96, PROBER), (95, OPERATOR)] {
             others.push(entry(name.to_owned(), part, 0));
         }
         let nodes = plan
@@ -190,7 +192,7 @@ impl NodeMap {
             .into_iter()
             .chain(description.sidecars.keys().cloned());
         NodeMap {
-            description: description.clone(),
+            description: description.for_faults(plan.faults.iter().map(|fault| &fault.spec)),
             layout: description.layout(plan.cluster.servers),
             aliases: nodes
                 .map(|node| (node.clone(), aliases_of(description, &node)))

@@ -66,6 +66,8 @@ pub struct Server {
     pub restarts: u64,
     /// Replacement programs from a rolling upgrade, by process name.
     upgrades: BTreeMap<String, String>,
+    /// Further arguments of the first process, since the server was removed and added again.
+    pub(super) join_args: Vec<String>,
     /// Output logs, by process name.
     output_logs: BTreeMap<String, Arc<OutputLog>>,
 }
@@ -136,6 +138,7 @@ impl Server {
             started_at: Duration::ZERO,
             restarts: 0,
             upgrades: BTreeMap::new(),
+            join_args: Vec::new(),
             output_logs: BTreeMap::new(),
         })
     }
@@ -203,7 +206,7 @@ impl Server {
     }
 
     /// Builds the program for a command. `of_image` is its argument list if it runs in the image.
-    fn program(
+    pub(super) fn program(
         &self,
         command: &Command,
         of_image: Option<&[String]>,
@@ -288,10 +291,13 @@ impl Server {
             super::secret_files::restore(&self.spec.files_once, &self.name, map)?;
         }
         self.write_files(&self.spec.files, map)?;
-        let processes = match &self.spec.restart {
+        let mut processes = match &self.spec.restart {
             Some(restart) if self.starts > 0 => restart.clone(),
             _ => self.spec.start.clone(),
         };
+        if let Some(first) = processes.first_mut() {
+            first.command.0.extend_from_slice(&self.join_args);
+        }
         self.starts += 1;
         self.restarts += u64::from(!self.started_at.is_zero());
         self.started_at = monotonic();

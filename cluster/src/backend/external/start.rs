@@ -250,6 +250,7 @@ impl ExternalBackend {
             host_faults: HostFaultTables::default(),
             restarting: BTreeMap::new(),
             settling: None,
+            operations: Default::default(),
             numbers: IdCounters::default(),
             background: super::BackgroundTraffic::default(),
             storage: super::storage::Storage::default(),

@@ -9,17 +9,17 @@ use super::{call, fields, info};
 
 /// One line of `CLUSTER NODES`.
 #[derive(Debug)]
-struct Node<'a> {
-    id: &'a str,
+pub struct Node<'a> {
+    pub id: &'a str,
     /// `ip:port`, where a server may leave out its own ip.
     address: &'a str,
     flags: &'a str,
     /// The id of its master, or `-`.
-    master: &'a str,
+    pub master: &'a str,
     config_epoch: u64,
     is_connected: bool,
     /// Slots and ranges of slots. Those in brackets are migrating.
-    slots: Vec<&'a str>,
+    pub slots: Vec<&'a str>,
 }
 
 impl Node<'_> {
@@ -50,14 +50,14 @@ impl Node<'_> {
         })
     }
 
-    fn owns(&self, slot: i64) -> bool {
+    pub fn owns(&self, slot: i64) -> bool {
         self.slots.iter().any(|range| {
             let (first, last) = range.split_once('-').unwrap_or((range, range));
             matches!((first.parse(), last.parse()), (Ok(first), Ok(last)) if (first..=last).contains(&slot))
         })
     }
 
-    fn has_flag(&self, flag: &str) -> bool {
+    pub fn has_flag(&self, flag: &str) -> bool {
         self.flags.split(',').any(|other| other == flag)
     }
 
@@ -69,7 +69,7 @@ impl Node<'_> {
     }
 }
 
-fn parse(nodes: &str) -> impl Iterator<Item = Node<'_>> {
+pub fn parse(nodes: &str) -> impl Iterator<Item = Node<'_>> {
     nodes.lines().filter_map(Node::parse)
 }
 

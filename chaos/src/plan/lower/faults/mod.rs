@@ -90,7 +90,7 @@ impl Lowering {
             return None;
         };
         let spec = self.fault_spec(kind, entry);
-        let lasts = self.lasts(raw, kind);
+        let lasts = self.lasts(raw, kind, spec.as_ref());
         let from = at.filter(|_| when.is_none());
         let (every, times) = self.repetition(raw, from, lasts, end);
         let mut fault = Fault {

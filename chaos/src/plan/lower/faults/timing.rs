@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::fault::{FaultEffect, FaultKind, HealPolicy, MembersChange, NodeSelector};
+use crate::fault::{FaultEffect, FaultKind, FaultSpec, HealPolicy, MembersChange, NodeSelector};
 use crate::plan::Fault;
 use crate::plan::lower::Lowering;
 use crate::plan::raw::{RawEntry, RawFault};
@@ -13,9 +13,21 @@ const MAX_TIMES: u64 = 10_000;
 
 impl Lowering {
     /// Parses the duration: `for` of a pause or a link fault, `restart_after` of a kill or a stop.
-    pub(super) fn lasts(&mut self, raw: &RawFault, kind: &FaultKind) -> Option<Duration> {
+    pub(super) fn lasts(
+        &mut self,
+        raw: &RawFault,
+        kind: &FaultKind,
+        spec: Option<&FaultSpec>,
+    ) -> Option<Duration> {
         let (name, effect) = (kind.name, kind.default_effect());
-        let heal_policy = effect.heal_policy();
+        let description = self.system.as_ref().and_then(|system| system.description());
+        let is_reversible = description.zip(spec).is_some_and(|(it, spec)| {
+            it.operator.is_removal(spec) && it.operator.add_action().is_some()
+        });
+        let heal_policy = match is_reversible {
+            true => HealPolicy::Healed,
+            false => effect.heal_policy(),
+        };
         let instead_of_for = match heal_policy {
             HealPolicy::Healed | HealPolicy::HealedAndStartsAgain => None,
             HealPolicy::StartsAgain => {

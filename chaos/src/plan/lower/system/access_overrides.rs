@@ -42,6 +42,12 @@ impl Lowering {
                 *path = self.plan_relative(path);
             }
         }
+        if changes.user.is_some() || changes.password.is_some() {
+            // An action's own server settings may replace the accounts that this login needs.
+            for action in description.operator.actions.values_mut() {
+                action.safe = action.safe.filter(|_| action.server_args.is_empty());
+            }
+        }
         let access = &mut description.client_access;
         access.user = changes.user.or(access.user.take());
         access.password = changes.password.or(access.password.take());

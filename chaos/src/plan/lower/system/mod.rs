@@ -6,6 +6,7 @@ mod client_spec;
 mod commands;
 mod container;
 mod node_options;
+mod operator;
 mod placeholders;
 mod program_overrides;
 mod roles;
@@ -112,7 +113,8 @@ impl Lowering {
             once_ready,
             leader: leader.map(|run| LeaderProbe { run }),
             position,
-            steps: self.steps(raw.steps, &placeholders),
+            steps: BTreeMap::new(),
+            operator: Default::default(),
             client: client?,
             client_access: access.unwrap_or_default(),
             workloads,
@@ -128,6 +130,10 @@ impl Lowering {
                 .unwrap_or_default(),
             maelstrom: None,
         };
+        self.operator_actions(raw.steps, &placeholders, &mut description);
+        description.operator.digest = raw
+            .digest
+            .and_then(|entry| self.digest(entry, &placeholders, &description));
         if let Some(counted) = description.fixed_server_count() {
             description.crash.servers = counted;
         }
@@ -393,21 +399,6 @@ impl Lowering {
             }
         }
         (lists, scopes)
-    }
-
-    fn steps(
-        &mut self,
-        raw_entry: Option<RawEntry>,
-        placeholders: &PlaceholderScope,
-    ) -> BTreeMap<String, Command> {
-        const EXAMPLE: &str = "do: {promote: \"pg_ctl promote -D {dir}\"}";
-        let mut steps = BTreeMap::new();
-        for (name, raw_entry) in self.optional_pairs(raw_entry, EXAMPLE) {
-            if let Some(command) = self.command(raw_entry, placeholders) {
-                steps.insert(name.to_owned(), command);
-            }
-        }
-        steps
     }
 
     fn workloads(&mut self, raw_entry: Option<RawEntry>) -> Vec<Model> {

@@ -1,0 +1,170 @@
+//! The `converged` check: after settling, the replicas of each shard come to print the same digest (P1).
+//!
+//! Only a difference that has stopped changing is a violation. Digests that keep changing may belong to a replica that
+//! is still catching up, or include state that legitimately moves.
+
+use paxosctl_judge::workloads::{self, Amount};
+use paxosctl_text::{count, message, time};
+
+use super::context::Context;
+use crate::check::Findings;
+use crate::history::{Phase, micros};
+use crate::record::{CpuWait, Digests, ShardDigests};
+use crate::result::{CheckResult, InconclusiveCause, Outcome, Violation};
+use crate::workload::{Model, Workload};
+
+/// The share of a time limit that the replicas must have had, in spite of other work on the machine.
+const MIN_USABLE_SHARE: f64 = 0.9;
+/// The checks to which a diverged replica looks like a stale read.
+const OF_READS: [&str; 3] = ["stale", "linearizable", "isolation"];
+
+/// `None` if the description has no digest.
+pub(super) fn check(context: &Context) -> Option<CheckResult> {
+    let probe = context
+        .plan
+        .system
+        .description()?
+        .operator
+        .digest
+        .as_ref()?;
+    let mut findings = Findings::new(context, "converged");
+    if context.plan.expect.omits("converged") {
+        return Some(findings.skipped("the plan expects other violations"));
+    }
+    let Some(digests) = &context.history.circumstances.digests else {
+        return Some(
+            findings.skipped(match context.history.phase(Phase::Converged) {
+                Some(_) => "the run recorded no digests",
+                None => "the system did not settle",
+            }),
+        );
+    };
+    let (mut replicas, mut deviants, mut problems) = (0, 0, Vec::new());
+    for shard in &digests.shards {
+        let classes = shard.classes();
+        let stable_us = digests.at_us.saturating_sub(shard.since_us);
+        let failures = shard.failed.iter().take(1);
+        problems.extend(failures.map(|(server, reason)| {
+            format!(
+                "the digest command failed on {server} ({})",
+                message(reason)
+            )
+        }));
+        match &classes[..] {
+            [("", _)] => problems.push("the digest command printed nothing".to_owned()),
+            [(_, servers)] if servers.len() > 1 => replicas += servers.len(),
+            [] | [_] => {}
+            _ if was_starved(context, digests, shard) => {
+                findings.cause = Some(InconclusiveCause::Starved);
+                findings.undecided(format!(
+                    "the digests differ, but the machine was overloaded, so a replica may only lag: {}",
+                    describe(shard)
+                ));
+            }
+            _ if stable_us < ShardDigests::STABLE_US => {
+                problems.push(format!(
+                    "the digests differ, but were still changing: {}",
+                    describe(shard)
+                ));
+            }
+            [(_, most), others @ ..] => {
+                // Without a most common digest, no replica is more suspect than another.
+                let is_tie = most.len() == others[0].1.len();
+                let suspects = if is_tie { &classes[..] } else { others };
+                let servers = suspects.iter().flat_map(|(_, servers)| servers);
+                let servers: Vec<String> = servers.map(|&it| it.to_owned()).collect();
+                replicas += classes.iter().map(|(_, it)| it.len()).sum::<usize>();
+                deviants += servers.len() as u64;
+                servers.iter().for_each(|it| findings.extent.add_server(it));
+                // Any fault of the run may be the cause.
+                findings.violate_during((digests.at_us, None), (0, digests.at_us), || Violation {
+                    message: format!(
+                        "the replicas differ, and did not change for {}: {}",
+                        time(stable_us),
+                        describe(shard)
+                    ),
+                    at_us: Some(digests.at_us),
+                    servers,
+                    ..Violation::default()
+                });
+            }
+        }
+    }
+    if findings.is_silent() {
+        match problems.first() {
+            Some(problem) if probe.optional => return Some(findings.skipped(problem)),
+            Some(problem) => findings.undecided(problem.clone()),
+            None if replicas == 0 => {
+                return Some(findings.skipped("no shard has two running replicas"));
+            }
+            None => {}
+        }
+    }
+    let replicas = replicas as u64;
+    findings.set_amount(Amount::new(deviants, "replica", "diverged").of(replicas));
+    Some(findings.finish(
+        replicas,
+        format!("digests of {}", count(replicas, "replica")),
+    ))
+}
+
+/// Whether other work on the machine took the time in which the replicas had to converge, or to show progress.
+fn was_starved(context: &Context, digests: &Digests, shard: &ShardDigests) -> bool {
+    let healed_us = context.history.phase(Phase::Drain).unwrap_or(0);
+    let limits = [
+        (healed_us, micros(context.plan.settle)),
+        (shard.since_us, ShardDigests::STABLE_US),
+    ];
+    let is_cut_short = |(from_us, limit_us): (u64, u64)| {
+        let lost = CpuWait::total(
+            &context.history.circumstances.cpu_waits,
+            from_us,
+            digests.at_us,
+        );
+        digests.at_us.saturating_sub(from_us) >= limit_us
+            && (lost.usable_us() as f64) < MIN_USABLE_SHARE * limit_us as f64
+    };
+    !context.plan.expect.accepts("converged") && limits.into_iter().any(is_cut_short)
+}
+
+/// ``s1, s3 printed `7`; s2 printed `9` ``
+fn describe(shard: &ShardDigests) -> String {
+    let classes = shard.classes().into_iter();
+    let parts = classes
+        .map(|(digest, servers)| format!("{} printed `{}`", servers.join(", "), message(digest)));
+    parts.collect::<Vec<_>>().join("; ")
+}
+
+/// Adds to the first stale read of each check that the replicas differ, if the digests or else the final reads show it.
+pub(super) fn mention_divergence(context: &Context, checks: &mut [CheckResult]) {
+    let is_stale =
+        |it: &CheckResult| it.outcome == Outcome::Violated && OF_READS.contains(&&*it.property);
+    if !checks.iter().any(is_stale) {
+        return;
+    }
+    let converged = checks.iter().find(|check| check.property == "converged");
+    let note = match converged.map(|check| check.outcome) {
+        Some(Outcome::Violated) => "; the replicas differ permanently: see `converged`",
+        Some(Outcome::Holds) => return,
+        _ if final_reads_disagree(context) => "; the replicas differ: their final reads disagree",
+        _ => return,
+    };
+    let stale = checks.iter_mut().filter(|check| is_stale(check));
+    for violation in stale.filter_map(|check| check.violations.first_mut()) {
+        violation.message += note;
+    }
+}
+
+/// Whether `agreement` is violated, which a strong claim leaves to its other checks.
+fn final_reads_disagree(context: &Context) -> bool {
+    let model = context.plan.workload;
+    if matches!(model, Model::Mutex | Model::Watch) || context.history.header.servers.len() < 2 {
+        return false;
+    }
+    let end = context.history.end(&context.connectivity);
+    let weak = workloads::Context::new(&context.history.asked, model.base(), false, end);
+    let found = workloads::judge(&weak, &Workload::Planned(model).base());
+    found
+        .iter()
+        .any(|it| it.property == "agreement" && !it.violations.is_empty())
+}

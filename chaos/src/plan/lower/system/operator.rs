@@ -1,0 +1,180 @@
+//! Lowers a description's operator actions and its digest.
+
+use std::collections::BTreeMap;
+
+use super::placeholders::PlaceholderScope;
+use crate::plan::error::suggest_or_list;
+use crate::plan::lower::Lowering;
+use crate::plan::raw::{RawAction, RawDigest, RawEntry};
+use crate::system::{
+    Command, Description, DigestProbe, JOIN_PLACEHOLDER, Membership, OperatorAction, Rejoin,
+    SafeTarget,
+};
+
+impl Lowering {
+    /// Lowers `do` into the description.
+    pub(super) fn operator_actions(
+        &mut self,
+        entry: Option<RawEntry>,
+        known: &PlaceholderScope,
+        description: &mut Description,
+    ) {
+        const EXAMPLE: &str = "do: {promote: \"pg_ctl promote -D {dir}\"}";
+        let mut spans = BTreeMap::new();
+        for (name, entry) in self.optional_pairs(entry, EXAMPLE) {
+            let command = match entry.value.is_map() {
+                false => self.command(entry, known),
+                true => self.operator_action(entry, known).map(|(command, action)| {
+                    spans.insert(name, entry.key.span);
+                    description.operator.actions.insert(name.to_owned(), action);
+                    command
+                }),
+            };
+            description
+                .steps
+                .extend(command.map(|command| (name.to_owned(), command)));
+        }
+        let add = description.operator.add_action();
+        for (name, action) in &description.operator.actions {
+            let role = action.role.as_ref().and_then(|role| description.role(role));
+            let has_leader =
+                description.leader.is_some() || role.is_some_and(|it| it.leader.is_some());
+            let (problem, help) = match (&action.membership, action.safe) {
+                (Some(Membership::Add(_)), _) if add != Some(name) => {
+                    ("is a second action with `membership: add`", "keep only one")
+                }
+                (Some(Membership::Add(_)), Some(_)) => (
+                    "adds a server, and cannot be `safe`",
+                    "declare the removal safe: the server is added again when that fault ends",
+                ),
+                (Some(Membership::Remove), Some(_)) if add.is_none() => (
+                    "is safe only if the server can be added again",
+                    "define an action with `membership: add`",
+                ),
+                (_, Some(SafeTarget::Leader | SafeTarget::Follower)) if !has_leader => (
+                    "depends on the leader, but there is no leader probe",
+                    "add one: leader: {run: \"./kv leader {ip}\"}",
+                ),
+                _ => continue,
+            };
+            self.errors
+                .error_with_help(spans[name.as_str()], format!("`{name}` {problem}"), help);
+        }
+    }
+
+    fn operator_action(
+        &mut self,
+        entry: RawEntry,
+        known: &PlaceholderScope,
+    ) -> Option<(Command, OperatorAction)> {
+        let raw = RawAction::read(entry.value, &mut self.errors)?;
+        let membership = self.membership(&raw, known);
+        let help = "name the servers on which it is safe: any, leader or follower";
+        let action = OperatorAction {
+            safe: raw.safe.and_then(|safe| {
+                self.one_of(safe, &SafeTarget::NAMES, "not a value of `safe`", help)
+            }),
+            role: raw.role.and_then(|role| self.action_role(role, known)),
+            retry: self.is_set(raw.retry) || membership.is_some(),
+            server_args: self.argument_list(raw.server_args, known),
+            membership,
+        };
+        let command = self.required_run(entry, raw.run, raw.is_meant("run"), known)?;
+        Some((command, action))
+    }
+
+    fn membership(&mut self, raw: &RawAction, known: &PlaceholderScope) -> Option<Membership> {
+        let names = [("remove", false), ("add", true)];
+        let adds = match raw.membership {
+            Some(entry) => Some(self.one_of(
+                entry,
+                &names,
+                "not a membership change",
+                "write remove or add",
+            )?),
+            None => None,
+        };
+        if adds != Some(true) {
+            for RawEntry { key, .. } in [raw.wipe, raw.args, raw.start_first].into_iter().flatten()
+            {
+                let message = format!(
+                    "`{}` needs `membership: add`",
+                    key.text().unwrap_or_default()
+                );
+                let help = "it applies to the start of a server that was removed";
+                self.errors.error_with_help(key.span, message, help);
+            }
+            return adds.map(|_| Membership::Remove);
+        }
+        let mut known = known.clone();
+        known.lists.push(JOIN_PLACEHOLDER.replace(['{', '}'], ""));
+        Some(Membership::Add(Rejoin {
+            wipe: self.is_set(raw.wipe),
+            args: self.argument_list(raw.args, &known),
+            start_first: self.is_set(raw.start_first),
+        }))
+    }
+
+    fn action_role(&mut self, entry: RawEntry, known: &PlaceholderScope) -> Option<String> {
+        let role = self.text(entry)?;
+        let roles: Vec<&str> = known.roles.iter().map(String::as_str).collect();
+        if !roles.contains(&role) {
+            let help = match roles.is_empty() {
+                true => "the description has no `roles`; remove the key".to_owned(),
+                false => suggest_or_list(role, &roles, "the roles are"),
+            };
+            self.errors
+                .error_with_help(entry.value.span, format!("unknown role `{role}`"), help);
+        }
+        Some(role.to_owned())
+    }
+
+    /// Lowers `digest`: `{run: …}`, or `false` for none.
+    pub(in crate::plan::lower) fn digest(
+        &mut self,
+        entry: RawEntry,
+        known: &PlaceholderScope,
+        description: &Description,
+    ) -> Option<DigestProbe> {
+        if entry.value.text() == Some("false") {
+            return None;
+        }
+        let mut groups = description.server_groups.iter();
+        if description.is_sharded() && groups.all(|role| role.shard_size.is_none()) {
+            let message = "`digest` compares the replicas of a shard, but the shards are not known";
+            self.errors
+                .error_with_help(entry.key.span, message, "set `shard_size`");
+        }
+        let raw = RawDigest::read(entry.value, &mut self.errors)?;
+        Some(DigestProbe {
+            optional: self.is_set(raw.optional),
+            run: self.required_run(entry, raw.run, raw.is_meant("run"), known)?,
+        })
+    }
+
+    fn required_run(
+        &mut self,
+        map: RawEntry,
+        run: Option<RawEntry>,
+        is_misspelled: bool,
+        known: &PlaceholderScope,
+    ) -> Option<Command> {
+        if run.is_none() && !is_misspelled {
+            let message = format!("`{}` has no command", map.key.text().unwrap_or_default());
+            self.errors
+                .error_with_help(map.value.span, message, "add run: \"./program {ip}\"");
+        }
+        self.command(run?, known)
+    }
+
+    fn argument_list(&mut self, entry: Option<RawEntry>, known: &PlaceholderScope) -> Vec<String> {
+        let command = entry.and_then(|entry| self.command(entry, known));
+        command.map_or_else(Vec::new, |Command(args)| args)
+    }
+
+    fn is_set(&mut self, entry: Option<RawEntry>) -> bool {
+        let names = [("true", true), ("false", false)];
+        entry.and_then(|entry| self.one_of(entry, &names, "not a boolean", "write true or false"))
+            == Some(true)
+    }
+}

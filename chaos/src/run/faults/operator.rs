@@ -1,0 +1,262 @@
+//! Operator actions that run in the background, while traffic and other faults continue.
+//!
+//! An action is recorded when its command has ended. A heal without nodes then marks the end of its injection.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::removals::Absence;
+use super::{ActionOrigin, InjectionId, Run};
+use crate::history::{FaultStep, Line, micros};
+use crate::record::Removal;
+use crate::run::{Progress, RunAbort, TimeLimit};
+use crate::system::{Membership, Operator};
+use crate::under_test::{Action, CommandId, CommandResult, NodeChange, OperatorBackend};
+
+/// Pause before a command that failed is repeated, or a joining server that exited is started again.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// The least time that actions get to finish after the final heal.
+const MIN_FINISH_TIME: Duration = Duration::from_secs(30);
+
+#[derive(Default)]
+pub(in crate::run) struct OperatorState {
+    jobs: Vec<Job>,
+    pub(super) absences: Vec<Absence>,
+    /// The injections that are finished as soon as their commands and membership changes are.
+    finishing: BTreeSet<InjectionId>,
+    pub removals: Vec<Removal>,
+}
+
+/// One action for one node, over all its attempts.
+struct Job {
+    injection: InjectionId,
+    cause: ActionOrigin,
+    node: String,
+    action: String,
+    begun_us: u64,
+    attempt: Attempt,
+    last_error: Option<String>,
+}
+
+enum Attempt {
+    Running(CommandId),
+    Due(Duration),
+}
+
+impl OperatorState {
+    /// Whether a command or a membership change is in progress.
+    pub fn is_busy(&self) -> bool {
+        !self.jobs.is_empty() || self.absences.iter().any(|it| it.adder().is_some())
+    }
+
+    pub(super) fn has_job(&self, injection: InjectionId) -> bool {
+        self.jobs.iter().any(|job| job.injection == injection)
+    }
+
+    /// Whether the injection is still in progress. If so, it is finished later.
+    pub fn defers_finish(&mut self, injection: InjectionId) -> bool {
+        let is_adding = self.absences.iter().any(|it| it.adder() == Some(injection));
+        let is_busy = is_adding || self.has_job(injection);
+        self.finishing.extend(is_busy.then_some(injection));
+        is_busy
+    }
+}
+
+impl<'a> Run<'a> {
+    /// The description's operator settings, if the backend supports them.
+    pub(in crate::run) fn operator(&mut self) -> Option<&'a Operator> {
+        self.backend.operator()?;
+        Some(&self.plan.system.description()?.operator)
+    }
+
+    pub(in crate::run) fn operator_backend(&mut self) -> &mut dyn OperatorBackend {
+        self.backend
+            .operator()
+            .expect("`Run::operator` was checked")
+    }
+
+    pub(super) fn inject_action(
+        &mut self,
+        injection: InjectionId,
+        cause: &ActionOrigin,
+        nodes: Vec<String>,
+        step: String,
+    ) {
+        let action = self.operator().and_then(|it| it.actions.get(&step));
+        let Some(action) = action.filter(|_| !nodes.is_empty()) else {
+            return self.act(cause, Action::Step { nodes, step });
+        };
+        for node in &nodes {
+            match action.membership {
+                None => self.start_job(injection, cause, node, &step),
+                Some(Membership::Remove) => self.remove_server(injection, cause, node, &step),
+                Some(Membership::Add(_)) => self.add_server(injection, cause, node, &step),
+            }
+        }
+    }
+
+    pub(super) fn start_job(
+        &mut self,
+        injection: InjectionId,
+        cause: &ActionOrigin,
+        node: &str,
+        action: &str,
+    ) {
+        let now = self.backend.now();
+        let mut job = Job {
+            injection,
+            cause: cause.clone(),
+            node: node.to_owned(),
+            action: action.to_owned(),
+            begun_us: micros(now),
+            attempt: Attempt::Due(now),
+            last_error: None,
+        };
+        self.poll_job(&mut job);
+        self.operations.jobs.push(job);
+    }
+
+    /// Records the commands that have ended, and takes the next step of each membership change.
+    pub(in crate::run) fn advance_actions(&mut self) {
+        if !self.operations.is_busy() {
+            return;
+        }
+        for mut job in std::mem::take(&mut self.operations.jobs) {
+            match self.poll_job(&mut job) {
+                Some(result) => self.end_job(&job, result),
+                None => self.operations.jobs.push(job),
+            }
+        }
+        self.advance_absences();
+        for injection in std::mem::take(&mut self.operations.finishing) {
+            self.finish_injection(injection);
+        }
+    }
+
+    /// Starts an attempt that is due, or takes the final result. The state holds only the earlier jobs.
+    fn poll_job(&mut self, job: &mut Job) -> Option<CommandResult> {
+        let now = self.backend.now();
+        let retries = self.operator()?.actions[&job.action].retry;
+        // A repeated command resumes unfinished work, which must not be that of a command that still runs.
+        let is_queued = retries
+            && self
+                .operations
+                .jobs
+                .iter()
+                .any(|it| it.action == job.action);
+        match job.attempt {
+            Attempt::Due(at) if now < at || is_queued => {}
+            Attempt::Due(_) => {
+                job.attempt =
+                    Attempt::Running(self.operator_backend().start_action(&job.node, &job.action));
+            }
+            Attempt::Running(command) => match self.operator_backend().take_result(command)? {
+                Err(error) if retries => {
+                    if job.last_error.is_none() {
+                        let line = &format!(
+                            "{} {} failed, and is retried ({error})",
+                            job.action, job.node
+                        );
+                        (self.progress)(Progress::Logged { at: now, line });
+                    }
+                    job.last_error = Some(error);
+                    job.attempt = Attempt::Due(now + RETRY_PAUSE);
+                }
+                result => return Some(result),
+            },
+        }
+        None
+    }
+
+    fn end_job(&mut self, job: &Job, result: CommandResult) {
+        let (node, step) = (job.node.clone(), job.action.clone());
+        let nodes = vec![node.clone()];
+        let change = match result {
+            Ok(printed) => NodeChange::Stepped { node, printed },
+            Err(error) => NodeChange::noop(&node, &format!("{step} failed ({error})")),
+        };
+        let action = Action::Step {
+            nodes: nodes.clone(),
+            step,
+        };
+        self.record(self.line(
+            &job.cause,
+            job.begun_us,
+            nodes,
+            action,
+            (vec![change], None),
+        ));
+        if self
+            .operator()
+            .is_some_and(|it| it.membership(&job.action).is_none())
+        {
+            self.record_end(&job.cause, &job.action);
+        }
+    }
+
+    /// Records that an action cannot be carried out.
+    pub(super) fn record_refusal(
+        &mut self,
+        cause: &ActionOrigin,
+        node: &str,
+        step: &str,
+        reason: &str,
+    ) {
+        let nodes = vec![node.to_owned()];
+        let action = Action::Step {
+            nodes: nodes.clone(),
+            step: step.to_owned(),
+        };
+        self.record_noop(
+            cause,
+            nodes,
+            action,
+            (vec![NodeChange::noop(node, reason)], None),
+        );
+    }
+
+    /// Marks the end of an injection in the history.
+    pub(super) fn record_end(&mut self, cause: &ActionOrigin, step: &str) {
+        let now = self.backend.now();
+        self.acted_at = Some(now);
+        let action = Action::Step {
+            nodes: Vec::new(),
+            step: step.to_owned(),
+        };
+        let mut line = self.line(cause, micros(now), Vec::new(), action, (Vec::new(), None));
+        line.step = FaultStep::Heal;
+        (self.sink)(Line::Action(line));
+    }
+
+    /// Lets the actions finish, now that no fault hinders them.
+    pub(in crate::run) fn finish_actions(&mut self) -> Result<(), RunAbort> {
+        let limit = TimeLimit {
+            from: self.backend.now(),
+            length: self.plan.settle.max(MIN_FINISH_TIME),
+        };
+        while self.operations.is_busy() {
+            let deadline = self.give_up_at(limit.from).unwrap_or(self.deadline(limit));
+            if self.backend.now() >= deadline {
+                break;
+            }
+            self.wait(deadline)?;
+        }
+        self.abandon_actions();
+        Ok(())
+    }
+
+    /// Records the unfinished actions as failed.
+    pub(in crate::run) fn abandon_actions(&mut self) {
+        for mut job in std::mem::take(&mut self.operations.jobs) {
+            if let Attempt::Running(command) = job.attempt {
+                self.operator_backend().cancel(command);
+            }
+            let error = job.last_error.take();
+            self.end_job(
+                &job,
+                Err(error.unwrap_or_else(|| "the run ended first".to_owned())),
+            );
+        }
+        self.abandon_additions();
+    }
+}

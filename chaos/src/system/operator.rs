@@ -1,0 +1,136 @@
+//! The operator's part of a description: the properties of its actions, and the digest of a replica's state.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Command, Description};
+use crate::fault::{FaultEffect, FaultSpec};
+
+/// In the `args` of an action that adds a server: a number that differs for each such addition in a run.
+pub const JOIN_PLACEHOLDER: &str = "{join}";
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Operator {
+    /// The actions that are written as maps, and therefore run in the background. [`Description::steps`] has the
+    /// commands of all actions.
+    pub actions: BTreeMap<String, OperatorAction>,
+    pub digest: Option<DigestProbe>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct OperatorAction {
+    /// The servers on which the action may run at any moment without breaking the system's claims.
+    pub safe: Option<SafeTarget>,
+    /// The role to which `safe` is limited.
+    pub role: Option<String>,
+    /// Whether the command is repeated until it succeeds. It then runs in a host that no fault affects.
+    pub retry: bool,
+    /// Arguments that all servers need in a plan that has this action.
+    pub server_args: Vec<String>,
+    pub membership: Option<Membership>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SafeTarget {
+    Any,
+    Leader,
+    Follower,
+}
+
+impl SafeTarget {
+    pub(crate) const NAMES: [(&str, SafeTarget); 3] = [
+        ("any", SafeTarget::Any),
+        ("leader", SafeTarget::Leader),
+        ("follower", SafeTarget::Follower),
+    ];
+}
+
+/// The membership change that an action makes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Membership {
+    Remove,
+    Add(Rejoin),
+}
+
+/// The way in which a removed server is started again.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Rejoin {
+    /// Whether it starts with an empty directory.
+    pub wipe: bool,
+    /// Further arguments of its first process, from then on.
+    pub args: Vec<String>,
+    /// Whether it starts before the action's command runs, instead of after.
+    pub start_first: bool,
+}
+
+/// A command whose output is the same on all replicas of a shard once they have converged.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DigestProbe {
+    pub run: Command,
+    /// Whether the check is skipped, instead of inconclusive, if the command gives nothing to compare.
+    pub optional: bool,
+}
+
+impl Operator {
+    pub fn membership(&self, action: &str) -> Option<&Membership> {
+        self.actions.get(action)?.membership.as_ref()
+    }
+
+    /// Whether this action removes a server.
+    pub fn removes(&self, action: &str) -> bool {
+        self.membership(action) == Some(&Membership::Remove)
+    }
+
+    /// The name of the action that adds a removed server again.
+    pub fn add_action(&self) -> Option<&str> {
+        self.rejoin().map(|(name, _)| name)
+    }
+
+    pub(crate) fn rejoin(&self) -> Option<(&str, &Rejoin)> {
+        (self.actions.iter()).find_map(|(name, action)| match &action.membership {
+            Some(Membership::Add(rejoin)) => Some((name.as_str(), rejoin)),
+            _ => None,
+        })
+    }
+
+    /// Whether this fault removes a server.
+    pub(crate) fn is_removal(&self, spec: &FaultSpec) -> bool {
+        matches!(spec.effect(), FaultEffect::Step(action) if self.removes(&action))
+    }
+}
+
+impl Description {
+    /// This description, with the `server_args` of the actions among these faults.
+    pub fn for_faults<'a>(&self, faults: impl Iterator<Item = &'a FaultSpec>) -> Description {
+        let effects: Vec<FaultEffect> = faults.map(FaultSpec::effect).collect();
+        let mut description = self.clone();
+        for (name, action) in &self.operator.actions {
+            if action.server_args.is_empty() || !effects.contains(&FaultEffect::Step(name.clone()))
+            {
+                continue;
+            }
+            let spec = self.server_spec(action.role.as_deref().unwrap_or("s1"));
+            let process = spec.start.first().map_or("", |process| &process.name);
+            let append = |it: &mut Description| it.append_arguments(process, &action.server_args);
+            match &action.role {
+                Some(role) => description.edit_role(role, append),
+                None => append(&mut description),
+            }
+        }
+        description
+    }
+
+    /// Whether this is the command of the digest or of a background action.
+    pub fn is_operator_command(&self, command: &Command) -> bool {
+        let actions = self.operator.actions.keys();
+        let commands = actions.filter_map(|name| self.steps.get(name));
+        let digest = self.operator.digest.iter().map(|digest| &digest.run);
+        commands.chain(digest).any(|known| known == command)
+    }
+}

@@ -1,0 +1,271 @@
+//! Runs a description's operator actions and its digest command, and prepares removed servers to rejoin.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fs, io};
+
+use paxosctl_engine::system::{JOIN_PLACEHOLDER, Rejoin};
+use paxosctl_engine::under_test::{CommandId, CommandResult, NodeChange, OperatorBackend};
+use paxosctl_hosts::{Program, remove_all};
+use paxosctl_text::message;
+
+use super::exec::{Exec, ExecResult, OUTPUT_TAIL_BYTES};
+use super::node_map::OPERATOR;
+use super::sandbox::Sandbox;
+use super::{ExternalBackend, StartError};
+use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
+
+/// Time limit of one execution of a command.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// A longer digest is recorded as its beginning and a hash.
+const MAX_DIGEST_CHARS: usize = 80;
+
+#[derive(Debug, Default)]
+pub(super) struct Operations {
+    last_id: CommandId,
+    running: BTreeMap<CommandId, RunningCommand>,
+    results: BTreeMap<CommandId, CommandResult>,
+    /// The host of the actions that are retried, once one has run.
+    host: Option<Sandbox>,
+    /// The servers that may not be members.
+    pub absent: BTreeSet<String>,
+    joins: u64,
+}
+
+#[derive(Debug)]
+struct RunningCommand {
+    exec: Exec,
+    /// The node in whose host it runs.
+    node: String,
+    /// Identifies that host, which a power loss replaces.
+    init_pid: u32,
+    is_digest: bool,
+}
+
+impl RunningCommand {
+    fn new(exec: Exec, node: &str, sandbox: &Sandbox, is_digest: bool) -> RunningCommand {
+        RunningCommand {
+            exec,
+            node: node.to_owned(),
+            init_pid: sandbox.host.init_pid(),
+            is_digest,
+        }
+    }
+}
+
+impl ExternalBackend {
+    /// Runs an action once, and waits for its end.
+    pub(super) fn step(&mut self, node: &str, action: &str) -> NodeChange {
+        if !self.map.description.steps.contains_key(action) {
+            return NodeChange::noop(node, &format!("there is no operator action `{action}`"));
+        }
+        if self.map.description.operator.membership(action).is_some() {
+            return NodeChange::noop(node, "a membership change runs only in a plan");
+        }
+        if self.server(node).is_some_and(|it| it.sandbox.is_paused()) {
+            // The command would be paused too, and hold up the fault that resumes the server.
+            return NodeChange::noop(node, "it is paused");
+        }
+        let command = self.start_action(node, action);
+        loop {
+            match self.take_result(command) {
+                Some(Ok(printed)) => {
+                    return NodeChange::Stepped {
+                        node: node.to_owned(),
+                        printed,
+                    };
+                }
+                Some(Err(reason)) => {
+                    return NodeChange::noop(node, &format!("{action} failed ({reason})"));
+                }
+                None => self.wait(FAST_POLL_INTERVAL),
+            }
+        }
+    }
+
+    /// Collects the output and the results of the running commands.
+    pub(super) fn poll_commands(&mut self) {
+        for (id, mut command) in std::mem::take(&mut self.operations.running) {
+            let result = match self
+                .host_of(&command)
+                .map(|host| command.exec.try_wait(host))
+            {
+                None => Err("its host was powered off".to_owned()),
+                Some(Some(done)) if command.is_digest => digest(&done, &command.exec.last_error()),
+                Some(Some(done)) => done.outcome(),
+                Some(None) => {
+                    self.operations.running.insert(id, command);
+                    continue;
+                }
+            };
+            self.operations.results.insert(id, result);
+        }
+    }
+
+    fn host_of(&mut self, command: &RunningCommand) -> Option<&mut Sandbox> {
+        let sandbox = match command.node.as_str() {
+            OPERATOR => self.operations.host.as_mut()?,
+            node => &mut self.server(node)?.sandbox,
+        };
+        (!sandbox.host.has_ended() && sandbox.host.init_pid() == command.init_pid)
+            .then_some(sandbox)
+    }
+
+    fn spawn_action(&mut self, node: &str, action: &str) -> Result<RunningCommand, StartError> {
+        let (map, description) = (&self.map, &self.map.description);
+        let command = &description.steps[action];
+        let retries = description
+            .operator
+            .actions
+            .get(action)
+            .is_some_and(|it| it.retry);
+        if retries && command.in_image().is_none() {
+            let host = match &mut self.operations.host {
+                Some(host) => host,
+                none => none.insert(Sandbox::start(OPERATOR, map, &self.network)?),
+            };
+            let program = map
+                .program(command, node)
+                .map_err(StartError::Description)?;
+            let program = |stdout, stderr| Program {
+                dir: map.data(OPERATOR),
+                ..program(stdout, stderr)
+            };
+            let exec = Exec::start(host, TIMEOUT, false, program)?;
+            return Ok(RunningCommand::new(exec, OPERATOR, host, false));
+        }
+        let sidecars = self.sidecars.iter_mut().map(|it| &mut it.server);
+        let server = self
+            .servers
+            .iter_mut()
+            .chain(sidecars)
+            .find(|it| it.name == node);
+        let server = server.ok_or_else(|| StartError::Description(format!("no server {node}")))?;
+        if retries {
+            server.renew_host(map, &self.network)?;
+        }
+        let exec = server.exec(command, map, TIMEOUT)?;
+        Ok(RunningCommand::new(exec, node, &server.sandbox, false))
+    }
+
+    fn spawn_digest(&mut self, name: &str) -> Result<RunningCommand, StartError> {
+        let index = self.server_index(name)?;
+        let probe = self.map.description.operator.digest.as_ref();
+        let command = &probe
+            .ok_or_else(|| StartError::Description("there is no digest".into()))?
+            .run;
+        let server = &mut self.servers[index];
+        let program = server.program(command, command.in_image(), &self.map)?;
+        let exec = Exec::start_with_own_stderr(TIMEOUT, |stdout, stderr| {
+            server
+                .sandbox
+                .run_in(program(stdout, stderr), command.in_image().is_some())
+        })?;
+        Ok(RunningCommand::new(exec, name, &server.sandbox, true))
+    }
+
+    fn register(&mut self, spawned: Result<RunningCommand, StartError>) -> CommandId {
+        self.operations.last_id += 1;
+        let id = self.operations.last_id;
+        match spawned {
+            Ok(command) => drop(self.operations.running.insert(id, command)),
+            Err(error) => drop(self.operations.results.insert(id, Err(error.to_string()))),
+        }
+        id
+    }
+}
+
+impl OperatorBackend for ExternalBackend {
+    fn start_action(&mut self, node: &str, action: &str) -> CommandId {
+        self.note_fault();
+        let spawned = self.spawn_action(node, action);
+        self.register(spawned)
+    }
+
+    fn start_digest(&mut self, server: &str) -> CommandId {
+        let spawned = self.spawn_digest(server);
+        self.register(spawned)
+    }
+
+    fn take_result(&mut self, command: CommandId) -> Option<CommandResult> {
+        self.operations.results.remove(&command)
+    }
+
+    fn cancel(&mut self, command: CommandId) {
+        self.operations.results.remove(&command);
+        if let Some(command) = self.operations.running.remove(&command)
+            && let Some(host) = self.host_of(&command)
+        {
+            command.exec.kill(host);
+        }
+    }
+
+    fn set_member(&mut self, server: &str, is_member: bool) {
+        match is_member {
+            true => self.operations.absent.remove(server),
+            false => self.operations.absent.insert(server.to_owned()),
+        };
+    }
+
+    fn prepare_rejoin(&mut self, name: &str, rejoin: &Rejoin) -> Result<(), String> {
+        let index = self.server_index(name).map_err(|error| error.to_string())?;
+        self.await_stopped(index);
+        self.operations.joins += 1;
+        let number = self.operations.joins.to_string();
+        let server = &mut self.servers[index];
+        server.join_args = rejoin
+            .args
+            .iter()
+            .map(|arg| arg.replace(JOIN_PLACEHOLDER, &number))
+            .collect();
+        if !rejoin.wipe {
+            return Ok(());
+        }
+        server.sandbox.power_off();
+        server.mark_wiped();
+        let (disk, data) = (server.disk.clone(), self.map.data(name));
+        let wiped = self.in_background(move || match disk {
+            Some(disk) => disk.wipe().map(drop),
+            None => clear(data),
+        });
+        wiped.map_err(|error| format!("its data cannot be deleted: {error}"))
+    }
+}
+
+/// Empties a directory, which other hosts have mounted.
+fn clear(dir: PathBuf) -> io::Result<()> {
+    fs::read_dir(dir)?.try_for_each(|entry| {
+        let entry = entry?;
+        match entry.file_type()?.is_dir() {
+            true => remove_all(&entry.path()),
+            false => fs::remove_file(entry.path()),
+        }
+    })
+}
+
+/// The output of a digest command as one short line.
+fn digest(done: &ExecResult, last_error: &str) -> CommandResult {
+    let output = done.printed.trim();
+    if !done.is_well() {
+        return match last_error {
+            "" => done.outcome(),
+            error => Err(format!("{}: {error}", done.status)),
+        };
+    }
+    // Output may have been cut off, and binary output has lost bytes.
+    if output.len() >= OUTPUT_TAIL_BYTES / 2 || output.contains(char::REPLACEMENT_CHARACTER) {
+        return Err("its output is binary or too long: pipe it through sha256sum".to_owned());
+    }
+    let shown: String = message(&output.replace('\n', " "))
+        .chars()
+        .take(MAX_DIGEST_CHARS)
+        .collect();
+    if shown == output {
+        return Ok(shown);
+    }
+    let mut hasher = DefaultHasher::new();
+    output.hash(&mut hasher);
+    Ok(format!("{shown}… (hash {:016x})", hasher.finish()))
+}
