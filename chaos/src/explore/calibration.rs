@@ -3,10 +3,11 @@
 //! | step | runs | result |
 //! |---|---|---|
 //! | 1 | one without faults | the CPU, memory and disk space of a run. If the system does not start, the exit code is 3 |
-//! | 2 | the leader is killed in one, and partitioned in another; without a leader probe, each server in turn | the restart time, and the failover time: until a new leader is reported or a later write is acknowledged, in a sharded system on every key. Without a failover within 45 s, twice the restart time stands in |
+//! | 2 | the leader is killed in one, and partitioned in another; without a leader probe, each server in turn | the restart time, and the failover time: until a new leader is reported or a later write is acknowledged, in a sharded system on every key. Without a failover, a fixed range stands in, and a longer outage is tried during the search |
 //! | 3 | each other workload without faults | a workload that fails or is inconclusive is left out, with a note. If hardly a write was acknowledged, it first gets a longer run |
 //! | | the modes of a workload: `cas`, and Kafka's transactions and consumer groups | a mode whose operation never succeeds is left out, and the report says so |
 //! | | 5 and 4 servers without faults, if the system has 3 and its description neither fixes their number nor names one of them | a size that passes gets some of the runs. A violation here makes the search inconclusive: search that size with `--servers`, or rule it out with `count` |
+//! | | 2 servers and 1, likewise | a failure here is only a note: many descriptions presume three replicas |
 //! | | each claimed fault kind alone | a claimed kind that causes a violation is a finding, and is left out so that it does not hide other bugs |
 
 use std::time::Duration;
@@ -19,11 +20,11 @@ use super::schedule::Schedule;
 use super::strategies::TrialLayout;
 use super::traffic::Intensity;
 use super::{Attempt, Explorer, Purpose, Trial};
-use crate::fault::FaultKind;
 use crate::fault::kill::KILL;
 use crate::fault::partition::PARTITION;
 use crate::fault::pause::PAUSE;
 use crate::fault::stop::STOP;
+use crate::fault::{FaultKind, HealPolicy};
 use crate::report::KindStatus;
 use crate::workload::Model;
 
@@ -35,6 +36,8 @@ const RETRY_FACTOR: f64 = 3.0;
 const MIN_TAIL: f64 = 4.0;
 /// Seconds for which each attempt to measure the failover time keeps the leader away.
 const OUTAGES: [f64; 3] = [2.5, 12.0, 45.0];
+/// A cluster that takes this long to start is not worth starting for the shortest outage.
+const SLOW_START: Duration = Duration::from_secs(12);
 
 impl Explorer {
     /// The first run: the default workload without faults.
@@ -53,31 +56,53 @@ impl Explorer {
     pub fn failover_trials(&self, attempt: usize, time_left: Duration) -> Vec<Trial> {
         let is_known = self.timing.after_crash.is_some() || self.timing.after_partition.is_some();
         let servers = self.sizes[0];
-        let outage = OUTAGES.get(attempt).copied();
+        let skipped = usize::from(self.timing.overhead >= SLOW_START && servers > 1);
+        let outage = OUTAGES.get(attempt.saturating_add(skipped)).copied();
         let Some(outage) = outage.filter(|_| !is_known && (attempt == 0 || servers > 1)) else {
             return Vec::new();
         };
-        let crash = [&KILL, &STOP, &PAUSE].into_iter();
-        let is_used = |kind: &&FaultKind| self.kinds.contains(kind.name);
-        let crash = crash.filter(is_used).take(1);
-        let kinds = crash.chain(Some(&PARTITION).filter(is_used));
-        let trials = kinds.map(|kind| {
-            let name = format!("failover-{}-{}", kind.name, attempt + 1);
-            let mut schedule = self.schedule(self.rng(&name), 1.0, servers);
-            // Without a leader probe, one of the servers must be the leader at some point.
-            let targets = match schedule.has_leader {
-                true => vec!["leader".to_owned(); if attempt == 0 { 2 } else { 1 }],
-                false => schedule.targets(),
-            };
-            for target in &targets {
-                let action = schedule.action(kind, target);
-                schedule.add_after_recovery(outage * 0.4, outage, action);
-            }
-            let length = targets.len() as f64 * outage * 1.4 + 1.0;
-            self.calibration_trial(name, Purpose::Failover(kind.name), None, schedule, length)
-        });
-        let fits = |trial: &Trial| attempt == 0 || trial.length < time_left;
+        let kinds = self.failover_kinds().into_iter();
+        let trials =
+            kinds.map(|kind| self.failover_trial(kind, &(attempt + 1).to_string(), outage));
+        let fits = |trial: &Trial| attempt == 0 || self.expected_duration(trial) < time_left;
         trials.filter(fits).collect()
+    }
+
+    /// One more measurement, if the outages so far were too short. The search does not wait for it.
+    pub(super) fn longer_failover_trial(&self) -> Option<Trial> {
+        let (timing, kind) = (self.timing, self.failover_kinds().pop()?);
+        let time = if *kind == PARTITION {
+            timing.after_partition
+        } else {
+            timing.after_crash
+        };
+        let outage = OUTAGES
+            .into_iter()
+            .find(|it| *it > timing.longest_outage.as_secs_f64())?;
+        let is_open = time.is_none() && !timing.is_given && !timing.is_single_server;
+        is_open.then(|| self.failover_trial(kind, "long", outage))
+    }
+
+    fn failover_kinds(&self) -> Vec<&'static FaultKind> {
+        let is_used = |kind: &&FaultKind| self.kinds.contains(kind.name);
+        let crash = [&KILL, &STOP, &PAUSE].into_iter().filter(is_used).take(1);
+        crash.chain(Some(&PARTITION).filter(is_used)).collect()
+    }
+
+    fn failover_trial(&self, kind: &'static FaultKind, suffix: &str, outage: f64) -> Trial {
+        let name = format!("failover-{}-{suffix}", kind.name);
+        let mut schedule = self.schedule(self.rng(&name), 1.0, self.sizes[0]);
+        // Without a leader probe, one of the servers must be the leader at some point.
+        let targets = match schedule.has_leader {
+            true => vec!["leader".to_owned(); if outage > OUTAGES[0] { 1 } else { 2 }],
+            false => schedule.targets(),
+        };
+        for target in &targets {
+            let action = schedule.action(kind, target);
+            schedule.add_after_recovery(outage * 0.4, outage, action);
+        }
+        let length = targets.len() as f64 * outage * 1.4 + 1.0;
+        self.calibration_trial(name, Purpose::Failover(kind.name), None, schedule, length)
     }
 
     /// The runs that try each other workload, mode, cluster size and claimed fault kind alone, the most important first.
@@ -140,7 +165,10 @@ impl Explorer {
         size: u16,
     ) -> Trial {
         // A slow system may still be electing a leader when it first counts as ready.
-        let length = QUIET_LENGTH.max(self.timing.pace().1 * 2.0);
+        let length = match purpose {
+            Purpose::Baseline if !self.timing.is_given => QUIET_LENGTH,
+            _ => QUIET_LENGTH.max(self.timing.pace().1 * 2.0),
+        };
         self.quiet_trial(name, purpose, workload, size, length)
     }
 
@@ -164,7 +192,7 @@ impl Explorer {
         self.trial(name, purpose, schedule, layout)
     }
 
-    /// One kind on the leader, and then on as many servers as the search would give it. `workload` replaces the default.
+    /// The trial of one kind alone. `workload` replaces the default.
     pub(super) fn alone_with(
         &self,
         kind: &'static FaultKind,
@@ -180,25 +208,45 @@ impl Explorer {
         if is_destructive(kind) {
             self.spare_intolerant(&mut schedule);
         }
+        let length = self.try_kind(&mut schedule, kind, !is_destructive(kind)) + self.tail();
+        self.calibration_trial(name, Purpose::Alone(kind.name), workload, schedule, length)
+    }
+
+    /// The paces that a server gets to rejoin, if no second server may be faulty meanwhile.
+    pub(super) fn rejoin_gap(&self, schedule: &Schedule) -> Option<f64> {
+        let gap = (2.5 * self.timing.pace().1 / schedule.pace).max(schedule.restart);
+        self.subject.spares_majority().then_some(gap)
+    }
+
+    /// Injects a kind on the leader, and if `twice` then on as many servers as the search would give it. Returns the
+    /// seconds that this takes.
+    pub(super) fn try_kind(
+        &self,
+        schedule: &mut Schedule,
+        kind: &'static FaultKind,
+        twice: bool,
+    ) -> f64 {
         let on_all = profile(kind).calibrates_on_all && !self.subject.spares_majority();
-        let second = (!is_destructive(kind)).then(|| match on_all {
+        let second = twice.then(|| match on_all {
             true => "servers".to_owned(),
             false => schedule.any_server(),
         });
         let first = schedule.leader();
         let action = schedule.action(kind, &first);
         schedule.add_after_recovery(1.0, 2.5, action);
-        let gap = if self.subject.spares_majority() {
-            2.5
-        } else {
-            1.0
-        };
+        let gap = self.rejoin_gap(schedule).unwrap_or(1.0);
         if let Some(second) = second {
             let action = schedule.action(kind, &second);
             schedule.add_after_recovery(gap, 1.0, action);
         }
-        let length = (4.5 + gap) * pace + 2.0 * self.timing.restart.as_secs_f64() + self.tail();
-        self.calibration_trial(name, Purpose::Alone(kind.name), workload, schedule, length)
+        // The restart time is the fastest of one server. Servers that start together compete for the cores.
+        let restarts = match kind.default_effect().heal_policy() {
+            HealPolicy::Healed if !self.subject.spares_majority() => 1.0,
+            _ if twice && on_all => 1.5 + schedule.servers.len() as f64 / 2.0,
+            _ => 2.0,
+        };
+        let paces = if twice { 4.5 + gap } else { 3.5 };
+        paces * schedule.pace + restarts * self.timing.restart.as_secs_f64()
     }
 
     /// Seconds of traffic after the last heal of a run that tries fault kinds.

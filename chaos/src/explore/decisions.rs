@@ -26,6 +26,12 @@ const EXEMPT: [&str; 6] = [
     "recovered",
 ];
 
+/// Whether the run left a check inconclusive that a pass needs.
+pub(super) fn has_open_check(result: &RunResult) -> bool {
+    let mut checks = result.checks.iter();
+    checks.any(|it| it.outcome == Outcome::Inconclusive && !EXEMPT.contains(&it.property.as_str()))
+}
+
 impl Explorer {
     /// Adds the outcomes of a run's checks to the report.
     pub(super) fn count_decisions(&mut self, trial: &Trial, plan: &Plan, result: &RunResult) {
@@ -63,7 +69,7 @@ impl Explorer {
                     (&known.workload, known.kind.as_deref(), &known.check)
                         == (&workload, Some(*kind), &check.property)
                 });
-                let is_alone = matches!(trial.purpose, Purpose::Alone(_) | Purpose::Sweep);
+                let is_alone = matches!(trial.purpose, Purpose::Alone(_));
                 if is_tracked || (is_default && is_essential(kind)) || (is_alone && is_open) {
                     evidence.add_decision(decision(Some(*kind)));
                 }
@@ -98,7 +104,7 @@ impl Explorer {
     /// A run with a single fault kind, once for each workload whose runs in the search leave a check undecided. Dense
     /// faults often leave a check too little to examine.
     pub(super) fn simpler_trial(&mut self, trial: &Trial) -> Option<Trial> {
-        if !trial.is_search() || !self.has_undecided_check(trial, None) {
+        if !self.has_undecided_check(trial, None) {
             return None;
         }
         let mut kinds = FaultKind::explored().into_iter().map(|(kind, _)| kind);

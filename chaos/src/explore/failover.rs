@@ -19,13 +19,17 @@ pub fn measure_failover(history: &[u8], plan: &Plan, result: &RunResult) -> Vec<
     let mut writes = BTreeMap::new();
     // Invocation and completion times of acknowledged writes, by key if the system is sharded.
     let mut acknowledged: BTreeMap<Option<String>, Vec<(u64, u64)>> = BTreeMap::new();
+    let mut calls: BTreeMap<Option<String>, usize> = BTreeMap::new();
     let mut leaders = Vec::new();
     let lines = history.split(|byte| *byte == b'\n');
     for line in lines.filter_map(|line| Line::read(line).ok()) {
         match line {
             Line::Call(call) if !call.operation.only_reads() => {
                 let key = call.operation.key.filter(|_| is_sharded);
-                writes.insert(call.id, (key.map(|key| key.to_string()), call.at_us));
+                let key = key.map(|key| key.to_string());
+                *calls.entry(key.clone()).or_default() += 1;
+                acknowledged.entry(key.clone()).or_default();
+                writes.insert(call.id, (key, call.at_us));
             }
             Line::Return(response) if response.outcome == Outcome::Ok => {
                 if let Some((key, called_us)) = writes.remove(&response.id) {
@@ -45,9 +49,9 @@ pub fn measure_failover(history: &[u8], plan: &Plan, result: &RunResult) -> Vec<
         let stall = result.traffic.longest_gap_us;
         return Vec::from_iter(stall.map(Duration::from_micros));
     }
-    // A key that is seldom written would look unavailable.
-    let most = acknowledged.values().map(Vec::len).max().unwrap_or(0);
-    acknowledged.retain(|_, times| times.len() * 5 >= most);
+    // A key that is seldom written would look unavailable. One that is seldom acknowledged may really be so.
+    let most = calls.values().copied().max().unwrap_or(0);
+    acknowledged.retain(|key, _| calls[key] * 5 >= most);
     // A write that was invoked just after the injection began may still have reached the old leader.
     const INJECTION_US: u64 = 50_000;
     let faults = result.faults.iter().filter(|fault| fault.bit);

@@ -5,6 +5,7 @@
 //!
 //! *Calibration* runs the system without faults, measures its failover time, and tries each workload, cluster size and
 //! fault kind alone. Whatever fails there is left out of the search, so that it does not drown everything else.
+//! An [`Agenda`] keeps it within its share of the time, by moving trials into the search.
 //!
 //! The *search* generates plans from the seed, with all times in multiples of the failover time. Results do not steer
 //! its timed faults. They add to the vocabulary of triggers (the lines that servers print, and the files that they
@@ -13,18 +14,23 @@
 //! No plan may demand more than the system claims. So liveness is required only after all faults are healed and with a
 //! generous limit, and an unclaimed fault kind is never combined with another.
 
+mod actions;
+mod agenda;
 mod calibration;
 mod decisions;
 mod elections;
 mod failover;
 mod kinds;
 mod modes;
+mod orders;
 mod overload;
-mod postponed;
 mod quorums;
+mod reached;
 mod recovery;
+mod saturation;
 mod scenarios;
 mod schedule;
+mod screening;
 mod strategies;
 mod subject;
 mod tally;
@@ -40,6 +46,7 @@ use std::time::Duration;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
+pub use agenda::{Agenda, CALIBRATION_ONE_IN};
 pub use failover::measure_failover;
 pub use subject::Subject;
 pub use tally::Recorded;
@@ -77,6 +84,17 @@ pub struct Explorer {
     /// The time that each recent run took beyond its traffic.
     overheads: VecDeque<Duration>,
     vocabulary: Vocabulary,
+    /// The events of the runs with each operator action.
+    action_events: BTreeMap<String, Vocabulary>,
+    write_limit: saturation::WriteLimit,
+    /// The trials that each unfinished screening replaces, by its name.
+    replaced: BTreeMap<String, Vec<Trial>>,
+    /// Trials that a pass needs, and that have not started.
+    due: VecDeque<Trial>,
+    /// The names of the unfinished trials that the search waits for.
+    awaited: BTreeSet<String>,
+    /// Whether the user limited the runs of the search. Screenings then count as calibration.
+    has_run_limit: bool,
     probes: RecoveryProbes,
     /// Whether the report already says that some assertions could not be read.
     has_unread_assertions: bool,
@@ -99,6 +117,11 @@ struct Timing {
     own_settle: Duration,
     /// Whether the user gave the failover time.
     is_given: bool,
+    is_single_server: bool,
+    /// The longest outage with which the failover time was measured.
+    longest_outage: Duration,
+    /// The time limit of the exploration.
+    limit: Option<Duration>,
 }
 
 /// One generated plan.
@@ -126,6 +149,10 @@ pub struct Trial {
     /// Whether it repeats a starved run, and so needs the machine to itself.
     runs_alone: bool,
     has_failed_to_start: bool,
+    /// The plan's number in the search, if its load is saturating.
+    saturated: Option<u64>,
+    /// The names of the plan's operator actions.
+    actions: Vec<String>,
 }
 
 /// Whether a trial repeats an earlier one, and why.
@@ -151,8 +178,8 @@ enum Purpose {
     Failover(&'static str),
     /// One fault kind alone.
     Alone(&'static str),
-    /// The kinds that restart nothing, one after the other, if calibration had no time to try each alone.
-    Sweep,
+    /// Several fault kinds, one after the other, and perhaps an untried workload.
+    Screening,
     /// A run of the search, with the name of its strategy.
     Search(&'static str),
 }
@@ -163,13 +190,44 @@ impl Timing {
     const MIN_PACE: Duration = Duration::from_millis(150);
     const MAX_PACE: Duration = Duration::from_secs(30);
     const MIN_SETTLE: Duration = Duration::from_secs(45);
+    /// The range of the pace, and the slow pace, in seconds, that stand in for a failover time that was not seen. They
+    /// span the usual timeouts of failure detectors.
+    const ASSUMED_PACE: (f64, f64) = (0.5, 1.5);
+    const ASSUMED_SLOW_PACE: f64 = 4.0;
+    /// In a shorter exploration, assumed times shrink in proportion.
+    const AMPLE_TIME: Duration = Duration::from_secs(300);
+
+    /// An assumed number of seconds, scaled to the time limit.
+    fn scaled(&self, seconds: f64) -> f64 {
+        let limit = self.limit.unwrap_or(Self::AMPLE_TIME);
+        let share = limit.div_duration_f64(Self::AMPLE_TIME).min(1.0);
+        (seconds * share).max(Self::MIN_PACE.as_secs_f64())
+    }
+
+    /// The pace of a few runs, if partitions at the usual pace may end before the system notices them.
+    fn slow_pace(&self) -> Option<f64> {
+        let pace = match self.after_partition {
+            _ if self.is_given || self.is_single_server => return None,
+            Some(time) => time.min(Self::MAX_PACE).as_secs_f64(),
+            None => self.scaled(Self::ASSUMED_SLOW_PACE),
+        };
+        (pace > self.pace().1).then_some(pace)
+    }
 
     /// The range from which each run draws its unit of time, in seconds.
     fn pace(&self) -> (f64, f64) {
         let measured = [self.after_crash, self.after_partition];
         let measured = measured.into_iter().flatten();
-        // Without a failover, service resumes when the server is back.
-        let low = measured.clone().min().unwrap_or(self.restart * 2);
+        let (shortest, longest) = Self::ASSUMED_PACE;
+        let low = match measured.clone().min() {
+            Some(time) => time,
+            // Service resumes when the server is back.
+            None if self.is_single_server => {
+                (self.restart * 2).min(Duration::from_secs_f64(longest))
+            }
+            // In a cluster, the restart time varies by orders of magnitude with the state of the peers.
+            None => return (self.scaled(shortest), self.scaled(longest)),
+        };
         let high = match self.is_given {
             true => low,
             // If restarts are much slower than failovers, crashes at the faster pace would keep every server down.
@@ -206,10 +264,17 @@ impl Explorer {
                 own_settle: subject.base.settle,
                 after_crash: failover,
                 is_given: failover.is_some(),
+                is_single_server: subject.sizes[0] == 1,
                 start_limit: subject.start_limit(),
                 ..Timing::default()
             },
             vocabulary: Vocabulary::default(),
+            action_events: BTreeMap::new(),
+            write_limit: saturation::WriteLimit::default(),
+            replaced: BTreeMap::new(),
+            due: VecDeque::new(),
+            awaited: BTreeSet::new(),
+            has_run_limit: false,
             probes: RecoveryProbes::default(),
             has_unread_assertions: false,
             report: Exploration::new(subject.base.system.name(), seed),
@@ -217,12 +282,18 @@ impl Explorer {
             seed,
         };
         explorer.choose_kinds();
+        explorer.list_actions();
         let others = explorer.subject.workloads[1..].iter();
         explorer.report.untried_workloads = others.map(|it| it.as_str().to_owned()).collect();
         let modes = explorer.subject.modes().into_iter();
         let modes = modes.map(|mode| (mode.label(Model::Stream), ModeStatus::Untried));
         explorer.report.evidence.modes = modes.collect();
         explorer
+    }
+
+    /// Sets the time limit, and whether the number of runs is limited too.
+    pub fn set_limits(&mut self, time: Duration, has_run_limit: bool) {
+        (self.timing.limit, self.has_run_limit) = (Some(time), has_run_limit);
     }
 
     /// Whether no other run may be in progress during this trial.
@@ -254,7 +325,13 @@ impl Explorer {
 
     /// Adds the lines and file operations of a finished run to those that triggers can wait for.
     pub fn learn(&mut self, trial: &Trial, vocabulary: Vocabulary) {
-        if matches!(trial.purpose, Purpose::Baseline | Purpose::Variant) {
+        if !trial.actions.is_empty() {
+            return self.learn_action(trial, &vocabulary);
+        }
+        // In a smaller cluster, a follower's lines are also printed by a single server.
+        if matches!(trial.purpose, Purpose::Baseline | Purpose::Variant)
+            && !self.tries_smaller_size(trial)
+        {
             self.vocabulary.note_run_without_faults(&vocabulary);
         }
         self.vocabulary.merge(vocabulary);
@@ -322,7 +399,7 @@ impl Trial {
         match self.purpose {
             Purpose::Baseline | Purpose::Variant => "no faults".to_owned(),
             Purpose::Failover(kind) | Purpose::Alone(kind) => format!("`{kind}` alone"),
-            Purpose::Sweep => "one fault of each remaining kind".to_owned(),
+            Purpose::Screening => "one fault at a time".to_owned(),
             Purpose::Search(strategy) => format!("strategy `{strategy}`"),
         }
     }

@@ -92,7 +92,8 @@ impl Explorer {
     }
 
     fn probed_operation(&self, trial: &Trial) -> Option<OpKind> {
-        let is_probe = matches!(trial.purpose, Purpose::Baseline | Purpose::Variant)
+        let is_probe = (matches!(trial.purpose, Purpose::Baseline | Purpose::Variant)
+            || self.screens_workload(trial))
             && trial.servers == self.sizes[0]
             && self.subject.base.traffic.is_empty();
         match trial.mode {
@@ -106,6 +107,10 @@ impl Explorer {
     /// Handles a trial whose mode was not served, after one longer attempt; `None` for any other trial.
     pub(super) fn record_unserved(&mut self, trial: &Trial) -> Option<Recorded> {
         let reason = self.unserved.remove(&trial.name)?;
+        if trial.purpose == Purpose::Screening {
+            self.reject_screening(trial);
+            return Some(Recorded::default());
+        }
         let retry = (trial.attempt == Attempt::First).then(|| self.with_longer_traffic(trial));
         if retry.is_none() {
             self.leave_out(trial.label(), &reason);

@@ -111,6 +111,9 @@ impl Explorer {
         if !self.is_claimed(trial) {
             return None;
         }
+        if let Some(lighter) = self.adapt_saturation(trial, result) {
+            return Some(lighter);
+        }
         let symptom = self.symptom(trial, result);
         // Without a measurement of the lost time, only a longer limit protects a correct system.
         let patient = Trial {
@@ -130,7 +133,8 @@ impl Explorer {
                 None
             }
             Purpose::Alone(kind) => return self.repeat_alone(trial, Some(kind), symptom, probe),
-            Purpose::Sweep => return self.repeat_alone(trial, None, symptom, probe),
+            Purpose::Screening if symptom.is_none() => return self.simpler_trial(trial),
+            Purpose::Screening => return self.repeat_alone(trial, None, symptom, probe),
             Purpose::Search(_) if trial.attempt == Attempt::First => {
                 symptom.and_then(|symptom| self.repeat_search(trial, result, symptom, &probe))
             }
@@ -146,10 +150,7 @@ impl Explorer {
 
     fn symptom(&mut self, trial: &Trial, result: &RunResult) -> Option<Symptom> {
         // The final reads have already waited for `settle`, so their failure is no matter of slowness.
-        let is_unreadable = result.checks.iter().any(|check| {
-            check.outcome == Outcome::Inconclusive
-                && check.cause == Some(InconclusiveCause::FinalReads)
-        });
+        let is_unreadable = is_unreadable(result);
         if is_unreadable {
             let name = &trial.name;
             (self.report).add_note(format!("the final reads of {name} were incomplete"));
@@ -241,6 +242,13 @@ impl Explorer {
             self.report.evidence.suspicions.push(suspicion);
         }
     }
+}
+
+/// Whether the final reads were incomplete.
+pub(super) fn is_unreadable(result: &RunResult) -> bool {
+    result.checks.iter().any(|check| {
+        check.outcome == Outcome::Inconclusive && check.cause == Some(InconclusiveCause::FinalReads)
+    })
 }
 
 /// Whether writes stopped for good before `limit`. If a fault was active then, their silence counts from its heal.

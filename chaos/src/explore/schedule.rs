@@ -16,6 +16,7 @@ use crate::fault::partition::PARTITION;
 use crate::fault::pause::PAUSE;
 use crate::fault::power_off::POWER_OFF;
 use crate::fault::search::{log_uniform, millis, pick_by_weight};
+use crate::fault::step::STEP;
 use crate::fault::{FaultKind, HealPolicy, ParameterDraw, SelectorKind};
 use crate::plan::emit::quoted;
 
@@ -63,6 +64,8 @@ pub(super) struct Schedule {
     pub pace: f64,
     /// The time by which every timed fault is healed.
     pub end: f64,
+    /// The time until a restarted server is ready.
+    pub restart: f64,
     pub servers: Vec<String>,
     /// The servers that no fault may target.
     pub spared: Vec<String>,
@@ -70,6 +73,8 @@ pub(super) struct Schedule {
     /// Targets for the roles of a system that has several.
     pub role_targets: Vec<String>,
     pub kinds: BTreeSet<&'static str>,
+    /// The names of the operator actions among the faults.
+    pub actions: BTreeSet<String>,
     items: Vec<(Start, f64, Action)>,
 }
 
@@ -89,6 +94,8 @@ impl Schedule {
             has_leader: false,
             role_targets: Vec::new(),
             kinds,
+            restart: 0.0,
+            actions: BTreeSet::new(),
             items: Vec::new(),
         }
     }
@@ -233,13 +240,22 @@ impl Schedule {
     /// Adds a fault that begins `gap` after the servers of the previous fault are ready again. A schedule that uses this
     /// has no timed faults but the first.
     pub fn add_after_recovery(&mut self, gap: f64, lasts: f64, action: Action) {
-        match self.items.len() {
+        self.add_after(self.len(), gap, lasts, action);
+    }
+
+    /// Like [`Schedule::add_after_recovery`], after the fault with this number, or from the start for 0.
+    pub fn add_after(&mut self, number: usize, gap: f64, lasts: f64, action: Action) {
+        match number {
             0 => self.add(gap, lasts, action),
             previous => {
                 let when = format!("after: f{previous}, and: {}", millis(gap * self.pace));
                 self.add_triggered(when, 1, lasts, action);
             }
         }
+    }
+
+    pub fn len(&self) -> usize {
+        self.items.len()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -264,6 +280,10 @@ impl Schedule {
                 _ => "for",
             };
             let (kind, value) = (action.kind.name, &action.value);
+            // An operator action ends with its command.
+            if *action.kind == STEP && *lasts == 0.0 {
+                return format!("  - {{{start}, {kind}: {value}}}\n");
+            }
             let lasts = millis(lasts * self.pace);
             format!("  - {{{start}, {kind}: {value}, {key}: {lasts}}}\n")
         };

@@ -1,20 +1,24 @@
 //! The plans of the search. Each run draws one strategy, since no single one finds every kind of bug.
 //!
-//! | strategy | share | faults |
+//! | strategy | weight | faults |
 //! |---|---:|---|
-//! | `dense` | 12 % | random faults, about one per failover time, that overlap freely |
-//! | `scenarios` | 16 % | the short sequences of `scenarios.rs`, back to back |
-//! | `outage` | 12 % | one server misses many writes and may crash while it catches up; then the leader changes several times |
-//! | `triggers` | 16 % | `dense` or `scenarios`, plus crashes and partitions at events: a kind of output line, or a file operation |
-//! | `elections` | 20 % | under link latency, each new leader is cut off or crashes within a few round trips of its election. Variants replay figure 8 of the Raft paper, or let two candidates ask a restarted voter for the same term |
-//! | `quorums` | 24 % | a minority is always absent, and is replaced every few failover times, so that consecutive quorums share as few servers as possible. Those servers crash, have torn writes or get late duplicates. In some runs, the quorum changes at an event, such as a step of a snapshot |
-//! | `variation` | | with a plan as the starting point: its faults, plus random ones |
-//! | `sequential` | | with `spare: majority`, instead of the others: one fault at a time |
-//! | `destructive` | | one claimed fault that destroys synced data |
+//! | `dense` | 2 | random faults, about one per failover time, that overlap freely |
+//! | `scenarios` | 4 | the short sequences of `scenarios.rs`, back to back |
+//! | `outage` | 3 | one server misses many writes and may crash while it catches up; then the leader changes several times |
+//! | `triggers` | 4 | `dense` or `scenarios`, plus crashes and partitions at events: a kind of output line, or a file operation |
+//! | `elections` | 6 | under link latency, each new leader is cut off or crashes within a few round trips of its election. Variants replay figure 8 of the Raft paper, or let two candidates ask a restarted voter for the same term |
+//! | `quorums` | 6 | a minority is always absent, and is replaced every few failover times, so that consecutive quorums share as few servers as possible. Those servers crash, have torn writes or get late duplicates. In some runs, the quorum changes at an event, such as a step of a snapshot |
+//! | `orders` | 9 | the generated orders of `orders.rs`, back to back |
+//! | `crashes` | 4 | under a saturating load, a crash as soon as the previous one is recovered from |
+//! | `actions` | 7 | one operator action or membership change, repeated, mostly with a crash while it runs |
+//! | `variation` | 12 | with a plan as the starting point: its faults, plus random ones |
+//! | `sequential` | 20 | with `spare: majority`, instead of the others: one fault at a time |
+//! | `destructive` | 3 | one claimed fault that destroys synced data |
 //!
 //! Most runs also have mild latency, duplication, reordering or slow syncs throughout, which widens the windows in
-//! which a crash does harm.
+//! which a crash does harm. Some also have operator actions at random times, or a saturating load.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -41,8 +45,15 @@ use crate::workload::Model;
 /// The length of a run's faults, in paces, and its bounds in seconds.
 const PACES: f64 = 16.0;
 const LENGTH_BOUNDS: (f64, f64) = (6.0, 90.0);
-/// Paces of traffic after the last heal, in which damage becomes visible.
+/// Paces of traffic after the last heal and a restart, in which damage becomes visible.
 const TAIL: f64 = 2.0;
+/// The share of the runs at the slow pace, if there is one, and the length of their faults in paces.
+const SLOW_SHARE: f64 = 0.15;
+const SLOW_PACES: f64 = 10.0;
+/// Bounds on the seconds of faults under a saturating load.
+const SATURATED_LENGTH: (f64, f64) = (20.0, 40.0);
+/// The share of the other strategies' runs that also get operator actions.
+const ACTION_SHARE: f64 = 0.15;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Strategy {
@@ -52,6 +63,9 @@ enum Strategy {
     Triggers,
     Elections,
     Quorums,
+    Orders,
+    Crashes,
+    Actions,
     /// The faults of the user's plan, with others on top.
     Variation,
     /// One fault at a time, each after the system has recovered from the previous one.
@@ -61,6 +75,16 @@ enum Strategy {
 }
 
 impl Strategy {
+    /// The share of its runs with a saturating load.
+    fn saturated_share(self) -> f64 {
+        match self {
+            Strategy::Crashes => 1.0,
+            Strategy::Outage => 0.5,
+            Strategy::Actions | Strategy::Sequential => 0.15,
+            _ => 0.0,
+        }
+    }
+
     fn name(self) -> &'static str {
         match self {
             Strategy::Dense => "dense",
@@ -69,6 +93,9 @@ impl Strategy {
             Strategy::Triggers => "triggers",
             Strategy::Elections => "elections",
             Strategy::Quorums => "quorums",
+            Strategy::Orders => "orders",
+            Strategy::Crashes => "crashes",
+            Strategy::Actions => "actions",
             Strategy::Variation => "variation",
             Strategy::Sequential => "sequential",
             Strategy::Destructive => "destructive",
@@ -79,29 +106,46 @@ impl Strategy {
 impl Explorer {
     /// The plan of the search with this number; `None` if no fault kind is left to search with.
     pub fn search(&self, number: u64) -> Option<Trial> {
+        self.search_with(number, true)
+    }
+
+    /// Like [`Explorer::search`]. Unless it `may_saturate`, the plan has an ordinary load.
+    pub(super) fn search_with(&self, number: u64, may_saturate: bool) -> Option<Trial> {
         let name = format!("run-{number}");
         let mut rng = self.rng(&name);
         let (low, high) = self.timing.pace();
         // The measurements are upper bounds, so the true time may be somewhat shorter.
         let pace = log_uniform(&mut rng, low * 0.75, high);
-        let servers = match (rng.random_range(0..12), &self.sizes[..]) {
-            (0 | 1, sizes) if sizes.contains(&5) => 5,
-            (2, sizes) if sizes.contains(&4) => 4,
-            (_, sizes) => sizes[0],
-        };
+        let is_slow = rng.random_bool(SLOW_SHARE);
+        let slow_pace = self.timing.slow_pace().filter(|_| is_slow);
+        let (pace, paces) = slow_pace.map_or((pace, PACES), |slow| (slow, SLOW_PACES));
+        let servers = self.draw_size(&mut rng);
         let mut schedule = self.schedule(rng, pace, servers);
-        let strategy = self.draw_strategy(&mut schedule)?;
+        let actions = self.safe_actions(&schedule);
+        let strategy = self.draw_strategy(&mut schedule, !actions.is_empty())?;
+        let saturates = schedule.chance(strategy.saturated_share());
         let workloads = self.subject.workloads.iter().copied();
         let workloads = workloads.filter(|model| self.workloads.contains(model));
-        let workloads: Vec<(Model, u32)> = workloads.map(|model| (model, weight(model))).collect();
+        let workloads: Vec<(Model, u32)> = workloads
+            .map(|model| match model {
+                // Among so many writes, only these workloads reveal a single lost one.
+                Model::Set | Model::Log if saturates => (model, weight(model) * 3),
+                _ => (model, weight(model)),
+            })
+            .collect();
         let drawn = schedule.pick(&workloads);
         let modes = self.modes_of(drawn);
         let mode = modes[self
             .rng(&format!("{name} mode"))
             .random_range(0..modes.len())];
         let (workload, mode) = self.unfaulted_workload(number).unwrap_or((drawn, mode));
-        let intensity = schedule.pick(&match strategy {
-            Strategy::Outage => [(Intensity::Heavy, 1); 3],
+        let mut intensity = schedule.pick(&match strategy {
+            Strategy::Outage | Strategy::Crashes => [(Intensity::Heavy, 1); 3],
+            Strategy::Orders => [
+                (Intensity::Sparse, 1),
+                (Intensity::Patient, 7),
+                (Intensity::Heavy, 1),
+            ],
             // Most writes fail during the handovers, and a returning server should often need a snapshot.
             Strategy::Quorums => [
                 (Intensity::Sparse, 1),
@@ -114,7 +158,18 @@ impl Explorer {
                 (Intensity::Heavy, 2),
             ],
         });
-        schedule.end = (PACES * pace).clamp(LENGTH_BOUNDS.0, LENGTH_BOUNDS.1) / pace;
+        let saturates = saturates && may_saturate && self.subject.can_saturate(workload);
+        let mut bounds = LENGTH_BOUNDS;
+        if saturates {
+            intensity = Intensity::Saturating(self.write_limit.current);
+            bounds = (
+                self.timing.scaled(SATURATED_LENGTH.0).max(bounds.0),
+                SATURATED_LENGTH.1.max(4.0 * pace),
+            );
+        } else if strategy == Strategy::Crashes {
+            bounds.1 = bounds.0.max(pace * paces / 3.0);
+        }
+        schedule.end = (paces * pace).clamp(bounds.0, bounds.1) / pace;
         let traffic_seed = schedule.rng.random();
         match strategy {
             Strategy::Dense => {
@@ -139,6 +194,9 @@ impl Explorer {
                 schedule.elections(line);
             }
             Strategy::Quorums => schedule.quorums(&self.vocabulary),
+            Strategy::Orders => schedule.orders(),
+            Strategy::Crashes => schedule.crashes(),
+            Strategy::Actions => self.action_run(&mut schedule, &actions),
             Strategy::Variation => {
                 let faults = self.subject.base.faults.iter();
                 let last = faults.map(|fault| fault.last_injection_time()).max();
@@ -153,6 +211,20 @@ impl Explorer {
                 schedule.destructive();
             }
         }
+        let is_timed = matches!(
+            strategy,
+            Strategy::Dense
+                | Strategy::Scenarios
+                | Strategy::Outage
+                | Strategy::Triggers
+                | Strategy::Quorums
+                | Strategy::Orders
+        );
+        // Compaction matters most to large states and to watches.
+        let needs_actions = saturates || workload == Model::Watch;
+        if is_timed && schedule.chance(if needs_actions { 0.5 } else { ACTION_SHARE }) {
+            schedule.scatter_actions(&actions);
+        }
         // Triggers are drawn last, because the vocabulary grows during the search.
         if strategy == Strategy::Triggers || (strategy == Strategy::Outage && schedule.chance(0.6))
         {
@@ -162,15 +234,46 @@ impl Explorer {
             workload,
             mode,
             intensity,
-            length: (schedule.end + TAIL) * pace,
+            length: (schedule.end + schedule.restart + TAIL) * pace,
             own_faults: strategy == Strategy::Variation,
             seed: traffic_seed,
         };
-        Some(self.trial(name, Purpose::Search(strategy.name()), schedule, layout))
+        let mut trial = self.trial(name, Purpose::Search(strategy.name()), schedule, layout);
+        if saturates {
+            trial.saturated = Some(number);
+            // Replicas have far more to catch up on.
+            trial.settle *= 2;
+        }
+        Some(trial)
     }
 
-    fn draw_strategy(&self, schedule: &mut Schedule) -> Option<Strategy> {
-        let is_used = |(kind, _): &(&FaultKind, u32)| self.kinds.contains(kind.name);
+    fn draw_size(&self, rng: &mut rand_chacha::ChaCha8Rng) -> u16 {
+        let size = match rng.random_range(0..24) {
+            0..4 => 5,
+            4 | 5 => 4,
+            6 => 2,
+            7 => 1,
+            _ => self.sizes[0],
+        };
+        match self.sizes.contains(&size) && !self.kinds_at(size).is_empty() {
+            true => size,
+            false => self.sizes[0],
+        }
+    }
+
+    /// The kinds of the search that a cluster of this size allows.
+    fn kinds_at(&self, servers: u16) -> BTreeSet<&'static str> {
+        let kinds = FaultKind::explored().into_iter().map(|(kind, _)| kind);
+        let kinds =
+            kinds.filter(|it| self.kinds.contains(it.name) && it.is_possible(servers, false));
+        kinds.map(|kind| kind.name).collect()
+    }
+
+    fn draw_strategy(&self, schedule: &mut Schedule, has_actions: bool) -> Option<Strategy> {
+        let is_used = |(kind, _): &(&FaultKind, u32)| schedule.kinds.contains(kind.name);
+        let has_crashes = [&KILL, &POWER_OFF]
+            .iter()
+            .any(|it| schedule.kinds.contains(it.name));
         let has_destructive = weighted(true).iter().any(is_used);
         let has_others = weighted(false).iter().any(is_used);
         let may_overlap = has_others && !self.subject.spares_majority();
@@ -178,13 +281,13 @@ impl Explorer {
         let has_own_faults = !own_faults.is_empty()
             && (own_faults.iter()).all(|fault| self.kinds.contains(fault.spec.kind.name));
         let mut strategies = vec![
-            (Strategy::Dense, 3, may_overlap),
+            (Strategy::Dense, 2, may_overlap),
             (Strategy::Scenarios, 4, may_overlap),
             (Strategy::Outage, 3, may_overlap),
             (Strategy::Triggers, 4, may_overlap),
             (
                 Strategy::Elections,
-                5,
+                6,
                 may_overlap && schedule.servers.len() > 1,
             ),
             (
@@ -192,9 +295,12 @@ impl Explorer {
                 6,
                 may_overlap && schedule.servers.len() > 2,
             ),
-            (Strategy::Variation, 8, may_overlap && has_own_faults),
+            (Strategy::Orders, 9, may_overlap && schedule.has_orders()),
+            (Strategy::Crashes, 4, may_overlap && has_crashes),
+            (Strategy::Actions, 7, has_actions),
+            (Strategy::Variation, 12, may_overlap && has_own_faults),
             (Strategy::Sequential, 20, has_others && !may_overlap),
-            (Strategy::Destructive, 2, has_destructive),
+            (Strategy::Destructive, 3, has_destructive),
         ];
         strategies.retain(|(_, _, applies)| *applies);
         let strategies = strategies.iter().map(|(one, weight, _)| (*one, *weight));
@@ -209,11 +315,15 @@ impl Explorer {
         servers: u16,
     ) -> Schedule {
         let names = self.subject.servers(servers);
-        let mut schedule = Schedule::new(rng, pace, names, self.kinds.clone());
+        let mut schedule = Schedule::new(rng, pace, names, self.kinds_at(servers));
+        schedule.restart = self.timing.restart.as_secs_f64() / pace;
         schedule.role_targets = self.subject.role_targets(servers, &[]);
         schedule.has_leader = self.subject.has_leader();
         if self.subject.spares_majority() {
             self.spare_intolerant(&mut schedule);
+        } else {
+            // A slow restart must leave time for several faults.
+            schedule.restart = schedule.restart.min(PACES / 4.0);
         }
         schedule
     }
@@ -260,6 +370,8 @@ impl Explorer {
             false => own,
         };
         Trial {
+            actions: schedule.actions.iter().cloned().collect(),
+            saturated: None,
             body: format!("{head}{traffic}{key}{}", schedule.into_text()),
             first_name: name.clone(),
             name,
@@ -413,6 +525,11 @@ impl Schedule {
             let action = self.action(kind, &target);
             // Readiness is observed after a restart, but not after a partition, so the gap must allow for a rejoin.
             let (gap, lasts) = (self.between(2.0, 3.5), self.between(0.1, 5.0));
+            let gap = if self.is_empty() {
+                gap
+            } else {
+                gap.max(self.restart)
+            };
             self.add_after_recovery(gap, lasts, action);
             now += gap + lasts;
         }

@@ -29,7 +29,8 @@ pub(super) fn weight(workload: Model) -> u32 {
         Model::Log | Model::Stream => 12,
         Model::Set | Model::ListAppend => 9,
         Model::Register => 6,
-        Model::Queue | Model::Counter | Model::RwRegister | Model::Watch => 2,
+        Model::Watch => 4,
+        Model::Queue | Model::Counter | Model::RwRegister => 2,
         _ => 1,
     }
 }
@@ -51,6 +52,8 @@ impl Subject {
         if base.cluster.servers == 3 && description.is_none_or(is_resizable) {
             // Some quorum bugs need a majority of more than two servers, or an even number of servers.
             sizes.extend([5, 4]);
+            // A single server commits without a round trip, and two have no server to spare.
+            sizes.extend(description.map_or(&[][..], |_| &[2, 1]));
         }
         Subject {
             base,

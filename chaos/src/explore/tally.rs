@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use paxosctl_text::sanitize;
+use paxosctl_text::{count, sanitize};
 
 use super::modes::Mode;
 use super::{Attempt, Explorer, Purpose, RECENT_RUNS, Trial};
@@ -16,8 +16,9 @@ use crate::result::{
     ViolationKind,
 };
 
-/// Checks of the test and of the processes, as opposed to checks of the data.
-const NOT_ABOUT_DATA: [&str; 9] = [
+/// Checks of the test and of the processes, as opposed to checks of the data that clients see.
+const NOT_ABOUT_DATA: [&str; 10] = [
+    "converged",
     "recovered",
     "assertions",
     "faults-bit",
@@ -74,7 +75,7 @@ impl Explorer {
             return Recorded::default();
         }
         self.note_tried(trial, Some(result));
-        let has_evidence = self.count(trial, plan, result);
+        let has_evidence = self.count(trial, plan, result, took);
         if self.is_claimed(trial) {
             self.overheads.push_front(took.saturating_sub(trial.length));
             self.overheads.truncate(RECENT_RUNS);
@@ -92,13 +93,27 @@ impl Explorer {
         {
             return recorded;
         }
+        if self.replaced.contains_key(&trial.first_name) {
+            if has_evidence && !is_violated {
+                self.accept_screening(trial, plan, result);
+            } else {
+                self.reject_screening(trial);
+                if !is_violated {
+                    (self.report.evidence).clear_suspicion(Some(&trial.first_name));
+                    return Recorded::default();
+                }
+            }
+        }
         self.count_decisions(trial, plan, result);
-        self.note_kinds(trial, plan, result);
+        self.note_kind(trial, plan, result);
         (self.report.evidence).clear_suspicion(Some(&trial.first_name));
         let restarts = result.faults.iter().filter_map(|fault| fault.ready_us);
         match trial.purpose {
             Purpose::Baseline => self.timing.overhead = took.saturating_sub(trial.length),
             Purpose::Failover(_) => {
+                let outages = plan.faults.iter().filter_map(|fault| fault.lasts);
+                self.timing.longest_outage =
+                    outages.fold(self.timing.longest_outage, Duration::max);
                 let fastest = Duration::from_micros(restarts.min().unwrap_or(0));
                 self.timing.restart = self.timing.restart.max(fastest);
                 self.report.restart_us = Some(micros(self.timing.restart)).filter(|us| *us > 0);
@@ -133,9 +148,14 @@ impl Explorer {
                 ..Recorded::default()
             };
         }
+        if self.tries_smaller_size(trial) {
+            self.record_failure(trial, &result.first_reason());
+            return Recorded::default();
+        }
         // Replicas that have not settled may also differ.
         let is_late = |check: &str| TIMED.contains(&check);
-        let may_be_lag = |check: &str| is_late(check) || check == "agreement";
+        let may_be_lag =
+            |check: &str| is_late(check) || ["agreement", "converged"].contains(&check);
         let is_doubtful = result.violated().any(is_late) && result.violated().all(may_be_lag);
         let has_usual_limit = is_first || trial.attempt == Attempt::MoreTraffic;
         if is_doubtful && is_overloaded && has_usual_limit && self.is_claimed(trial) {
@@ -184,6 +204,9 @@ impl Explorer {
             }
             _ => self.timing.after_crash = time,
         }
+        if self.report.pace_us[0] > 0 {
+            self.finish_measurement();
+        }
     }
 
     /// Enters the pace into the report, once the failover time is measured.
@@ -191,6 +214,7 @@ impl Explorer {
         let timing = self.timing;
         self.report.failover_us = timing.after_crash.or(timing.after_partition).map(micros);
         let (low, high) = timing.pace();
+        let high = timing.slow_pace().unwrap_or(high);
         self.report.pace_us = [low, high].map(|seconds| (seconds * 1e6) as u64);
     }
 
@@ -224,7 +248,10 @@ impl Explorer {
                 }
                 format!("`{kind}` is left out: {first_line}")
             }
-            Purpose::Failover(_) | Purpose::Sweep | Purpose::Search(_) => {
+            Purpose::Screening if self.replaced.contains_key(&trial.first_name) => {
+                return self.reject_screening(trial);
+            }
+            Purpose::Failover(_) | Purpose::Screening | Purpose::Search(_) => {
                 self.report.runs.could_not_run += 1;
                 format!("a run could not be started: {first_line}")
             }
@@ -232,15 +259,20 @@ impl Explorer {
         self.report.add_note(note);
     }
 
-    fn note_tried(&mut self, trial: &Trial, result: Option<&RunResult>) {
+    pub(super) fn note_tried(&mut self, trial: &Trial, result: Option<&RunResult>) {
         self.probes.note(trial, result);
+        self.awaited.remove(&trial.first_name);
+        if trial.purpose == Purpose::Screening {
+            return;
+        }
         let (untried, label) = (&mut self.report.untried_workloads, trial.label());
         untried.retain(|workload| *workload != label);
     }
 
-    /// Whether the system claims to survive the trial's faults.
+    /// Whether the system claims to survive the trial's faults, at its cluster size.
     pub fn is_claimed(&self, trial: &Trial) -> bool {
         !matches!(trial.purpose, Purpose::Alone(kind) if !self.kinds.contains(kind))
+            && !self.tries_smaller_size(trial)
     }
 
     /// Whether the trial admits a workload or a mode to the search. A pass needs every such trial.
@@ -252,18 +284,27 @@ impl Explorer {
         trial.purpose == Purpose::Variant && trial.servers != self.sizes[0]
     }
 
+    pub(super) fn tries_smaller_size(&self, trial: &Trial) -> bool {
+        trial.purpose == Purpose::Variant && trial.servers < self.sizes[0]
+    }
+
     fn variant_name(&self, trial: &Trial) -> String {
         match trial.servers == self.sizes[0] {
             true if self.subject.base.system.description().is_none() => "the chat".to_owned(),
             true if trial.mode != Mode::Plain => trial.label(),
             true => format!("the {} workload", trial.workload.as_str()),
-            false => format!("a cluster of {} servers", trial.servers),
+            false => format!("a cluster of {}", count(trial.servers.into(), "server")),
         }
     }
 
     /// Adds a run to the coverage. Returns whether a check of its data had enough to examine.
-    fn count(&mut self, trial: &Trial, plan: &Plan, result: &RunResult) -> bool {
+    fn count(&mut self, trial: &Trial, plan: &Plan, result: &RunResult, took: Duration) -> bool {
         let is_claimed = self.is_claimed(trial);
+        self.count_actions(plan, result);
+        if is_claimed {
+            let min_hold = Duration::from_secs_f64(self.timing.pace().0);
+            (self.report.reach).add_orders(super::reached::orders(plan, result, min_hold));
+        }
         let report = &mut self.report;
         let mut effective = 0;
         for fault in &plan.faults {
@@ -277,7 +318,7 @@ impl Explorer {
             if fault.when.is_some()
                 && matches!(
                     trial.purpose,
-                    Purpose::Search("triggers" | "elections" | "quorums")
+                    Purpose::Search("triggers" | "elections" | "quorums" | "actions")
                 )
             {
                 report.triggers.armed += 1;
@@ -319,10 +360,20 @@ impl Explorer {
         has_evidence &= result.traffic.acked >= MIN_ACKNOWLEDGED;
         report.acknowledged += result.traffic.acked;
         report.reads += result.traffic.reads;
-        let Purpose::Search(strategy) = trial.purpose else {
-            report.runs.calibration += 1;
-            return has_evidence;
+        let strategy = match trial.purpose {
+            Purpose::Search(strategy) => strategy,
+            Purpose::Screening if !self.has_run_limit => "screening",
+            _ => {
+                report.runs.calibration += 1;
+                report.reach.calibration_us += micros(took);
+                return has_evidence;
+            }
         };
+        report.reach.search_us += micros(took);
+        if trial.saturated.is_some() {
+            report.reach.saturated_runs += 1;
+            report.reach.most_writes = report.reach.most_writes.max(result.traffic.acked);
+        }
         report.runs.search += 1;
         report.runs.with_evidence += u64::from(has_evidence && effective > 0);
         *report.strategies.entry(strategy.to_owned()).or_default() += 1;
@@ -358,7 +409,7 @@ impl Explorer {
                     _ => (Origin::SingleKind, Some(kind)),
                 }
             }
-            Purpose::Sweep | Purpose::Search(_) => (Origin::Search, None),
+            Purpose::Screening | Purpose::Search(_) => (Origin::Search, None),
         };
         for violated in result.violated().filter(|_| origin != Origin::Unclaimed) {
             let coverage = self.report.checks.entry(violated.to_owned()).or_default();

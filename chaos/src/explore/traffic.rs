@@ -13,7 +13,7 @@ use crate::system::{Claim, Description, ProtocolSpec};
 use crate::workload::Model;
 
 /// Bound on the writes of one run. Every read of a set or a log returns all of them.
-const MAX_WRITES: f64 = 3000.0;
+pub(super) const MAX_WRITES: f64 = 3000.0;
 /// The slow load has sessions left if requests block for less than this.
 const BLOCKED_SECONDS: f64 = 2.0;
 
@@ -25,12 +25,32 @@ pub(super) enum Intensity {
     Moderate,
     /// Enough writes for snapshots and log compaction.
     Heavy,
+    /// A moderate rate, with more sessions that outlast a server's absence.
+    Patient,
+    /// As many writes as the system accepts, up to this number.
+    Saturating(u64),
+}
+
+/// An item of `traffic`. `more` are further entries of the load, each after a comma.
+fn load(length: f64, clients: u16, rate: f64, more: &str) -> String {
+    let length = millis(length);
+    format!("  - {{at: 0s, for: {length}, load: {{clients: {clients}, rate: {rate}/s{more}}}}}\n")
+}
+
+/// The unconditional write of a workload that also has plain reads.
+fn write_operation(workload: Model) -> Option<&'static str> {
+    match workload {
+        Model::Register => Some("write"),
+        Model::Counter | Model::Set => Some("add"),
+        Model::Log => Some("append"),
+        _ => None,
+    }
 }
 
 /// The rate and options of a load that only polls, and so keeps its streams busy while writes block.
 fn watchers(intensity: Intensity, rng: &mut ChaCha8Rng) -> (f64, String) {
     let (rate, options) = match (intensity, rng.random_range(0..3)) {
-        (Intensity::Sparse | Intensity::Moderate, _) | (_, 0) => (40.0, ""),
+        (Intensity::Sparse | Intensity::Moderate | Intensity::Patient, _) | (_, 0) => (40.0, ""),
         // Few runs request progress, or a server that always answers too early would hide its other bugs.
         (_, 1) => (40.0, ", progress: true"),
         // Slow consumers of many watches fill the server's buffers.
@@ -56,16 +76,14 @@ impl Subject {
         }
         let rate = match intensity {
             Intensity::Sparse => log_uniform(rng, 6.0, 25.0),
-            Intensity::Moderate => log_uniform(rng, 50.0, 120.0),
+            Intensity::Saturating(writes) => {
+                return self.saturating_traffic(workload, options, servers, writes, length, rng);
+            }
+            Intensity::Moderate | Intensity::Patient => log_uniform(rng, 50.0, 120.0),
             Intensity::Heavy => log_uniform(rng, 150.0, 350.0),
         };
         let rate = rate.min(MAX_WRITES / length).max(2.0).round();
-        let item = |clients: u16, rate: f64, more: &str| {
-            let length = millis(length);
-            format!(
-                "  - {{at: 0s, for: {length}, load: {{clients: {clients}, rate: {rate}/s{more}}}}}\n"
-            )
-        };
+        let item = |clients: u16, rate: f64, more: &str| load(length, clients, rate, more);
         let sessions = self.sessions(workload).map(|each| each * servers.min(5));
         let mut text = "traffic:\n".to_owned();
         if !self.is_observable() {
@@ -73,32 +91,110 @@ impl Subject {
         }
         let keys = self.keys(workload, servers, rng);
         text += &item(sessions[0], rate, &format!("{keys}{options}"));
-        let (read_rate, write) = match workload {
-            Model::Register => (log_uniform(rng, 40.0, 120.0), "write"),
-            Model::Counter => (log_uniform(rng, 40.0, 120.0), "add"),
-            Model::Set => (log_uniform(rng, 15.0, 50.0).min(3000.0 / rate), "add"),
-            Model::Log => (log_uniform(rng, 15.0, 50.0).min(3000.0 / rate), "append"),
-            Model::Watch => {
-                let (rate, options) = watchers(intensity, rng);
-                return text + &item(sessions[1], rate, &options);
-            }
-            _ => return text,
+        if workload == Model::Watch {
+            let (rate, options) = watchers(intensity, rng);
+            return text + &item(sessions[1], rate, &options);
+        }
+        let Some(write) = write_operation(workload) else {
+            return text;
+        };
+        let read_rate = match workload {
+            Model::Set | Model::Log => log_uniform(rng, 15.0, 50.0).min(3000.0 / rate),
+            _ => log_uniform(rng, 40.0, 120.0),
         };
         // A slow system has long runs, and long windows for stale reads.
         let scale = (10.0 / length).min(1.0);
         let read_rate = (read_rate * scale).max(2.0).round();
         text += &item(sessions[1], read_rate, &format!("{keys}, mix: {{read: 1}}"));
         if sessions[2] > 0 && intensity != Intensity::Sparse {
-            let rate = (f64::from(sessions[2]) / BLOCKED_SECONDS * scale)
+            // A read is only seen to be stale if its key was written during the absence.
+            let (sessions, keys) = match (intensity, workload) {
+                (Intensity::Patient, Model::Register) => {
+                    (sessions[2] * self.spare_sessions(2), ", keys: 3")
+                }
+                (Intensity::Patient, _) => (sessions[2] * self.spare_sessions(2), &*keys),
+                _ => (sessions[2], &*keys),
+            };
+            let rate = (f64::from(sessions) / BLOCKED_SECONDS * scale)
                 .max(2.0)
                 .round();
             text += &item(
-                sessions[2],
+                sessions,
                 rate,
                 &format!("{keys}, mix: {{read: 1, {write}: 2}}"),
             );
         }
         text
+    }
+
+    /// Whether a run of this workload can have a saturating load. The throughput of a lock is bound by its hold time.
+    pub(super) fn can_saturate(&self, workload: Model) -> bool {
+        self.base.traffic.is_empty() && self.is_observable() && workload != Model::Mutex
+    }
+
+    /// A load that is a closed loop unless the system could take more than `writes`, and a slow reader.
+    fn saturating_traffic(
+        &self,
+        workload: Model,
+        options: &str,
+        servers: u16,
+        writes: u64,
+        length: f64,
+        rng: &mut ChaCha8Rng,
+    ) -> String {
+        let keys = match workload {
+            // An overwrite hides a lost write, and concurrent writes to one key are costly to check.
+            Model::Register => ", keys: 2000".to_owned(),
+            _ => self.keys(workload, servers, rng),
+        };
+        let write = write_operation(workload);
+        let [main, readers, slow] = self.sessions(workload).map(|each| each * servers.min(3));
+        let (sessions, writes, mix) = match write {
+            Some(write) if slow > 0 => (
+                (main + slow) * self.spare_sessions(3),
+                writes,
+                format!(", mix: {{{write}: 1}}"),
+            ),
+            Some(write) => (
+                (main + readers) * 2,
+                writes,
+                format!(", mix: {{{write}: 1}}"),
+            ),
+            // Transactions conflict, and a queue is drained one element at a time.
+            None => (main + readers, writes / 4, options.to_owned()),
+        };
+        let rate = (writes as f64 / length).ceil();
+        let mut text = format!(
+            "traffic:\n{}",
+            load(length, sessions, rate, &format!("{keys}{mix}"))
+        );
+        if workload == Model::Watch {
+            let (rate, options) = watchers(Intensity::Heavy, rng);
+            text += &load(length, readers, rate, &options);
+        } else if write.is_some() {
+            let rate = if matches!(workload, Model::Set | Model::Log) {
+                0.5
+            } else {
+                100.0
+            };
+            text += &load(
+                length,
+                servers.min(5),
+                rate,
+                &format!("{keys}, mix: {{read: 1}}"),
+            );
+        }
+        text
+    }
+
+    /// `factor` if the sessions can be multiplied by it, or else 1. SQL servers allow only about 100 connections.
+    fn spare_sessions(&self, factor: u16) -> u16 {
+        let description = self.base.system.description();
+        let protocol = description.and_then(|known| ProtocolSpec::from_command(&known.client));
+        match protocol.map(|protocol| protocol.name) {
+            None | Some("postgres" | "mariadb") => 1,
+            Some(_) => factor,
+        }
     }
 
     /// The sessions per server of the main load, the readers and the slow load.

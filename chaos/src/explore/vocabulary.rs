@@ -117,6 +117,24 @@ impl Vocabulary {
         }
     }
 
+    /// The events that `other` lacks.
+    pub(super) fn without(&self, other: &Vocabulary) -> Vocabulary {
+        self.filtered(|key| !other.events.contains_key(key))
+    }
+
+    pub(super) fn file_operations(&self) -> Vocabulary {
+        self.filtered(|(event, _)| event != PRINTS)
+    }
+
+    fn filtered(&self, keeps: impl Fn(&(String, String)) -> bool) -> Vocabulary {
+        let mut events = self.events.clone();
+        events.retain(|key, _| keeps(key));
+        Vocabulary {
+            events,
+            ..Vocabulary::default()
+        }
+    }
+
     /// The lines, or else the file operations, with their counts and weights.
     fn choices(&self, lines: bool) -> Vec<((&str, &str, u64), u32)> {
         let events = self.events.iter();
@@ -157,6 +175,13 @@ impl Schedule {
         let choices = if at_file { &files } else { &lines };
         let (key, text, count) = (!choices.is_empty()).then(|| self.pick(choices))?;
         Some(Event { key, text, count })
+    }
+
+    /// The entries of `when` for the next occurrence of a random event; `None` if none is known.
+    pub(super) fn crash_point(&mut self, vocabulary: &Vocabulary) -> Option<String> {
+        let event = self.event(vocabulary)?;
+        let is_before = event.key != PRINTS && self.chance(0.4);
+        Some(event.on("any") + if is_before { ", stage: before" } else { "" })
     }
 
     /// Adds a few faults that wait for events.

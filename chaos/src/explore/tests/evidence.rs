@@ -307,7 +307,8 @@ fn cas_is_left_out_if_it_never_succeeds() {
     for (outcome, is_used) in [("ok", true), ("fail", false)] {
         let mut explorer = with_workloads("register", "");
         explorer.record_history(&explorer.baseline(), &history("cas", outcome));
-        let text = emit::yaml(&search_plans(&explorer, 1)[0]);
+        let trial = explorer.search_with(1, false).expect("a trial");
+        let text = emit::yaml(&plan_of(&explorer, &trial));
         let is_restricted = text.contains("mix: {read: 1, write: 1}");
         assert_eq!(is_restricted, !is_used, "{text}");
         let notes = explorer.report.notes.concat();
@@ -398,23 +399,36 @@ fn writes_that_stop_some_time_after_a_fault_prevent_a_pass() {
 fn a_pass_needs_each_postponed_kind_without_a_later_restart() {
     let claim = "survives: [kill, stop, pause, network, disk_full]";
     let mut explorer = calibrated(described(3, claim), 1);
-    let (required, _) = explorer.postpone(explorer.single_trials());
-    let names: Vec<&str> = required.iter().map(Trial::name).collect();
-    assert_eq!(
-        names,
-        [
-            "remaining-kinds",
-            "only-kill",
-            "only-stop",
-            "only-disk-full"
-        ]
-    );
+    let trials = explorer.single_trials();
+    explorer.require(&trials);
+    let required = explorer.screenings(trials, Duration::from_secs(600));
+    assert_eq!(required.len(), 3);
+    let restarting = ["kill", "stop", "disk_full"];
     record_search(&mut explorer, 8, holds);
-    for trial in &required {
+    for (trial, kind) in required.iter().zip(restarting) {
+        let kinds = kinds_of(&plan_of(&explorer, trial));
+        assert_eq!(kinds[..2], [kind; 2]);
+        assert!(!kinds[2..].iter().any(|later| restarting.contains(later)));
         assert!(reasons(&explorer).starts_with("claimed fault kinds not tried alone"));
         record(&mut explorer, trial, holds);
     }
     assert_eq!(reasons(&explorer), "");
     assert!(retry_of(&mut explorer, &required[0], silent).is_some());
-    assert!(reasons(&explorer).contains("at the end of remaining-kinds"));
+    assert!(reasons(&explorer).contains("at the end of screening-1"));
+}
+
+#[test]
+fn a_mode_that_a_screening_does_not_serve_is_tried_without_faults() {
+    let mut explorer = with_workloads("kafka", "claims: durable");
+    let screenings = explorer.screenings(explorer.single_trials(), Duration::from_secs(600));
+    for (trial, history) in screenings
+        .iter()
+        .zip([history("txn", "ok"), history("poll", "fail")])
+    {
+        explorer.record_history(trial, &history);
+        record(&mut explorer, trial, holds);
+    }
+    let due: Vec<&str> = explorer.due.iter().map(Trial::name).collect();
+    assert_eq!(due, ["no-faults-groups", "only-pause"]);
+    assert!(reasons(&explorer).contains("modes not tried: kafka with groups;"));
 }

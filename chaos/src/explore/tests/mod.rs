@@ -1,6 +1,8 @@
 //! Tests of plan generation and of its measurements.
 
+mod agenda;
 mod evidence;
+mod generation;
 mod verdict;
 
 use std::path::Path;
@@ -274,7 +276,7 @@ fn the_victory_line_is_one_that_only_the_leader_prints() {
 fn consecutive_quorums_share_one_server_and_triggers_aim_at_it() {
     let mut explorer = calibrated(described(3, ""), 1);
     explorer.vocabulary.add_file_operations("syncs", ".", 9999);
-    let trials = (1..80).filter_map(|number| explorer.search(number));
+    let trials = (1..300).filter_map(|number| explorer.search(number));
     let trials: Vec<Trial> = trials
         .filter(|trial| trial.purpose == Purpose::Search("quorums"))
         .collect();
@@ -365,4 +367,8 @@ fn the_failover_of_a_sharded_system_is_that_of_its_slowest_key() {
     let history = write(1, "k1", 1_101_000) + &write(2, "k0", 2_500_000);
     let times = measure_failover(history.as_bytes(), &plan, &result(&plan, Outcome::Holds));
     assert_eq!(times, [Duration::from_millis(1500)]);
+
+    let (unanswered, _) = history.trim_end().rsplit_once('\n').expect("lines");
+    let times = measure_failover(unanswered.as_bytes(), &plan, &result(&plan, Outcome::Holds));
+    assert!(times.is_empty(), "{times:?}");
 }

@@ -5,6 +5,7 @@
 
 pub(crate) mod evidence;
 mod page;
+pub(crate) mod reach;
 mod render;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use crate::fault::FaultKind;
 use crate::result::{SCHEMA_VERSION, Verdict};
 use crate::stored::finding::have_same_signature;
 use evidence::{Evidence, ModeStatus, Suspicion};
+use reach::Reach;
 
 /// A pass needs this many faults that took effect.
 const MIN_EFFECTIVE_FAULTS: u64 = 10;
@@ -73,6 +75,8 @@ pub struct Exploration {
     pub omissions: Vec<String>,
     #[serde(skip_serializing_if = "Evidence::is_empty")]
     pub(crate) evidence: Evidence,
+    #[serde(skip_serializing_if = "Reach::is_empty")]
+    pub(crate) reach: Reach,
     /// Remarks that do not affect the verdict.
     pub notes: Vec<String>,
 }
@@ -455,6 +459,7 @@ impl Exploration {
             .chain(other.minimization_us);
         self.minimization_us = minimizations.reduce(|sum, more| sum + more);
         self.evidence.merge(other.evidence);
+        self.reach.merge(other.reach);
         (self.untried_workloads).retain(|workload| other.untried_workloads.contains(workload));
         self.failover_us = self.failover_us.or(other.failover_us);
         self.restart_us = self.restart_us.or(other.restart_us);

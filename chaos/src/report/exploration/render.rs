@@ -137,6 +137,7 @@ impl Exploration {
             let modes = self.evidence.modes(status).join(", ");
             lines.extend((!modes.is_empty()).then_some((label, modes)));
         }
+        lines.extend(self.reach.lines());
         if self.triggers.armed > 0 {
             let (fired, armed) = (self.triggers.fired, self.triggers.armed);
             lines.push(("triggers", format!("{fired} of {armed} fired")));

@@ -11,10 +11,11 @@ use paxosctl_tables::link::LinkFault;
 
 use super::trace::{Firing, Trace};
 use super::{Runner, Trial};
-use crate::fault::FaultEffect;
+use crate::fault::step::STEP;
+use crate::fault::{FaultEffect, NodeSelector, Pick, RoleSelector};
 use crate::plan::{Fault, Plan};
 use crate::schedule::{self, ClusterView, ResolvedTarget, injection_rng, resolve_statically};
-use crate::system::{Group, Layout};
+use crate::system::{Group, Layout, SafeTarget};
 
 /// A runner that counts a failure as a pass if its faults exceeded the system's claim in a way that the original's did not.
 pub struct ClaimGuard<'a> {
@@ -30,6 +31,8 @@ pub struct ClaimGuard<'a> {
 enum Excess {
     /// `survives` does not include this fault kind.
     Kind(&'static str),
+    /// This operator action ran in a way that its description does not declare safe.
+    Action(String),
     /// A group of this role had more faulty servers than it tolerates.
     Quorum(String),
     /// A group of this role had no healthy server.
@@ -97,9 +100,20 @@ fn excesses(plan: &Plan, trace: &Trace, original: &Layout) -> BTreeSet<Excess> {
     let mut outages = Vec::new();
     for fault in &plan.faults {
         let is_permanent = fault.spec.effect().is_permanent();
-        let is_claimed = survives.claims(fault.spec.kind, !description.crash.may_lose.is_zero());
+        let excess = || match fault.spec.effect() {
+            FaultEffect::Step(name) => {
+                (!is_safe(plan, trace, fault, &name)).then_some(Excess::Action(name))
+            }
+            _ if survives.claims(fault.spec.kind, !description.crash.may_lose.is_zero()) => None,
+            _ => Some(Excess::Kind(fault.spec.kind.name)),
+        };
+        let is_claimed = excess().is_none();
+        // Of the safe actions, only a removal makes its server faulty.
+        if is_claimed && *fault.spec.kind == STEP && fault.lasts.is_none() {
+            continue;
+        }
         for (firing, number) in trace.firings_of(&fault.id).zip(1..) {
-            found.extend((!is_claimed).then_some(Excess::Kind(fault.spec.kind.name)));
+            found.extend(excess());
             // Only its replicas can carry a system through such a fault.
             needs_quorum |= is_permanent || !is_claimed;
             let is_instantaneous = fault.spec.effect().is_instantaneous();
@@ -129,6 +143,32 @@ fn excesses(plan: &Plan, trace: &Trace, original: &Layout) -> BTreeSet<Excess> {
         }
     }
     found
+}
+
+/// Whether the fault runs an operator action as its description declares safe. A named server cannot stand in for
+/// `leader`: in another run, it may not lead.
+fn is_safe(plan: &Plan, trace: &Trace, fault: &Fault, name: &str) -> bool {
+    let Some(operator) = plan.system.description().map(|known| &known.operator) else {
+        return false;
+    };
+    let Some(action) = operator.actions.get(name) else {
+        return false;
+    };
+    let selects = |plain: NodeSelector, wanted: Pick| match fault.spec.nodes() {
+        Some(NodeSelector::Role(RoleSelector::Of { pick, .. })) => *pick == wanted,
+        selector => selector == Some(&plain),
+    };
+    let has_target = action.safe.is_some_and(|safe| match safe {
+        SafeTarget::Any => true,
+        SafeTarget::Leader => selects(NodeSelector::Leader, Pick::Leader),
+        SafeTarget::Follower => selects(NodeSelector::Follower, Pick::Follower),
+    });
+    let layout = plan.layout();
+    let role = action.role.as_ref().and_then(|role| layout.find(role));
+    let mut servers = trace.firings_of(&fault.id).flat_map(|it| &it.resolved);
+    has_target
+        && role.is_none_or(|role| servers.all(|server| role.contains(server)))
+        && (fault.lasts.is_some() || !operator.removes(name))
 }
 
 /// The failures that a group tolerates. A stated number holds for the original size; a smaller group needs its majority.
@@ -210,7 +250,8 @@ mod tests {
     /// The plan's faults as planned, with servers that are ready 2 s after each heal.
     fn trace(plan: &Plan) -> Trace {
         let firing = |fault: &Fault| {
-            let (view, mut rng) = (ClusterView::from_plan(plan), injection_rng(1, "", 1));
+            let (mut view, mut rng) = (ClusterView::from_plan(plan), injection_rng(1, "", 1));
+            view.leader = Some("s1".to_owned());
             let target = schedule::resolve(&fault.spec, &view, &mut rng).unwrap();
             Firing {
                 fault: fault.id.clone(),
@@ -263,6 +304,26 @@ mod tests {
         assert!(!counts(SPARE, (3, &late), (3, &early)));
         assert!(counts(SPARE, (3, &early), (3, &early)));
         assert!(!counts(SPARE, (3, &early), (1, KILL)));
+    }
+
+    #[test]
+    fn operator_actions_stay_safe() {
+        let claim = "leader: {run: probe}\n  do: {resign: {run: a, safe: leader}, \
+            remove: {run: b, safe: any, membership: remove}, add: {run: c, membership: add}}";
+        let resign = "{at: 1s, do: {resign: leader}}";
+        assert!(counts(claim, (3, resign), (2, resign)));
+        assert!(!counts(
+            claim,
+            (3, resign),
+            (3, "{at: 1s, do: {resign: s1}}")
+        ));
+        let remove = "{at: 1s, for: 2s, do: {remove: s2}}";
+        assert!(counts(claim, (5, remove), (3, remove)));
+        assert!(!counts(
+            claim,
+            (3, remove),
+            (3, "{at: 1s, do: {remove: s2}}")
+        ));
     }
 
     #[test]

@@ -5,10 +5,13 @@ use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
+use std::task::Poll;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use paxosctl_engine::explore::{Explorer, Trial, Vocabulary, measure_failover};
+use paxosctl_engine::explore::{
+    Agenda, CALIBRATION_ONE_IN, Explorer, Trial, Vocabulary, measure_failover,
+};
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::report::{Ending, Exploration};
@@ -29,8 +32,8 @@ use crate::program::process::cpu_wait;
 
 /// Interval at which progress is updated and further runs may start.
 const TICK: Duration = Duration::from_millis(100);
-/// Calibration starts no further run after this share of the time.
-const CALIBRATION_SHARE: f64 = 0.3;
+/// The search waits for this many attempts to measure the failover time.
+const FAILOVER_ATTEMPTS: usize = 2;
 /// The search ends after this many runs in a row that could not be started.
 const MAX_FAILURES_IN_A_ROW: u32 = 10;
 /// Bytes of each output log from which trigger texts are learned.
@@ -92,11 +95,12 @@ impl<'a> Session<'a> {
         let report = self.explorer.report();
         let start = format!("exploring {} with seed {}", report.system, report.seed);
         self.progress.event(&format!("{start}: calibrating"));
+        (self.explorer).set_limits(self.args.lasts, self.args.runs.is_some());
         let mut baseline = Some(self.explorer.baseline());
-        self.run_all(Vec::new(), |_| baseline.take())?;
+        self.run_all(Vec::new(), |_, _| Poll::Ready(baseline.take()))?;
         if self.explorer.report().ending != Ending::CouldNotRun {
-            let postponed = self.calibrate()?;
-            self.search(postponed)?;
+            self.measure()?;
+            self.search()?;
             self.explorer.report_mut().ending = Ending::Complete;
         }
         if self.interrupt.is_set() {
@@ -106,72 +110,43 @@ impl<'a> Session<'a> {
         self.save()
     }
 
-    /// Returns the trials that did not fit into the time for calibration.
-    fn calibrate(&mut self) -> Result<Vec<Trial>, Failure> {
-        let limit = self.args.lasts.mul_f64(CALIBRATION_SHARE);
-        for attempt in 0.. {
-            let time_left = limit.saturating_sub(self.budget.elapsed());
+    /// Measures the failover time.
+    fn measure(&mut self) -> Result<(), Failure> {
+        let limit = self.args.lasts / CALIBRATION_ONE_IN;
+        for attempt in 0..FAILOVER_ATTEMPTS {
+            // An attempt has two runs.
+            let rounds = if self.capacity.limit() > 1 { 1 } else { 2 };
+            let time_left = limit.saturating_sub(self.budget.elapsed()) / rounds;
             let trials = self.explorer.failover_trials(attempt, time_left);
-            if trials.is_empty() {
-                break;
-            }
-            self.run_each(trials, self.args.lasts)?;
+            self.run_all(trials, |_, _| Poll::Ready(None))?;
         }
         self.explorer.finish_measurement();
         if !self.is_over() {
             (self.progress).event(&self.explorer.report().calibration_summary());
         }
-        // A slow start must not cost the search the most important of these trials.
-        let limit = limit.max(self.budget.elapsed() + limit / 3);
-        self.run_each(self.explorer.single_trials(), limit.min(self.args.lasts))
+        Ok(())
     }
 
-    fn search(&mut self, postponed: Vec<Trial>) -> Result<(), Failure> {
+    fn search(&mut self) -> Result<(), Failure> {
         if !self.is_over() {
             self.progress.event("searching");
         }
         let shard = self.args.shard.map(|arg| arg.shard);
         let (first, stride) = shard.map_or((1, 1), |shard| (shard.number, shard.of));
         let last = self.args.runs.unwrap_or(u64::MAX);
-        let mut numbers = (u64::from(first)..=last).step_by(stride as usize);
+        let numbers = (u64::from(first)..=last).step_by(stride as usize);
         let budget = self.budget;
-        let fits = move |explorer: &Explorer, trial: &Trial| {
-            budget.admits(explorer.expected_duration(trial))
-        };
-        // A pass needs these runs, so they go first.
-        let (mut required, postponed) = self.explorer.postpone(postponed);
-        required.extend(self.explorer.take_deferred());
-        let mut singles = postponed
-            .into_iter()
-            .chain(self.explorer.unclaimed_trials());
-        let mut searches = std::iter::repeat([true, false, true]).flatten();
-        self.run_all(required, |explorer| {
-            // Every third run is one of those, and the rest of them follow when the search has no more.
-            let mut search = || {
-                explorer
-                    .search(numbers.next()?)
-                    .filter(|trial| fits(explorer, trial))
-            };
-            let mut single = || singles.find(|trial| fits(explorer, trial));
-            match searches.next()? {
-                true => search().or_else(single),
-                false => single().or_else(search),
-            }
-        })?;
-        // The last runs may have left repetitions waiting.
-        let deferred = self.explorer.take_deferred();
-        self.run_all(deferred, |_| None)
-    }
-
-    /// Runs these trials, but starts none later than `limit` after the start of the exploration. Returns the rest.
-    fn run_each(&mut self, trials: Vec<Trial>, limit: Duration) -> Result<Vec<Trial>, Failure> {
-        let (mut trials, budget) = (trials.into_iter().peekable(), self.budget);
-        self.run_all(Vec::new(), |explorer| {
-            trials.next_if(|trial| {
-                budget.elapsed() < limit && budget.admits(explorer.expected_duration(trial))
+        let mut agenda = Agenda::new(
+            &mut self.explorer,
+            self.args.lasts,
+            self.capacity.limit(),
+            numbers,
+        );
+        self.run_all(Vec::new(), |explorer, running| {
+            agenda.next(explorer, budget.elapsed(), running, |time| {
+                budget.admits(time)
             })
-        })?;
-        Ok(trials.collect())
+        })
     }
 
     /// Drops trials from the front until one fits into the time.
@@ -193,10 +168,11 @@ impl<'a> Session<'a> {
     }
 
     /// Runs the trials of `first` that fit into the time, then trials until `next` has no more, and waits for them all.
+    /// `next` gets the number of runs in progress.
     fn run_all(
         &mut self,
         first: Vec<Trial>,
-        mut next: impl FnMut(&Explorer) -> Option<Trial>,
+        mut next: impl FnMut(&mut Explorer, usize) -> Poll<Option<Trial>>,
     ) -> Result<(), Failure> {
         let (sender, finished) = mpsc::channel();
         let mut retries = VecDeque::from(first);
@@ -218,12 +194,16 @@ impl<'a> Session<'a> {
                 let needs_all = (retries.front()).is_some_and(|it| self.explorer.runs_alone(it));
                 let has_work = !is_over && (!is_exhausted || !retries.is_empty());
                 let is_blocked = is_exclusive || (needs_all && running > 0);
-                if has_work && !is_blocked && self.capacity.admits(running) {
+                if has_work
+                    && !is_blocked
+                    && self.capacity.admits(running)
+                    && let Poll::Ready(trial) = match retries.pop_front() {
+                        None => next(&mut self.explorer, running),
+                        retry => Poll::Ready(retry),
+                    }
+                {
                     is_exclusive = needs_all;
-                    let retry = retries.pop_front();
-                    let Some(trial) =
-                        retry.or_else(|| (!is_exhausted).then(|| next(&self.explorer))?)
-                    else {
+                    let Some(trial) = trial else {
                         is_exhausted = true;
                         continue;
                     };

@@ -5,15 +5,15 @@
 //! - A correct store passes, and is never violated if the machine is overloaded or the search is terminated.
 //! - A minimized plan has the original's failure on the buggy store, and none on the correct store.
 
-use std::collections::VecDeque;
 use std::path::Path;
+use std::task::Poll;
 use std::time::Duration;
 
 use super::bugs::bugs;
 use super::simulation::{Network, simulate};
 use super::store::StoreKind;
 use super::watch;
-use crate::explore::{Explorer, Subject, Trial};
+use crate::explore::{Agenda, Explorer, Subject};
 use crate::external::{check, read};
 use crate::history::{HistoryWriter, Line, micros};
 use crate::plan::{self, Plan};
@@ -110,13 +110,16 @@ fn has_kind(plan: &Plan, kind: &str) -> bool {
 fn explore(model: Model, mut run: impl FnMut(&Plan, bool) -> RunResult) -> Exploration {
     let base = plan_text(model, &format!("[{}]", KINDS.join(", ")), "");
     let mut explorer = Explorer::new(Subject::plan(base), 1, Some(Duration::from_millis(300)));
-    let mut trials: VecDeque<Trial> = [explorer.baseline()].into();
-    trials.extend(explorer.single_trials());
-    let mut numbers = 1..=SEARCH_RUNS;
+    // The time suffices to try `kill` alone. Screenings try the other kinds.
+    let mut agenda = Agenda::new(&mut explorer, Duration::from_secs(40), 1, 1..=SEARCH_RUNS);
+    let mut retry = Some(explorer.baseline());
     explorer.report_mut().ending = Ending::Complete;
     loop {
-        trials.extend(explorer.take_deferred());
-        let Some(trial) = (trials.pop_front()).or_else(|| explorer.search(numbers.next()?)) else {
+        let next = match retry.take() {
+            None => agenda.next(&mut explorer, Duration::ZERO, 0, |_| true),
+            retry => Poll::Ready(retry),
+        };
+        let Poll::Ready(Some(trial)) = next else {
             break;
         };
         let plan = explorer
@@ -125,10 +128,7 @@ fn explore(model: Model, mut run: impl FnMut(&Plan, bool) -> RunResult) -> Explo
         let result = under_faults(&run(&plan, explorer.runs_alone(&trial)), &plan);
         let is_overloaded = result.verdict == Verdict::CouldNotRun;
         let recorded = explorer.record(&trial, &plan, &result, trial.length(), is_overloaded);
-        recorded
-            .retry
-            .into_iter()
-            .for_each(|it| trials.push_front(it));
+        retry = recorded.retry;
         if result.verdict == Verdict::Interrupted {
             explorer.report_mut().ending = Ending::Unfinished;
             break;

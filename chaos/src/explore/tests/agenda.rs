@@ -1,0 +1,178 @@
+//! Tests of whole explorations in simulated time.
+
+use std::task::Poll;
+
+use super::*;
+use crate::explore::Agenda;
+
+const LIMIT: Duration = Duration::from_secs(600);
+
+/// Explores for ten minutes. A failover and the start of a cluster take these numbers of seconds. Returns the report,
+/// and each trial with the time of its start.
+fn explore(
+    subject: Subject,
+    [failover, start]: [u64; 2],
+    jobs: usize,
+    run: impl Fn(&Plan) -> RunResult,
+) -> (Exploration, Vec<(Duration, Trial)>) {
+    let [failover, start] = [failover, start].map(Duration::from_secs);
+    let mut explorer = Explorer::new(subject, 1, None);
+    let finish = |explorer: &mut Explorer, trial: &Trial| {
+        let plan = plan_of(explorer, trial);
+        let recorded = explorer.record(trial, &plan, &run(&plan), trial.length + start, false);
+        explorer.record_failover(trial, &[failover; 3]);
+        explorer.due.extend(recorded.retry);
+        trial.length + start
+    };
+    let baseline = explorer.baseline();
+    let mut now = finish(&mut explorer, &baseline);
+    for trial in explorer.failover_trials(0, LIMIT) {
+        now += finish(&mut explorer, &trial) / jobs.min(2) as u32;
+    }
+    let mut agenda = Agenda::new(&mut explorer, LIMIT, jobs, 1..);
+    let (mut running, mut started) = (Vec::new(), Vec::new());
+    loop {
+        while running.len() < jobs
+            && let Poll::Ready(Some(trial)) =
+                agenda.next(&mut explorer, now, running.len(), |time| {
+                    now + time <= LIMIT
+                })
+        {
+            started.push((now, trial.clone()));
+            running.push((now + trial.length + start, trial));
+        }
+        running.sort_by_key(|(end, _)| std::cmp::Reverse(*end));
+        let Some((end, trial)) = running.pop() else {
+            explorer.report.ending = Ending::Complete;
+            return (explorer.report, started);
+        };
+        now = end;
+        finish(&mut explorer, &trial);
+    }
+}
+
+fn holds(plan: &Plan) -> RunResult {
+    result(plan, Outcome::Holds)
+}
+
+#[test]
+fn calibration_keeps_its_share_and_slow_systems_still_pass() {
+    for (name, times, jobs) in [
+        ("etcd", [1, 3], 4),
+        ("zookeeper", [3, 10], 2),
+        ("galera", [6, 20], 3),
+        ("patroni", [10, 20], 3),
+        ("kafka", [7, 25], 1),
+    ] {
+        let size = if matches!(name, "patroni" | "kafka") {
+            ""
+        } else {
+            "cluster: {servers: 3}"
+        };
+        let subject = Subject::system(parse(&format!("version: 1\nsystem: {name}\n{size}")), None);
+        let (report, started) = explore(subject, times, jobs, holds);
+        assert_eq!(report.reasons(), [""; 0], "{name}");
+        // Trials after the last run of the search take no time from it.
+        let is_calibration =
+            |trial: &Trial| !trial.is_search() && trial.purpose != Purpose::Screening;
+        let last = started
+            .iter()
+            .rev()
+            .take_while(|(_, it)| is_calibration(it));
+        let free: Duration = last
+            .map(|(_, it)| it.length + Duration::from_secs(times[1]))
+            .sum();
+        let spent = Duration::from_micros(report.reach.calibration_us) - free;
+        assert!(spent <= LIMIT * jobs as u32 / 5, "{name}: {spent:?}");
+    }
+}
+
+#[test]
+fn a_system_whose_runs_take_minutes_gets_a_verdict() {
+    let subject = Subject::system(parse("version: 1\nsystem: kafka\n"), None);
+    let (report, _) = explore(subject, [7, 70], 2, |plan| {
+        let mut result = holds(plan);
+        (result.faults.iter_mut()).for_each(|row| row.ready_us = Some(25_000_000));
+        result
+    });
+    assert_eq!(report.reasons(), [""; 0]);
+}
+
+#[test]
+fn a_calibration_that_overruns_leaves_its_other_trials_to_screenings() {
+    let mut explorer = calibrated(described(3, ""), 1);
+    let mut agenda = Agenda::new(&mut explorer, LIMIT, 1, 1..);
+    explorer.report.reach.calibration_us = crate::history::micros(LIMIT / 5);
+    let next = agenda.next(&mut explorer, LIMIT / 5, 0, |_| true);
+    assert!(matches!(next, Poll::Ready(Some(trial)) if trial.purpose == Purpose::Screening));
+}
+
+#[test]
+fn a_violated_screening_is_traced_to_its_kind() {
+    let (report, _) = explore(built_in("etcd"), [1, 3], 1, |plan| {
+        match kinds_of(plan).contains(&"refuse") {
+            true => result(plan, Outcome::Violated),
+            false => holds(plan),
+        }
+    });
+    assert!(report.findings[0].runs[0].starts_with("runs/screening"));
+    assert_eq!(report.kinds["refuse"].status, KindStatus::LeftOut);
+    assert!(report.untried_workloads.is_empty());
+}
+
+#[test]
+fn a_screening_without_evidence_clears_no_kind() {
+    let (report, _) = explore(built_in("etcd"), [1, 3], 1, |plan| {
+        match kinds_of(plan).contains(&"stop") {
+            true => result(plan, Outcome::Inconclusive),
+            false => holds(plan),
+        }
+    });
+    assert!(
+        report
+            .reasons()
+            .concat()
+            .contains("with `stop` decided `lost`")
+    );
+}
+
+#[test]
+fn a_smaller_cluster_that_fails_without_faults_is_left_out() {
+    let (report, _) = explore(built_in("etcd"), [1, 3], 4, |plan| {
+        match plan.cluster.servers {
+            1 => result(plan, Outcome::Violated),
+            _ => holds(plan),
+        }
+    });
+    assert_eq!(report.verdict(), Verdict::Pass);
+    assert!(
+        report
+            .notes
+            .concat()
+            .contains("a cluster of 1 server is left out")
+    );
+    assert!(report.cluster_sizes.contains_key("5") && !report.cluster_sizes.contains_key("1"));
+}
+
+#[test]
+fn saturating_runs_do_not_overlap() {
+    let (_, mut started) = explore(built_in("etcd"), [1, 3], 4, holds);
+    started.retain(|(_, trial)| trial.saturated.is_some());
+    assert!(started.len() > 3);
+    for pair in started.windows(2) {
+        assert!(pair[1].0 >= pair[0].0 + pair[0].1.length * 2);
+    }
+}
+
+#[test]
+fn without_a_failover_the_pace_ignores_the_restart_time_until_one_is_seen() {
+    for restart_ms in [0, 235, 15_000] {
+        let mut explorer = Explorer::new(built_in("etcd"), 1, None);
+        explorer.timing.restart = Duration::from_millis(restart_ms);
+        explorer.finish_measurement();
+        assert_eq!(explorer.report.pace_us, [500_000, 4_000_000]);
+        let longer = explorer.longer_failover_trial().expect("a measurement");
+        explorer.record_failover(&longer, &[Duration::from_secs(20)]);
+        assert_eq!(explorer.report.pace_us, [20_000_000; 2]);
+    }
+}

@@ -1,0 +1,154 @@
+//! Tests of orders of faults, saturating loads and operator actions.
+
+use std::collections::BTreeSet;
+
+use super::*;
+use crate::explore::reached;
+use crate::history::micros;
+use crate::result::InconclusiveCause;
+use crate::schedule::{self, ClusterView, injection_rng};
+
+const ACTIONS: &str = "leader: {run: probe}, do: {promote: promote, defrag: {run: defrag, safe: any}, \
+    resign: {run: resign, safe: leader}, remove: {run: remove, safe: any, membership: remove}, \
+    add: {run: add, membership: add}}";
+
+/// The orders of a run in which s1 always leads, and every fault fires as planned.
+fn orders_of(plan: &Plan) -> BTreeSet<String> {
+    let view = ClusterView {
+        leader: Some("s1".to_owned()),
+        ..ClusterView::from_plan(plan)
+    };
+    let mut result = result(plan, Outcome::Holds);
+    for (row, fault) in result.faults.iter_mut().zip(&plan.faults) {
+        let target = schedule::resolve(&fault.spec, &view, &mut injection_rng(1, &fault.id, 1));
+        row.resolved = target.expect("a target").names();
+        row.fired_at_us = micros(fault.at);
+        row.healed_at_us = fault.lasts.map(|lasts| micros(fault.at + lasts));
+    }
+    reached::orders(plan, &result, FAILOVER)
+}
+
+fn trials_of(explorer: &Explorer, strategy: &'static str, runs: u64) -> Vec<Trial> {
+    let trials = (1..=runs).filter_map(|number| explorer.search(number));
+    trials
+        .filter(|it| it.purpose == Purpose::Search(strategy))
+        .collect()
+}
+
+#[test]
+fn an_order_ignores_names_times_and_mild_faults() {
+    let plan = parse(
+        "version: 1\nsystem: etcd\ncluster: {servers: 3}\ntraffic: [{at: 0s, for: 20s, load: {clients: 1}}]\nfaults:
+- {at: 0s, for: 19s, delay: {link: s1 -> s2, by: 5ms}}
+- {at: 1s, kill: s1, restart_after: 2s}
+- {at: 2s, for: 2s, partition: s2 | rest}
+- {at: 6s, power_off: s3, restart_after: 3s}
+- {at: 7s, for: 5s, partition: s1 | rest}",
+    );
+    assert_eq!(
+        Vec::from_iter(orders_of(&plan)),
+        ["3: kill a, cut b, restart a, heal b"]
+    );
+}
+
+#[test]
+#[ignore = "slow: full tier"]
+fn generated_orders_cover_every_size_and_interleaving() {
+    let explorer = calibrated(built_in("etcd"), 1);
+    let trials = trials_of(&explorer, "orders", 1500);
+    let orders = trials
+        .iter()
+        .flat_map(|it| orders_of(&plan_of(&explorer, it)));
+    let orders: BTreeSet<String> = orders.collect();
+    assert!(orders.len() > trials.len(), "{}", orders.len());
+    for expected in [
+        "2: ",
+        "4: ",
+        "5: ",
+        "3: hold a, pause a, resume a, release a",
+        "3: cut a, pause a, resume a, heal a",
+        "3: kill a, kill b, restart a",
+        "3: kill a, kill b, restart b",
+        "3: kill a, kill b, kill c, restart a",
+    ] {
+        assert!(
+            orders.iter().any(|it| it.starts_with(expected)),
+            "{expected}"
+        );
+    }
+}
+
+#[test]
+fn data_that_is_too_large_to_read_lowers_the_load_and_is_no_suspicion() {
+    let mut explorer = calibrated(described(3, ""), 1);
+    let trial = trials_of(&explorer, "crashes", 60).remove(0);
+    assert!(trial.body.contains("mix: {add: 1}"), "{}", trial.body);
+    let plan = plan_of(&explorer, &trial);
+    let mut result = result(&plan, Outcome::Holds);
+    result.traffic.acked = 50_000;
+    explorer.record(&trial, &plan, &result, trial.length, false);
+    assert!(explorer.write_limit.current > 100_000);
+
+    result.checks[0].outcome = Outcome::Inconclusive;
+    result.checks[0].cause = Some(InconclusiveCause::FinalReads);
+    let recorded = explorer.record(&trial, &plan, &result, trial.length, false);
+    assert_eq!(explorer.write_limit.current, 25_000);
+    assert!(explorer.report.evidence.suspicions.is_empty());
+    let lighter = recorded.retry.expect("a repetition");
+    record(&mut explorer, &lighter, |_| result.clone());
+    assert_eq!(explorer.report.evidence.suspicions.len(), 1);
+}
+
+#[test]
+fn only_safe_actions_run_and_the_others_are_reported() {
+    let mut explorer = calibrated(described(3, ACTIONS), 1);
+    for trial in (1..=100).filter_map(|number| explorer.search(number)) {
+        for line in trial.body.lines().filter(|line| line.contains(", do: ")) {
+            assert!(!line.contains("promote") && !line.contains("add"), "{line}");
+            assert!(
+                !line.contains("resign") || line.contains("leader"),
+                "{line}"
+            );
+            assert_eq!(line.contains("remove"), line.contains("for: "), "{line}");
+        }
+    }
+    record_search(&mut explorer, 60, |plan| result(plan, Outcome::Holds));
+    let never = (
+        "actions never run",
+        "promote (not declared `safe`)".to_owned(),
+    );
+    assert_eq!(explorer.report.reach.lines().last(), Some(&never));
+}
+
+#[test]
+fn crashes_aim_at_the_events_of_their_action() {
+    let mut explorer = calibrated(described(3, ACTIONS), 1);
+    let mut trials = trials_of(&explorer, "actions", 100).into_iter();
+    let defrag = trials.find(|it| it.actions == ["defrag"]).expect("a run");
+    let mut vocabulary = Vocabulary::default();
+    vocabulary.add_file_operations("renames", "./db.tmp", 2);
+    explorer.learn(&defrag, vocabulary);
+    let trials = (1..=200).filter_map(|number| explorer.search(number));
+    let aimed: Vec<Trial> = trials.filter(|it| it.body.contains("db.tmp")).collect();
+    assert!(aimed.len() > 2);
+    for trial in aimed {
+        plan_of(&explorer, &trial);
+        assert_eq!(trial.actions, ["defrag"]);
+    }
+}
+
+#[test]
+fn actions_stay_within_a_spared_majority() {
+    let keys = format!("survives: {{faults: [kill], spare: majority}}, {ACTIONS}");
+    let explorer = calibrated(described(3, &keys), 1);
+    for trial in trials_of(&explorer, "actions", 60) {
+        let plan = plan_of(&explorer, &trial);
+        assert!(trial.actions != ["remove"] || plan.faults.len() == 1);
+        for (index, kind) in kinds_of(&plan).into_iter().enumerate().skip(1) {
+            // A kill accompanies an action, and all else waits for the previous fault.
+            let previous = &plan.faults[index - if kind == "kill" { 2 } else { 1 }];
+            let after = plan::TriggerEvent::After(previous.id.clone());
+            assert_eq!(plan.faults[index].when, Some(after.into()));
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! The extent of a search: its use of time, its orders of faults, its loads and its operator actions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::report::text::{count, grouped};
+
+/// Bound on the orders that a report lists.
+const MAX_ORDERS: usize = 10_000;
+
+/// Measures that do not affect the verdict. Reports of earlier releases have none.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Reach {
+    /// The summed durations of the runs of the calibration, and of the search.
+    pub calibration_us: u64,
+    pub search_us: u64,
+    pub saturated_runs: u64,
+    /// The most acknowledged writes in one saturated run.
+    pub most_writes: u64,
+    pub actions: BTreeMap<String, ActionCoverage>,
+    /// The distinct orders in which servers left and returned, each after its cluster size.
+    pub orders: BTreeSet<String>,
+}
+
+/// The use of one operator action.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ActionCoverage {
+    /// Whether the description allows the search to run it.
+    pub safe: bool,
+    pub injected: u64,
+    pub effective: u64,
+}
+
+impl Reach {
+    pub fn is_empty(&self) -> bool {
+        *self == Reach::default()
+    }
+
+    pub fn add_orders(&mut self, orders: BTreeSet<String>) {
+        for order in orders {
+            if self.orders.len() < MAX_ORDERS {
+                self.orders.insert(order);
+            }
+        }
+    }
+
+    pub fn merge(&mut self, other: Reach) {
+        self.calibration_us += other.calibration_us;
+        self.search_us += other.search_us;
+        self.saturated_runs += other.saturated_runs;
+        self.most_writes = self.most_writes.max(other.most_writes);
+        self.add_orders(other.orders);
+        for (name, action) in other.actions {
+            let sum = self.actions.entry(name).or_default();
+            sum.safe |= action.safe;
+            sum.injected += action.injected;
+            sum.effective += action.effective;
+        }
+    }
+
+    /// The measures with their names.
+    pub fn lines(&self) -> Vec<(&'static str, String)> {
+        let mut lines = Vec::new();
+        if self.search_us > 0 {
+            let calibration = self.calibration_us as f64;
+            let percent = 100.0 * calibration / (calibration + self.search_us as f64);
+            lines.push(("calibration", format!("{percent:.0}% of the runs' time")));
+        }
+        if !self.orders.is_empty() {
+            let bound = if self.orders.len() < MAX_ORDERS {
+                ""
+            } else {
+                "at least "
+            };
+            let orders = grouped(self.orders.len() as u64);
+            lines.push(("orders of faults", format!("{bound}{orders} distinct")));
+        }
+        if self.saturated_runs > 0 {
+            let (runs, writes) = (count(self.saturated_runs, "run"), grouped(self.most_writes));
+            lines.push((
+                "saturating loads",
+                format!("{runs}, with up to {writes} writes"),
+            ));
+        }
+        let (mut run, mut never) = (Vec::new(), Vec::new());
+        for (name, action) in &self.actions {
+            match (action.safe, action.effective, action.injected) {
+                (false, ..) => never.push(format!("{name} (not declared `safe`)")),
+                (_, _, 0) => never.push(format!("{name} (not drawn)")),
+                (_, 0, all) => never.push(format!("{name} (failed in {})", count(all, "attempt"))),
+                (_, effective, all) => run.push(format!("{name} ({effective} of {all})")),
+            }
+        }
+        for (label, names) in [
+            ("actions that took effect", run),
+            ("actions never run", never),
+        ] {
+            lines.extend((!names.is_empty()).then(|| (label, names.join(", "))));
+        }
+        lines
+    }
+}
