@@ -25,6 +25,7 @@ pub fn timeline(context: &ChatContext, result: &RunResult) -> Timeline {
         operations: operations(context, result, &lanes),
         lanes,
         bands: bands(result),
+        majority_starting: Vec::new(),
         no_majority: clamp_spans(context.connectivity.surely_no_majority(), history.end_us),
         chosen: (history.servers.iter())
             .map(|server| chosen_steps(server, history.end_us))

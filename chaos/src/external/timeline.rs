@@ -33,6 +33,7 @@ pub fn timeline(context: &Context, result: &RunResult) -> Timeline {
         lanes,
         bands: bands(result),
         no_majority: clamp_spans(context.connectivity.surely_no_majority(), history.end_us),
+        majority_starting: clamp_spans(context.connectivity.majority_starting(), history.end_us),
         chosen: Vec::new(),
         marks: marks(result, history.end_us),
     }

@@ -172,21 +172,49 @@ impl Connectivity {
     /// Sorted, disjoint spans in which no set of mutually reachable servers, even indirectly, is a quorum. A message
     /// sent in such a span can still be acknowledged in it if servers come and go: see [`Connectivity::may_be_chosen_within`].
     pub fn surely_no_majority(&self) -> Vec<(u64, u64)> {
-        self.spans_where(|at_us| {
-            let open = self.open_links(
-                |span| span.surely(at_us),
-                |name| self.lifetimes.surely_out(name, at_us),
-            );
-            let open = components(open);
-            if self.layout.is_structured {
-                return self.lacks_group_quorum(&open);
+        self.spans_where(|at_us| self.lacks_majority(at_us, |_| false))
+    }
+
+    /// Sorted, disjoint spans in which every possible quorum includes a restarted server that is not yet ready.
+    pub(crate) fn majority_starting(&self) -> Vec<(u64, u64)> {
+        let starting = &self.lifetimes.starting;
+        let ends = starting
+            .values()
+            .flatten()
+            .flat_map(|span| [span.from_us, span.to_us]);
+        let times: BTreeSet<u64> = ends.chain(self.change_times.iter().copied()).collect();
+        let mut spans = Vec::new();
+        for (&from_us, &to_us) in times.iter().zip(times.iter().skip(1)) {
+            let is_starting = |name: &str| {
+                starting
+                    .get(name)
+                    .into_iter()
+                    .flatten()
+                    .any(|span| (span.from_us..span.to_us).contains(&from_us))
+            };
+            if self.lacks_majority(from_us, is_starting) && !self.lacks_majority(from_us, |_| false)
+            {
+                push_span(&mut spans, from_us, to_us);
             }
-            let mut voter_sets = self.voter_sets_at(at_us);
-            voter_sets.all(|voter_set| {
-                !open.iter().any(|component| {
-                    let votes = |server| component[server] && self.may_vote(server, at_us);
-                    voter_set.is_majority(votes)
-                })
+        }
+        spans
+    }
+
+    /// Whether there is certainly no quorum at this time without the excluded servers.
+    fn lacks_majority(&self, at_us: u64, is_excluded: impl Fn(&str) -> bool) -> bool {
+        let open = self.open_links(
+            |span| span.surely(at_us),
+            |name| self.lifetimes.surely_out(name, at_us) || is_excluded(name),
+        );
+        let open = components(open);
+        if self.layout.is_structured {
+            return self.lacks_group_quorum(&open);
+        }
+        let mut voter_sets = self.voter_sets_at(at_us);
+        voter_sets.all(|voter_set| {
+            !open.iter().any(|component| {
+                let votes = |server| component[server] && self.may_vote(server, at_us);
+                voter_set.is_majority(votes)
             })
         })
     }

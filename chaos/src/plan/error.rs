@@ -12,6 +12,9 @@ use crate::passwords::mask_source_line;
 /// Further errors are counted but not reported.
 const MAX_REPORTED: usize = 50;
 
+/// A hint up to this length is not shortened, so that a list of valid names stays complete.
+const MAX_WHOLE_HINT_BYTES: usize = 1_000;
+
 /// Maximum length of a source excerpt, in characters.
 const EXCERPT_WIDTH: usize = 100;
 
@@ -229,7 +232,12 @@ impl Diagnostics {
         text: impl Into<String>,
         help: impl Into<String>,
     ) {
-        self.error_with_multiline_help(span, text.into(), message(&help.into()));
+        let help = help.into();
+        let help = match help.len() <= MAX_WHOLE_HINT_BYTES {
+            true => sanitize(&help),
+            false => message(&help),
+        };
+        self.error_with_multiline_help(span, text.into(), help);
     }
 
     /// Like [`Diagnostics::error_with_help`], for a hint that may have several lines and is already sanitized.

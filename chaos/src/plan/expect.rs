@@ -93,6 +93,19 @@ impl Expect {
     /// Separates the checks of one entry of [`Expect::violated`].
     pub(crate) const OR: &str = " or ";
 
+    /// Splits [`Expect::violated`] into the entries of the keys `violated` and `may_violate`.
+    pub(crate) fn required_and_optional(&self) -> (&[String], Vec<String>) {
+        if let Some((last, required @ [first, ..])) = self.violated.split_last()
+            && let Some(optional) = last.strip_prefix(&format!("{first}{}", Expect::OR))
+        {
+            return (
+                required,
+                optional.split(Expect::OR).map(str::to_owned).collect(),
+            );
+        }
+        (&self.violated, Vec::new())
+    }
+
     /// Whether the plan expects or accepts a violation of this check.
     pub(crate) fn accepts(&self, check: &str) -> bool {
         let mut names = self.violated.iter().flat_map(|one| one.split(Expect::OR));

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use paxosctl_tables::link::MessageKind;
 
-use super::{Fault, Plan, TrafficAction};
+use super::expect::MAY_VIOLATE;
+use super::{Fault, Plan, TrafficAction, yaml};
 use crate::fault::{GroupMember, NodeSelector, ParamValue, Partition, Selector};
 use crate::workload::Model;
 
@@ -34,10 +35,10 @@ enum Role {
     Client,
 }
 
-/// Warnings for the faults that cannot take effect, in plan order.
+/// Warnings for the loads, faults and expectations that cannot take effect.
 pub fn lints(plan: &Plan) -> Vec<Lint> {
     // Nothing is known about which messages Maelstrom nodes send.
-    match plan.system.maelstrom() {
+    let mut lints = match plan.system.maelstrom() {
         Some(_) => Vec::new(),
         None => {
             // Clients may talk to a sidecar, such as a proxy.
@@ -48,7 +49,26 @@ pub fn lints(plan: &Plan) -> Vec<Lint> {
             let keys = lint_single_key(plan).or_else(|| lint_empty_shards(plan));
             keys.into_iter().chain(faults).collect()
         }
-    }
+    };
+    lints.extend(lint_may_violate(plan));
+    lints
+}
+
+/// `may_violate` does not make a required violation optional.
+fn lint_may_violate(plan: &Plan) -> Option<Lint> {
+    let (required, optional) = plan.expect.required_and_optional();
+    let check = optional.iter().find(|name| required.contains(name))?;
+    Some(Lint {
+        line: yaml::source_of(plan)?
+            .value_of("expect")?
+            .value_of(MAY_VIOLATE)?
+            .span
+            .line,
+        message: format!(
+            "`{check}` is in both `violated` and `may_violate`, so the run must violate it"
+        ),
+        help: "remove it from one of the lists".to_owned(),
+    })
 }
 
 /// A workload on one key reaches one shard, so a fault of any other shard cannot harm it.
@@ -333,6 +353,17 @@ faults: [{{at: 2s, for: 1s, pause: s1}}]
             "pause: ann",
         ] {
             assert_eq!(lints_of(fault), [], "{fault}");
+        }
+    }
+
+    #[test]
+    fn a_required_violation_is_not_optional_too() {
+        for (optional, lines) in [("stale, lost", &[4][..]), ("stale", &[])] {
+            let text = format!(
+                "version: 1\nsystem: redis\ncluster: {{servers: 3}}\nexpect: {{violated: [lost], may_violate: [{optional}]}}"
+            );
+            let plan = crate::plan::parse("plan.yaml".as_ref(), &text).expect("a plan");
+            assert_eq!(Vec::from_iter(lints(&plan).iter().map(|it| it.line)), lines);
         }
     }
 }

@@ -27,6 +27,7 @@ mod load;
 mod lower;
 mod members;
 mod node_names;
+mod overrides;
 mod partition_shapes;
 mod path_suggestions;
 mod raw;
@@ -58,6 +59,7 @@ pub use load::Load;
 #[cfg(test)]
 pub(crate) use lower::roles_tests;
 pub use node_names::FaultContext;
+pub(crate) use overrides::overrides;
 pub use path_suggestions::nearest;
 pub use shell::{join_words, shell_quote};
 pub use time_scale::{MAX_SCALE, MIN_SCALE};

@@ -65,6 +65,15 @@ impl Text {
 }
 
 impl YamlNode {
+    /// The value of a map's key.
+    pub fn value_of(&self, key: &str) -> Option<&YamlNode> {
+        let Content::Map(entries) = &self.content else {
+            return None;
+        };
+        let entry = entries.iter().find(|(name, _)| name.text() == Some(key));
+        entry.map(|(_, value)| value)
+    }
+
     /// A string that is not in the source. Errors about it point to `span`.
     pub fn string(text: impl Into<String>, span: SourceSpan) -> YamlNode {
         Visited::Scalar(Scalar::String(text.into())).into_node(span)
@@ -129,6 +138,14 @@ impl YamlNode {
 /// Parses the plan's text. Reports a syntax error to `errors` and returns `None`.
 pub(super) fn read(text: &str, errors: &mut Diagnostics) -> Option<YamlNode> {
     read_file(text, FileId::PLAN, errors)
+}
+
+/// Reads a plan's source again, for what its lowered form does not keep.
+pub(super) fn source_of(plan: &super::Plan) -> Option<YamlNode> {
+    read(
+        &plan.source,
+        &mut Diagnostics::new(&plan.path, &plan.source),
+    )
 }
 
 /// Like [`read`], for another file.

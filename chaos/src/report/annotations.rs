@@ -67,6 +67,7 @@ impl RunResult {
             return Vec::new();
         }
         let violated = self.damages().into_iter().map(|(check, _)| (0, check));
+        let violated = violated.filter(|(_, check)| !self.accepts_violation(&check.property));
         let checks = self.checks.iter();
         let inconclusive = checks.filter(|check| check.outcome == Outcome::Inconclusive);
         let failed = violated.chain(inconclusive.map(|check| (2, check)));

@@ -8,7 +8,7 @@ use super::notes::{notes, shrink_command};
 use super::phrases;
 use super::terminal::{TerminalStyle, TerminalWriter};
 use super::text::{grouped, sanitize};
-use crate::result::{CheckResult, Outcome, Reason, RunResult, Verdict};
+use crate::result::{CheckResult, Damage, Outcome, Reason, RunResult, Verdict};
 use crate::stored::operation_error::{self, ErrorKind};
 
 /// The check that reports a modified history.
@@ -144,7 +144,7 @@ fn violated_checks(out: &mut TerminalWriter, result: &RunResult) {
             out.wrapped(line, if index == 0 { 2 } else { 4 }, 2);
         }
         previous_faults = faults;
-        example(out, check);
+        example(out, result, check);
     }
     let others = damages.iter().skip(MAX_EXPLAINED);
     let others: Vec<String> = others
@@ -187,7 +187,7 @@ fn malformed_responses(result: &RunResult) -> Vec<&str> {
 }
 
 /// Prints a check's first violation. Its time and faults are left to the lines about the whole damage.
-fn example(out: &mut TerminalWriter, check: &CheckResult) {
+fn example(out: &mut TerminalWriter, result: &RunResult, check: &CheckResult) {
     let Some(violation) = check.violations.first() else {
         return;
     };
@@ -198,6 +198,13 @@ fn example(out: &mut TerminalWriter, check: &CheckResult) {
         out.wrapped(&line, 6, 2);
     }
     out.timeline(violation, 4);
+    let elements = check.damage.as_ref().and_then(Damage::elements_line);
+    for line in [phrases::renumbering(result, violation), elements]
+        .iter()
+        .flatten()
+    {
+        out.wrapped(line, 4, 2);
+    }
     if check.violations.len() > 1 {
         let listed = grouped(check.violations.len() as u64);
         out.wrapped(&format!("`--verbose` shows {listed} examples"), 4, 2);

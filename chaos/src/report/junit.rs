@@ -209,8 +209,7 @@ fn suite(result: &RunResult, class: &str) -> Suite {
         let title = check_title(&check.property).unwrap_or(&check.property);
         match check.outcome {
             Outcome::Holds => suite.passed(&format!("{title}: {}\n{rerun}", check.evidence)),
-            // An unexpected violation would have decided the verdict.
-            Outcome::Violated if result.expected || result.verdict == Verdict::Inconclusive => {
+            Outcome::Violated if result.accepts_violation(&check.property) => {
                 let text = failure(result, check, &rerun);
                 suite.passed(&format!("violated, as the plan expects: {text}"));
             }

@@ -7,7 +7,7 @@ use super::logs::rank::{self, Course};
 use super::logs::{Logs, Source};
 use super::table::{injection_label, targets};
 use super::terminal::wrap;
-use super::text::{fit, grouped, sanitize, timestamp};
+use super::text::{count, fit, grouped, sanitize, timestamp};
 use super::timeline::{Lane, Timeline};
 use crate::name::server_of;
 use crate::result::{CheckResult, Damage, FaultRow, KeyEvent, KeyEventKind, RunResult};
@@ -15,8 +15,11 @@ use crate::result::{CheckResult, Damage, FaultRow, KeyEvent, KeyEventKind, RunRe
 /// The numbers of log lines, and of injections, leaders and exits each: in full, and in the short form.
 const LOG_LINES: (usize, usize) = (12, 6);
 const OTHERS: (usize, usize) = (6, 4);
-/// In the short form, a fault may take this many lines: its effect names the files that it changed.
-const FAULT_LINES: usize = 3;
+/// The rows that a log line and any other event may take in the short form.
+const LOG_ROWS: usize = 2;
+const EVENT_ROWS: usize = 5;
+/// The number of different effects that are shown for one injection.
+const MAX_EFFECTS: usize = 3;
 /// A server keeps printing start-up lines for this long after it is ready.
 const STARTUP_TAIL_US: u64 = 500_000;
 /// A system may notice a fault only after a client has seen the violation.
@@ -106,11 +109,13 @@ fn log_events(logs: &Logs, course: &Course) -> Vec<KeyEvent> {
 /// An injection, and its heal.
 fn injection(row: &FaultRow) -> Vec<KeyEvent> {
     let (label, planned) = (injection_label(row), &row.planned);
-    let text = match row.links.is_empty() {
-        true => format!("{planned}: {}", row.effect.replace('\n', "; ")),
-        false => format!("{planned}: {}", targets(&row.resolved)),
+    let mut texts = match row.links.is_empty() {
+        true => effects(&row.effect, &row.resolved),
+        false => vec![targets(&row.resolved)],
     };
-    let mut events = vec![event(row.fired_at_us, KeyEventKind::Fault, &label, &text)];
+    texts[0].insert_str(0, &format!("{planned}: "));
+    let fault = |text: &String| event(row.fired_at_us, KeyEventKind::Fault, &label, text);
+    let mut events: Vec<KeyEvent> = texts.iter().map(fault).collect();
     let heal = |at_us| {
         event(
             at_us,
@@ -121,6 +126,36 @@ fn injection(row: &FaultRow) -> Vec<KeyEvent> {
     };
     events.extend(row.healed_at_us.map(heal));
     events
+}
+
+/// The lines of an effect, at least one. Lines that differ only in their server are merged.
+fn effects(effect: &str, servers: &[String]) -> Vec<String> {
+    let mut groups: Vec<(&str, String, Vec<&str>)> = Vec::new();
+    for line in effect.split('\n') {
+        let parts = line
+            .split_once(' ')
+            .filter(|(first, _)| servers.iter().any(|it| it == first));
+        let Some((server, rest)) = parts else {
+            groups.push((line, line.to_owned(), Vec::new()));
+            continue;
+        };
+        let shared = rest.replace(&format!(", {server} "), ", ");
+        match groups.iter_mut().find(|(_, known, _)| *known == shared) {
+            Some((.., members)) => members.push(server),
+            None => groups.push((line, shared, vec![server])),
+        }
+    }
+    let omitted = groups.split_off(groups.len().min(MAX_EFFECTS));
+    let omitted = Vec::from_iter(omitted.into_iter().flat_map(|(.., members)| members));
+    let texts = groups
+        .iter()
+        .map(|(line, shared, members)| match members.len() {
+            0 | 1 => (*line).to_owned(),
+            _ => format!("each of {} {shared}", members.join(", ")),
+        });
+    let more =
+        (!omitted.is_empty()).then(|| format!("for {}, see Effects by server", omitted.join(", ")));
+    texts.chain(more).collect()
 }
 
 fn elections(lane: &Lane) -> impl Iterator<Item = KeyEvent> {
@@ -157,10 +192,30 @@ fn nearest(mut episodes: Vec<Vec<KeyEvent>>, (from_us, to_us): (u64, u64)) -> Ve
 /// The damage in at most two events, however many operations it affects.
 fn violation(check: &CheckResult, damage: &Damage) -> Vec<KeyEvent> {
     let at = |at_us, text: &str| event(at_us, KeyEventKind::Violation, &check.property, text);
+    let survivors = damage
+        .loss
+        .as_ref()
+        .map(|it| (it.survivors_before, it.survivors_between));
+    let before = match survivors {
+        None | Some((0, _)) => String::new(),
+        Some((before, _)) => format!("; {} survived", count(before, "earlier write")),
+    };
+    let between = match survivors {
+        None => String::new(),
+        Some((0, 0)) => "; every write up to here is lost".to_owned(),
+        Some((_, 0)) => "; every write in between is lost".to_owned(),
+        Some((_, between)) => format!("; {} in between survived", count(between, "write")),
+    };
     match (damage.from_us, damage.to_us, check.violations.first()) {
         (Some(from_us), Some(to_us), _) if damage.acknowledged && from_us < to_us => vec![
-            at(from_us, "the first affected write is acknowledged"),
-            at(to_us, "the last affected write is acknowledged"),
+            at(
+                from_us,
+                &format!("the first affected write is acknowledged{before}"),
+            ),
+            at(
+                to_us,
+                &format!("the last affected write is acknowledged{between}"),
+            ),
         ],
         (Some(at_us), _, _) if damage.acknowledged => {
             vec![at(at_us, "the affected writes are acknowledged")]
@@ -210,26 +265,22 @@ pub(super) fn short_form(result: &RunResult, columns: usize) -> Vec<(KeyEventKin
         .max()
         .unwrap_or(0);
     let line = |event: &KeyEvent| {
-        let bar = if event.kind == KeyEventKind::Log {
-            "│ "
-        } else {
-            ""
+        let (bar, max_rows) = match event.kind {
+            KeyEventKind::Log => ("│ ", LOG_ROWS),
+            _ => ("", EVENT_ROWS),
         };
         let similar = match event.similar {
             0 => String::new(),
             similar => format!(" (+{} similar)", grouped(similar)),
         };
         let (time, source, text) = (timestamp(event.at_us), &event.source, &event.text);
-        let start = format!("{time:>9}  {source:width$}  ");
+        let start = format!("{time:>9}  {source:width$}  {bar}");
         let indent = start.chars().count();
         let room = columns.saturating_sub(indent).max(1);
-        let mut parts = match event.kind {
-            KeyEventKind::Fault => wrap(text, room),
-            _ => vec![format!("{bar}{text}{similar}")],
-        };
-        if parts.len() > FAULT_LINES {
-            parts.truncate(FAULT_LINES);
-            parts[FAULT_LINES - 1] += " …";
+        let mut parts = wrap(&format!("{text}{similar}"), room);
+        if parts.len() > max_rows {
+            parts.truncate(max_rows);
+            parts[max_rows - 1] += " …";
         }
         let starts = std::iter::once(start).chain(std::iter::repeat(" ".repeat(indent)));
         let kind = event.kind;
@@ -238,4 +289,44 @@ pub(super) fn short_form(result: &RunResult, columns: usize) -> Vec<(KeyEventKin
             .map(move |(start, part)| (kind, fit(&(start + &part), columns)))
     };
     events().flat_map(line).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_effect_names_every_server() {
+        let servers = Vec::from_iter((1..=5).map(|number| format!("s{number}")));
+        let lines = servers.iter().zip(["a", "b", "a", "c", "d"]);
+        let lines =
+            lines.map(|(server, file)| format!("{server} terminated, {server} lost {file}"));
+        assert_eq!(
+            effects(&Vec::from_iter(lines).join("\n"), &servers),
+            [
+                "each of s1, s3 terminated, lost a",
+                "s2 terminated, s2 lost b",
+                "s4 terminated, s4 lost c",
+                "for s5, see Effects by server"
+            ]
+        );
+        assert_eq!(effects("", &servers), [""]);
+    }
+
+    #[test]
+    fn long_events_are_wrapped() {
+        let mut result = RunResult::could_not_run("plan", 1, "", String::new());
+        for kind in [
+            KeyEventKind::Violation,
+            KeyEventKind::Exit,
+            KeyEventKind::Log,
+        ] {
+            result.key_events = vec![event(0, kind, "s1", &("word ".repeat(20) + "cause"))];
+            let rows = short_form(&result, 80);
+            assert!(
+                matches!(&rows[..], [_, (_, last)] if last.ends_with("cause")),
+                "{rows:?}"
+            );
+        }
+    }
 }

@@ -18,8 +18,8 @@ use crate::result::{Outcome, Reason, RunResult, Verdict};
 pub(super) const WIDTH: usize = 100;
 
 impl RunResult {
-    /// Renders one result: the verdict, its reasons and the explained violations. Passed checks, replicas, faults and
-    /// clients are collapsed.
+    /// Renders one result: the verdict, its reasons and the explained violations. Replicas, faults and clients are
+    /// collapsed, and so are the passed checks of a run that did not pass.
     pub fn markdown(&self) -> String {
         bounded_markdown(self, usize::MAX)
     }
@@ -51,7 +51,11 @@ fn bounded_markdown(result: &RunResult, max_bytes: usize) -> String {
     for reason in result.reasons_without_damage() {
         page.add(&format!("- {}\n", escaped(&reason.first_line())));
     }
-    let notes = notes(result, &[]);
+    let notes = Vec::from_iter(
+        phrases::overrides(result)
+            .into_iter()
+            .chain(notes(result, &[])),
+    );
     for note in &notes {
         page.add(&format!("- {}\n", escaped(note)));
     }
@@ -87,7 +91,8 @@ fn bounded_markdown(result: &RunResult, max_bytes: usize) -> String {
     }
     let fine = table::checks(result, fine);
     let title = count(fine.rows.len() as u64, "check");
-    page.table(&fine, Some(&format!("{title} without findings")));
+    let title = format!("{title} without findings");
+    page.table(&fine, (result.verdict != Verdict::Pass).then_some(&title));
     for section in [
         table::faults(&result.faults),
         table::effects(&result.faults),
@@ -317,7 +322,8 @@ fn heading(result: &RunResult) -> String {
 fn violations(page: &mut BoundedMarkdown, result: &RunResult) {
     for (check, _) in result.damages() {
         for violation in &check.violations {
-            let explained = phrases::explain_violation(violation);
+            let mut explained = phrases::explain_violation(violation);
+            explained.extend(phrases::renumbering(result, violation));
             let explained: String = explained
                 .iter()
                 .map(|line| format!("- {}\n", lines(line)))

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use paxosctl_judge::OrderBy;
 
-use super::text::{count, time, timestamp};
+use super::text::{count, sanitize, time, timestamp};
 use crate::result::{Latency, MessageCounts, RunResult, Verdict, Violation, WindowRow};
 use crate::under_test::ExecutionMode;
 
@@ -35,6 +35,29 @@ pub(crate) fn facts(result: &RunResult) -> Vec<String> {
         facts.push(time(result.duration_us));
     }
     facts
+}
+
+/// `the plan overrides reads: serializable`
+pub(super) fn overrides(result: &RunResult) -> Option<String> {
+    let settings = sanitize(&result.overrides.join(" · "));
+    (!settings.is_empty()).then(|| format!("the plan overrides {settings}"))
+}
+
+/// Explains a process number in a violation that may exceed the number of its load's clients.
+pub(super) fn renumbering(result: &RunResult, violation: &Violation) -> Option<String> {
+    let numbered = violation.operations.iter().filter_map(|operation| {
+        let (load, number) = operation.client.rsplit_once('/')?;
+        let row = result
+            .clients
+            .iter()
+            .find(|row| row.client == load && row.unknown > 0)?;
+        let number: u64 = number.parse().ok()?;
+        (number > row.sessions.saturating_sub(row.unknown)).then_some((number, &operation.client))
+    });
+    let (_, name) = numbered.max().filter(|_| violation.operations.len() > 1)?;
+    Some(format!(
+        "{name}: after an unknown outcome, a client continues under a new number"
+    ))
 }
 
 /// The details that follow a violation's message: the values held, the first divergence, and the time from its first to

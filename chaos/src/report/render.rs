@@ -6,10 +6,13 @@ use super::key_events::short_form;
 use super::phrases;
 use super::table;
 use super::terminal::{TerminalStyle, TerminalWriter};
-use super::text::{count, fit_list};
+use super::text::count;
 use crate::result::{
-    CheckResult, KeyEventKind, Outcome, Reason, RunResult, SCHEMA_VERSION, Violation,
+    CheckResult, KeyEventKind, Outcome, Reason, RunResult, SCHEMA_VERSION, Violation, titled,
 };
+
+/// The checks whose names mean nothing without their titles.
+const OPAQUE_NAMES: [&str; 2] = ["faults-bit", "settled"];
 
 /// Indented JSON, with a line feed at the end.
 pub(super) fn pretty_json(document: &impl Serialize) -> String {
@@ -45,7 +48,7 @@ impl RunResult {
         }
     }
 
-    /// Renders the damage, checks, replicas, faults and traffic of a run. Passed checks are listed on one line, unless
+    /// Renders the damage, checks, replicas, faults and traffic of a run. Passed checks are only named, unless
     /// `every_check` requests their evidence, their comparisons and all violations. Empty for a run that never began.
     pub fn details(&self, every_check: bool, style: TerminalStyle) -> String {
         let mut out = TerminalWriter::new(style);
@@ -94,6 +97,9 @@ fn lead(out: &mut TerminalWriter, result: &RunResult) {
     for (index, line) in lines.iter().enumerate() {
         out.wrapped(line, if index == 0 { 0 } else { 2 }, 2);
     }
+    if let Some(line) = phrases::overrides(result) {
+        out.wrapped(&line, 2, 2);
+    }
 }
 
 fn key_events(out: &mut TerminalWriter, result: &RunResult) {
@@ -120,7 +126,12 @@ fn check_summary(out: &mut TerminalWriter, result: &RunResult) {
         let checks = result.checks.iter();
         let checks = checks.filter(move |check| check.outcome == outcome);
         checks
-            .map(|check| check.property.as_str())
+            .map(
+                |check| match OPAQUE_NAMES.contains(&check.property.as_str()) {
+                    true => titled(&check.property),
+                    false => check.property.clone(),
+                },
+            )
             .collect::<Vec<_>>()
     };
     let passed = named(Outcome::Holds);
@@ -135,8 +146,11 @@ fn check_summary(out: &mut TerminalWriter, result: &RunResult) {
     ] {
         if !names.is_empty() {
             let phrase = if names.len() == 1 { one } else { several };
-            let start = format!("{} {phrase}: ", names.len());
-            out.line(&fit_list(&start, &names, out.available_width(0)));
+            out.wrapped(
+                &format!("{} {phrase}: {}", names.len(), names.join(", ")),
+                0,
+                2,
+            );
         }
     }
     if !result.checks.iter().all(is_notable) {

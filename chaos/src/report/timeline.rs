@@ -29,6 +29,9 @@ pub struct Timeline {
     pub(crate) bands: Vec<FaultBand>,
     /// Periods in which no quorum of servers could communicate.
     pub(crate) no_majority: Vec<(u64, u64)>,
+    /// Periods in which a quorum was running, but not yet ready.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) majority_starting: Vec<(u64, u64)>,
     pub(crate) operations: OpColumns,
     /// The chosen index of each server, in the plan's order.
     pub(crate) chosen: Vec<StepSeries>,

@@ -2,15 +2,23 @@
 
 use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::Amount;
-use paxosctl_text::{lines, sanitize, timestamp};
+use paxosctl_text::{count, grouped, lines, sanitize, timestamp};
 use serde::{Deserialize, Serialize};
 
+use super::Loss;
 use super::model::{CheckResult, Outcome, RunResult};
 use super::titles::check_title;
 
 /// Number of faults or servers that a line names; the JSON has all.
 const MAX_NAMED: usize = 3;
 const MAX_SERVERS: usize = 7;
+
+/// A loss is not said to be under a fault if this many later writes preceded the fault and survived. Fewer may have
+/// taken another path than the lost ones.
+const MIN_SURVIVORS: u64 = 10;
+
+/// The unit of damage to the cluster as a whole, which a summary does not count.
+pub(crate) const CLUSTER: &str = "cluster";
 
 /// The checks that find lost data. Reports put them first.
 const LOSSES: [&str; 3] = ["lost", "acked-present", "power-cuts"];
@@ -55,6 +63,10 @@ pub struct Damage {
     /// If no fault was active at the first violation, the faults that had ended by then, the most recent first.
     #[serde(default)]
     pub earlier_faults: Vec<String>,
+    /// Present for lost elements, if it is known which survived.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Loss"))]
+    pub(crate) loss: Option<Loss>,
     /// In an imported history, the range of lines of the violation that was observed first.
     #[serde(skip)]
     pub(crate) first_violation_lines: Option<(u64, u64)>,
@@ -78,7 +90,10 @@ impl Damage {
             at_least: amount.is_lower_bound,
             total: amount.total,
             unit: amount.units(),
-            summary: amount.to_string(),
+            summary: match (amount.unit, amount.count) {
+                (CLUSTER, 1) => format!("the cluster {}", amount.predicate),
+                _ => amount.to_string(),
+            },
             acknowledged: false,
             from_us: None,
             to_us: None,
@@ -88,6 +103,7 @@ impl Damage {
             servers: Vec::new(),
             faults: Vec::new(),
             earlier_faults: Vec::new(),
+            loss: None,
             first_violation_lines: None,
         }
     }
@@ -134,7 +150,14 @@ impl Damage {
         let faults = match (&self.faults[..], &self.earlier_faults[..]) {
             ([], []) => without_faults.map(str::to_owned),
             ([], earlier) => Some(format!("none active, after {}", list(earlier, MAX_NAMED))),
-            (faults, []) => Some(list(faults, MAX_NAMED)),
+            (faults, []) => Some(match self.survivors_until_fault() {
+                Some(survivors) => format!(
+                    "none during these writes or {} later ones that survived; then {}",
+                    grouped(survivors),
+                    list(faults, MAX_NAMED)
+                ),
+                None => list(faults, MAX_NAMED),
+            }),
             _ => self.fault_clause(),
         };
         faults.map(|faults| format!("faults: {faults}"))
@@ -145,6 +168,9 @@ impl Damage {
         match (&self.faults[..], &self.earlier_faults[..]) {
             ([], []) => None,
             ([], earlier) => Some(format!("after {}", list(earlier, MAX_NAMED))),
+            (faults, []) if self.survivors_until_fault().is_some() => {
+                Some(format!("all written before {}", list(faults, MAX_NAMED)))
+            }
             (faults, []) => Some(format!("under {}", list(faults, MAX_NAMED))),
             (faults, earlier) => Some(format!(
                 "first seen after {}; later under {}",
@@ -152,6 +178,29 @@ impl Damage {
                 list(faults, MAX_NAMED)
             )),
         }
+    }
+
+    /// The surviving writes between the loss and the first fault, if they are enough to doubt that it is the cause.
+    fn survivors_until_fault(&self) -> Option<u64> {
+        Some(self.loss.as_ref()?.survivors_until_fault).filter(|it| *it >= MIN_SURVIVORS)
+    }
+
+    /// `lost elements: 1–40, 42`; `None` for a single element, which the example names.
+    pub(crate) fn elements_line(&self) -> Option<String> {
+        let loss = self
+            .loss
+            .as_ref()
+            .filter(|it| self.count > 1 && !it.ranges.is_empty())?;
+        let ranges = loss.ranges.iter().map(|[first, last]| match first == last {
+            true => first.to_string(),
+            false => format!("{first}–{last}"),
+        });
+        let more = (loss.more_ranges > 0)
+            .then(|| format!("and {}", count(loss.more_ranges, "more range")));
+        Some(format!(
+            "lost elements: {}",
+            Vec::from_iter(ranges.chain(more)).join(", ")
+        ))
     }
 
     /// The counts and the faults on one line.

@@ -44,6 +44,10 @@ pub struct RunResult {
     /// The system under test; null for the built-in chat and for imported histories.
     #[serde(default)]
     pub system: Option<String>,
+    /// The settings in which the plan departs from the system's description, such as `reads: serializable`, with
+    /// passwords masked.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overrides: Vec<String>,
     /// The reasons for the verdict, one sentence each; empty for a pass. The reason for a violated check gives its
     /// damage and then an example.
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
@@ -524,6 +528,7 @@ impl RunResult {
             exit_code: Verdict::CouldNotRun.exit_code(),
             expected: false,
             system: None,
+            overrides: Vec::new(),
             reasons: vec![Reason::Aborted(reason)],
             duration_us: 0,
             servers: 0,

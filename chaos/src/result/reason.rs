@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use super::{CheckResult, Damage, FailureSignature, InconclusiveCause, Outcome, RunResult};
+use super::{
+    CheckResult, Damage, FailureSignature, InconclusiveCause, Outcome, RunResult, Verdict,
+};
 
 /// Separates the damage from the first violation in the text of a [`Reason::Violated`].
 pub(crate) const EXAMPLE: &str = "; example: ";
@@ -129,6 +131,22 @@ impl fmt::Display for Reason {
 }
 
 impl RunResult {
+    /// Whether the plan expects or tolerates the violation of this violated check.
+    pub(crate) fn accepts_violation(&self, name: &str) -> bool {
+        let mut has_expectations = false;
+        for reason in &self.reasons {
+            match reason {
+                Reason::UnexpectedViolation { check, .. } if check == name => return false,
+                Reason::UnexpectedViolation { .. } | Reason::MissingViolation { .. } => {
+                    has_expectations = true
+                }
+                _ => {}
+            }
+        }
+        // An unexpected violation would have decided an inconclusive run.
+        has_expectations || self.expected || self.verdict == Verdict::Inconclusive
+    }
+
     /// The text of each reason.
     pub fn reason_texts(&self) -> Vec<String> {
         self.reasons.iter().map(Reason::to_string).collect()

@@ -128,6 +128,7 @@ impl Convert for RunResult {
             assertions: Vec::new(),
             machine: None,
             leader_keys: Default::default(),
+            overrides: Vec::new(),
             key_events: Vec::new(),
             write_stall: None,
         };
@@ -163,6 +164,7 @@ impl Convert for RunResult {
             assertions: _,
             machine: _,
             leader_keys: _,
+            overrides: _,
             key_events: _,
             write_stall: _,
         } = value;

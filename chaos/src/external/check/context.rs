@@ -91,6 +91,7 @@ impl<'a> Context<'a> {
         if let Some(impact) = checked.impact() {
             self.record_impact(impact, &mut findings);
         }
+        findings.extent.loss = super::loss::find(self, &checked);
         findings.cause = (checked.lacks_final_reads()).then_some(InconclusiveCause::FinalReads);
         let found = checked.into_findings();
         for violation in found.violations {

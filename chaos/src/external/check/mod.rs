@@ -15,6 +15,7 @@ mod expected_read;
 mod fault_impact;
 mod ignored_keys;
 mod key_outages;
+mod loss;
 mod reads_observed;
 mod rows;
 mod sidecar_exits;
@@ -74,6 +75,7 @@ pub fn judge_context(context: &Context) -> RunResult {
         ..empty_result(context)
     };
     result.assertions = assertions;
+    result.overrides = crate::plan::overrides(context.plan);
     result.write_stall = write_stall::find(context);
     result.groups = rows::groups(context);
     result.leader_keys = rows::leader_keys(context, &result.groups);

@@ -1,14 +1,15 @@
 //! Tests of the damage that violated checks report: counts, times, servers and faults.
 
+use paxosctl_judge::workloads::Amount;
 use serde_json::json;
 
 use super::faults::add_action;
 use super::{SyntheticRun, synthetic_run};
 use crate::external::check::{Context, judge_context};
 use crate::external::timeline;
-use crate::history::{FaultStep, Line};
+use crate::history::{Connectivity, FaultSpan, FaultStep, Line, VoterSet};
 use crate::report::TerminalStyle;
-use crate::result::RunResult;
+use crate::result::{CLUSTER, Damage, RunResult};
 use crate::system::Claim;
 use crate::under_test::{Action, NodeChange};
 use crate::workload::Model;
@@ -239,4 +240,72 @@ fn each_workload_counts_in_its_own_unit() {
         let found = result.damage(check).map(|damage| damage.summary.as_str());
         assert_eq!(found, Some(summary), "{script}");
     }
+}
+
+#[test]
+fn a_fault_is_not_blamed_for_a_loss_that_later_writes_escaped() {
+    let adds = (1..=30).map(|it| format!("ann {it}0..{it}1 add {it}\n"));
+    let kept = Vec::from_iter([1, 5].into_iter().chain(7..=30));
+    let script = format!(
+        "{}final 900\nbob 910..920 read {}",
+        String::from_iter(adds),
+        json!(kept)
+    );
+    for (at_ms, line, clause) in [
+        (85, "faults: f1 (kill s1)", "under f1"),
+        (
+            500,
+            "faults: none during these writes or 24 later ones that survived; then f1 (kill s1)",
+            "all written before f1",
+        ),
+    ] {
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        kill(&mut run, "f1", at_ms);
+        let result = RunResult::from_json(&counted(&run).json()).expect("a result");
+        assert_eq!(result.damage_lines("lost")[1], line);
+        assert!(result.headlines()[0].contains(clause));
+        assert!(
+            result
+                .footer(None, STYLE)
+                .contains("lost elements: 2–4, 6\n")
+        );
+        let loss = result
+            .damage("lost")
+            .and_then(|it| it.loss.as_ref())
+            .expect("a loss");
+        assert_eq!((loss.survivors_before, loss.survivors_between), (1, 1));
+    }
+}
+
+#[test]
+fn the_cluster_is_not_counted() {
+    let amount = Amount::new(1, CLUSTER, "was not ready");
+    assert_eq!(Damage::new(&amount).summary, "the cluster was not ready");
+}
+
+#[test]
+fn the_timeline_shows_when_a_majority_needs_a_starting_server() {
+    let run = synthetic_run(
+        Model::Set,
+        Claim::Durable,
+        "ann 1..2 add 1\nfinal 9\nbob 10..11 read [1]",
+    );
+    let history = run.parsed_history();
+    let mut connectivity = Connectivity::new(
+        &history.course,
+        vec![Vec::new(); 3],
+        VoterSet::all_servers(3),
+    );
+    for (server, from_us, to_us) in [("s1", 10, 50), ("s2", 20, 90)] {
+        let span = FaultSpan {
+            to_us,
+            surely_to_us: to_us,
+            ..FaultSpan::open(from_us, from_us)
+        };
+        connectivity
+            .lifetimes
+            .starting
+            .insert(server.to_owned(), vec![span]);
+    }
+    assert_eq!(connectivity.majority_starting(), [(20, 50)]);
 }

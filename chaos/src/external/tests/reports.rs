@@ -195,3 +195,45 @@ fn a_missing_violation_is_one_failure_in_junit() {
     let junit = crate::result::RunResult::junit_of([("plan", &result)]);
     assert_eq!(junit.matches("<failure").count(), 1, "{junit}");
 }
+
+#[test]
+fn only_the_unexpected_violation_fails_in_junit() {
+    let script = "ann 1..2 append 1\nann 3..4 append 2\nfinal 10\nbob 11..12 read [2,2,9]";
+    let mut run = synthetic_run(Model::Log, Claim::Durable, script);
+    run.plan.expect.violated = vec!["lost".to_owned(), "lost or doubled".to_owned()];
+    let result = RunResult::from_json(&run.check().json()).expect("a result");
+    let junit = RunResult::junit_of([("plan", &result)]);
+    assert_eq!(junit.matches("<failure").count(), 1, "{junit}");
+    assert!(junit.contains("message=\"invented: "), "{junit}");
+    let (marks, _) = crate::report::workflow_commands(result.annotations(&run.plan, "plan.yaml"));
+    assert!(!marks.concat().contains("doubled"), "{marks:?}");
+}
+
+#[test]
+fn overrides_and_renumbered_clients_are_explained() {
+    let mut run = stale();
+    run.plan.source = "system: {use: etcd, reads: serializable}".to_owned();
+    let (mut result, _) = reported(&run);
+    let row = result
+        .clients
+        .iter_mut()
+        .find(|row| row.client == "cy")
+        .expect("a row");
+    row.sessions = 2;
+    let violation = result
+        .checks
+        .iter_mut()
+        .find_map(|it| it.violations.first_mut());
+    violation.expect("a violation").operations[0].client = "cy/2".to_owned();
+    for text in [
+        result.tables(PLAIN),
+        result.markdown(),
+        result.html(None, None),
+    ] {
+        assert!(
+            text.contains("the plan overrides reads: serializable"),
+            "{text}"
+        );
+        assert!(text.contains("cy/2: after an unknown outcome"), "{text}");
+    }
+}

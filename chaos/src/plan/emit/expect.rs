@@ -4,12 +4,16 @@ use paxosctl_judge::OrderBy;
 
 use super::text::{YamlMap, list};
 use crate::plan::Expect;
-use crate::plan::expect::{EXPECTATIONS, ExpectationType, Limits};
+use crate::plan::expect::{EXPECTATIONS, ExpectationType, Limits, MAY_VIOLATE};
 use crate::units::{format_duration, format_share};
 
 /// Emits violated checks first, then single limits, maps of limits, and lists of names.
 pub(super) fn lines(expect: &Expect) -> String {
-    let mut expect = expect.clone();
+    let (required, optional) = expect.required_and_optional();
+    let mut expect = Expect {
+        violated: required.to_vec(),
+        ..expect.clone()
+    };
     let names = |names: &[String]| (!names.is_empty()).then(|| list(names));
     let mut lines = Vec::new();
     for (key, takes) in &EXPECTATIONS {
@@ -35,6 +39,7 @@ pub(super) fn lines(expect: &Expect) -> String {
         };
         lines.extend(value.map(|value| (rank, key, value)));
     }
+    lines.extend(names(&optional).map(|value| (0, &MAY_VIOLATE, value)));
     lines.order_by(|(rank, ..)| *rank);
     let mut map = YamlMap::default();
     for (_, key, value) in lines {
@@ -50,4 +55,26 @@ fn limits<T: Copy, const N: usize>(limits: Limits<T, N>, show: fn(T) -> String) 
         map.put_some(key, limit.map(show));
     }
     (!map.is_empty()).then(|| map.flow())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn optional_violations_keep_their_key() {
+        let text = |violated: [&str; 2]| {
+            lines(&Expect {
+                violated: violated.map(str::to_owned).into(),
+                ..Expect::default()
+            })
+        };
+        let optional = text(["lost", "lost or stale or doubled"]);
+        assert!(
+            optional.contains("violated: [lost]")
+                && optional.contains("may_violate: [stale, doubled]"),
+            "{optional}"
+        );
+        assert!(!text(["lost", "stale or doubled"]).contains(MAY_VIOLATE));
+    }
 }

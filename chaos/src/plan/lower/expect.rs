@@ -110,6 +110,11 @@ impl Lowering {
             let names: Vec<String> = names.map(|name| name.trim().replace('_', "-")).collect();
             match names.iter().find(|name| !known.contains(&name.as_str())) {
                 None => entries.push(names.join(Expect::OR)),
+                Some(name) if ["faults-bit", "traffic"].contains(&name.as_str()) => {
+                    let message = format!("`{name}` cannot be violated");
+                    let help = "remove it: this check can only make a run inconclusive";
+                    self.errors.error_with_help(node.span, message, help);
+                }
                 Some(name) => {
                     let help = did_you_mean(name, known.iter().copied(), &help);
                     (self.errors).error_with_help(
@@ -207,6 +212,16 @@ mod tests {
         assert_eq!(both.unwrap(), ["lost", "lost or stale or doubled"]);
         let alone = violated("may_violate: [stale]");
         assert!(alone.unwrap_err().contains("needs a check in `violated`"));
+        let unknown = violated("violated: [zzzzzz]").unwrap_err();
+        assert!(
+            unknown.contains(&super::checks::names(false).join(", ")),
+            "{unknown}"
+        );
+        assert!(
+            violated("violated: [traffic]")
+                .unwrap_err()
+                .contains("`traffic` cannot be violated")
+        );
         let misspelled = violated("violated: [lost], may_violate: [stael]");
         assert!(misspelled.unwrap_err().contains("unknown check `stael`"));
     }

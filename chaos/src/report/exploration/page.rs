@@ -85,7 +85,13 @@ impl Exploration {
             ("minimization", prose(finding.minimization())),
         ];
         let rate = |[failed, runs]: [u32; 2]| ("failure rate", format!("{failed} of {runs} runs"));
-        rows.extend(finding.rate.map(rate));
+        // The summary of a minimization includes its rate.
+        rows.extend(
+            finding
+                .rate
+                .filter(|_| finding.reproduction.is_none())
+                .map(rate),
+        );
         let runs = finding.runs.iter();
         let runs: Vec<String> = runs
             .map(|run| anchor(run, dir.join(run).join("report.html")))
@@ -237,6 +243,8 @@ mod tests {
             assert!(page.contains(part), "{part} is missing in {page}");
         }
         assert!(!page.contains("good\""), "{page}");
+        exploration.findings[0].reproduction = Some("1 fault, fails in 7 of 10 runs".to_owned());
+        assert_eq!(exploration.html(&|_| None).matches("7 of 10").count(), 1);
         assert!(!exploration.markdown().contains("\\n"));
     }
 }

@@ -170,7 +170,10 @@ impl Exploration {
                 }
                 KindStatus::Unclaimed => (Tone::Faint, "not claimed; only tried alone"),
                 KindStatus::Unavailable => (Tone::Doubt, "claimed; could not be injected"),
-                KindStatus::LeftOut => (Tone::Bad, "violates alone; left out"),
+                KindStatus::LeftOut => (
+                    Tone::Bad,
+                    "causes a violation by itself; not combined with others",
+                ),
             };
             let [injected, effective] = [kind.injected, kind.effective].map(grouped);
             row(tone, [name.clone(), status.to_owned(), injected, effective])

@@ -20,7 +20,7 @@ use super::table::{ReportTable, all_tables};
 use super::text::{grouped, sanitize};
 use super::timeline::Timeline;
 use crate::fnv::fnv1a;
-use crate::result::{CheckResult, KeyEvent, Latency, RunResult, Verdict, titled};
+use crate::result::{CheckResult, Damage, KeyEvent, Latency, RunResult, Verdict, titled};
 use merged_log::MergedLog;
 
 pub(super) use attachments::masked_plan;
@@ -139,6 +139,7 @@ struct PageData<'a> {
     word: &'static str,
     /// The run's facts, without the plan's name.
     facts: Vec<String>,
+    overrides: Option<String>,
     /// The violated checks, the gravest first.
     damage: Vec<DamageView>,
     /// The reasons for the verdict that `damage` does not cover, and remarks on the verdict.
@@ -224,6 +225,7 @@ impl<'a> PageData<'a> {
                 .map(|reason| sanitize(&reason.first_line()))
                 .chain(notes(result, &[]))
                 .collect(),
+            overrides: phrases::overrides(result),
             damage: damage_views(result),
             writes: match result.system.is_none() && result.servers > 0 {
                 true => "messages",
@@ -254,6 +256,7 @@ impl<'a> PageData<'a> {
                     message: lines(&violation.message),
                     lines: phrases::explain_violation(violation)
                         .iter()
+                        .chain(&phrases::renumbering(result, violation))
                         .map(|line| sanitize(line))
                         .collect(),
                     drawn: render_timeline(violation, WIDTH),
@@ -290,7 +293,9 @@ fn damage_views(result: &RunResult) -> Vec<DamageView> {
                 .map(sanitize)
         });
         DamageView {
-            lines: result.damage_lines(&check.property),
+            lines: (result.damage_lines(&check.property).into_iter())
+                .chain(check.damage.as_ref().and_then(Damage::elements_line))
+                .collect(),
             example: example.map(|lines| Vec::from_iter(lines).join("\n")),
             heading: sanitize(&titled(&check.property)),
             violations: (first..first + check.violations.len()).collect(),

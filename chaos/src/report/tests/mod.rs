@@ -349,7 +349,7 @@ fn ack_gap_is_reported_with_its_reason() {
 }
 
 #[test]
-fn checks_that_hold_are_folded_into_one_line() {
+fn checks_that_hold_are_only_named() {
     let passed = result(&passing());
     let text = passed.details(false, PLAIN);
     let holds = passed.checks.iter();
@@ -361,7 +361,19 @@ fn checks_that_hold_are_folded_into_one_line() {
         line.starts_with(&format!("{holds} checks hold: agreement, acked-present, ")),
         "{line}"
     );
-    assert!(line.ends_with(", …") && !text.contains("Checks"), "{text}");
+    assert!(!text.contains("Checks"), "{text}");
+    assert!(
+        passed.checks.iter().all(|it| text.contains(&it.property)),
+        "{text}"
+    );
+    assert!(
+        text.replace("\n ", "")
+            .contains("faults-bit (faults took effect)"),
+        "{text}"
+    );
+    let markdown = passed.markdown();
+    let visible = markdown.split("<details>").next().expect("a part");
+    assert!(visible.contains("| agreement"), "{markdown}");
     assert!(text.contains("`--verbose` explains every check"), "{text}");
 
     let text = result(&failing()).details(false, PLAIN);

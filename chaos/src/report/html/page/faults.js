@@ -66,13 +66,13 @@ function flagsInView(context) {
     const x = xOf(mark.at_us);
     if (x < GUTTER - 1 || x > right() + 1) continue;
     const last = found.at(-1);
-    if (last && x - last.x < 26) last.marks.push(mark); else found.push({ x, marks: [mark] });
+    if (last && x - last.x < 56) last.marks.push(mark); else found.push({ x, marks: [mark] });
   }
   for (const flag of found) {
     const numbers = flag.marks.map((mark) => mark.violation + 1).sort((a, b) => a - b);
     flag.text = numbers.length > 2 ? `${numbers[0]} … ${numbers.at(-1)}` : numbers.join(" ");
     flag.width = Math.max(context.measureText(flag.text).width + 9, 16);
-    flag.x = Math.max(Math.min(flag.x, right() + MARGIN - flag.width / 2), GUTTER - 6 + flag.width / 2);
+    flag.x = Math.max(Math.min(flag.x, right() + MARGIN - flag.width / 2), GUTTER - 2 + flag.width / 2);
   }
   return found;
 }
@@ -133,7 +133,7 @@ function listed(links) {
 
 function addFaults() {
   addChart({
-    id: "faults", name: "Faults", draw: drawFaults, above: drawFlags, tip: tipOfFaults,
+    id: "faults", name: "Faults", draw: drawFaults, above: drawFlags, tip: tipOfFaults, marksHeight: flags,
     height: () => flags() + faultRows() * ROW + 22,
     key: () => timeline.phases.some(([, phase]) => phase === "heal") ? [key("dotted line: end of traffic and faults", colours.good)] : [],
   });

@@ -5,6 +5,7 @@ const FONT = "11.5px system-ui, -apple-system, 'Segoe UI', Roboto, sans-serif";
 
 // `height` may depend on the view. `draw(context, height)` returns what it drew, which the canvas
 // carries in its data attributes, and so does `above(context)`, which comes last; `tip(x, y)` the lines that explain a place.
+// `marksHeight()` ends the vertical marks early.
 function addChart(chart) {
   chart.title = element("div", { class: "title" }, element("b", {}, chart.name));
   chart.keys = element("span", { class: "line" });
@@ -40,8 +41,9 @@ function drawChart(chart) {
   }
   context.stroke();
   clipped(context, height, () => drawWash(context, height));
+  // Marks lie behind the chart, so that they cross no label.
+  clipped(context, height, () => drawMarks(context, chart.marksHeight?.() ?? height));
   Object.assign(canvas.dataset, chart.draw(context, height));
-  clipped(context, height, () => drawMarks(context, height));
   if (chart.above) Object.assign(canvas.dataset, chart.above(context));
   chart.keys.replaceChildren(...(chart.key?.() ?? []));
 }
@@ -85,6 +87,15 @@ function line(context, at, height, colour, dashes) {
   context.lineTo(x, height);
   context.stroke();
   context.setLineDash([]);
+}
+
+// Left-aligned text on a patch that hides the marks behind it.
+function backedText(context, text, x, y) {
+  context.save();
+  context.fillStyle = colours.panel;
+  context.fillRect(x - 2, y - 6, context.measureText(text).width + 4, 12);
+  context.restore();
+  context.fillText(text, x, y);
 }
 
 // A label left of the plot.

@@ -102,8 +102,8 @@ function drawGap(context, height) {
   context.lineTo(end, y + 4);
   context.stroke();
   const text = `longest stall: ${time(length)}`, width = context.measureText(text).width;
-  if (end + 6 + width < right()) context.fillText(text, end + 6, y + 0.5);
-  else context.fillText(text, Math.max(x - 6 - width, GUTTER), y + 0.5);
+  if (end + 6 + width < right()) backedText(context, text, end + 6, y + 0.5);
+  else backedText(context, text, Math.max(x - 6 - width, GUTTER), y + 0.5);
 }
 
 function tipOfLatency(x, y, height) {

@@ -52,16 +52,19 @@ function drawMajority(context, height) {
   label(context, "majority", MAJORITY / 2);
   clipped(context, height, () => {
     bar(context, full.from, full.to, MAJORITY / 2, 3, colours.good, 0.7);
-    for (const [from, to] of timeline.no_majority) {
-      const x = xOf(from), width = Math.max(xOf(to) - x, 1.5);
-      context.fillStyle = colours.bad;
-      context.fillRect(x, 0, width, MAJORITY);
-      if (width > 70) {
-        context.fillStyle = colours.panel;
-        context.fillText("no majority", Math.max(x, GUTTER) + 5, MAJORITY / 2 + 0.5);
-      }
-    }
+    for (const span of timeline.majority_starting ?? []) drawOutage(context, span, "not ready", colours.doubt);
+    for (const span of timeline.no_majority) drawOutage(context, span, "no majority", colours.bad);
   });
+}
+
+function drawOutage(context, [from, to], text, colour) {
+  const x = xOf(from), width = Math.max(xOf(to) - x, 1.5);
+  context.fillStyle = colour;
+  context.fillRect(x, 0, width, MAJORITY);
+  if (width > 70) {
+    context.fillStyle = colours.panel;
+    context.fillText(text, Math.max(x, GUTTER) + 5, MAJORITY / 2 + 0.5);
+  }
 }
 
 function bar(context, from, to, middle, tall, colour, alpha) {
@@ -91,7 +94,7 @@ function drawOut(context, lane, middle) {
     context.stroke();
     context.setLineDash([]);
     context.fillRect(x - 1, middle - 7, 2.5, 14);
-    if (end - x > 44) context.fillText("down", Math.max(x, GUTTER) + 6, middle - 7);
+    if (end - x > 44) backedText(context, "down", Math.max(x, GUTTER) + 6, middle - 7);
   });
 }
 
@@ -197,6 +200,7 @@ const holds = ([from, to], at) => from <= at && at < to;
 function tipOfNodes(x, y) {
   const at = timeAt(x);
   if (y < MAJORITY && servers.length > 1) {
+    if (timeline.majority_starting?.some((span) => holds(span, at))) return ["a majority of the servers is running, but not yet ready"];
     const without = timeline.no_majority.find((span) => holds(span, at));
     return without
       ? ["no majority of the servers is connected", `from ${moment(without[0])} for ${time(without[1] - without[0])}`]

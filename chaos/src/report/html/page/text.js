@@ -11,6 +11,8 @@ function showHeader() {
   if (data.damage.length > 0 && data.verdict === "pass") {
     byId("damage").append(element("p", { class: "faint" }, "The plan expects this violation, so the exit code is 0."));
   }
+  byId("overrides").hidden = !data.overrides;
+  byId("overrides").textContent = data.overrides;
   byId("plan").textContent = data.plan;
   byId("facts").textContent = data.facts.join(" · ");
   byId("reasons").append(...data.reasons.map((reason) => element("li", {}, reason)));
