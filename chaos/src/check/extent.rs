@@ -7,7 +7,7 @@ use paxosctl_judge::workloads::Amount;
 use paxosctl_text::sanitize;
 
 use crate::history::Injection;
-use crate::result::{Damage, Loss};
+use crate::result::Damage;
 
 /// What a check's violations have touched so far.
 pub(crate) struct Extent<'c> {
@@ -25,7 +25,6 @@ pub(crate) struct Extent<'c> {
     servers: BTreeSet<String>,
     /// In an imported history, the lines of the relevant operations.
     pub lines: Vec<u64>,
-    pub loss: Option<Loss>,
 }
 
 impl<'c> Extent<'c> {
@@ -39,7 +38,6 @@ impl<'c> Extent<'c> {
             first_lines: None,
             servers: BTreeSet::new(),
             lines: Vec::new(),
-            loss: None,
         }
     }
 
@@ -80,7 +78,6 @@ impl<'c> Extent<'c> {
         damage.observed_us = self.intervals_us.iter().map(|&(_, to_us)| to_us).max();
         damage.servers = self.servers.iter().map(|name| sanitize(name)).collect();
         damage.servers.order_by(String::len);
-        damage.loss = self.loss;
         damage.add_lines(self.lines);
         damage.first_violation_lines = self.first_lines;
         let is_relevant = |lifetime_us: (u64, u64)| {

@@ -8,7 +8,7 @@ use super::notes::{notes, shrink_command};
 use super::phrases;
 use super::terminal::{TerminalStyle, TerminalWriter};
 use super::text::{grouped, sanitize};
-use crate::result::{CheckResult, Damage, Outcome, Reason, RunResult, Verdict};
+use crate::result::{CheckResult, Loss, Outcome, Reason, RunResult, Verdict};
 use crate::stored::operation_error::{self, ErrorKind};
 
 /// The check that reports a modified history.
@@ -198,7 +198,7 @@ fn example(out: &mut TerminalWriter, result: &RunResult, check: &CheckResult) {
         out.wrapped(&line, 6, 2);
     }
     out.timeline(violation, 4);
-    let elements = check.damage.as_ref().and_then(Damage::elements_line);
+    let elements = check.loss.as_ref().and_then(Loss::elements_line);
     for line in [phrases::renumbering(result, violation), elements]
         .iter()
         .flatten()

@@ -192,7 +192,7 @@ fn nearest(mut episodes: Vec<Vec<KeyEvent>>, (from_us, to_us): (u64, u64)) -> Ve
 /// The damage in at most two events, however many operations it affects.
 fn violation(check: &CheckResult, damage: &Damage) -> Vec<KeyEvent> {
     let at = |at_us, text: &str| event(at_us, KeyEventKind::Violation, &check.property, text);
-    let survivors = damage
+    let survivors = check
         .loss
         .as_ref()
         .map(|it| (it.survivors_before, it.survivors_between));

@@ -69,9 +69,9 @@ pub(crate) fn checks<'a>(
             None => check.evidence.clone(),
             // Repeating the total adds nothing.
             Some(damage) if damage.counts().replace(',', "").ends_with(&check.evidence) => {
-                damage.summary.clone()
+                damage.sentence()
             }
-            Some(damage) => format!("{} (checked: {})", damage.summary, check.evidence),
+            Some(damage) => format!("{} (checked: {})", damage.sentence(), check.evidence),
         };
         vec![
             cell(&titled(&check.property)),

@@ -17,6 +17,7 @@ impl CheckResult {
             comparisons: None,
             title: None,
             damage: None,
+            loss: None,
             cause: None,
             plan_line: None,
         }
@@ -39,6 +40,7 @@ impl CheckResult {
         });
         self.title = check_title(&self.property).map(str::to_owned);
         self.damage = None;
+        self.loss = None;
         self
     }
 
@@ -60,6 +62,7 @@ impl CheckResult {
         self.outcome = outcome;
         self.evidence = reason;
         self.damage = None;
+        self.loss = None;
         if outcome == Outcome::NotJudged {
             self.comparisons = Some(0);
         }

@@ -2,23 +2,15 @@
 
 use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::Amount;
-use paxosctl_text::{count, grouped, lines, sanitize, timestamp};
+use paxosctl_text::{grouped, lines, sanitize, timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::Loss;
 use super::model::{CheckResult, Outcome, RunResult};
 use super::titles::check_title;
 
 /// Number of faults or servers that a line names; the JSON has all.
 const MAX_NAMED: usize = 3;
 const MAX_SERVERS: usize = 7;
-
-/// A loss is not said to be under a fault if this many later writes preceded the fault and survived. Fewer may have
-/// taken another path than the lost ones.
-const MIN_SURVIVORS: u64 = 10;
-
-/// The unit of damage to the cluster as a whole, which a summary does not count.
-pub(crate) const CLUSTER: &str = "cluster";
 
 /// The checks that find lost data. Reports put them first.
 const LOSSES: [&str; 3] = ["lost", "acked-present", "power-cuts"];
@@ -63,10 +55,6 @@ pub struct Damage {
     /// If no fault was active at the first violation, the faults that had ended by then, the most recent first.
     #[serde(default)]
     pub earlier_faults: Vec<String>,
-    /// Present for lost elements, if it is known which survived.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(test, schemars(with = "Loss"))]
-    pub(crate) loss: Option<Loss>,
     /// In an imported history, the range of lines of the violation that was observed first.
     #[serde(skip)]
     pub(crate) first_violation_lines: Option<(u64, u64)>,
@@ -90,10 +78,7 @@ impl Damage {
             at_least: amount.is_lower_bound,
             total: amount.total,
             unit: amount.units(),
-            summary: match (amount.unit, amount.count) {
-                (CLUSTER, 1) => format!("the cluster {}", amount.predicate),
-                _ => amount.to_string(),
-            },
+            summary: amount.to_string(),
             acknowledged: false,
             from_us: None,
             to_us: None,
@@ -103,7 +88,6 @@ impl Damage {
             servers: Vec::new(),
             faults: Vec::new(),
             earlier_faults: Vec::new(),
-            loss: None,
             first_violation_lines: None,
         }
     }
@@ -126,6 +110,14 @@ impl Damage {
         damage
     }
 
+    /// The summary for people. The stored summary counts even the cluster, of which a run has one.
+    pub(crate) fn sentence(&self) -> String {
+        match (self.unit.as_str(), self.count) {
+            ("clusters", 1) => self.summary.replacen(self.counts(), "the cluster", 1),
+            _ => self.summary.clone(),
+        }
+    }
+
     /// Extends the range of relevant lines.
     pub(crate) fn add_lines(&mut self, lines: impl IntoIterator<Item = u64>) {
         for line in lines {
@@ -138,8 +130,8 @@ impl Damage {
     pub(crate) fn lines(&self, check: &str, faults: Option<String>) -> Vec<String> {
         // A bare number of violations does not say of what.
         let counts = match check_title(check).filter(|_| self.counts_violations()) {
-            Some(title) => format!("{check}: {} ({title})", self.summary),
-            None => format!("{check}: {}", self.summary),
+            Some(title) => format!("{check}: {} ({title})", self.sentence()),
+            None => format!("{check}: {}", self.sentence()),
         };
         let lines = [Some(counts), faults, self.span_line()];
         lines.iter().flatten().map(|line| sanitize(line)).collect()
@@ -150,14 +142,7 @@ impl Damage {
         let faults = match (&self.faults[..], &self.earlier_faults[..]) {
             ([], []) => without_faults.map(str::to_owned),
             ([], earlier) => Some(format!("none active, after {}", list(earlier, MAX_NAMED))),
-            (faults, []) => Some(match self.survivors_until_fault() {
-                Some(survivors) => format!(
-                    "none during these writes or {} later ones that survived; then {}",
-                    grouped(survivors),
-                    list(faults, MAX_NAMED)
-                ),
-                None => list(faults, MAX_NAMED),
-            }),
+            (faults, []) => Some(list(faults, MAX_NAMED)),
             _ => self.fault_clause(),
         };
         faults.map(|faults| format!("faults: {faults}"))
@@ -168,9 +153,6 @@ impl Damage {
         match (&self.faults[..], &self.earlier_faults[..]) {
             ([], []) => None,
             ([], earlier) => Some(format!("after {}", list(earlier, MAX_NAMED))),
-            (faults, []) if self.survivors_until_fault().is_some() => {
-                Some(format!("all written before {}", list(faults, MAX_NAMED)))
-            }
             (faults, []) => Some(format!("under {}", list(faults, MAX_NAMED))),
             (faults, earlier) => Some(format!(
                 "first seen after {}; later under {}",
@@ -180,34 +162,11 @@ impl Damage {
         }
     }
 
-    /// The surviving writes between the loss and the first fault, if they are enough to doubt that it is the cause.
-    fn survivors_until_fault(&self) -> Option<u64> {
-        Some(self.loss.as_ref()?.survivors_until_fault).filter(|it| *it >= MIN_SURVIVORS)
-    }
-
-    /// `lost elements: 1–40, 42`; `None` for a single element, which the example names.
-    pub(crate) fn elements_line(&self) -> Option<String> {
-        let loss = self
-            .loss
-            .as_ref()
-            .filter(|it| self.count > 1 && !it.ranges.is_empty())?;
-        let ranges = loss.ranges.iter().map(|[first, last]| match first == last {
-            true => first.to_string(),
-            false => format!("{first}–{last}"),
-        });
-        let more = (loss.more_ranges > 0)
-            .then(|| format!("and {}", count(loss.more_ranges, "more range")));
-        Some(format!(
-            "lost elements: {}",
-            Vec::from_iter(ranges.chain(more)).join(", ")
-        ))
-    }
-
     /// The counts and the faults on one line.
     pub fn headline(&self) -> String {
         sanitize(&match self.fault_clause() {
-            Some(faults) => format!("{}, {faults}", self.summary),
-            None => self.summary.clone(),
+            Some(faults) => format!("{}, {faults}", self.sentence()),
+            None => self.sentence(),
         })
     }
 
@@ -272,7 +231,13 @@ impl RunResult {
     pub fn headlines(&self) -> Vec<String> {
         let damages = self.damages().into_iter();
         damages
-            .map(|(check, damage)| format!("{}: {}", sanitize(&check.property), damage.headline()))
+            .map(|(check, damage)| {
+                format!(
+                    "{}: {}",
+                    sanitize(&check.property),
+                    self.headline_of(damage)
+                )
+            })
             .collect()
     }
 
@@ -285,8 +250,37 @@ impl RunResult {
         damage.lines(check, self.fault_line(damage))
     }
 
+    /// The surviving writes between a loss and its faults, if the loss precedes those.
+    fn survivors_until_fault(&self, damage: &Damage) -> Option<u64> {
+        let check = self
+            .checks
+            .iter()
+            .find(|check| check.damage.as_ref() == Some(damage))?;
+        let loss = check.loss.as_ref()?;
+        let names_only_later = !damage.faults.is_empty() && damage.earlier_faults.is_empty();
+        (loss.precedes_faults() && names_only_later).then_some(loss.survivors_until_fault)
+    }
+
+    /// Like [`Damage::headline`], but does not blame the faults that followed a loss.
+    fn headline_of(&self, damage: &Damage) -> String {
+        match self.survivors_until_fault(damage) {
+            Some(_) => sanitize(&format!(
+                "{}, all written before {}",
+                damage.summary,
+                list(&damage.faults, MAX_NAMED)
+            )),
+            None => damage.headline(),
+        }
+    }
+
     /// The line of [`RunResult::damage_lines`] about the faults, not yet sanitized.
     pub(crate) fn fault_line(&self, damage: &Damage) -> Option<String> {
+        if let Some(survivors) = self.survivors_until_fault(damage) {
+            let (survivors, faults) = (grouped(survivors), list(&damage.faults, MAX_NAMED));
+            return Some(format!(
+                "faults: none during these writes or {survivors} later ones that survived; then {faults}"
+            ));
+        }
         let without_faults = match self.faults.iter().any(|row| !row.never_fired()) {
             // An imported history has no servers, and need not record its faults.
             _ if self.servers == 0 => None,
@@ -303,7 +297,7 @@ impl RunResult {
             return String::new();
         };
         let lines = [
-            Some(format!("{check}: {}", damage.headline())),
+            Some(format!("{check}: {}", self.headline_of(damage))),
             damage.span_line(),
         ];
         let lines = lines.iter().flatten();

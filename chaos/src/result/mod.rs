@@ -14,12 +14,11 @@ mod titles;
 mod violation;
 
 pub use assertions::{AssertionKind, AssertionRow, AssertionStatus};
-pub(crate) use damage::CLUSTER;
 pub use damage::Damage;
 pub(crate) use damage::OpDamage;
 pub use delays::{MachineDelays, WriteStall};
 pub use key_event::{KeyEvent, KeyEventKind};
-pub(crate) use loss::Loss;
+pub use loss::Loss;
 pub use model::{
     CheckResult, ClientRow, ErrorRow, FaultRow, GroupRow, HeldValue, InconclusiveCause, Latency,
     LinkRow, MemberRow, MessageCounts, OperationRow, Outcome, ReplicaRow, RunResult, RunResults,

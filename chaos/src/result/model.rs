@@ -156,6 +156,10 @@ pub struct CheckResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Damage"))]
     pub damage: Option<Damage>,
+    /// Present for lost elements, if it is known which survived.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "super::Loss"))]
+    pub loss: Option<super::Loss>,
     /// Why an inconclusive or skipped check could not decide, if the cause is one of the known ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "InconclusiveCause"))]

@@ -307,6 +307,8 @@ impl Convert for CheckResult {
             title: _,
             cause: _,
             plan_line: _,
+            // Newer than the release.
+            loss: _,
         } = value;
         CheckResult {
             property,

@@ -9,7 +9,7 @@ use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::Replica;
 use crate::history::{Phase, ProcessState, micros};
-use crate::result::{CLUSTER, CheckResult, Violation};
+use crate::result::{CheckResult, Violation};
 use crate::run::QUIET_PERIOD;
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
@@ -94,7 +94,7 @@ pub(crate) fn check(context: &ChatContext) -> CheckResult {
         findings.extent.add_server(&replica.name);
         lagging += 1;
     }
-    findings.set_amount(Amount::new(1, CLUSTER, &predicate));
+    findings.set_amount(Amount::new(1, "cluster", &predicate));
     findings
         .set_amount(Amount::new(lagging, "replica", &predicate).of(history.replicas.len() as u64));
     let live = context.live().count() as u64;

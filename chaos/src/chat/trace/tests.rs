@@ -129,6 +129,7 @@ fn window_has_the_violating_operations_and_server_traffic() {
         comparisons: None,
         title: None,
         damage: None,
+        loss: None,
         cause: None,
         plan_line: None,
     });

@@ -92,6 +92,7 @@ fn checked(plan: &Plan, check: &str, outcome: Outcome, message: &str) -> RunResu
         comparisons: None,
         title: None,
         damage: None,
+        loss: None,
         cause: None,
         plan_line: None,
     });

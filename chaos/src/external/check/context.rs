@@ -91,7 +91,7 @@ impl<'a> Context<'a> {
         if let Some(impact) = checked.impact() {
             self.record_impact(impact, &mut findings);
         }
-        findings.extent.loss = super::loss::find(self, &checked);
+        let loss = super::loss::find(self, &checked);
         findings.cause = (checked.lacks_final_reads()).then_some(InconclusiveCause::FinalReads);
         let found = checked.into_findings();
         for violation in found.violations {
@@ -100,7 +100,10 @@ impl<'a> Context<'a> {
         findings.more = found.more;
         findings.undecided = found.undecided;
         match found.is_judged {
-            true => findings.finish(comparisons, found.evidence),
+            true => CheckResult {
+                loss,
+                ..findings.finish(comparisons, found.evidence)
+            },
             false => findings.skipped(&found.evidence),
         }
     }

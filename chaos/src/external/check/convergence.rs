@@ -7,7 +7,7 @@ use paxosctl_text::{count, time};
 use super::context::Context;
 use crate::check::Findings;
 use crate::history::{HEAL, Phase, ProcessState, micros};
-use crate::result::{CLUSTER, CheckResult, Violation};
+use crate::result::{CheckResult, Violation};
 use crate::under_test::Action;
 
 pub(crate) fn check(context: &Context) -> CheckResult {
@@ -56,7 +56,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
             ..Violation::default()
         }),
     }
-    findings.count_as(None, CLUSTER, &predicate);
+    findings.count_as(None, "cluster", &predicate);
     let mut down = 0;
     let servers = history.header.servers.iter();
     let members: Vec<&String> = servers

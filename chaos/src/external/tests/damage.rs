@@ -9,7 +9,7 @@ use crate::external::check::{Context, judge_context};
 use crate::external::timeline;
 use crate::history::{Connectivity, FaultSpan, FaultStep, Line, VoterSet};
 use crate::report::TerminalStyle;
-use crate::result::{CLUSTER, Damage, RunResult};
+use crate::result::{Damage, RunResult};
 use crate::system::Claim;
 use crate::under_test::{Action, NodeChange};
 use crate::workload::Model;
@@ -270,7 +270,7 @@ fn a_fault_is_not_blamed_for_a_loss_that_later_writes_escaped() {
                 .contains("lost elements: 2–4, 6\n")
         );
         let loss = result
-            .damage("lost")
+            .check("lost")
             .and_then(|it| it.loss.as_ref())
             .expect("a loss");
         assert_eq!((loss.survivors_before, loss.survivors_between), (1, 1));
@@ -279,8 +279,8 @@ fn a_fault_is_not_blamed_for_a_loss_that_later_writes_escaped() {
 
 #[test]
 fn the_cluster_is_not_counted() {
-    let amount = Amount::new(1, CLUSTER, "was not ready");
-    assert_eq!(Damage::new(&amount).summary, "the cluster was not ready");
+    let amount = Amount::new(1, "cluster", "was not ready");
+    assert_eq!(Damage::new(&amount).headline(), "the cluster was not ready");
 }
 
 #[test]

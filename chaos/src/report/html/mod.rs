@@ -20,7 +20,7 @@ use super::table::{ReportTable, all_tables};
 use super::text::{grouped, sanitize};
 use super::timeline::Timeline;
 use crate::fnv::fnv1a;
-use crate::result::{CheckResult, Damage, KeyEvent, Latency, RunResult, Verdict, titled};
+use crate::result::{CheckResult, KeyEvent, Latency, Loss, RunResult, Verdict, titled};
 use merged_log::MergedLog;
 
 pub(super) use attachments::masked_plan;
@@ -294,7 +294,7 @@ fn damage_views(result: &RunResult) -> Vec<DamageView> {
         });
         DamageView {
             lines: (result.damage_lines(&check.property).into_iter())
-                .chain(check.damage.as_ref().and_then(Damage::elements_line))
+                .chain(check.loss.as_ref().and_then(Loss::elements_line))
                 .collect(),
             example: example.map(|lines| Vec::from_iter(lines).join("\n")),
             heading: sanitize(&titled(&check.property)),
