@@ -57,17 +57,18 @@ fn assert_none(offences: &[String], rule: &str) {
 }
 
 /// Every crate, with the workspace crates that it may depend on.
-const CRATES: [(&str, &[&str]); 7] = [
+const CRATES: [(&str, &[&str]); 8] = [
     ("node/text", &[]),
     ("node/faults", &["text"]),
     ("node", &["text", "tables"]),
     ("chaos/judge", &["text"]),
     ("chaos", &["text", "tables", "node", "judge"]),
-    ("cluster/hosts", &["text", "tables"]),
+    ("cluster/sim", &[]),
+    ("cluster/hosts", &["text", "tables", "sim"]),
     (
         "cluster",
         &[
-            "text", "tables", "node", "judge", "engine", "chaos", "hosts",
+            "text", "tables", "node", "judge", "engine", "chaos", "hosts", "sim",
         ],
     ),
 ];

@@ -17,6 +17,7 @@ use std::thread;
 use nix::errno::Errno;
 use nix::libc;
 use nix::unistd::{getegid, geteuid};
+use paxosctl_sim::guest;
 
 use super::fuse_protocol::{self, Attributes, FuseOp, ROOT, Request, Response};
 use super::inodes::errno;
@@ -66,8 +67,15 @@ pub(crate) fn serve(backing: PathBuf, fuse: OwnedFd) -> io::Result<Receiver<io::
         last_handle: 0,
         failures,
     };
-    let thread = thread::Builder::new().name("append-only".into());
-    thread.spawn(move || dir.run(&File::from(fuse)))?;
+    let run = move || dir.run(&File::from(fuse));
+    match guest::is_simulated() {
+        true => guest::spawn_device(run),
+        false => drop(
+            thread::Builder::new()
+                .name("append-only".into())
+                .spawn(run)?,
+        ),
+    }
     Ok(receiver)
 }
 

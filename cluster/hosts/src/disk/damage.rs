@@ -10,9 +10,9 @@ use std::time::SystemTime;
 
 use paxosctl_tables::host::{FilePattern, Flipped, LogRegion, flip, written_bytes};
 
+use super::Disk;
 use super::filesystem::{BACKUP_DIR, FileSystem};
 use super::undo_log::read_fully;
-use super::{Disk, lock};
 
 impl FileSystem {
     /// Removes everything. Returns the total size of the removed files in bytes.
@@ -93,7 +93,7 @@ impl Disk {
     /// # Errors
     /// There is no copy, the disk is mounted, or an I/O error occurs in the backing directory.
     pub fn restore_files(&self, pattern: &FilePattern) -> io::Result<Vec<String>> {
-        let older = lock(&self.store).scratch.join(BACKUP_DIR);
+        let older = self.store().scratch.join(BACKUP_DIR);
         let before = matching_files(&older, Some(pattern))?;
         let removed = self.remove_files(pattern)?;
         self.change_files(|| {

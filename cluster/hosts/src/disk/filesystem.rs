@@ -78,6 +78,8 @@ pub struct FileSystem {
     pub(super) faults: Arc<ActiveDiskFaults>,
     pub(super) recorder: Option<Recorder>,
     pub(super) observer: Option<Observer>,
+    /// In a simulation, the FUSE descriptor while the disk is mounted.
+    pub(super) device: Option<Arc<std::fs::File>>,
 }
 
 /// Undo record of a change. Paths are as of just after the change, because later changes are undone first.
@@ -141,6 +143,7 @@ impl FileSystem {
             faults,
             recorder: None,
             observer: None,
+            device: None,
         })
     }
 

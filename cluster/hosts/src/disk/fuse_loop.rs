@@ -86,7 +86,7 @@ impl Disk {
     /// I/O error. The caller must answer each [strike](Disk::strikes) that `kills`: first kill the host's processes,
     /// then end the host, which releases the write.
     pub fn block_torn_writes(&self) {
-        lock(&self.store).blocks_torn_writes = true;
+        self.store().blocks_torn_writes = true;
     }
 }
 

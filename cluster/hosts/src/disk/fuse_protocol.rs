@@ -9,10 +9,10 @@ use std::ffi::OsStr;
 use std::fs::Metadata;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
-use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::libc;
+use paxosctl_sim::guest::is_simulated;
 
 use super::sync_writes::SyncMode;
 
@@ -28,9 +28,11 @@ pub const MAX_REQUEST: usize = MAX_WRITE + 4096;
 /// Size of a response header in bytes.
 pub const HEADER_LEN: usize = 16;
 
-/// Time for which the kernel caches entries and attributes. Only this process changes the backing directory directly,
-/// as when it writes a configuration before a program starts.
-const CACHE_TTL: Duration = Duration::from_secs(1);
+/// Seconds for which the kernel caches entries and attributes. Only this process changes the backing directory directly,
+/// as when it writes a configuration before a program starts. In a simulation, nothing may expire in real time.
+fn cache_ttl() -> u64 {
+    if is_simulated() { u32::MAX.into() } else { 1 }
+}
 
 /// `FUSE_INIT` flags negotiated with the kernel.
 mod init {
@@ -506,18 +508,14 @@ impl Response {
         self.u32(1).u16(max_pages).u16(0).bytes(&[0; 32]);
     }
 
-    fn cache_ttl(&mut self) -> &mut Response {
-        self.u64(CACHE_TTL.as_secs())
-    }
-
     pub fn attributes(&mut self, attributes: &Attributes) {
-        self.cache_ttl().u64(0);
+        self.u64(cache_ttl()).u64(0);
         self.only_attributes(attributes);
     }
 
     /// Appends the entry of a file that was looked up or created. `cacheable` lets the kernel cache it.
     pub fn entry(&mut self, generation: u64, attributes: &Attributes, cacheable: bool) {
-        let ttl = CACHE_TTL.as_secs() * u64::from(cacheable);
+        let ttl = cache_ttl() * u64::from(cacheable);
         self.u64(attributes.node).u64(generation);
         self.u64(ttl).u64(ttl).u64(0);
         self.only_attributes(attributes);

@@ -23,6 +23,7 @@ mod loss;
 mod model;
 mod observer;
 mod recording;
+mod simulated;
 mod snapshot;
 mod sync_writes;
 mod syncs;
@@ -36,7 +37,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, Weak};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
 pub use diff::LostChange;
@@ -46,6 +47,7 @@ use filesystem::{FileSystem, Owner};
 use fuse_loop::{Mount, lock};
 use nix::unistd::{getegid, geteuid};
 pub use observer::{FileEvent, FileOperation, HeldOperation};
+use paxosctl_sim::guest;
 use paxosctl_tables::host::{
     ActiveDiskFaults, DiskHooks, FaultHit, HostFaults, LogRegion, UnsyncedPolicy,
 };
@@ -113,6 +115,13 @@ impl Disk {
         })
     }
 
+    fn store(&self) -> MutexGuard<'_, FileSystem> {
+        match guest::is_simulated() {
+            true => simulated::lock_drained(&self.store),
+            false => lock(&self.store),
+        }
+    }
+
     /// The backing directory.
     pub fn dir(&self) -> &Path {
         &self.dir
@@ -120,14 +129,14 @@ impl Disk {
 
     /// Makes all changes so far durable, as if the kernel had had minutes to write them back.
     pub fn settle(&self) {
-        lock(&self.store).sync_all();
+        self.store().sync_all();
     }
 
     /// Turns the power off: every later request fails, and nothing more becomes durable. Kill the host next; starting a
     /// new host turns the power on again. Between the two, [`Disk::lose_unsynced`] discards unsynced data. Without that call,
     /// nothing is lost.
     pub fn power_off(&self) {
-        lock(&self.store).turn_off(monotonic());
+        self.store().turn_off(monotonic());
         self.fault_state.set_off(true);
         self.abandon_syncs();
     }
@@ -154,7 +163,7 @@ impl Disk {
     ) -> io::Result<LostData> {
         self.power_off();
         self.await_unmounted()?;
-        lock(&self.store).lose_unsynced(seed, keep, torn)
+        self.store().lose_unsynced(seed, keep, torn)
     }
 
     /// Starts recording all changes to the disk, for [`Disk::recorded`]. The current contents become durable.
@@ -162,7 +171,7 @@ impl Disk {
     /// # Errors
     /// The backing directory cannot be read.
     pub fn record(&self) -> io::Result<()> {
-        lock(&self.store).record()
+        self.store().record()
     }
 
     /// Stops recording and returns the changes since [`Disk::record`], from which the crash states of any point in time
@@ -171,7 +180,7 @@ impl Disk {
     /// # Errors
     /// Nothing was recorded, more than 1 GiB was written, or all files were replaced meanwhile, as by [`Disk::lose_unsynced`].
     pub fn recorded(&self) -> io::Result<Recording> {
-        lock(&self.store).recorded()
+        self.store().recorded()
     }
 
     /// Activates the table's disk fault rules and ends all others. They act on all files as they do on the chat's WAL:
@@ -195,7 +204,7 @@ impl Disk {
     /// # Errors
     /// An I/O error in the backing directory.
     pub fn flip(&self, region: LogRegion, seed: u64) -> io::Result<Option<Flipped>> {
-        let _requests_wait = lock(&self.store);
+        let _requests_wait = self.store();
         Disk::flip_in(&self.dir, &self.files(None)?, region, seed)
     }
 
@@ -205,7 +214,7 @@ impl Disk {
     /// The error of `change`, or the disk is still mounted.
     pub fn change_files<T>(&self, change: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         self.await_unmounted()?;
-        let mut store = lock(&self.store);
+        let mut store = self.store();
         let changed = change();
         store.reset()?;
         changed
@@ -216,7 +225,7 @@ impl Disk {
     /// # Errors
     /// An I/O error in the backing directory.
     pub fn wipe(&self) -> io::Result<u64> {
-        lock(&self.store).wipe(&self.dir)
+        self.store().wipe(&self.dir)
     }
 
     /// Copies the disk's current contents, for [`Disk::roll_back`]. Requests block meanwhile.
@@ -224,7 +233,7 @@ impl Disk {
     /// # Errors
     /// An I/O error on the real disk.
     pub fn remember(&self) -> io::Result<()> {
-        lock(&self.store).save_backup(&self.dir)
+        self.store().save_backup(&self.dir)
     }
 
     /// Restores the last copy. Files that programs have open are gone.
@@ -232,11 +241,14 @@ impl Disk {
     /// # Errors
     /// There is no copy, or an I/O error occurs on the real disk.
     pub fn roll_back(&self) -> io::Result<()> {
-        lock(&self.store).roll_back(&self.dir)
+        self.store().roll_back(&self.dir)
     }
 
     /// The kernel unmounts soon after the host's last process exits.
     fn await_unmounted(&self) -> io::Result<()> {
+        if guest::is_simulated() {
+            return simulated::await_unmounted(&self.store);
+        }
         let mount = lock(&self.mount.0);
         let waited =
             (self.mount.1).wait_timeout_while(mount, UNMOUNT_TIMEOUT, |mount| mount.is_some());
@@ -253,8 +265,11 @@ impl Disk {
     /// The disk is still mounted, or no thread can be spawned.
     pub(crate) fn serve(&self, fuse: OwnedFd) -> io::Result<()> {
         self.await_unmounted()?;
-        lock(&self.store).is_off = false;
+        self.store().is_off = false;
         self.fault_state.set_off(false);
+        if guest::is_simulated() {
+            return simulated::serve(Arc::clone(&self.store), fuse);
+        }
         *lock(&self.mount.0) = Some(Weak::new());
         let (store, mount) = (Arc::clone(&self.store), Arc::clone(&self.mount));
         let mounted = fuse_loop::serve(&self.store, fuse, move || {
@@ -288,6 +303,9 @@ impl FaultState {
 
 impl DiskHooks for FaultState {
     fn hold_up(&self, by: Duration) {
+        if guest::is_simulated() {
+            return simulated::DELAY.set(by);
+        }
         let is_off = lock(&self.is_off);
         drop((self.turned_off).wait_timeout_while(is_off, by, |is_off| !*is_off));
     }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
+use paxosctl_sim::guest;
 use paxosctl_tables::monotonic;
 
 use super::Disk;
@@ -62,6 +63,9 @@ impl Drop for HeldOperation {
     fn drop(&mut self) {
         lock(&self.0.state).guards -= 1;
         self.0.changed.notify_all();
+        if guest::is_simulated() && !self.0.is_held() {
+            guest::release(self.0.token());
+        }
     }
 }
 
@@ -87,6 +91,15 @@ impl Gate {
         lock(&self.state).guards > 0
     }
 
+    pub fn time_left(&self) -> Duration {
+        lock(&self.state).deadline.saturating_sub(monotonic())
+    }
+
+    /// Identifies the hold to the supervisor of a simulation.
+    pub fn token(&self) -> u64 {
+        std::ptr::from_ref(self).addr() as u64
+    }
+
     pub fn abandon(&self) {
         lock(&self.state).is_abandoned = true;
         self.changed.notify_all();
@@ -108,7 +121,7 @@ impl Disk {
     /// on the disk's own threads and must not block: [`FileEvent::hold`] delays the operation. The observer replaces an
     /// earlier one, and stays across power losses.
     pub fn observe(&self, observer: impl Fn(&FileEvent) + Send + Sync + 'static) {
-        lock(&self.store).observer = Some(Arc::new(observer));
+        self.store().observer = Some(Arc::new(observer));
     }
 }
 

@@ -11,7 +11,7 @@ use std::collections::HashMap;
 use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::net::Ipv4Addr;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::thread;
 use std::time::Duration;
@@ -21,6 +21,7 @@ use nix::sys::eventfd::EventFd;
 use nix::sys::time::TimeSpec;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use nix::unistd;
+use paxosctl_sim::guest;
 use paxosctl_tables::link::{DelayQueue, LinkHits, LinkRules, PacketPorts, Side, Verdict};
 use paxosctl_tables::monotonic;
 
@@ -157,7 +158,7 @@ impl Switch {
     /// Waits for events, and returns how many there are.
     fn wait(&self, events: &mut [EpollEvent]) -> usize {
         let sleeps_from = monotonic() + SPIN_TIME;
-        while monotonic() < sleeps_from {
+        while monotonic() < sleeps_from && !guest::is_simulated() {
             if let Ok(ready @ 1..) = self.epoll.wait(events, EpollTimeout::ZERO) {
                 return ready;
             }
@@ -190,6 +191,7 @@ impl Switch {
         self.by_address.insert(address, host);
         self.hosts[host].subnet = subnet;
         self.hosts[host].device = Some(device.into());
+        self.update_bypasses();
         Ok(Some(host))
     }
 
@@ -251,6 +253,24 @@ impl Switch {
         }
         self.connections.load(&self.table, &table, &self.names());
         self.table = table;
+        self.update_bypasses();
+    }
+
+    /// Lets the supervisor of a simulation carry the TCP data of healthy links, which is then not counted.
+    fn update_bypasses(&self) {
+        let hosts = self
+            .hosts
+            .iter()
+            .enumerate()
+            .filter(|_| guest::is_simulated());
+        let devices = hosts.filter_map(|(host, port)| Some((host, port.device.as_ref()?.as_fd())));
+        for (from, sender) in devices.clone() {
+            for (to, receiver) in devices.clone() {
+                let is_direct =
+                    self.links[from][to].is_healthy() && !self.connections.awaits_reset(from);
+                guest::bypass(sender, receiver, is_direct);
+            }
+        }
     }
 
     /// Hit counts of the active rules, and the final counts of those that ended since the last call.

@@ -10,6 +10,7 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
 use nix::unistd::getegid;
+use paxosctl_sim::guest;
 
 use super::dns;
 use super::subnet::Subnet;
@@ -30,6 +31,12 @@ pub(crate) fn make(subnet: &Subnet) -> Result<OwnedFd, SetupFailure> {
         let path = format!("/proc/sys/net/ipv4/{setting}");
         fs::write(&path, value)
             .map_err(|error| SetupFailure::io(SetupStep::File, &path, &error))?;
+    }
+    if guest::is_simulated() {
+        // The supervisor carries the packets. The device stays open, or its interface would lose its carrier.
+        std::mem::forget(tun);
+        return guest::attach()
+            .map_err(|errno| SetupFailure::new(SetupStep::Network, DEVICE, errno));
     }
     Ok(tun)
 }

@@ -18,6 +18,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::socket::{getsockopt, sockopt};
 use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, pipe2};
+use paxosctl_sim::guest;
 use paxosctl_tables::monotonic;
 
 use super::channel::{Channel, Received};
@@ -139,6 +140,8 @@ impl Host {
         let (exits, exits_writer) =
             pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK).map_err(|errno| failed(errno.into()))?;
         let traced = match spec.has_clock {
+            // The supervisor does the tracer's work.
+            _ if guest::is_simulated() => None,
             true => Some(reexec::TRACER_WITH_CLOCK),
             false => disk.map(|_| reexec::TRACER),
         };

@@ -22,6 +22,7 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, SockaddrIn, connect, s
 use nix::sys::stat::Mode;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, sethostname, setpgid, setsid, write};
+use paxosctl_sim::guest;
 
 use super::channel::{Channel, Received};
 use super::filesystem::{self, HiddenDirs, short_dir};
@@ -88,7 +89,7 @@ impl Init<'_> {
         let name = name.unwrap_or(&setup.name);
         sethostname(name).map_err(|errno| SetupFailure::new(SetupStep::Network, name, errno))?;
         let covered = filesystem::make(setup, |fuse| {
-            let sent = channel.send(&Reply::Mounted, &[fuse.as_fd()]);
+            let sent = hand_over(channel, fuse);
             sent.map_err(|error| SetupFailure::io(SetupStep::Channel, "", &error))
         })?;
         let others = setup.names.iter().map(|(_, address)| *address);
@@ -107,6 +108,9 @@ impl Init<'_> {
         set_no_new_privs().map_err(to_failure)?;
         if let Some(tracer) = &mut tracer {
             tracer.install(setup.has_disk.then(|| setup.dir.clone()));
+        }
+        if guest::is_simulated() && setup.has_disk {
+            guest::on_sync(&setup.dir, crate::disk::SYNC_ALL_XATTR);
         }
         let children = SigSet::from(Signal::SIGCHLD);
         children.thread_block().map_err(to_failure)?;
@@ -201,6 +205,10 @@ impl Init<'_> {
             Request::Alive => return self.list_processes(),
             Request::Connect(to) => return self.connect(to),
             Request::AddAddress(address) => tun::add_address(address)?,
+            Request::SetClock(setting) if guest::is_simulated() => {
+                let set = crate::tracer::set_simulated_clock(setting);
+                return Ok(self.channel.send(&Reply::ClockSet(set), &[])?);
+            }
             Request::SetClock(setting) => {
                 let tracer = self.tracer.as_ref();
                 let none =
@@ -216,8 +224,7 @@ impl Init<'_> {
             Request::MountShared { dir, in_image } => {
                 let dir = Path::new(&dir);
                 let fuse = filesystem::mount_fuse(dir, "allow_other")?;
-                self.channel.send(&Reply::Mounted, &[fuse.as_fd()])?;
-                drop(fuse);
+                hand_over(self.channel, fuse)?;
                 // Until the kernel has fetched the root's attributes, its owner is unmapped and nothing can be created.
                 fs::metadata(dir).map_err(|error| {
                     SetupFailure::io(SetupStep::Disk, dir.display().to_string(), &error)
@@ -312,6 +319,16 @@ impl Init<'_> {
     }
 }
 
+/// Asks the owner to serve a FUSE mount.
+fn hand_over(channel: &Channel, fuse: fs::File) -> io::Result<()> {
+    channel.send(&Reply::Mounted, &[fuse.as_fd()])?;
+    // In a simulation, the owner cannot run while we wait in the kernel. Virtual time passes only after its turn.
+    if guest::is_simulated() {
+        std::thread::sleep(std::time::Duration::from_millis(1));
+    }
+    Ok(())
+}
+
 /// Reason that a request failed.
 enum RequestError {
     Failed(SetupFailure),
@@ -332,10 +349,10 @@ impl From<std::io::Error> for RequestError {
 }
 
 /// Detaches this process from the controlling terminal, usually with `setsid`. But the kernel gives each session a full
-/// CPU share (autogroup), so a process under `nice` stays in its session.
+/// CPU share (autogroup), so a process under `nice` stays in its session. So does a simulated one, which shares one core.
 fn detach_terminal() -> io::Result<()> {
     // SAFETY: the call takes no pointers, and cannot fail for the process itself.
-    if unsafe { libc::getpriority(libc::PRIO_PROCESS, 0) } <= 0 {
+    if unsafe { libc::getpriority(libc::PRIO_PROCESS, 0) } <= 0 && !guest::is_simulated() {
         return Ok(setsid().map(drop)?);
     }
     if let Ok(terminal) = open(

@@ -33,6 +33,7 @@ use std::os::fd::AsFd;
 use nix::errno::Errno;
 use nix::libc;
 use nix::unistd::{ForkResult, dup2_stderr, dup2_stdin, dup2_stdout, fork, setsid};
+use paxosctl_sim::guest;
 use paxosctl_tables::host::ClockRate;
 
 use super::error::{SetupFailure, SetupStep};
@@ -79,8 +80,25 @@ impl ClockSetting {
 impl Disk {
     /// Lets the timestamps of files follow a clock with this setting from now on.
     pub(crate) fn set_clock(&self, setting: ClockSetting) {
-        let rate = ClockRate::decode(setting.rate_permille);
-        self.stamp_by(|truth| setting.wall_at(truth), rate);
+        // The supervisor of a simulation replaces all timestamps.
+        if !guest::is_simulated() {
+            let rate = ClockRate::decode(setting.rate_permille);
+            self.stamp_by(|truth| setting.wall_at(truth), rate);
+        }
+    }
+}
+
+/// Sets the clock of a simulated host, which has no tracer.
+pub(crate) fn set_simulated_clock(setting: ClockSetting) -> ClockSet {
+    let truth = time_page::now(libc::CLOCK_REALTIME);
+    let (after, rate) = (
+        setting.wall_at(truth),
+        ClockRate::decode(setting.rate_permille),
+    );
+    let before = guest::set_clock(after, rate.millionths().into());
+    ClockSet {
+        before_us: (before - truth) / 1000,
+        after_us: (after - truth) / 1000,
     }
 }
 

@@ -13,7 +13,6 @@ use nix::time::{ClockId, clock_gettime};
 use paxosctl_tables::host::ClockRate;
 
 use crate::disk::Disk;
-use crate::disk::fuse_loop::lock;
 use crate::disk::fuse_protocol::{AttrChanges, TimeUpdate};
 
 /// Seconds since 1970, and nanoseconds.
@@ -46,7 +45,7 @@ impl Setting {
 impl Disk {
     /// Stamps files by a clock that is set now to `wall_at` of the true time, and runs at `rate`.
     pub(crate) fn stamp_by(&self, wall_at: impl FnOnce(i64) -> i64, rate: ClockRate) {
-        let mut store = lock(&self.store);
+        let mut store = self.store();
         let from = now(ClockId::CLOCK_REALTIME);
         let wall = wall_at(from);
         store.inodes.timestamps.add(Setting { from, wall, rate });

@@ -102,6 +102,12 @@ impl Connections {
         ended.find(|reset| self.rng.random::<f64>() < reset.probability)
     }
 
+    /// Whether a segment from this host may have to be answered with a reset.
+    pub fn awaits_reset(&self, sender: usize) -> bool {
+        let mut resets = self.open.values().flat_map(|connection| &connection.resets);
+        resets.any(|reset| reset.sender == sender)
+    }
+
     /// The listening port of a segment's connection, unless the connection is closed.
     pub fn listener(&self, way: LinkId, segment: &Segment) -> Option<u16> {
         let (source, destination) = segment.port_numbers();

@@ -1,0 +1,197 @@
+//! The harness's side of a simulation.
+//!
+//! A FUSE server cannot be scheduled like other threads, because its callers wait in the kernel and hold locks there.
+//! It runs as a *device*: an untraced thread of the harness, which counts as part of the kernel. A device reads the
+//! virtual clock, and must never wait for virtual time or for a traced thread; it uses [`hold_caller`] instead. It can
+//! wake a traced thread through a descriptor, but not through a futex.
+
+use std::ffi::OsStr;
+use std::io;
+use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use nix::errno::Errno;
+use nix::sys::eventfd::EventFd;
+use nix::sys::signal::SigSet;
+
+use crate::page::{self, Page, request};
+
+type Device = Box<dyn FnOnce() + Send>;
+
+/// The device that the spawner starts next.
+static NEXT_DEVICE: Mutex<Option<Device>> = Mutex::new(None);
+static SPAWNER: OnceLock<EventFd> = OnceLock::new();
+
+const HARNESS_STACK: usize = 8 << 20;
+
+/// Whether this process is the harness of a simulation, or one of its helpers.
+pub fn is_simulated() -> bool {
+    static IS_SIMULATED: OnceLock<bool> = OnceLock::new();
+    // SAFETY: the call takes no pointers.
+    *IS_SIMULATED.get_or_init(|| unsafe { libc::getauxval(libc::AT_FLAGS) } == page::MARK as _)
+}
+
+fn page() -> &'static Page {
+    assert!(is_simulated());
+    // SAFETY: the supervisor maps the page before the first instruction, and all its fields are atomic.
+    unsafe { &*(page::ADDRESS as *const Page) }
+}
+
+/// Puts this process under the supervisor's control, and runs `harness`. The process must be single-threaded.
+///
+/// # Errors
+/// There is no supervisor, or seccomp is not available.
+pub fn run<T: Send>(harness: impl FnOnce() -> T + Send) -> io::Result<T> {
+    if !is_simulated() {
+        return Err(io::Error::other("this process has no supervisor"));
+    }
+    let wakeup = EventFd::from_flags(nix::sys::eventfd::EfdFlags::EFD_CLOEXEC)?;
+    let wakeup = SPAWNER.get_or_init(|| wakeup);
+    // The supervisor detaches from the first thread, which also precedes the filter. Devices inherit both properties.
+    SigSet::all().thread_set_mask()?;
+    thread::Builder::new().spawn(|| {
+        while wakeup.read().is_ok() {
+            let mut next = NEXT_DEVICE.lock().unwrap_or_else(PoisonError::into_inner);
+            next.take().into_iter().for_each(start_thread);
+        }
+    })?;
+    SigSet::empty().thread_set_mask()?;
+    spawn_device(|| {});
+    #[cfg(target_arch = "x86_64")]
+    crate::filter::install()?;
+    // This thread may have drawn its `HashMap` keys from the kernel already.
+    thread::scope(|scope| {
+        let thread = thread::Builder::new().stack_size(HARNESS_STACK);
+        let done = thread.spawn_scoped(scope, harness)?.join();
+        done.map_err(|_| io::Error::other("the harness panicked"))
+    })
+}
+
+/// Starts a thread that never exits, and waits until it runs. The start and the exit of a thread take locks of the C
+/// library, for which a traced thread must not contend: it would miss the wake-up.
+fn start_thread(device: Device) {
+    let (started, start) = std::sync::mpsc::channel();
+    let spawned = thread::Builder::new().spawn(move || {
+        let _ = started.send(());
+        device();
+        loop {
+            thread::park();
+        }
+    });
+    if spawned.is_ok() {
+        let _ = start.recv();
+    }
+}
+
+/// Starts a device.
+pub fn spawn_device(device: impl FnOnce() + Send + 'static) {
+    *NEXT_DEVICE.lock().unwrap_or_else(PoisonError::into_inner) = Some(Box::new(device));
+    let _ = SPAWNER.get().expect("inside `run`").write(1);
+    while !NEXT_DEVICE.try_lock().is_ok_and(|next| next.is_none()) {
+        yield_to_devices();
+    }
+}
+
+/// Sleeps briefly in real time, unnoticed by the supervisor.
+pub fn yield_to_devices() {
+    poll_unnoticed(&mut [], 20_000);
+}
+
+/// Whether a descriptor is readable, unnoticed by the supervisor.
+pub fn is_readable(fd: BorrowedFd) -> bool {
+    let mut polled = [libc::pollfd {
+        fd: fd.as_raw_fd(),
+        events: libc::POLLIN,
+        revents: 0,
+    }];
+    poll_unnoticed(&mut polled, 0);
+    polled[0].revents & libc::POLLIN != 0
+}
+
+fn poll_unnoticed(fds: &mut [libc::pollfd], nanos: i32) {
+    let mut timeout = libc::timespec {
+        tv_sec: 0,
+        tv_nsec: nanos.into(),
+    };
+    // Without a signal mask Linux ignores its size, by which the filter recognizes this call.
+    // SAFETY: both pointers are valid for the call.
+    unsafe {
+        libc::syscall(
+            libc::SYS_ppoll,
+            fds.as_mut_ptr(),
+            fds.len(),
+            &raw mut timeout,
+            0_usize,
+            page::MARK,
+        )
+    };
+}
+
+/// The subject's thread on whose behalf a device works.
+#[derive(Debug, Clone, Copy)]
+pub struct Caller {
+    pub thread: i32,
+    /// Whether it is in a call of the `write` family.
+    pub is_writing: bool,
+}
+
+pub fn caller() -> Option<Caller> {
+    let (thread, is_writing) = (page().caller.load(SeqCst), page().is_writing.load(SeqCst));
+    (thread != 0).then_some(Caller { thread, is_writing })
+}
+
+/// Parks the caller when it leaves the kernel, until `limit` has passed or `token` is [released](release). A call that
+/// failed with `EINTR` is then repeated.
+pub fn hold_caller(caller: Caller, limit: Duration, token: u64) {
+    let nanos = limit.as_nanos().clamp(1, i64::MAX as u128 / 2);
+    page().hold_for.fetch_max(nanos as i64, SeqCst);
+    page().hold_token.store(token, SeqCst);
+    // The supervisor suppresses the signal.
+    // SAFETY: the call takes no pointers.
+    unsafe { libc::syscall(libc::SYS_tkill, caller.thread, libc::SIGSTOP) };
+}
+
+pub fn release(token: u64) {
+    let _ = hypercall(request::RELEASE, [token, 0, 0]);
+}
+
+/// Returns a descriptor that carries the packets of this network namespace, as a TUN device with virtio headers does.
+///
+/// # Errors
+/// No descriptor is available.
+pub fn attach() -> nix::Result<OwnedFd> {
+    // SAFETY: the supervisor has just opened the descriptor for us.
+    hypercall(request::ATTACH, [0; 3]).map(|fd| unsafe { OwnedFd::from_raw_fd(fd as i32) })
+}
+
+/// Says whether the supervisor may deliver TCP data from one [attached](attach) namespace to another by itself, which
+/// is much cheaper. Segments that open or close a connection always pass the descriptors.
+pub fn bypass(from: BorrowedFd, to: BorrowedFd, is_allowed: bool) {
+    let [from, to] = [from, to].map(|fd| fd.as_raw_fd() as u64);
+    let _ = hypercall(request::BYPASS, [from, to, is_allowed.into()]);
+}
+
+/// Sets the wall clock of the subjects in this network namespace, and returns its previous reading. Both are in
+/// nanoseconds since 1970.
+pub fn set_clock(wall: i64, rate_ppm: u64) -> i64 {
+    hypercall(request::SET_CLOCK, [wall as u64, rate_ppm, 0]).unwrap_or(wall)
+}
+
+/// Makes `sync` and `syncfs` in this network namespace set an extended attribute, because Linux does not pass them on
+/// to FUSE.
+pub fn on_sync(path: &OsStr, attribute: &str) {
+    let [path, attribute] =
+        [path.as_encoded_bytes(), attribute.as_bytes()].map(|text| [text, b"\0"].concat());
+    let _ = hypercall(
+        request::ON_SYNC,
+        [path.as_ptr() as u64, attribute.as_ptr() as u64, 0],
+    );
+}
+
+fn hypercall(request: u64, [a, b, c]: [u64; 3]) -> nix::Result<i64> {
+    // SAFETY: the supervisor only reads through the arguments.
+    Errno::result(unsafe { libc::syscall(page::HYPERCALL as _, request, a, b, c) } as i64)
+}

@@ -1,0 +1,63 @@
+//! Runs unmodified Linux programs deterministically, in virtual time. **Internal to paxosctl: this is not an API.**
+//!
+//! A *supervisor* traces every thread of a process tree, and lets one run at a time. It emulates waiting, clocks,
+//! randomness and IP sockets. Files, pipes, epoll sets, namespaces and signal queues stay in the kernel, where they are
+//! deterministic under serial access.
+//!
+//! The first process of the tree is the *harness*, which cooperates through [`guest`]. The programs that it starts are
+//! *subjects*. Only subjects are preempted, are charged virtual time for their calls, and enter the digest. The harness
+//! can therefore print progress or read the machine's mount table without changing the execution.
+
+pub mod guest;
+mod summary;
+
+#[cfg(target_arch = "x86_64")]
+mod filter;
+mod page;
+#[cfg(target_arch = "x86_64")]
+mod supervisor;
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::time::Duration;
+
+pub use summary::{CHECKPOINT_INTERVAL, Gap, GapKind, Summary};
+
+/// An empty tmpfs inside a simulation. Its inode numbers and directory order repeat, unlike those of a real disk.
+pub const PRIVATE_DIR: &str = "/dev/shm";
+
+/// Why this build cannot simulate, if it cannot.
+pub const UNSUPPORTED: Option<&str> = match cfg!(target_arch = "x86_64") {
+    true => None,
+    false => Some("simulating unmodified programs needs an x86-64 processor"),
+};
+
+/// The parameters of one simulation.
+#[derive(Debug)]
+pub struct Options {
+    /// The arguments with which this program is executed again as the harness. It must call [`guest::run`] first.
+    pub harness: Vec<OsString>,
+    pub seed: u64,
+    /// The wall clock at the start, since 1970.
+    pub epoch: Duration,
+    /// Receives one line for each intercepted system call.
+    pub trace: Option<File>,
+}
+
+#[cfg(target_arch = "x86_64")]
+pub use supervisor::Supervisor;
+
+/// A placeholder for processors that the supervisor does not support.
+#[cfg(not(target_arch = "x86_64"))]
+pub enum Supervisor {}
+
+#[cfg(not(target_arch = "x86_64"))]
+impl Supervisor {
+    pub fn isolate() -> std::io::Result<Supervisor> {
+        Err(std::io::Error::other(UNSUPPORTED.unwrap_or_default()))
+    }
+
+    pub fn run(self, _: Options) -> Summary {
+        match self {}
+    }
+}

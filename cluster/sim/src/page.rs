@@ -1,0 +1,40 @@
+//! The memory that the supervisor shares with each program, and the numbers of the harness's calls to it.
+
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64};
+
+/// The address of [`Page`] in every program: below any executable, and above the usual `vm.mmap_min_addr`.
+pub const ADDRESS: u64 = 0x9_0000;
+
+/// The value of `AT_FLAGS` by which the harness recognizes a simulation.
+pub const MARK: u64 = 0x5349_4d00;
+
+/// A system call number that Linux does not have. The first argument selects one of [`request`].
+pub const HYPERCALL: i64 = 0x5349;
+
+pub mod request {
+    pub const ATTACH: u64 = 0;
+    pub const BYPASS: u64 = 1;
+    pub const SET_CLOCK: u64 = 2;
+    pub const ON_SYNC: u64 = 3;
+    pub const RELEASE: u64 = 4;
+}
+
+/// All times are in nanoseconds.
+#[repr(C)]
+pub struct Page {
+    /// The clocks when the thread was last resumed.
+    pub monotonic: AtomicI64,
+    pub wall: AtomicI64,
+    /// The time that clock reads have taken since.
+    pub elapsed: AtomicI64,
+    /// The time that one clock read takes.
+    pub step: AtomicI64,
+
+    /// The subject's thread that is running, or 0. The fields from here on are used only in the harness's page.
+    pub caller: AtomicI32,
+    /// Whether its last intercepted call writes data.
+    pub is_writing: AtomicBool,
+    /// A device's request to hold the caller: its longest duration, or 0 without a request.
+    pub hold_for: AtomicI64,
+    pub hold_token: AtomicU64,
+}

@@ -1,0 +1,48 @@
+//! What a supervisor reports about a finished simulation.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+/// Virtual time between two entries of [`Summary::checkpoints`].
+pub const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Summary {
+    /// The exit code of the harness, or 128 plus its fatal signal.
+    pub exit_code: i32,
+    /// Why the supervisor gave up, if it did.
+    pub failure: Option<String>,
+    pub virtual_us: u64,
+    /// Intercepted system calls of subjects.
+    pub calls: u64,
+    /// A hash of each such call with its time, thread and code address, and of the data written.
+    pub digest: u64,
+    /// The low bits of the digest after each interval.
+    pub checkpoints: Vec<u32>,
+    /// CRC-32C of executables, of the files that their arguments name, and of their libraries, by path.
+    pub programs: BTreeMap<String, u32>,
+    pub gaps: Vec<Gap>,
+}
+
+/// A point at which the simulation departed from Linux or from determinism.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gap {
+    pub kind: GapKind,
+    /// The hostname.
+    pub node: String,
+    pub program: String,
+    /// Virtual time of the first occurrence.
+    pub first_us: u64,
+    pub count: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum GapKind {
+    /// This system call failed because it is not modelled.
+    Call(String),
+    /// A thread that made no system call for long was preempted at an arbitrary instruction.
+    Preemption,
+}

@@ -1,0 +1,98 @@
+//! The harness's requests to the supervisor, which [`crate::guest`] describes, and its I/O on wires.
+
+use std::rc::Rc;
+
+use nix::errno::Errno;
+
+use super::io::MAX_TRANSFER;
+use super::message::Message;
+use super::stat::SyncHook;
+use super::{Answer, Call, Outcome, SUCCESS, Wake};
+use crate::page::request;
+use crate::supervisor::beacon::Readiness;
+use crate::supervisor::clock::{Clock, ClockKind};
+use crate::supervisor::descriptors::{Descriptor, Handle, Object};
+use crate::supervisor::machine::{Machine, NodeId, State};
+
+impl Machine {
+    pub(super) fn hypercall(&mut self, call: &Call) -> Answer {
+        let [request, first, second, third, ..] = call.args;
+        match request {
+            request::ATTACH => {
+                self.network.hosts[call.node].wire = Some(Default::default());
+                let flags = (libc::O_NONBLOCK | libc::O_CLOEXEC) as u64;
+                return self
+                    .open_object(call, flags, |_| Object::Wire(call.node))
+                    .map(Outcome::Return);
+            }
+            request::BYPASS => {
+                let (from, to) = (
+                    self.node_of_wire(call, first)?,
+                    self.node_of_wire(call, second)?,
+                );
+                let direct = &mut self.network.hosts[from].direct;
+                _ = if third != 0 {
+                    direct.insert(to)
+                } else {
+                    direct.remove(&to)
+                };
+            }
+            request::SET_CLOCK => {
+                let clocks = &mut self.nodes[call.node].clocks;
+                let before = clocks.read(ClockKind::Wall, self.now);
+                clocks.wall = Clock {
+                    since: self.now,
+                    reading: first as i64,
+                    rate_ppm: second as i64,
+                };
+                self.threads
+                    .select(|thread| thread.state == State::Blocked)
+                    .into_iter()
+                    .for_each(|id| self.begin_wait(id));
+                self.timers
+                    .select(|_| true)
+                    .into_iter()
+                    .for_each(|id| self.schedule_timer(id));
+                return Ok(Outcome::Return(before as u64));
+            }
+            request::ON_SYNC => {
+                let (path, attribute) =
+                    (call.tid.read_string(first)?, call.tid.read_string(second)?);
+                self.nodes[call.node].files.sync_hook = Some(SyncHook { path, attribute });
+            }
+            request::RELEASE => {
+                for id in self
+                    .threads
+                    .select(|thread| thread.state == State::Held(first))
+                {
+                    self.wake(id, Wake::Event);
+                }
+            }
+            _ => return Err(Errno::EINVAL),
+        }
+        SUCCESS
+    }
+
+    fn node_of_wire(&mut self, call: &Call, fd: u64) -> nix::Result<NodeId> {
+        match self.descriptor(call, fd)? {
+            Descriptor::Emulated(Object::Wire(node), _) => Ok(node),
+            _ => Err(Errno::EINVAL),
+        }
+    }
+
+    pub(super) fn wire_call(&mut self, call: &Call, node: NodeId, handle: &Rc<Handle>) -> Answer {
+        let message = Message::of(call)?;
+        if call.writes() {
+            self.network.inject(node, &message.data(MAX_TRANSFER)?);
+            return call.transferred(message.len());
+        }
+        let wire = self.network.hosts[node].wire.as_mut().ok_or(Errno::EIO)?;
+        let frame = wire.pop_front();
+        self.objects.show(
+            Object::Wire(node),
+            Readiness::input(!wire.is_empty(), 0),
+            handle,
+        );
+        message.fill(&frame.ok_or(Errno::EAGAIN)?)
+    }
+}

@@ -1,0 +1,338 @@
+//! Answers intercepted system calls.
+//!
+//! No call may block in the kernel. A handler that cannot complete its call describes the wait in [`Pending`], and runs
+//! again after each wake-up.
+
+mod files;
+mod futex;
+mod hypercall;
+mod io;
+mod message;
+mod poll;
+mod process;
+mod resources;
+mod signal;
+mod socket;
+mod sockopt;
+mod stat;
+mod time;
+mod timer;
+
+use std::rc::Rc;
+
+use nix::errno::Errno;
+use syscalls::Sysno::{self, *};
+
+use super::clock::{Deadline, Nanos};
+use super::descriptors::Handle;
+use super::machine::{Machine, NodeId, Process, ProcessId, State, ThreadId};
+use super::tracee::{Frame, Tid};
+use crate::GapKind;
+pub use futex::FutexQueue;
+pub use sockopt::raise_loopback;
+pub use stat::FileTable;
+pub use timer::Timer;
+
+/// Stands for the numbers that Linux does not have, which include the harness's own call.
+const UNKNOWN: Sysno = tuxcall;
+
+#[derive(Debug, Clone, Copy)]
+pub struct Call {
+    pub name: Sysno,
+    pub args: [u64; 6],
+    pub tid: Tid,
+    pub thread: ThreadId,
+    pub process: ProcessId,
+    pub node: NodeId,
+    pub is_harness: bool,
+    /// Why the handler runs again. `None` at the first attempt.
+    wake: Option<Wake>,
+}
+
+impl Call {
+    pub fn new(frame: &Frame, thread: ThreadId, id: ProcessId, process: &Process) -> Call {
+        Call {
+            name: Sysno::new(frame.registers.orig_rax as usize).unwrap_or(UNKNOWN),
+            args: frame.arguments(),
+            tid: frame.tid,
+            thread,
+            process: id,
+            node: process.node,
+            is_harness: process.is_harness,
+            wake: None,
+        }
+    }
+
+    /// An argument of type `int`, whose upper bits are undefined.
+    fn int(&self, index: usize) -> i32 {
+        self.args[index] as i32
+    }
+
+    fn has_flag(&self, index: usize, flags: i32) -> bool {
+        self.int(index) & flags != 0
+    }
+
+    /// The arguments, with one replaced.
+    fn with(&self, index: usize, value: i32) -> [u64; 6] {
+        let mut args = self.args;
+        args[index] = value as u64;
+        args
+    }
+
+    pub fn writes(&self) -> bool {
+        matches!(
+            self.name,
+            write | writev | pwrite64 | pwritev | sendto | sendmsg | sendmmsg | sendfile
+        )
+    }
+
+    /// Whether a thread that busy-waits is likely to repeat this call.
+    pub fn polls(&self) -> bool {
+        matches!(
+            self.name,
+            poll | ppoll
+                | select
+                | pselect6
+                | epoll_wait
+                | epoll_pwait
+                | sched_yield
+                | gettimeofday
+                | time
+        ) || (self.name == clock_gettime && !self.is_harness)
+    }
+
+    pub fn may_end_threads(&self) -> bool {
+        matches!(self.name, exit | exit_group | execve | execveat)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Wake {
+    Event,
+    Timeout,
+    Signal,
+}
+
+/// An intercepted call, and what it waits for.
+pub struct Pending {
+    pub call: Call,
+    frame: Frame,
+    deadline: Option<Deadline>,
+    /// For a condition that raises no event: the interval at which it is checked.
+    retry_after: Option<Nanos>,
+    handles: Vec<(Rc<Handle>, i16)>,
+    /// The address of the signal mask that applies during the wait.
+    pub mask: Option<u64>,
+    pub awaited_signals: u64,
+    pub awaits_exit: bool,
+    /// The bytes that have been transferred.
+    progress: usize,
+}
+
+impl Pending {
+    pub fn new(call: Call, frame: Frame) -> Pending {
+        Pending {
+            call,
+            frame,
+            deadline: None,
+            retry_after: None,
+            handles: Vec::new(),
+            mask: None,
+            awaited_signals: 0,
+            awaits_exit: false,
+            progress: 0,
+        }
+    }
+}
+
+/// The result of a wait that a signal ends. The kernel turns its internal codes into a restart or `EINTR`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum OnSignal {
+    Ignore = 0,
+    Fail = 4,
+    /// `ERESTARTSYS`: restarts under `SA_RESTART`.
+    Restart = 512,
+}
+
+enum Outcome {
+    /// The kernel executes the call, which will not block.
+    Native,
+    Return(u64),
+    /// Returns 0, and lets other threads run first.
+    Yield,
+    Block(OnSignal),
+    /// The call killed its own process.
+    Died,
+}
+
+type Answer = nix::Result<Outcome>;
+const SUCCESS: Answer = Ok(Outcome::Return(0));
+
+/// What becomes of the calling thread.
+pub enum Next {
+    Run,
+    Yield,
+    Wait,
+}
+
+impl Machine {
+    pub fn answer(&mut self, call: &Call) -> Next {
+        if self.has_closed {
+            self.collect_readiness();
+        }
+        let (result, next) = match self.dispatch(call) {
+            Ok(Outcome::Native) => (None, Next::Run),
+            Ok(Outcome::Return(value)) => (Some(value as i64), Next::Run),
+            Ok(Outcome::Yield) => (Some(0), Next::Yield),
+            Err(errno) => (Some(-(errno as i64)), Next::Run),
+            Ok(Outcome::Died) => return Next::Wait,
+            Ok(Outcome::Block(on_signal))
+                if on_signal != OnSignal::Ignore && self.has_signal(call.thread) =>
+            {
+                (Some(self.interrupt(call, on_signal)), Next::Run)
+            }
+            Ok(Outcome::Block(_)) => {
+                self.begin_wait(call.thread);
+                return Next::Wait;
+            }
+        };
+        let frame = self.threads[call.thread]
+            .pending
+            .take()
+            .expect("a pending call")
+            .frame;
+        match result {
+            Some(result) => frame.finish(result),
+            None => frame.pass(call.name),
+        }
+        next
+    }
+
+    fn pending(&mut self, call: &Call) -> &mut Pending {
+        self.threads[call.thread]
+            .pending
+            .as_mut()
+            .expect("a pending call")
+    }
+
+    /// Executes a call in the caller's name. Omitted arguments are those of the intercepted call.
+    pub fn execute(&mut self, call: &Call, name: Sysno, arguments: &[u64]) -> nix::Result<u64> {
+        self.pending(call).frame.execute(name, arguments)
+    }
+
+    fn interrupt(&mut self, call: &Call, on_signal: OnSignal) -> i64 {
+        self.futexes.remove(call.thread);
+        // The kernel applies a temporary mask and a restart code only when it leaves a real call.
+        let _ = match self.pending(call).mask {
+            Some(mask) => self.execute(call, rt_sigsuspend, &[mask, 8]),
+            None => self.execute(call, gettid, &[]),
+        };
+        match self.pending(call).progress {
+            0 => -(on_signal as i64),
+            bytes => bytes as i64,
+        }
+    }
+
+    fn begin_wait(&mut self, id: ThreadId) {
+        let thread = &self.threads[id];
+        let pending = thread.pending.as_ref().expect("a pending call");
+        for (handle, events) in &pending.handles {
+            self.objects.watch(id, handle, *events);
+        }
+        let deadline = pending
+            .deadline
+            .map(|deadline| self.clocks(thread.process).due(deadline));
+        let until = deadline
+            .into_iter()
+            .chain(pending.retry_after.map(|after| self.now + after))
+            .min();
+        self.threads[id].polls = 0;
+        self.suspend(id, State::Blocked, until.filter(|&at| at < Nanos::MAX / 2));
+    }
+
+    pub fn end_wait(&mut self, id: ThreadId, reason: Wake) {
+        let pending = self.threads[id].pending.as_mut().expect("a pending call");
+        pending.call.wake = Some(reason);
+        for (handle, events) in pending.handles.drain(..) {
+            self.objects.unwatch(id, &handle, events);
+        }
+        self.futexes.remove(id);
+    }
+
+    /// Fails a call that is not modelled, and reports it.
+    fn unmodelled(&mut self, call: &Call, what: impl ToString, errno: Errno) -> Answer {
+        self.report(call.process, GapKind::Call(what.to_string()));
+        Err(errno)
+    }
+
+    fn dispatch(&mut self, call: &Call) -> Answer {
+        match call.name {
+            futex => self.futex(call),
+            epoll_wait | epoll_pwait => self.epoll_wait(call),
+            poll | ppoll => self.poll(call),
+            select | pselect6 => self.select(call),
+
+            read | readv | recvfrom | recvmsg | recvmmsg | accept | accept4 | write | writev
+            | pwrite64 | pwritev | sendto | sendmsg | sendmmsg | sendfile | bind | listen
+            | connect | shutdown | getsockname | getpeername | getsockopt | setsockopt | ioctl
+            | timerfd_settime | timerfd_gettime => self.descriptor_call(call),
+            close | close_range | dup2 | dup3 => self.close(call),
+            socket => self.socket(call),
+            // Callers take this for a kind of file that cannot be spliced, and copy instead.
+            splice | tee | vmsplice => Err(Errno::EINVAL),
+
+            open | openat => self.open(call),
+            mmap => self.map_code(call),
+            mknod | mknodat => self.mknod(call),
+            creat | mkdir | mkdirat | rmdir | link | linkat | symlink | symlinkat | unlink
+            | unlinkat | rename | renameat | renameat2 | truncate | ftruncate | fallocate => {
+                Ok(Outcome::Native)
+            }
+            fsync | fdatasync | msync | sync | syncfs => self.sync(call),
+            flock | fcntl => self.lock(call),
+            stat | lstat | fstat | newfstatat => self.stat(call),
+            statx => self.statx(call),
+            statfs | fstatfs => self.statfs(call),
+
+            clock_gettime | gettimeofday | time | adjtimex | clock_adjtime => self.get_time(call),
+            nanosleep | clock_nanosleep => self.sleep(call),
+            sched_yield => Ok(Outcome::Yield),
+            alarm | setitimer | getitimer => self.interval_timer(call),
+            timerfd_create => self.create_timerfd(call),
+            timer_create => self.create_posix_timer(call),
+            timer_settime | timer_gettime | timer_getoverrun | timer_delete => {
+                self.posix_timer(call)
+            }
+
+            kill | tkill | tgkill | rt_sigqueueinfo | rt_tgsigqueueinfo | pidfd_send_signal => {
+                self.kill(call)
+            }
+            rt_sigaction => self.set_fault_action(call),
+            pause | rt_sigsuspend => self.pause(call),
+            rt_sigtimedwait => self.sigtimedwait(call),
+            signalfd | signalfd4 => self.signalfd(call),
+
+            wait4 | waitid => self.wait_for_child(call),
+            exit => self.exit(call),
+            exit_group | execve | execveat => Ok(Outcome::Native),
+            unshare => self.unshare(call),
+            sethostname => self.sethostname(call),
+            semop | semtimedop | msgsnd | msgrcv => self.system_v(call),
+
+            getrandom | getcpu | sched_getaffinity | getrusage | times | sysinfo | getpriority
+            | mincore => self.describe_resources(call),
+            sched_setaffinity | sched_setattr | sched_setparam | sched_setscheduler
+            | setpriority => SUCCESS,
+
+            // It reveals the real core. The harness registered before its filter, so its threads must be able to.
+            rseq if call.is_harness => Ok(Outcome::Native),
+            rseq => Err(Errno::ENOSYS),
+
+            UNKNOWN => match self.pending(call).frame.registers.orig_rax as i64 {
+                crate::page::HYPERCALL if call.is_harness => self.hypercall(call),
+                number => self.unmodelled(call, format!("system call {number}"), Errno::ENOSYS),
+            },
+            name => self.unmodelled(call, name, Errno::ENOSYS),
+        }
+    }
+}

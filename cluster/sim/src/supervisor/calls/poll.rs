@@ -1,0 +1,153 @@
+//! `epoll_wait`, `poll` and `select`.
+
+use std::os::fd::AsRawFd;
+
+use libc::{POLLERR, POLLHUP, POLLIN, POLLNVAL, POLLOUT, POLLPRI, pollfd};
+use nix::errno::Errno;
+use syscalls::Sysno;
+
+use super::time::{TIMESPEC, TIMEVAL, encode};
+use super::{Answer, Call, OnSignal, Outcome, SUCCESS};
+use crate::supervisor::clock::MILLISECOND;
+use crate::supervisor::descriptors::{Descriptor, poll_all};
+use crate::supervisor::machine::Machine;
+
+/// The limit on open files of all programs.
+const MAX_FDS: usize = 4096;
+
+/// The events that count for each of the sets of `select`.
+const SELECTED: [i16; 3] = [POLLIN | POLLHUP | POLLERR, POLLOUT | POLLERR, POLLPRI];
+
+impl Machine {
+    fn set_timeout_ms(&mut self, call: &Call, milliseconds: i32) {
+        if milliseconds >= 0 {
+            self.set_timeout(call, i64::from(milliseconds) * MILLISECOND);
+        }
+    }
+
+    fn set_mask(&mut self, call: &Call, address: u64) {
+        self.pending(call).mask = (address != 0).then_some(address);
+    }
+
+    pub(super) fn epoll_wait(&mut self, call: &Call) -> Answer {
+        let Descriptor::Kernel(handle) = self.descriptor(call, call.args[0])? else {
+            return Err(Errno::EINVAL);
+        };
+        if call.int(3) == 0 || call.int(2) <= 0 || handle.is_ready(POLLIN) {
+            return Ok(Outcome::Native);
+        }
+        if call.name == Sysno::epoll_pwait {
+            self.set_mask(call, call.args[4]);
+        }
+        self.set_timeout_ms(call, call.int(3));
+        self.pending(call).handles.push((handle, POLLIN));
+        self.block_or(call, OnSignal::Fail, SUCCESS)
+    }
+
+    /// Fills in `revents` for descriptors of the caller, and prepares to wait for them.
+    fn poll_descriptors(&mut self, call: &Call, fds: &mut [pollfd]) {
+        let mut own = vec![
+            pollfd {
+                fd: -1,
+                events: 0,
+                revents: 0
+            };
+            fds.len()
+        ];
+        for (theirs, own) in fds.iter_mut().zip(&mut own) {
+            theirs.revents = 0;
+            match (theirs.fd >= 0).then(|| self.descriptor(call, theirs.fd as u64)) {
+                None => {}
+                Some(Err(_)) => theirs.revents = POLLNVAL,
+                Some(Ok(Descriptor::Kernel(handle) | Descriptor::Emulated(_, handle))) => {
+                    (own.fd, own.events) = (handle.fd.as_raw_fd(), theirs.events);
+                    let alias = |alias, event| if theirs.events & alias != 0 { event } else { 0 };
+                    let events = theirs.events
+                        | alias(libc::POLLRDNORM, POLLIN)
+                        | alias(libc::POLLWRNORM, POLLOUT);
+                    self.pending(call).handles.push((handle, events));
+                }
+                Some(Ok(_)) => {
+                    theirs.revents =
+                        theirs.events & (POLLIN | POLLOUT | libc::POLLRDNORM | libc::POLLWRNORM)
+                }
+            }
+        }
+        poll_all(&mut own);
+        fds.iter_mut()
+            .zip(own)
+            .for_each(|(theirs, own)| theirs.revents |= own.revents);
+    }
+
+    pub(super) fn poll(&mut self, call: &Call) -> Answer {
+        let count = Some(call.args[1] as u32 as usize).filter(|&count| count <= MAX_FDS);
+        let mut fds = call
+            .tid
+            .read_all::<pollfd>(call.args[0], count.ok_or(Errno::EINVAL)?)?;
+        if call.name == Sysno::ppoll {
+            self.set_timeout_at(call, call.args[2], TIMESPEC)?;
+            self.set_mask(call, call.args[3]);
+        } else {
+            self.set_timeout_ms(call, call.int(2));
+        }
+        self.poll_descriptors(call, &mut fds);
+        let ready = fds.iter().filter(|fd| fd.revents != 0).count();
+        if ready == 0 && self.time_left(call) != Some(0) {
+            return Ok(Outcome::Block(OnSignal::Fail));
+        }
+        call.tid
+            .write_all(call.args[0], &fds)
+            .map(|()| Outcome::Return(ready as u64))
+    }
+
+    pub(super) fn select(&mut self, call: &Call) -> Answer {
+        let count = usize::try_from(call.int(0))
+            .map_err(|_| Errno::EINVAL)?
+            .min(MAX_FDS);
+        let unit = if call.name == Sysno::select {
+            TIMEVAL
+        } else {
+            TIMESPEC
+        };
+        self.set_timeout_at(call, call.args[4], unit)?;
+        if call.name == Sysno::pselect6 && call.args[5] != 0 {
+            self.set_mask(call, call.tid.read(call.args[5])?);
+        }
+        let sets = call.args[1..4]
+            .iter()
+            .zip(SELECTED)
+            .filter(|(address, _)| **address != 0);
+        let mut fds = Vec::new();
+        for (&address, events) in sets.clone() {
+            let bits = call.tid.read_all::<u8>(address, count.div_ceil(8))?;
+            let members = (0..count).filter(|fd| bits[fd / 8] >> (fd % 8) & 1 != 0);
+            fds.extend(members.map(|fd| pollfd {
+                fd: fd as i32,
+                events,
+                revents: 0,
+            }));
+        }
+        self.poll_descriptors(call, &mut fds);
+        if fds.iter().any(|fd| fd.revents == POLLNVAL) {
+            return Err(Errno::EBADF);
+        }
+        fds.retain(|fd| fd.revents & fd.events != 0);
+        let left = self.time_left(call);
+        let blocks = fds.is_empty() && left != Some(0);
+        if let Some(left) = left.filter(|_| !blocks || self.has_signal(call.thread)) {
+            // As in Linux, a timeout in read-only memory is no error.
+            let _ = call.tid.write(call.args[4], encode(left, unit));
+        }
+        if blocks {
+            return Ok(Outcome::Block(OnSignal::Fail));
+        }
+        for (&address, events) in sets {
+            let mut bits = vec![0_u8; count.div_ceil(8)];
+            fds.iter()
+                .filter(|fd| fd.events == events)
+                .for_each(|fd| bits[fd.fd as usize / 8] |= 1 << (fd.fd % 8));
+            call.tid.write_all(address, &bits)?;
+        }
+        Ok(Outcome::Return(fds.len() as u64))
+    }
+}

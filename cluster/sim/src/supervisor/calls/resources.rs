@@ -1,0 +1,80 @@
+//! Calls that describe the machine or its load, and `getrandom`.
+
+use nix::errno::Errno;
+use syscalls::Sysno;
+
+use super::io::MAX_RANDOM;
+use super::time::{TIMEVAL, encode};
+use super::{Answer, Call, Outcome};
+use crate::supervisor::clock::{ClockKind, SECOND};
+use crate::supervisor::machine::Machine;
+use crate::supervisor::procfs::{CORES, MEMORY_BYTES, RESIDENT_KB, TICK};
+use crate::supervisor::tracee::PAGE_SIZE;
+
+/// The kernel's encoding of the nice value 0.
+const DEFAULT_PRIORITY: u64 = 20;
+
+impl Machine {
+    pub(super) fn describe_resources(&mut self, call: &Call) -> Answer {
+        let ([first, second, third, ..], tid) = (call.args, call.tid);
+        let (cpu, uptime) = (
+            self.processes[call.process].cpu,
+            self.read_clock(call.process, ClockKind::Monotonic),
+        );
+        let (written, result) = match call.name {
+            Sysno::getrandom => {
+                let bytes = self.random_bytes(call.process, MAX_RANDOM.min(second as usize));
+                (tid.write_all(first, &bytes), bytes.len() as u64)
+            }
+            Sysno::getcpu => (tid.write(first, 0_u32).and(tid.write(second, 0_u32)), 0),
+            Sysno::sched_getaffinity if call.int(1) < 8 => return Err(Errno::EINVAL),
+            Sysno::sched_getaffinity => (tid.write(third, (1_u64 << CORES) - 1), 8),
+            Sysno::getrusage => {
+                let mut usage = [[0; 2]; size_of::<libc::rusage>() / 16];
+                if call.int(0) != libc::RUSAGE_CHILDREN {
+                    (usage[0], usage[2][0]) = (encode(cpu, TIMEVAL), RESIDENT_KB as i64);
+                }
+                (tid.write(second, usage), 0)
+            }
+            Sysno::times => (
+                tid.write(first, [cpu / TICK, 0, 0, 0]),
+                (uptime / TICK) as u64,
+            ),
+            Sysno::sysinfo => {
+                let (seconds, processes, unit) = ((uptime / SECOND) as u64, 100, 1);
+                (
+                    tid.write(
+                        first,
+                        [
+                            seconds,
+                            0,
+                            0,
+                            0,
+                            MEMORY_BYTES,
+                            MEMORY_BYTES / 2,
+                            0,
+                            0,
+                            0,
+                            0,
+                            processes,
+                            0,
+                            0,
+                            unit,
+                        ],
+                    ),
+                    0,
+                )
+            }
+            // Every mapped page appears resident.
+            Sysno::mincore => {
+                self.execute(call, call.name, &[])?;
+                (
+                    tid.write_all(third, &vec![1_u8; second.div_ceil(PAGE_SIZE) as usize]),
+                    0,
+                )
+            }
+            _ => (Ok(()), DEFAULT_PRIORITY),
+        };
+        written.map(|()| Outcome::Return(result))
+    }
+}

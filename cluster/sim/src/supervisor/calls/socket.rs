@@ -1,0 +1,245 @@
+//! System calls on TCP and UDP sockets.
+
+use std::rc::Rc;
+
+use libc::{POLLIN, POLLOUT};
+use nix::errno::Errno;
+use nix::unistd::{Whence, lseek};
+use syscalls::Sysno;
+
+use super::message::Message;
+use super::{Answer, Call, Outcome, SUCCESS};
+use crate::supervisor::descriptors::{Handle, Object};
+use crate::supervisor::machine::Machine;
+use crate::supervisor::net::{Socket, SocketId};
+
+impl Machine {
+    pub(super) fn socket(&mut self, call: &Call) -> Answer {
+        let is_v6 = match call.int(0) {
+            libc::AF_UNIX | libc::AF_NETLINK | libc::AF_ALG => return Ok(Outcome::Native),
+            family @ (libc::AF_INET | libc::AF_INET6) => family == libc::AF_INET6,
+            _ => return Err(Errno::EAFNOSUPPORT),
+        };
+        let is_tcp = match (
+            call.int(1) & !(libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC),
+            call.int(2),
+        ) {
+            (libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP) => true,
+            (libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => false,
+            // No program of a sandbox has `CAP_NET_RAW`.
+            (libc::SOCK_RAW, _) => return Err(Errno::EPERM),
+            (_, libc::IPPROTO_ICMP | libc::IPPROTO_ICMPV6) => {
+                return self.unmodelled(call, "socket for ICMP", Errno::EPERM);
+            }
+            _ => return Err(Errno::EPROTONOSUPPORT),
+        };
+        let create = |machine: &mut Machine| {
+            Object::Socket(
+                machine
+                    .network
+                    .sockets
+                    .add(Socket::new(call.node, is_v6, is_tcp)),
+            )
+        };
+        self.open_object(call, call.args[1], create)
+            .map(Outcome::Return)
+    }
+
+    pub(super) fn socket_call(&mut self, call: &Call, id: SocketId, handle: &Rc<Handle>) -> Answer {
+        self.network.advance(self.now);
+        let object = Object::Socket(id);
+        let is_reused = call.name == Sysno::connect && self.network.sockets[id].is_unconnected();
+        if is_reused && self.objects.beacons[&object].is_hung_up() {
+            self.renew_beacon(call, object, handle)?;
+            return self.descriptor_call(call);
+        }
+        let answer = self.operate_socket(call, id, handle);
+        // The state is shown before loopback delivers, so that a refill or a drain makes an edge.
+        self.objects
+            .show(object, self.network.readiness(id), handle);
+        self.advance_network();
+        answer
+    }
+
+    /// Replaces the descriptor of a socket that connects again after a failure.
+    fn renew_beacon(&mut self, call: &Call, object: Object, handle: &Handle) -> nix::Result<()> {
+        let closes_on_exec =
+            self.execute(call, Sysno::fcntl, &[call.args[0], libc::F_GETFD as u64])?;
+        let fd = self.open_object(call, handle.flags() as u64, |_| object)?;
+        self.objects.disown(handle);
+        self.processes[call.process].descriptors.forget(..);
+        self.execute(
+            call,
+            Sysno::dup3,
+            &[fd, call.args[0], closes_on_exec * libc::O_CLOEXEC as u64],
+        )?;
+        self.execute(call, Sysno::close, &[fd]).map(drop)
+    }
+
+    fn operate_socket(&mut self, call: &Call, id: SocketId, handle: &Rc<Handle>) -> Answer {
+        let (socket, name) = (&self.network.sockets[id], [call.args[1], call.args[2]]);
+        let is_v6 = socket.is_v6;
+        match call.name {
+            Sysno::bind => self
+                .network
+                .bind(id, call.read_address(name, is_v6)?.unwrap_or(socket.local))?,
+            Sysno::listen => self.network.listen(id, call.args[1] as u32 as usize)?,
+            Sysno::getsockname => call.write_address(name, Some(socket.local), is_v6)?,
+            Sysno::getpeername => call.write_address(name, Some(socket.peer()?), is_v6)?,
+            Sysno::shutdown => match call.int(1) {
+                how @ 0..=libc::SHUT_RDWR => {
+                    self.network
+                        .shut_down(id, how != libc::SHUT_WR, how != libc::SHUT_RD)?
+                }
+                _ => return Err(Errno::EINVAL),
+            },
+            Sysno::connect => match call
+                .read_address(name, is_v6)?
+                .map(|to| self.network.connect(id, to))
+            {
+                None => self.network.disconnect(id),
+                Some(Err(errno @ (Errno::EINPROGRESS | Errno::EALREADY))) => {
+                    let errno = if call.wake.is_some() {
+                        Errno::EINPROGRESS
+                    } else {
+                        errno
+                    };
+                    return self.await_handle(call, handle, POLLOUT).or(Err(errno));
+                }
+                Some(result) => result?,
+            },
+            Sysno::accept | Sysno::accept4 => return self.accept(call, id, handle),
+            Sysno::getsockopt => return self.get_option(call, id),
+            Sysno::setsockopt => return self.set_option(call, id),
+            Sysno::ioctl => return self.socket_ioctl(call, id),
+            Sysno::pwrite64 | Sysno::pwritev => return Err(Errno::ESPIPE),
+            _ if call.has_message_flag(libc::MSG_OOB) => {
+                return self.unmodelled(call, "MSG_OOB", Errno::EOPNOTSUPP);
+            }
+            _ if call.has_message_flag(libc::MSG_FASTOPEN) => return Err(Errno::EOPNOTSUPP),
+            _ if call.has_message_flag(libc::MSG_ERRQUEUE) => return Err(Errno::EAGAIN),
+            _ if call.writes() => return self.send(call, id, handle),
+            _ if call.reads() => return self.receive(call, id, handle),
+            _ => return Err(Errno::EINVAL),
+        }
+        SUCCESS
+    }
+
+    fn accept(&mut self, call: &Call, id: SocketId, handle: &Rc<Handle>) -> Answer {
+        let peer = match self.network.next_peer(id) {
+            Err(Errno::EAGAIN) => return self.await_handle(call, handle, POLLIN),
+            peer => peer?,
+        };
+        call.write_address(
+            [call.args[1], call.args[2]],
+            Some(peer),
+            self.network.sockets[id].is_v6,
+        )?;
+        let flags = if call.name == Sysno::accept4 {
+            call.args[3]
+        } else {
+            0
+        };
+        let take = |machine: &mut Machine| {
+            Object::Socket(machine.network.accept(id).expect("a queued connection"))
+        };
+        self.open_object(call, flags, take).map(Outcome::Return)
+    }
+
+    fn send(&mut self, call: &Call, id: SocketId, handle: &Rc<Handle>) -> Answer {
+        let done = self.pending(call).progress;
+        let sent = if call.name == Sysno::sendfile {
+            self.send_file(call, id, done)
+        } else {
+            self.send_message(call, id, done)
+        };
+        match sent {
+            Ok((bytes, true)) => return call.transferred(done + bytes),
+            Ok((bytes, false)) => self.pending(call).progress += bytes,
+            Err(Errno::EAGAIN) => {}
+            Err(_) if done > 0 => return call.transferred(done),
+            Err(errno) => {
+                if errno == Errno::EPIPE && !call.has_message_flag(libc::MSG_NOSIGNAL) {
+                    // SAFETY: the call takes no pointers.
+                    unsafe { libc::syscall(libc::SYS_tkill, call.tid.0, libc::SIGPIPE) };
+                    self.threads[call.thread].may_have_signal = true;
+                }
+                return Err(errno);
+            }
+        }
+        self.await_handle(call, handle, POLLOUT)
+    }
+
+    /// Returns the bytes sent, and whether they were the last.
+    fn send_message(
+        &mut self,
+        call: &Call,
+        id: SocketId,
+        done: usize,
+    ) -> nix::Result<(usize, bool)> {
+        let (message, socket) = (Message::of(call)?.skip(done), &self.network.sockets[id]);
+        let has_address = !socket.is_tcp() && message.name[0] != 0 && message.name[1] as u32 != 0;
+        let to = if has_address {
+            call.read_address(message.name, socket.is_v6)?
+        } else {
+            None
+        };
+        let data = message.data(socket.send_limit())?;
+        let bytes = self.network.send(id, &data, to)?;
+        self.recorder.data(self.now, &data[..bytes]);
+        Ok((bytes, bytes == message.len()))
+    }
+
+    fn send_file(&mut self, call: &Call, id: SocketId, done: usize) -> nix::Result<(usize, bool)> {
+        let file = self.processes[call.process]
+            .descriptors
+            .duplicate(call.int(1))?;
+        let (offset_at, left) = (call.args[2], call.args[3] as usize - done);
+        let offset = match offset_at {
+            0 => lseek(&file, 0, Whence::SeekCur).or(Err(Errno::EINVAL))?,
+            _ => call.tid.read(offset_at)?,
+        };
+        let mut data = vec![0; left.min(self.network.sockets[id].send_limit())];
+        let length = nix::sys::uio::pread(&file, &mut data, offset)?;
+        let bytes = self.network.send(id, &data[..length], None)?;
+        self.recorder.data(self.now, &data[..bytes]);
+        match offset_at {
+            0 => _ = lseek(&file, bytes as i64, Whence::SeekCur)?,
+            _ => call.tid.write(offset_at, offset + bytes as i64)?,
+        }
+        Ok((bytes, bytes == left || length < data.len()))
+    }
+
+    fn receive(&mut self, call: &Call, id: SocketId, handle: &Rc<Handle>) -> Answer {
+        let (done, peeks) = (
+            self.pending(call).progress,
+            call.has_message_flag(libc::MSG_PEEK),
+        );
+        let message = Message::of(call)?.skip(done);
+        if message.len() == 0 && matches!(call.name, Sysno::read | Sysno::readv) {
+            return SUCCESS;
+        }
+        let (data, from) = match self.network.receive(id, message.len(), peeks) {
+            Err(Errno::EAGAIN) => return self.await_handle(call, handle, POLLIN),
+            Err(_) if done > 0 => return call.transferred(done),
+            received => received?,
+        };
+        message.fill(&data)?;
+        call.write_address(message.name, from, self.network.sockets[id].is_v6)?;
+        if call.has_message_flag(libc::MSG_WAITALL)
+            && !peeks
+            && from.is_none()
+            && (1..message.len()).contains(&data.len())
+        {
+            self.pending(call).progress += data.len();
+            return self.receive(call, id, handle);
+        }
+        call.transferred(
+            done + if call.has_message_flag(libc::MSG_TRUNC) {
+                data.len()
+            } else {
+                data.len().min(message.len())
+            },
+        )
+    }
+}

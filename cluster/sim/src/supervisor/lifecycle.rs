@@ -1,0 +1,259 @@
+//! The creation, `execve` and death of threads and processes.
+//!
+//! The threads of a killed process end concurrently, and one death can cause others. Nothing else runs until all are
+//! reaped, and they are then removed in order of creation.
+
+use std::rc::Rc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::{fs, io};
+
+use super::calls::Wake;
+use super::descriptors::Descriptors;
+use super::image::{Mapping, OWN_PROGRAM, Start};
+use super::instructions::CodeMapping;
+use super::machine::{Machine, NodeId, Process, ProcessId, ROOT, State, Thread, ThreadId};
+use super::tracee::{self, Stop, Tid, field};
+use crate::page::MARK;
+
+impl Machine {
+    pub fn adopt_harness(&mut self, pid: Tid) -> io::Result<()> {
+        let start = Start::read(pid)?;
+        start.set(libc::AT_FLAGS, MARK)?;
+        let page = self.vdso.replace(&start, &Descriptors::new(pid))?;
+        let process = self.add_process(pid, ROOT, true, Rc::new(page));
+        self.add_thread(pid, process, vec![pid.0]);
+        self.recorder.program_at("paxosctl", OWN_PROGRAM);
+        Ok(())
+    }
+
+    fn add_process(
+        &mut self,
+        pid: Tid,
+        node: NodeId,
+        is_harness: bool,
+        page: Rc<Mapping>,
+    ) -> ProcessId {
+        self.processes.add(Process {
+            pid,
+            node,
+            is_harness,
+            threads: Vec::new(),
+            descriptors: Descriptors::new(pid),
+            page,
+            is_stopped: false,
+            vfork_parent: None,
+            fault_action: None,
+            has_emulated: false,
+            started: self.now,
+            cpu: 0,
+        })
+    }
+
+    fn add_thread(&mut self, tid: Tid, process: ProcessId, ids: Vec<i32>) {
+        let id = self.threads.add(Thread {
+            tid,
+            ids,
+            process,
+            state: State::Runnable,
+            pending: None,
+            alarm: None,
+            may_have_signal: true,
+            polls: 0,
+            spins: 0,
+        });
+        self.processes[process].threads.push(id);
+        self.enqueue(id);
+    }
+
+    pub fn cloned(&mut self, parent: ThreadId, is_vfork: bool) {
+        let (child, mut process) = (
+            self.threads[parent].tid.child(),
+            self.threads[parent].process,
+        );
+        if self.newborn.take() != Some(child) {
+            child.wait();
+        }
+        if !std::mem::replace(&mut self.has_devices, true) {
+            return child.detach();
+        }
+        let status = child.proc_file("status");
+        if field(&status, "Tgid") == field(&status, "Pid") {
+            let from = &self.processes[process];
+            let inherited = (from.fault_action, from.has_emulated);
+            process = self.add_process(child, from.node, from.is_harness, from.page.clone());
+            let new = &mut self.processes[process];
+            (new.fault_action, new.has_emulated) = inherited;
+        }
+        let ids = field(&status, "NSpid")
+            .split('\t')
+            .filter_map(|id| id.parse().ok());
+        self.add_thread(child, process, ids.collect());
+        if is_vfork {
+            self.processes[process].vfork_parent = Some(parent);
+            self.suspend(parent, State::Parked, None);
+        }
+    }
+
+    pub fn executed(&mut self, id: ThreadId) -> Result<(), String> {
+        let process = self.threads[id].process;
+        let (pid, threads) = (
+            self.processes[process].pid,
+            self.processes[process].threads.clone(),
+        );
+        // The other threads are gone, and this one has the main thread's identity.
+        self.threads[id].ids = self.threads[threads[0]].ids.clone();
+        threads
+            .into_iter()
+            .filter(|&other| other != id)
+            .for_each(|other| self.remove_thread(other));
+        self.threads[id].tid = pid;
+        self.processes[process].descriptors.forget(..);
+        self.delete_timers(process, false);
+        self.release_vfork_parent(process);
+        self.prepare_program(process, pid).map_err(|error| {
+            format!(
+                "cannot simulate `{}`: {error}",
+                pid.proc_file("comm").trim_end()
+            )
+        })
+    }
+
+    fn prepare_program(&mut self, id: ProcessId, pid: Tid) -> io::Result<()> {
+        let (start, process) = (Start::read(pid)?, &mut self.processes[id]);
+        let is_own = pid.read_string(start.value(libc::AT_EXECFN)?)? == OWN_PROGRAM.as_bytes();
+        process.fault_action = None;
+        process.is_harness &= is_own && process.node == ROOT;
+        process.page = Rc::new(self.vdso.replace(&start, &process.descriptors)?);
+        if process.is_harness {
+            start.set(libc::AT_FLAGS, MARK)?;
+        } else if !is_own {
+            let link = format!("/proc/{}/exe", pid.0);
+            // An executable that may not be read stays as it is.
+            if let (Ok(file), Some(mapping)) = (fs::File::open(&link), first_code_mapping(pid)) {
+                self.patch_code(pid, &file, &mapping)?;
+            }
+            self.recorder
+                .program_at(&fs::read_link(&link)?.to_string_lossy(), &link);
+            pid.proc_file("cmdline")
+                .split('\0')
+                .skip(1)
+                .for_each(|argument| self.recorder.program(pid, argument));
+        }
+        Ok(pid.write_all(start.value(libc::AT_RANDOM)?, &self.random_bytes(id, 16))?)
+    }
+
+    fn release_vfork_parent(&mut self, process: ProcessId) {
+        let parent = self.processes[process].vfork_parent.take();
+        if let Some(parent) = parent.filter(|&parent| self.threads.get(parent).is_some()) {
+            self.wake(parent, Wake::Event);
+        }
+    }
+
+    /// Handles the end of the running thread: alone, or with its process.
+    pub fn exited(&mut self, id: ThreadId, is_alone: bool) {
+        let process = self.threads[id].process;
+        if is_alone && self.processes[process].threads.len() > 1 {
+            self.remove_thread(id);
+            self.recheck_shared_futexes(self.processes[process].node);
+            self.notify_exit_waiters(process);
+        }
+        self.bury_dead();
+    }
+
+    /// Reaps and removes every process that has died or has been killed. No thread may be running.
+    pub fn bury_dead(&mut self) {
+        self.processes[ROOT].page.caller.store(0, Relaxed);
+        let mut dead = Vec::new();
+        loop {
+            let dying = self.processes.select(|process| process.pid.is_dying());
+            if dying.len() == dead.len() {
+                break;
+            }
+            dead = dying;
+            if dead[0] == ROOT
+                && let Some(&code) = self.reaped.get(&self.processes[ROOT].pid)
+            {
+                self.exit_code = Some(code);
+                return;
+            }
+            while dead
+                .iter()
+                .any(|&id| !self.reaped.contains_key(&self.processes[id].pid))
+            {
+                if let Ok((tid, Stop::Exited(code))) = tracee::wait(None) {
+                    self.reaped.insert(tid, code);
+                }
+            }
+        }
+        self.exit_code = self.reaped.get(&self.processes[ROOT].pid).copied();
+        let mut nodes = Vec::new();
+        for id in dead {
+            self.processes[id]
+                .threads
+                .clone()
+                .into_iter()
+                .for_each(|thread| self.remove_thread(thread));
+            self.release_vfork_parent(id);
+            self.delete_timers(id, true);
+            nodes.extend(self.processes.remove(id).map(|process| process.node));
+        }
+        self.reaped.clear();
+        if nodes.is_empty() {
+            return;
+        }
+        // Orphans of the harness are ours, and nobody else would reap them.
+        // SAFETY: the status is not requested.
+        while unsafe { libc::waitpid(-1, std::ptr::null_mut(), libc::WNOHANG) } > 0 {}
+        nodes.dedup();
+        nodes
+            .iter()
+            .for_each(|&node| self.recheck_shared_futexes(node));
+        for survivor in self
+            .processes
+            .select(|process| process.node == ROOT || nodes.contains(&process.node))
+        {
+            self.notify_exit_waiters(survivor);
+            self.note_signal(survivor);
+        }
+    }
+
+    fn notify_exit_waiters(&mut self, process: ProcessId) {
+        for id in self.processes[process].threads.clone() {
+            let thread = &self.threads[id];
+            if thread.state == State::Blocked
+                && thread
+                    .pending
+                    .as_ref()
+                    .is_some_and(|pending| pending.awaits_exit)
+            {
+                self.wake(id, Wake::Event);
+            }
+        }
+    }
+
+    fn remove_thread(&mut self, id: ThreadId) {
+        self.wake(id, Wake::Event);
+        self.dequeue(id);
+        if let Some(thread) = self.threads.remove(id) {
+            self.processes[thread.process]
+                .threads
+                .retain(|&other| other != id);
+        }
+    }
+}
+
+/// The code of a new program's executable, which lies below its interpreter.
+fn first_code_mapping(pid: Tid) -> Option<CodeMapping> {
+    let maps = pid.proc_file("maps");
+    let (range, rest) = maps
+        .lines()
+        .find_map(|line| line.split_once(" r-xp ").filter(|_| line.contains('/')))?;
+    let ((start, end), hex) = (range.split_once('-')?, |text| {
+        u64::from_str_radix(text, 16).ok()
+    });
+    Some(CodeMapping {
+        address: hex(start)?,
+        length: hex(end)? - hex(start)?,
+        offset: hex(rest.split(' ').next()?)?,
+    })
+}

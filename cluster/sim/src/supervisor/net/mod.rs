@@ -1,0 +1,384 @@
+//! The IP stacks of all nodes, without I/O: routing, delivery and timers. The kernel's own would run on real time.
+//!
+//! A packet for another node leaves through the sender's *wire*, which the harness's switch reads and writes like a TUN
+//! device. All link faults are the switch's. IPv6 exists only on loopback.
+
+mod packet;
+mod socket;
+mod tcp;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::Range;
+
+use nix::errno::Errno;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::clock::{MICROSECOND, Nanos};
+use super::machine::{NodeId, Table};
+use packet::{ACK, Body, FIN, Packet, RST, SYN};
+use socket::Role;
+pub use socket::Socket;
+use tcp::{Connection, Phase};
+
+pub type SocketId = usize;
+
+/// One way between two nodes.
+const LATENCY: Range<Nanos> = 50 * MICROSECOND..250 * MICROSECOND;
+/// The switch answers for the name server of containers, although this is a loopback address.
+const NAME_SERVER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 11));
+const MAX_QUEUED_DATAGRAMS: usize = 1024;
+
+#[derive(Default)]
+pub struct Host {
+    pub addresses: Vec<IpAddr>,
+    /// Frames for the switch, while it is attached.
+    pub wire: Option<VecDeque<Vec<u8>>>,
+    /// The nodes to which TCP data may bypass the switch.
+    pub direct: BTreeSet<NodeId>,
+    bound: BTreeSet<(u16, SocketId)>,
+    /// By local and remote address.
+    connections: BTreeMap<(SocketAddr, SocketAddr), SocketId>,
+    last_port: u16,
+    /// When the last packet from each sender arrives. Latency varies, but does not reorder.
+    arrivals: BTreeMap<IpAddr, Nanos>,
+}
+
+impl Host {
+    fn is_local(&self, ip: IpAddr) -> bool {
+        (ip.is_loopback() && ip != NAME_SERVER) || self.addresses.contains(&ip)
+    }
+
+    fn source_for(&self, to: IpAddr) -> nix::Result<IpAddr> {
+        match to {
+            IpAddr::V4(ip) if ip.is_loopback() && to != NAME_SERVER => {
+                Ok(Ipv4Addr::LOCALHOST.into())
+            }
+            _ if self.is_local(to) => Ok(to),
+            IpAddr::V4(ip) => {
+                let is_near = |own: &&IpAddr| matches!(own, IpAddr::V4(own) if own.octets()[..3] == ip.octets()[..3]);
+                self.addresses
+                    .iter()
+                    .find(is_near)
+                    .or(self.addresses.first())
+                    .copied()
+                    .ok_or(Errno::ENETUNREACH)
+            }
+            IpAddr::V6(_) => Err(Errno::ENETUNREACH),
+        }
+    }
+}
+
+fn is_group(ip: IpAddr) -> bool {
+    ip.is_multicast() || matches!(ip, IpAddr::V4(ip) if ip.octets()[3] == 255)
+}
+
+pub struct Network {
+    now: Nanos,
+    random: ChaCha8Rng,
+    pub hosts: Vec<Host>,
+    pub sockets: Table<Socket>,
+    /// By arrival time, then in order of sending.
+    in_flight: BTreeMap<(Nanos, u64), (NodeId, Packet)>,
+    packets: u64,
+    timeouts: BTreeSet<(Nanos, SocketId)>,
+    /// Those whose readiness may have risen.
+    pub changed_sockets: BTreeSet<SocketId>,
+    pub changed_wires: BTreeSet<NodeId>,
+}
+
+impl Network {
+    pub fn new(seed: u64) -> Network {
+        Network {
+            now: 0,
+            random: ChaCha8Rng::seed_from_u64(seed),
+            hosts: Vec::new(),
+            sockets: Table::default(),
+            in_flight: BTreeMap::new(),
+            packets: 0,
+            timeouts: BTreeSet::new(),
+            changed_sockets: BTreeSet::new(),
+            changed_wires: BTreeSet::new(),
+        }
+    }
+
+    pub fn add_host(&mut self) -> NodeId {
+        self.hosts.push(Host {
+            last_port: self.random.random_range(socket::EPHEMERAL_PORTS),
+            ..Host::default()
+        });
+        self.hosts.len() - 1
+    }
+
+    /// Takes a node off the network for good.
+    pub fn detach(&mut self, node: NodeId) {
+        self.hosts[node].wire = None;
+        self.hosts[node].direct.clear();
+        self.hosts
+            .iter_mut()
+            .for_each(|host| _ = host.direct.remove(&node));
+    }
+
+    pub fn next_due(&self) -> Option<Nanos> {
+        let arrival = self.in_flight.first_key_value().map(|((at, _), _)| *at);
+        arrival
+            .into_iter()
+            .chain(self.timeouts.first().map(|(at, _)| *at))
+            .min()
+    }
+
+    pub fn advance(&mut self, now: Nanos) {
+        self.now = now;
+        while let Some(&(at, id)) = self.timeouts.first()
+            && at <= now
+        {
+            self.with_connection(id, |connection| connection.expire(now));
+        }
+        while let Some(entry) = self
+            .in_flight
+            .first_entry()
+            .filter(|entry| entry.key().0 <= now)
+        {
+            let (node, packet) = entry.remove();
+            self.deliver(node, packet);
+        }
+    }
+
+    /// Accepts a frame that the switch wrote to a node's wire.
+    pub fn inject(&mut self, node: NodeId, frame: &[u8]) {
+        Packet::decode(frame)
+            .into_iter()
+            .for_each(|packet| self.carry(node, packet));
+    }
+
+    fn carry(&mut self, to: NodeId, packet: Packet) {
+        let arrival = self.hosts[to].arrivals.entry(packet.from.ip()).or_default();
+        *arrival = (self.now + self.random.random_range(LATENCY)).max(*arrival);
+        self.packets += 1;
+        self.in_flight
+            .insert((*arrival, self.packets), (to, packet));
+    }
+
+    fn loop_back(&mut self, node: NodeId, packet: Packet) {
+        self.packets += 1;
+        self.in_flight
+            .insert((self.now, self.packets), (node, packet));
+    }
+
+    fn route(&mut self, node: NodeId, packet: Packet) {
+        let (host, to) = (&self.hosts[node], packet.to.ip());
+        if host.is_local(to) {
+            return self.loop_back(node, packet);
+        }
+        // A segment must not overtake those that wait for the switch.
+        let may_bypass = matches!(&packet.body, Body::Tcp(segment) if !segment.has(SYN | FIN | RST))
+            && host.wire.as_ref().is_some_and(VecDeque::is_empty);
+        if may_bypass
+            && let Some(&peer) = host
+                .direct
+                .iter()
+                .find(|&&peer| self.hosts[peer].addresses.contains(&to))
+        {
+            return self.carry(peer, packet);
+        }
+        if let Some(wire) = &mut self.hosts[node].wire {
+            wire.push_back(packet.encode());
+            self.changed_wires.insert(node);
+        }
+    }
+
+    /// The sockets that are bound to a packet's destination, the most specific first.
+    fn receivers(&self, node: NodeId, packet: &Packet, is_tcp: bool) -> Vec<SocketId> {
+        let accepts = |socket: &Socket| match &socket.role {
+            Role::Listener { .. } => is_tcp,
+            Role::Datagram(_) => !is_tcp && socket.peer.is_none_or(|peer| peer == packet.from),
+            Role::Unconnected | Role::Stream(_) => false,
+        };
+        let mut found = self.bound_to(node, packet.to.port());
+        found.retain(|&id| accepts(&self.sockets[id]) && self.sockets[id].covers(packet.to.ip()));
+        found.sort_by_key(|&id| {
+            (
+                self.sockets[id].peer.is_none(),
+                self.sockets[id].local.ip().is_unspecified(),
+            )
+        });
+        found
+    }
+
+    fn bound_to(&self, node: NodeId, port: u16) -> Vec<SocketId> {
+        self.hosts[node]
+            .bound
+            .range((port, 0)..=(port, SocketId::MAX))
+            .map(|(_, id)| *id)
+            .collect()
+    }
+
+    fn deliver(&mut self, node: NodeId, packet: Packet) {
+        let (now, connection) = (
+            self.now,
+            self.hosts[node]
+                .connections
+                .get(&(packet.to, packet.from))
+                .copied(),
+        );
+        match (packet.body, connection) {
+            (Body::Tcp(segment), Some(id)) => {
+                self.with_connection(id, |connection| connection.receive(now, segment))
+            }
+            (
+                Body::Unreachable {
+                    is_tcp: true,
+                    error,
+                },
+                Some(id),
+            ) => self.with_connection(id, |connection| {
+                if connection.phase == Phase::SynSent {
+                    connection.close(Some(error));
+                }
+            }),
+            (body, _) => self.deliver_unconnected(node, &Packet { body, ..packet }),
+        }
+    }
+
+    fn deliver_unconnected(&mut self, node: NodeId, packet: &Packet) {
+        let mut receivers = self.receivers(node, packet, matches!(packet.body, Body::Tcp(_)));
+        let is_unicast = !is_group(packet.to.ip());
+        if is_unicast {
+            receivers.truncate(1);
+        }
+        match (&packet.body, receivers.first()) {
+            (Body::Tcp(segment), _) if segment.has(RST) => {}
+            (Body::Tcp(syn), Some(&listener)) if syn.has(SYN) && !syn.has(ACK) => {
+                let parent = &self.sockets[listener];
+                if matches!(&parent.role, Role::Listener { backlog, queue } if queue.len() <= *backlog)
+                {
+                    let id = self.sockets.add(parent.child(listener, packet.to));
+                    self.hosts[node].bound.insert((packet.to.port(), id));
+                    self.open_connection(id, packet.from, Some(syn));
+                }
+            }
+            (Body::Tcp(segment), _) => self.route(node, packet.reply(Body::Tcp(segment.reset()))),
+            (Body::Udp(_), None) if is_unicast => {
+                self.route(
+                    node,
+                    packet.reply(Body::Unreachable {
+                        is_tcp: false,
+                        error: Errno::ECONNREFUSED,
+                    }),
+                );
+            }
+            (Body::Udp(data), _) => {
+                for id in receivers {
+                    if let Role::Datagram(queue) = &mut self.sockets[id].role
+                        && queue.len() < MAX_QUEUED_DATAGRAMS
+                    {
+                        queue.push_back((packet.from, data.clone()));
+                        self.note_arrival(id);
+                    }
+                }
+            }
+            (
+                Body::Unreachable {
+                    is_tcp: false,
+                    error,
+                },
+                Some(&id),
+            ) if self.sockets[id].peer.is_some() => {
+                self.sockets[id].error = Some(*error);
+                self.note_arrival(id);
+            }
+            (Body::Unreachable { .. }, _) => {}
+        }
+    }
+
+    fn note_arrival(&mut self, id: SocketId) {
+        self.sockets[id].arrivals += 1;
+        self.changed_sockets.insert(id);
+    }
+
+    fn open_connection(&mut self, id: SocketId, peer: SocketAddr, syn: Option<&packet::Segment>) {
+        let socket = &mut self.sockets[id];
+        socket.role = Role::Stream(Box::new(Connection::open(
+            self.now,
+            self.random.random(),
+            socket.options.tcp,
+            syn,
+        )));
+        socket.peer = Some(peer);
+        self.hosts[socket.node]
+            .connections
+            .insert((socket.local, peer), id);
+        self.flush(id);
+    }
+
+    /// Acts on a change of a socket's buffers or options.
+    pub fn flush(&mut self, id: SocketId) {
+        self.with_connection(id, |_| {});
+    }
+
+    /// Changes a socket's connection, if it has one, and carries out the consequences.
+    fn with_connection(&mut self, id: SocketId, change: impl FnOnce(&mut Connection)) {
+        let socket = &mut self.sockets[id];
+        let (Role::Stream(connection), Some(peer)) = (&mut socket.role, socket.peer) else {
+            return;
+        };
+        let (node, local, before) = (socket.node, socket.local, connection.phase);
+        connection.settings = socket.options.tcp;
+        change(connection);
+        if socket.is_orphan && !connection.incoming.is_empty() {
+            connection.abort();
+        }
+        connection.flush(self.now);
+        (socket.error, socket.arrivals) = (
+            connection.error.take().or(socket.error),
+            connection.received,
+        );
+        let (output, phase, timeout) = (
+            std::mem::take(&mut connection.output),
+            connection.phase,
+            connection.next_timeout(),
+        );
+        if let Some(at) = std::mem::replace(&mut socket.timeout, timeout) {
+            self.timeouts.remove(&(at, id));
+        }
+        self.timeouts.extend(timeout.map(|at| (at, id)));
+        let is_unowned =
+            socket.is_orphan || (before == Phase::SynReceived && phase == Phase::Closed);
+        if let Some(listener) = socket
+            .listener
+            .filter(|_| before == Phase::SynReceived && phase == Phase::Established)
+            && let Role::Listener { queue, .. } = &mut self.sockets[listener].role
+        {
+            queue.push_back(id);
+            self.note_arrival(listener);
+        }
+        for segment in output {
+            self.route(
+                node,
+                Packet {
+                    from: local,
+                    to: peer,
+                    body: Body::Tcp(segment),
+                },
+            );
+        }
+        self.changed_sockets.insert(id);
+        if phase == Phase::Closed && before != Phase::Closed {
+            self.hosts[node].connections.remove(&(local, peer));
+            self.hosts[node].bound.remove(&(local.port(), id));
+        }
+        if phase == Phase::Closed && is_unowned {
+            self.remove(id);
+        }
+    }
+
+    fn remove(&mut self, id: SocketId) {
+        self.changed_sockets.remove(&id);
+        if let Some(socket) = self.sockets.remove(id) {
+            self.hosts[socket.node]
+                .bound
+                .remove(&(socket.local.port(), id));
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! The view of `/proc` and `/sys`: a fixed machine, without the counters that depend on real time or on other work.
+
+use std::fmt::Write;
+
+use super::calls::Call;
+use super::clock::{ClockKind, MILLISECOND, SECOND, UPTIME};
+use super::machine::{Machine, Process};
+
+/// The machine that programs see.
+pub const CORES: u64 = 2;
+pub const MEMORY_BYTES: u64 = 8 << 30;
+/// The memory that every process appears to use.
+pub const RESIDENT_KB: u64 = 65_536;
+pub const TICK: i64 = 10 * MILLISECOND;
+
+/// Files of a process whose contents repeat.
+#[rustfmt::skip]
+const STABLE_OF_PROCESS: &[&str] = &[
+    "auxv", "children", "cmdline", "comm", "coredump_filter", "environ", "gid_map", "limits", "loginuid", "mem", "mounts",
+    "oom_adj", "oom_score_adj", "setgroups", "uid_map", "net/if_inet6", "net/ipv6_route", "net/route",
+];
+#[rustfmt::skip]
+const STABLE_PREFIXES: &[&str] = &[
+    "/proc/sys/", "/proc/filesystems", "/proc/version", "/proc/cmdline", "/proc/devices",
+    "/sys/kernel/mm/transparent_hugepage/",
+];
+
+pub enum View {
+    Real,
+    Missing,
+    Text(String),
+}
+
+impl Machine {
+    /// What the caller reads from a regular file, given by its canonical path. `real` reads the kernel's text.
+    pub fn view(&mut self, call: &Call, path: &str, real: impl FnOnce() -> String) -> View {
+        let mut parts = path.splitn(4, '/').skip(2);
+        if let (Some(Ok(pid)), Some(name)) = (parts.next().map(str::parse), parts.next()) {
+            let of_thread = name
+                .strip_prefix("task/")
+                .and_then(|rest| rest.split_once('/'));
+            let process = self
+                .find_thread(call, pid)
+                .map(|id| &self.processes[self.threads[id].process]);
+            return self.process_view(process, of_thread.map_or(name, |(_, name)| name), real);
+        }
+        let uptime = self.read_clock(call.process, ClockKind::Monotonic);
+        View::Text(match path {
+            "/proc/uptime" => format!("{0:.2} {0:.2}\n", uptime as f64 / 1e9),
+            "/proc/loadavg" => "0.00 0.00 0.00 1/100 100\n".into(),
+            "/proc/meminfo" => map_numbers(&real(), |name| match name {
+                "MemTotal:" | "CommitLimit:" => Some(MEMORY_BYTES >> 10),
+                "MemFree:" | "MemAvailable:" => Some(MEMORY_BYTES >> 11),
+                "Hugepagesize:" => None,
+                _ => Some(0),
+            }),
+            "/proc/vmstat" => map_numbers(&real(), |_| Some(0)),
+            "/proc/diskstats" | "/proc/swaps" => String::new(),
+            "/proc/cpuinfo" => cpu_info(&real()),
+            "/proc/stat" => {
+                let line = |name: &str, cores| {
+                    format!("cpu{name} 0 0 0 {} 0 0 0 0 0 0\n", uptime / TICK * cores)
+                };
+                let cores: String = (0..CORES).map(|core| line(&core.to_string(), 1)).collect();
+                let boot = (self.read_clock(call.process, ClockKind::Wall) - uptime) / SECOND;
+                format!(
+                    "{}{cores}intr 0\nctxt 0\nbtime {boot}\nprocesses 0\nprocs_running 1\nprocs_blocked 0\n",
+                    line(" ", CORES as i64)
+                )
+            }
+            "/proc/sys/fs/file-nr" => "1024\t0\t1048576\n".into(),
+            "/proc/sys/kernel/random/uuid" => {
+                let hex: String = self
+                    .random_bytes(call.process, 15)
+                    .iter()
+                    .map(|byte| format!("{byte:02x}"))
+                    .collect();
+                format!(
+                    "{}-{}-4{}-8{}-{}\n",
+                    &hex[..8],
+                    &hex[8..12],
+                    &hex[12..15],
+                    &hex[15..18],
+                    &hex[18..]
+                )
+            }
+            "/sys/devices/system/cpu/online"
+            | "/sys/devices/system/cpu/possible"
+            | "/sys/devices/system/cpu/present" => {
+                format!("0-{}\n", CORES - 1)
+            }
+            _ if STABLE_PREFIXES
+                .iter()
+                .any(|prefix| path.starts_with(prefix)) =>
+            {
+                return View::Real;
+            }
+            _ => return View::Missing,
+        })
+    }
+
+    /// `process` is `None` for a zombie.
+    fn process_view(
+        &self,
+        process: Option<&Process>,
+        name: &str,
+        real: impl FnOnce() -> String,
+    ) -> View {
+        let state = match process {
+            Some(process) if process.is_stopped => "T (stopped)",
+            Some(_) => "S (sleeping)",
+            None => "Z (zombie)",
+        };
+        View::Text(match name {
+            "stat" => process_stat(&real(), &state[..1], process),
+            "statm" => format!("{0} {0} 0 0 0 {0} 0\n", RESIDENT_KB / 4),
+            "status" => {
+                let text = map_numbers(&real(), |name| match name {
+                    "VmPeak:" | "VmSize:" | "VmHWM:" | "VmRSS:" | "RssAnon:" => Some(RESIDENT_KB),
+                    "FDSize:" => Some(256),
+                    "Cpus_allowed:" => Some((1 << CORES) - 1),
+                    "TracerPid:" | "voluntary_ctxt_switches:" | "nonvoluntary_ctxt_switches:" => {
+                        Some(0)
+                    }
+                    _ => (name.starts_with("Vm") || name.starts_with("Rss")).then_some(0),
+                });
+                let lines = text.lines().map(|line| match line.split(':').next() {
+                    Some("State") => format!("State:\t{state}\n"),
+                    Some("SigQ") => "SigQ:\t0/65536\n".into(),
+                    Some("Cpus_allowed_list") => format!("Cpus_allowed_list:\t0-{}\n", CORES - 1),
+                    _ => format!("{line}\n"),
+                });
+                lines.collect()
+            }
+            "io" => map_numbers(&real(), |_| Some(0)),
+            "cgroup" => "0::/\n".into(),
+            // Mount IDs, and the numbers of virtual devices and their inodes, are shared with the whole machine.
+            "maps" => replace_columns(&real(), |_| [(3, "00:00".into()), (4, "0".into())]),
+            "mountinfo" => replace_columns(&real(), |line| {
+                [
+                    (0, (line + 2).to_string()),
+                    (1, "1".into()),
+                    (2, "0:1".into()),
+                ]
+            }),
+            "net/tcp" | "net/tcp6" | "net/udp" | "net/udp6" => {
+                let table = |process: &Process| {
+                    self.network.socket_table(
+                        process.node,
+                        name.contains("tcp"),
+                        name.ends_with('6'),
+                    )
+                };
+                process.map(table).unwrap_or_default()
+            }
+            "net/dev" => real()
+                .lines()
+                .take(2)
+                .map(|line| format!("{line}\n"))
+                .collect(),
+            _ if STABLE_OF_PROCESS.contains(&name) => return View::Real,
+            _ => return View::Missing,
+        })
+    }
+}
+
+/// Replaces the numbers in lines of the form `name number [unit]`.
+fn map_numbers(text: &str, number: impl Fn(&str) -> Option<u64>) -> String {
+    let lines = text.lines().map(|line| {
+        let name = line.split_whitespace().next().unwrap_or_default();
+        let (gap, unit) = (
+            if line.contains('\t') { '\t' } else { ' ' },
+            if line.ends_with(" kB") { " kB" } else { "" },
+        );
+        number(name).map_or_else(
+            || format!("{line}\n"),
+            |number| format!("{name}{gap}{number}{unit}\n"),
+        )
+    });
+    lines.collect()
+}
+
+fn replace_columns<const N: usize>(
+    text: &str,
+    columns: impl Fn(usize) -> [(usize, String); N],
+) -> String {
+    let mut replaced = String::new();
+    for (index, line) in text.lines().enumerate() {
+        let (columns, mut words) = (columns(index), line.split_whitespace().collect::<Vec<_>>());
+        for (column, value) in &columns {
+            words
+                .get_mut(*column)
+                .into_iter()
+                .for_each(|word| *word = value);
+        }
+        let _ = writeln!(replaced, "{}", words.join(" "));
+    }
+    replaced
+}
+
+fn process_stat(real: &str, state: &str, process: Option<&Process>) -> String {
+    let (name, fields) = real.trim_end().rsplit_once(") ").unwrap_or_default();
+    let (cpu, started) = process.map_or((0, 0), |process| (process.cpu, process.started));
+    // The fields are numbered as in proc(5).
+    let fields = fields
+        .split(' ')
+        .zip(3..)
+        .map(|(value, number)| match number {
+            3 => state.to_owned(),
+            14 => (cpu / TICK).to_string(),
+            18 => "20".into(),
+            22 => ((UPTIME + started) / TICK).to_string(),
+            23 => (RESIDENT_KB << 10).to_string(),
+            24 => (RESIDENT_KB / 4).to_string(),
+            7..=19 | 29 | 30 | 35..=37 | 39..=44 | 52 => "0".into(),
+            _ => value.to_owned(),
+        });
+    format!("{name}) {}\n", fields.collect::<Vec<_>>().join(" "))
+}
+
+/// Repeats the description of the first processor.
+fn cpu_info(real: &str) -> String {
+    let mut text = String::new();
+    for core in 0..CORES {
+        for (name, value) in real.lines().map_while(|line| line.split_once(':')) {
+            let _ = match name.trim_end() {
+                "processor" | "core id" | "apicid" | "initial apicid" => {
+                    writeln!(text, "{name}: {core}")
+                }
+                "siblings" | "cpu cores" => writeln!(text, "{name}: {CORES}"),
+                "cpu MHz" | "bogomips" => writeln!(text, "{name}: 1000.000"),
+                _ => writeln!(text, "{name}:{value}"),
+            };
+        }
+        text.push('\n');
+    }
+    text
+}

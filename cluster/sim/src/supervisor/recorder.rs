@@ -1,0 +1,109 @@
+//! Collects the [`Summary`]: the digest of the execution, the checksums of programs, and the gaps.
+
+use std::fmt::Arguments;
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Write};
+
+use super::clock::{MICROSECOND, Nanos, SECOND};
+use super::tracee::Tid;
+use crate::{CHECKPOINT_INTERVAL, Gap, GapKind, Summary};
+
+const MAX_GAPS: usize = 100;
+/// About a day of virtual time.
+const MAX_CHECKPOINTS: usize = 1 << 20;
+
+/// Directories whose files belong to the run, rather than to its programs.
+const TRANSIENT_DIRS: [&str; 4] = ["/run/", "/dev/", "/proc/", "/sys/"];
+
+pub struct Recorder {
+    summary: Summary,
+    trace: Option<BufWriter<File>>,
+}
+
+impl Recorder {
+    pub fn new(trace: Option<File>) -> Recorder {
+        Recorder {
+            summary: Summary::default(),
+            trace: trace.map(BufWriter::new),
+        }
+    }
+
+    fn mix(&mut self, word: u64) {
+        // Each step is a bijection, so a difference in one word never cancels.
+        let product = (self.summary.digest ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        self.summary.digest = product ^ (product >> 32);
+    }
+
+    pub fn call(&mut self, now: Nanos, words: [u64; 4]) {
+        let due = (now / CHECKPOINT_INTERVAL.as_nanos() as Nanos) as usize;
+        self.summary
+            .checkpoints
+            .resize(due.min(MAX_CHECKPOINTS), self.summary.digest as u32);
+        self.summary.calls += 1;
+        self.mix(now as u64);
+        words.into_iter().for_each(|word| self.mix(word));
+    }
+
+    pub fn data(&mut self, now: Nanos, data: &[u8]) {
+        let checksum = crc32c::crc32c(data);
+        self.mix(checksum.into());
+        self.trace(
+            now,
+            format_args!("  {} bytes, checksum {checksum:08x}", data.len()),
+        );
+    }
+
+    pub fn trace(&mut self, now: Nanos, line: Arguments) {
+        if let Some(trace) = &mut self.trace {
+            let _ = writeln!(trace, "{}.{:09} {line}", now / SECOND, now % SECOND);
+        }
+    }
+
+    /// Records the checksum of a file, given by its absolute path as `thread` sees it.
+    pub fn program(&mut self, thread: Tid, path: &str) {
+        if path.starts_with('/') && !TRANSIENT_DIRS.iter().any(|dir| path.starts_with(dir)) {
+            self.program_at(path, &format!("/proc/{}/root{path}", thread.0));
+        }
+    }
+
+    pub fn program_at(&mut self, name: &str, path: &str) {
+        if self.summary.programs.contains_key(name) || !std::path::Path::new(path).is_file() {
+            return;
+        }
+        let mut sum = crc32c::Crc32cWriter::new(io::sink());
+        let file = File::open(path).map(|file| BufReader::with_capacity(128 << 10, file));
+        if file
+            .and_then(|mut file| io::copy(&mut file, &mut sum))
+            .is_ok()
+        {
+            self.summary.programs.insert(name.to_owned(), sum.crc32c());
+        }
+    }
+
+    pub fn gap(&mut self, now: Nanos, kind: GapKind, node: &str, program: &str) {
+        let gaps = &mut self.summary.gaps;
+        let is_same =
+            |gap: &&mut Gap| gap.kind == kind && gap.node == node && gap.program == program;
+        if let Some(gap) = gaps.iter_mut().find(is_same) {
+            gap.count += 1;
+        } else if gaps.len() < MAX_GAPS {
+            let first_us = (now / MICROSECOND) as u64;
+            gaps.push(Gap {
+                kind,
+                node: node.into(),
+                program: program.into(),
+                first_us,
+                count: 1,
+            });
+        }
+    }
+
+    pub fn finish(self, now: Nanos, exit_code: Result<i32, String>) -> Summary {
+        Summary {
+            virtual_us: (now / MICROSECOND) as u64,
+            exit_code: *exit_code.as_ref().unwrap_or(&0),
+            failure: exit_code.err(),
+            ..self.summary
+        }
+    }
+}

@@ -1,0 +1,398 @@
+//! Access to a thread under `ptrace`: its stops, registers and memory, and system calls made in its name.
+
+use std::mem::MaybeUninit;
+
+use libc::{c_uint, user_regs_struct};
+use nix::errno::Errno;
+use syscalls::Sysno;
+
+/// The length of the `syscall` instruction.
+const SYSCALL_BYTES: u64 = 2;
+pub const PAGE_SIZE: u64 = 4096;
+
+/// A thread's ID in the supervisor's PID namespace.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Tid(pub i32);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stop {
+    /// The filter intercepted a call.
+    Call,
+    /// The entry or exit of a call that is being stepped through.
+    CallBoundary,
+    Exec,
+    Clone {
+        is_vfork: bool,
+    },
+    /// `PTRACE_EVENT_STOP`: after an interruption, a SIGCONT or a job control signal.
+    Trap,
+    Signal(i32),
+    /// The exit code, or 128 plus the signal.
+    Exited(i32),
+}
+
+/// A type for which any bytes are a valid value.
+pub trait Plain: Copy {}
+macro_rules! plain {
+    ($($name:ty),*) => { $(impl Plain for $name {})* };
+}
+plain!(
+    u8,
+    u16,
+    i32,
+    u32,
+    i64,
+    u64,
+    libc::pollfd,
+    libc::stat,
+    libc::statx,
+    libc::statfs,
+    libc::sembuf
+);
+impl<T: Plain, const N: usize> Plain for [T; N] {}
+
+/// The address and length of a buffer, as in `struct iovec`.
+pub type Span = [u64; 2];
+
+/// Waits for the next stop of one thread, or of any.
+pub fn wait(thread: Option<Tid>) -> nix::Result<(Tid, Stop)> {
+    let mut status = 0;
+    // SAFETY: `status` is valid.
+    let tid = Errno::result(unsafe {
+        libc::waitpid(thread.map_or(-1, |tid| tid.0), &mut status, libc::__WALL)
+    })?;
+    let stop = match status >> 16 {
+        _ if libc::WIFEXITED(status) => Stop::Exited(libc::WEXITSTATUS(status)),
+        _ if libc::WIFSIGNALED(status) => Stop::Exited(128 + libc::WTERMSIG(status)),
+        0 if libc::WSTOPSIG(status) == libc::SIGTRAP | 0x80 => Stop::CallBoundary,
+        0 => Stop::Signal(libc::WSTOPSIG(status)),
+        libc::PTRACE_EVENT_SECCOMP => Stop::Call,
+        libc::PTRACE_EVENT_EXEC => Stop::Exec,
+        libc::PTRACE_EVENT_STOP => Stop::Trap,
+        event => Stop::Clone {
+            is_vfork: event == libc::PTRACE_EVENT_VFORK,
+        },
+    };
+    Ok((Tid(tid), stop))
+}
+
+impl Tid {
+    /// A request whose data is a number.
+    fn command(self, request: c_uint, data: i32) -> nix::Result<()> {
+        // SAFETY: these requests take no pointers.
+        Errno::result(unsafe { libc::ptrace(request, self.0, 0_usize, data as usize) }).map(drop)
+    }
+
+    fn get<T>(self, request: c_uint) -> nix::Result<T> {
+        let mut value = MaybeUninit::<T>::zeroed();
+        // SAFETY: each caller names the C type that its request fills.
+        unsafe {
+            Errno::result(libc::ptrace(
+                request,
+                self.0,
+                size_of::<T>(),
+                value.as_mut_ptr(),
+            ))?;
+            Ok(value.assume_init())
+        }
+    }
+
+    /// A failure means that the thread was killed, which the next wait reports.
+    fn set<T>(self, request: c_uint, value: &T) {
+        // SAFETY: each caller passes the C type that its request reads.
+        unsafe { libc::ptrace(request, self.0, size_of::<T>(), std::ptr::from_ref(value)) };
+    }
+
+    pub fn seize(self) -> nix::Result<()> {
+        let children =
+            libc::PTRACE_O_TRACECLONE | libc::PTRACE_O_TRACEFORK | libc::PTRACE_O_TRACEVFORK;
+        let calls =
+            libc::PTRACE_O_TRACESECCOMP | libc::PTRACE_O_TRACESYSGOOD | libc::PTRACE_O_TRACEEXEC;
+        self.command(libc::PTRACE_SEIZE, children | calls)
+    }
+
+    pub fn detach(self) {
+        let _ = self.command(libc::PTRACE_DETACH, 0);
+    }
+
+    pub fn resume(self, signal: i32) {
+        let _ = self.command(libc::PTRACE_CONT, signal);
+    }
+
+    pub fn interrupt(self) {
+        let _ = self.command(libc::PTRACE_INTERRUPT, 0);
+    }
+
+    pub fn step(self) -> Stop {
+        let _ = self.command(libc::PTRACE_SINGLESTEP, 0);
+        self.wait()
+    }
+
+    pub fn wait(self) -> Stop {
+        loop {
+            match wait(Some(self)) {
+                Err(Errno::EINTR) => {}
+                waited => return waited.expect("a traced thread can be awaited").1,
+            }
+        }
+    }
+
+    /// Runs to the next entry or exit of a system call.
+    pub fn run_to_boundary(self) {
+        loop {
+            self.command(libc::PTRACE_SYSCALL, 0)
+                .expect("no process is killed from outside");
+            if self.wait() == Stop::CallBoundary {
+                return;
+            }
+        }
+    }
+
+    /// Whether a thread that was stopped has received SIGKILL since.
+    pub fn is_dying(self) -> bool {
+        self.get::<u64>(libc::PTRACE_GETEVENTMSG).is_err()
+    }
+
+    /// The new thread of a [`Stop::Clone`].
+    pub fn child(self) -> Tid {
+        Tid(self
+            .get::<u64>(libc::PTRACE_GETEVENTMSG)
+            .unwrap_or_default() as i32)
+    }
+
+    pub fn registers(self) -> user_regs_struct {
+        self.get(libc::PTRACE_GETREGS)
+            .expect("no process is killed from outside")
+    }
+
+    pub fn set_registers(self, registers: &user_regs_struct) {
+        self.set(libc::PTRACE_SETREGS, registers);
+    }
+
+    /// A checksum of the general and the SSE registers.
+    pub fn state_checksum(self) -> nix::Result<u32> {
+        let general: [u8; size_of::<user_regs_struct>()] = self.get(libc::PTRACE_GETREGS)?;
+        let vectors: [u8; size_of::<libc::user_fpregs_struct>()] =
+            self.get(libc::PTRACE_GETFPREGS)?;
+        let xmm = &vectors[std::mem::offset_of!(libc::user_fpregs_struct, xmm_space)..][..256];
+        Ok(crc32c::crc32c_append(crc32c::crc32c(&general), xmm))
+    }
+
+    /// `siginfo_t`, in 32-bit words.
+    pub fn signal_info(self) -> [i32; 32] {
+        self.get(libc::PTRACE_GETSIGINFO).unwrap_or_default()
+    }
+
+    pub fn set_signal_info(self, info: &[i32; 32]) {
+        self.set(libc::PTRACE_SETSIGINFO, info);
+    }
+
+    /// Runs `action` with a changed signal mask.
+    pub fn with_mask<T>(self, change: impl FnOnce(u64) -> u64, action: impl FnOnce() -> T) -> T {
+        let mask: u64 = self.get(libc::PTRACE_GETSIGMASK).unwrap_or_default();
+        self.set(libc::PTRACE_SETSIGMASK, &change(mask));
+        let result = action();
+        self.set(libc::PTRACE_SETSIGMASK, &mask);
+        result
+    }
+
+    /// Overwrites eight bytes of code.
+    pub fn patch(self, address: u64, code: [u8; 8]) -> nix::Result<()> {
+        // SAFETY: the address is in the tracee.
+        Errno::result(unsafe {
+            libc::ptrace(
+                libc::PTRACE_POKETEXT,
+                self.0,
+                address,
+                u64::from_le_bytes(code),
+            )
+        })
+        .map(drop)
+    }
+
+    /// Fills `values` from consecutive buffers.
+    pub fn gather<T: Plain>(self, spans: &[Span], values: &mut [T]) -> nix::Result<()> {
+        self.transfer(
+            libc::SYS_process_vm_readv,
+            [values.as_mut_ptr() as u64, size_of_val(values) as u64],
+            spans,
+        )
+    }
+
+    pub fn scatter<T: Plain>(self, spans: &[Span], values: &[T]) -> nix::Result<()> {
+        self.transfer(
+            libc::SYS_process_vm_writev,
+            [values.as_ptr() as u64, size_of_val(values) as u64],
+            spans,
+        )
+    }
+
+    fn transfer(self, call: i64, local: Span, remote: &[Span]) -> nix::Result<()> {
+        // SAFETY: both callers pass a live slice of a `Plain` type, mutable if it is written.
+        let copy = || unsafe {
+            libc::syscall(
+                call,
+                self.0,
+                &raw const local,
+                1_usize,
+                remote.as_ptr(),
+                remote.len(),
+                0_usize,
+            )
+        };
+        (local[1] == 0 || copy() == local[1] as i64)
+            .then_some(())
+            .ok_or(Errno::EFAULT)
+    }
+
+    pub fn read<T: Plain>(self, address: u64) -> nix::Result<T> {
+        let mut value = [zeroed()];
+        self.gather(&[[address, size_of::<T>() as u64]], &mut value)
+            .map(|()| value[0])
+    }
+
+    pub fn read_all<T: Plain>(self, address: u64, count: usize) -> nix::Result<Vec<T>> {
+        let mut values = vec![zeroed(); count];
+        self.gather(&[[address, (count * size_of::<T>()) as u64]], &mut values)
+            .map(|()| values)
+    }
+
+    /// Reads a C string of at most `PATH_MAX` bytes, without its terminator.
+    pub fn read_string(self, address: u64) -> nix::Result<Vec<u8>> {
+        let mut text = Vec::new();
+        while text.len() < libc::PATH_MAX as usize {
+            let at = address + text.len() as u64;
+            text.extend(self.read_all::<u8>(at, (PAGE_SIZE - at % PAGE_SIZE).min(256) as usize)?);
+            if let Some(end) = text.iter().position(|&byte| byte == 0) {
+                text.truncate(end);
+                return Ok(text);
+            }
+        }
+        Err(Errno::ENAMETOOLONG)
+    }
+
+    /// Stores a result, unless the pointer is null.
+    pub fn write<T: Plain>(self, address: u64, value: T) -> nix::Result<()> {
+        match address {
+            0 => Ok(()),
+            _ => self.write_all(address, &[value]),
+        }
+    }
+
+    pub fn write_all<T: Plain>(self, address: u64, values: &[T]) -> nix::Result<()> {
+        self.scatter(&[[address, size_of_val(values) as u64]], values)
+    }
+
+    /// The text of a file in the thread's `/proc` directory; empty if the thread is gone.
+    pub fn proc_file(self, name: &str) -> String {
+        let bytes = std::fs::read(format!("/proc/{0}/task/{0}/{name}", self.0)).unwrap_or_default();
+        String::from_utf8_lossy(&bytes).into_owned()
+    }
+}
+
+pub fn zeroed<T: Plain>() -> T {
+    // SAFETY: any bytes are valid for a `Plain` type.
+    unsafe { std::mem::zeroed() }
+}
+
+/// The value of a line such as `SigPnd:\t0` in a file of `/proc`.
+pub fn field<'a>(text: &'a str, name: &str) -> &'a str {
+    let mut values = text
+        .lines()
+        .filter_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    values.next().unwrap_or_default().trim()
+}
+
+/// A thread that is stopped inside a system call.
+#[derive(Clone)]
+pub struct Frame {
+    pub tid: Tid,
+    /// The registers with which the program made the call.
+    pub registers: user_regs_struct,
+    /// False once the supervisor has executed a call, which leaves the thread at that call's exit.
+    is_at_entry: bool,
+}
+
+impl Frame {
+    pub fn at_entry(tid: Tid) -> Frame {
+        Frame {
+            tid,
+            registers: tid.registers(),
+            is_at_entry: true,
+        }
+    }
+
+    /// For a thread at the exit of a call, given the address of any `syscall` instruction.
+    pub fn at_exit(tid: Tid, instruction: u64) -> Frame {
+        let registers = user_regs_struct {
+            rip: instruction + SYSCALL_BYTES,
+            ..tid.registers()
+        };
+        Frame {
+            tid,
+            registers,
+            is_at_entry: false,
+        }
+    }
+
+    pub fn arguments(&self) -> [u64; 6] {
+        let all = &self.registers;
+        [all.rdi, all.rsi, all.rdx, all.r10, all.r8, all.r9]
+    }
+
+    /// Executes a call that does not block.
+    pub fn execute(&mut self, call: Sysno, arguments: &[u64]) -> nix::Result<u64> {
+        let (tid, mut changed) = (self.tid, self.registers);
+        let slots = [
+            &mut changed.rdi,
+            &mut changed.rsi,
+            &mut changed.rdx,
+            &mut changed.r10,
+            &mut changed.r8,
+            &mut changed.r9,
+        ];
+        slots
+            .into_iter()
+            .zip(arguments)
+            .for_each(|(slot, value)| *slot = *value);
+        changed.orig_rax = call as u64;
+        if std::mem::take(&mut self.is_at_entry) {
+            tid.set_registers(&changed);
+        } else {
+            tid.set_registers(&rewound(changed));
+            // The thread passes through user mode, where it must not take a signal.
+            tid.with_mask(|_| u64::MAX, || tid.run_to_boundary());
+        }
+        tid.run_to_boundary();
+        match tid.registers().rax as i64 {
+            errno @ -4095..0 => Err(Errno::from_raw(-errno as i32)),
+            result => Ok(result as u64),
+        }
+    }
+
+    /// Makes the call return `result` when the thread resumes.
+    pub fn finish(mut self, result: i64) {
+        self.registers.rax = result as u64;
+        if self.is_at_entry {
+            self.registers.orig_rax = u64::MAX;
+        }
+        self.tid.set_registers(&self.registers);
+    }
+
+    /// Lets the kernel execute the program's own call.
+    pub fn pass(mut self, call: Sysno) {
+        if !self.is_at_entry {
+            let result = self.execute(call, &[]);
+            self.finish(result.map_or_else(|errno| -(errno as i64), |value| value as i64));
+        }
+    }
+}
+
+/// The registers with which a thread that is leaving a call makes it again.
+pub fn rewound(registers: user_regs_struct) -> user_regs_struct {
+    user_regs_struct {
+        rip: registers.rip - SYSCALL_BYTES,
+        rax: registers.orig_rax,
+        ..registers
+    }
+}
