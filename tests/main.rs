@@ -24,6 +24,7 @@ mod compose_files;
 mod compose_runtime;
 mod crash;
 mod database_durability;
+mod deterministic;
 mod disk;
 mod docs;
 mod explore;

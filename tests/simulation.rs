@@ -379,13 +379,3 @@ fn an_interrupt_ends_a_series() {
         output.stderr
     );
 }
-
-#[apply(fast!)]
-fn only_the_chat_can_be_simulated() {
-    let workdir = Workdir::new();
-    for (option, expected) in [("--sim", "omit --sim"), ("--both", "omit --both")] {
-        let output = workdir.run(&["run", "etcd/leader-kill", option]);
-        output.expect_code(2);
-        assert!(output.stderr.contains(expected), "{}", output.stderr);
-    }
-}

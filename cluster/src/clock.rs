@@ -1,5 +1,6 @@
 //! Real clocks: the monotonic clock that all nodes of a machine share, and the wall clock for directory names.
 
+use paxosctl_engine::under_test::ExecutionMode;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The machine's monotonic clock, with which nodes timestamp their events.
@@ -45,6 +46,14 @@ fn format_utc(seconds: u64) -> String {
         rest / 60 % 60,
         rest % 60
     )
+}
+
+/// The mode of the programs that this process starts: their clocks are virtual if ours are.
+pub fn execution_mode() -> ExecutionMode {
+    match paxosctl_sim::guest::is_simulated() {
+        true => ExecutionMode::Deterministic,
+        false => ExecutionMode::Processes,
+    }
 }
 
 #[cfg(test)]

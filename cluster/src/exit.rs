@@ -71,10 +71,6 @@ impl Failure {
 pub(crate) struct PlanProblems(Vec<String>);
 
 impl PlanProblems {
-    pub fn push(&mut self, message: String) {
-        self.0.push(message);
-    }
-
     pub fn push_errors(&mut self, errors: &PlanErrors) {
         // The first `error: ` label is printed with the failure.
         self.0.push(match self.is_empty() {

@@ -31,7 +31,8 @@ use exit::{Exit, Failure};
 
 /// Entry point: parses the command line, executes it, and returns the exit code.
 pub fn main() -> ExitCode {
-    if let Some(code) = backend::maelstrom::guard_node().or_else(commands::serve_in_host) {
+    let helper = backend::maelstrom::guard_node().or_else(commands::serve_in_host);
+    if let Some(code) = helper.or_else(commands::serve_simulation) {
         return code;
     }
     let arguments: Vec<_> = std::env::args_os().collect();

@@ -10,6 +10,7 @@ use paxosctl_engine::run::Progress;
 use paxosctl_engine::under_test::{
     NodeChange, describe_clock_change, describe_unsynced, format_file_list,
 };
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::program::cli::ProgressKind;
@@ -139,15 +140,17 @@ impl RunProgress<'_> {
     }
 
     pub fn show(&mut self, progress: Progress) {
-        match self.mode {
-            DisplayMode::Bars(_) => self.show_on_bar(progress),
-            DisplayMode::Plain => {
-                if let Some(line) = line(progress) {
-                    note(&format!("{}{line}", self.label));
-                }
-            }
-            DisplayMode::Json => self.print_json(object(progress)),
-            DisplayMode::Silent => {}
+        if !matches!(self.mode, DisplayMode::Silent) {
+            self.show_update(progress.into());
+        }
+    }
+
+    pub(crate) fn show_update(&mut self, update: Update) {
+        match (self.mode, &update.line) {
+            (DisplayMode::Bars(_), _) => self.show_on_bar(update),
+            (DisplayMode::Plain, Some(line)) => note(&format!("{}{line}", self.label)),
+            (DisplayMode::Json, _) => self.print_json(update.object),
+            (DisplayMode::Plain | DisplayMode::Silent, _) => {}
         }
     }
 
@@ -166,32 +169,74 @@ impl RunProgress<'_> {
         note(&object.to_string());
     }
 
-    fn show_on_bar(&mut self, progress: Progress) {
+    fn show_on_bar(&mut self, update: Update) {
         let Some(bar) = &self.bar else { return };
-        if let Progress::Phase { at, phase, until } = progress {
-            bar.set_prefix(format!("{}{}", self.label, phase_label(phase)));
-            if phase == Phase::Run {
-                bar.set_length(millis(until));
+        match (update.kind, update.line) {
+            (UpdateKind::Phase { at, phase, until }, _) => {
+                bar.set_prefix(format!("{}{}", self.label, phase_label(phase)));
+                if phase == Phase::Run {
+                    bar.set_length(millis(until));
+                }
+                bar.set_position(millis(at));
             }
-            bar.set_position(millis(at));
-        } else if let Progress::Counts {
-            at,
-            said,
-            acked,
-            open,
-        } = progress
-        {
-            bar.set_position(millis(at));
-            bar.set_message(format!(
-                "{} {said} sent, {acked} acknowledged, {open} outstanding  {}",
-                seconds(at),
-                self.last_event
-            ));
-        } else if let Some(line) = line(progress) {
-            bar.println(format!("{}{line}", self.label));
-            if !matches!(progress, Progress::Logged { .. }) {
-                self.last_event = line.trim().to_owned();
+            (UpdateKind::Counts { at, text }, _) => {
+                bar.set_position(millis(at));
+                bar.set_message(format!("{} {text}  {}", seconds(at), self.last_event));
             }
+            (kind, Some(line)) => {
+                bar.println(format!("{}{line}", self.label));
+                if matches!(kind, UpdateKind::Event) {
+                    self.last_event = line.trim().to_owned();
+                }
+            }
+            (_, None) => {}
+        }
+    }
+}
+
+/// An event, rendered for every kind of display, so that another process can show it.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Update {
+    kind: UpdateKind,
+    line: Option<String>,
+    object: Value,
+}
+
+#[derive(Serialize, Deserialize)]
+enum UpdateKind {
+    Phase {
+        at: Duration,
+        phase: Phase,
+        until: Duration,
+    },
+    Counts {
+        at: Duration,
+        text: String,
+    },
+    Logged,
+    Event,
+}
+
+impl From<Progress<'_>> for Update {
+    fn from(progress: Progress) -> Update {
+        let kind = match progress {
+            Progress::Phase { at, phase, until } => UpdateKind::Phase { at, phase, until },
+            Progress::Counts {
+                at,
+                said,
+                acked,
+                open,
+            } => {
+                let text = format!("{said} sent, {acked} acknowledged, {open} outstanding");
+                UpdateKind::Counts { at, text }
+            }
+            Progress::Logged { .. } => UpdateKind::Logged,
+            _ => UpdateKind::Event,
+        };
+        Update {
+            kind,
+            line: line(progress),
+            object: object(progress),
         }
     }
 }

@@ -14,6 +14,7 @@ mod findings;
 pub(crate) mod nodes_alive;
 pub(crate) mod other_ports;
 pub(crate) mod recovery;
+mod simulation;
 #[cfg(test)]
 mod starting_tests;
 pub(crate) mod starvation;

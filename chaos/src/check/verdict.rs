@@ -21,7 +21,7 @@ pub(crate) fn empty_result(base: &CheckBase) -> RunResult {
         duration_us: base.record.end_us,
         servers: header.servers.len(),
         windows: super::windows(base),
-        world: header.world,
+        world: crate::under_test::execution_mode(header.world, header.system.is_none()),
         planted: header.planted.clone(),
         ..RunResult::could_not_run(&header.plan, header.seed, &header.command, String::new())
     }
@@ -178,7 +178,7 @@ fn leaves_result_open(
     let is_expected = |name: &str| expected_violations.iter().any(|known| known == name);
     let never_recovers = is_expected("settled") && result.violated().any(|name| name == "settled");
     let name = check.property.as_str();
-    let is_needed = is_expected(name) || ["faults-bit", "history"].contains(&name);
+    let is_needed = is_expected(name) || ["faults-bit", "history", "replay"].contains(&name);
     check.outcome == Outcome::Inconclusive && (is_needed || !never_recovers)
 }
 

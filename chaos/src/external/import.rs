@@ -14,7 +14,7 @@ use crate::plan::{Plan, parse};
 use crate::report::Timeline;
 use crate::result::{RunResult, Verdict};
 use crate::system::Claim;
-use crate::under_test::ExecutionMode;
+use crate::under_test::RecordedMode;
 use crate::workload::{JepsenWorkload, Model, Workload};
 
 /// Options for [`check`].
@@ -149,7 +149,7 @@ fn to_op_history(imported: Imported, (file, command): (&str, &str)) -> OpHistory
         formed_with: None,
         clients: Vec::new(),
         command: command.to_owned(),
-        world: ExecutionMode::default(),
+        world: RecordedMode::default(),
         system: None,
         planted: None,
     });

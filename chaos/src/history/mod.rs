@@ -40,7 +40,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::record::{Circumstances, Record};
 use crate::under_test::{
-    Action, ExecutionMode, LinkHits, LogSource, MessageCounts, NodeChange, Readiness,
+    Action, LinkHits, LogSource, MessageCounts, NodeChange, Readiness, RecordedMode,
 };
 pub use crate::units::micros;
 use crate::workload::{Call, Return};
@@ -143,7 +143,7 @@ pub struct RunHeader {
     /// The command that repeats this run.
     pub command: String,
     #[serde(default)]
-    pub world: ExecutionMode,
+    pub world: RecordedMode,
     /// The system under test, unless it is the chat.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system: Option<String>,

@@ -20,7 +20,9 @@ pub(crate) fn facts(result: &RunResult) -> Vec<String> {
     match result.world {
         ExecutionMode::Processes => {}
         ExecutionMode::Isolated => facts.push("isolated".to_owned()),
-        ExecutionMode::Simulation => facts.push("simulated".to_owned()),
+        ExecutionMode::Simulation | ExecutionMode::Deterministic => {
+            facts.push("simulated".to_owned())
+        }
     }
     facts.extend(
         result

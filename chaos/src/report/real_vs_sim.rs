@@ -38,7 +38,9 @@ pub fn compare_modes(results: &[RunResult]) -> Vec<ModeComparison> {
                 .iter()
                 .map(|world| verdicts.get(&(plan, *world)));
             let processes = processes.find_map(|verdicts| verdicts)?;
-            let simulation = verdicts.get(&(plan, ExecutionMode::Simulation))?;
+            let simulation = [ExecutionMode::Simulation, ExecutionMode::Deterministic]
+                .into_iter()
+                .find_map(|world| verdicts.get(&(plan, world)))?;
             let mut all = processes.iter().chain(simulation);
             let first = all.next()?;
             Some(ModeComparison {

@@ -10,6 +10,7 @@ mod loss;
 mod model;
 mod reason;
 mod signature;
+mod simulation;
 mod titles;
 mod violation;
 
@@ -27,6 +28,7 @@ pub use model::{
 pub(crate) use reason::EXAMPLE;
 pub use reason::Reason;
 pub use signature::FailureSignature;
+pub use simulation::{Replay, Simulation, SimulationGap};
 pub use titles::check_title;
 pub(crate) use titles::titled;
 pub use violation::ViolationKind;

@@ -83,6 +83,10 @@ pub struct RunResult {
     /// The execution mode. In a simulation, all times are virtual.
     #[serde(default)]
     pub world: ExecutionMode,
+    /// Present if `world` is `deterministic`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "super::Simulation"))]
+    pub simulation: Option<super::Simulation>,
     /// The bug that was injected into the simulated cluster.
     #[serde(default)]
     pub planted: Option<String>,
@@ -179,6 +183,8 @@ pub enum InconclusiveCause {
     FinalReads,
     /// A time limit was missed, but the run's processes waited for a processor for long enough to explain that.
     Starved,
+    /// The check failed in a simulation, but a program used a system call that is not modelled.
+    Unmodelled,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -500,6 +506,7 @@ pub fn mode_name(world: ExecutionMode) -> &'static str {
         ExecutionMode::Processes => "processes",
         ExecutionMode::Isolated => "isolated",
         ExecutionMode::Simulation => "simulation",
+        ExecutionMode::Deterministic => "deterministic",
     }
 }
 
@@ -546,6 +553,7 @@ impl RunResult {
             run_dir: None,
             command: command.to_string(),
             world: ExecutionMode::default(),
+            simulation: None,
             planted: None,
             groups: Vec::new(),
             leader_keys: BTreeMap::new(),

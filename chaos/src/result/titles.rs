@@ -50,6 +50,7 @@ const TITLES: &[(&str, &str)] = &[
     ("one-value", "one value per ballot and slot"),
     ("pages", "history pages match the log"),
     ("power-cuts", "crash consistency"),
+    ("replay", "replay matches the saved run"),
     ("prefix", "clients see a prefix of the log"),
     ("promises", "acceptors keep their promises"),
     ("proposals", "leaders propose safe values"),

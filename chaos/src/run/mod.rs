@@ -117,11 +117,7 @@ pub fn run(
 /// The command line that reproduces a run.
 pub fn command(plan: &Plan, seed: u64, mode: ExecutionMode) -> String {
     let path = shell_quote(&plan.path.display().to_string());
-    let option = match mode {
-        ExecutionMode::Processes => "",
-        ExecutionMode::Isolated => " --isolated",
-        ExecutionMode::Simulation => " --sim",
-    };
+    let option = mode.option();
     let mut command = format!("paxosctl run{option} {path} --seed {seed}");
     if plan.time_scale != 1.0 {
         command = format!("{command} --time-scale {}", plan.time_scale);
@@ -217,7 +213,7 @@ impl Run<'_> {
                 .map(|_| self.plan.cluster.servers),
             clients: schedule::clients(self.plan),
             command,
-            world: self.backend.world(),
+            world: crate::under_test::recorded_mode(self.backend.world()),
             planted,
         };
         (self.sink)(Line::Run(header));

@@ -87,8 +87,8 @@ impl System {
         }
     }
 
-    /// Whether its nodes can be run in virtual time, too.
-    pub fn can_be_simulated(&self) -> bool {
+    /// Whether it has a simulator of its own, and needs no deterministic supervisor.
+    pub fn has_simulator(&self) -> bool {
         matches!(self, System::Chat)
     }
 

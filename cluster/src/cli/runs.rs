@@ -31,8 +31,8 @@ pub struct RunArgs {
     /// Pin an image to a digest, as printed in a report; or SERVICE=FILE to replace a Compose service's image. Repeatable
     #[arg(long = "image", value_name = "NAME@DIGEST")]
     pub images: Vec<String>,
-    /// Paxos chat only: run in deterministic simulation instead of starting processes; the same seed reproduces the
-    /// same run
+    /// Run deterministically, in virtual time: the same seed reproduces the same run. Given the directory of such a run
+    /// of an external system, replay it
     #[arg(long)]
     pub sim: bool,
     /// Run each node of the Paxos chat in its own network namespace, so that network faults act on real packets;
@@ -48,7 +48,8 @@ pub struct RunArgs {
     /// Inject a known bug into the simulated cluster, to see how it is reported (see `paxosctl selftest --list`)
     #[arg(long, value_name = "BUG", requires = "sim")]
     pub plant: Option<String>,
-    /// Show the messages and events that led to the first violation of a simulated run
+    /// Show the messages and events that led to the first violation of the simulated chat; for other systems, save
+    /// their system calls
     #[arg(long)]
     pub trace: bool,
     /// Number of runs in parallel, each with its own cluster [default: 1, or one per CPU core with --sim]

@@ -20,7 +20,7 @@ use paxosctl_tables::ServerId;
 use crate::program::backend::chat::log_on_disk;
 use crate::program::exit::{Exit, Failure};
 use crate::program::output::note;
-use crate::program::state::{ChecksummedFile, RunDir};
+use crate::program::state::{ChecksummedFile, Execution, RunDir};
 
 /// A run's result, with the timeline and message sequence for reports.
 #[derive(Debug)]
@@ -207,6 +207,10 @@ pub fn while_running(
     let mut result = context.judge();
     saved.verify_checksum(&mut result);
     saved.add_crash_check(&mut result)?;
+    if let Some(execution) = Execution::load(dir)? {
+        result.add_simulation(execution.into_result(), &saved.history, plan);
+        result.command = Execution::replay_command(dir);
+    }
     if have_stopped(&result) {
         saved.check_disks(&mut result);
     }

@@ -38,6 +38,7 @@ mod validate;
 mod watch;
 
 pub use bench::serve_in_host;
+pub use run::deterministic::serve_simulation;
 
 use clap::CommandFactory;
 use paxosctl_engine::plan;

@@ -53,13 +53,13 @@ impl ShrinkRequest {
         }
         let plant = args.plant.as_ref().or(result.planted.as_ref());
         let plant = plant.map(|name| name.parse()).transpose()?;
-        let defaults = MinimizeOptions::default();
+        let defaults = MinimizeOptions::for_mode(result.world);
         let options = MinimizeOptions {
             time: args.time_limit.unwrap_or(defaults.time),
             jobs: args.jobs.map_or(defaults.jobs, usize::from),
             check: target_check(&result, &plan).map(str::to_owned),
             runs: args.runs,
-            tries: args.tries,
+            tries: args.tries.or(defaults.tries),
             ..defaults
         };
         Ok(ShrinkRequest {
@@ -85,7 +85,7 @@ pub fn run(request: &ShrinkRequest) -> Result<Exit, Failure> {
             request.options.runs.unwrap_or(MAX_SIMULATED_RUNS),
             &interrupt,
         )?,
-        ExecutionMode::Processes | ExecutionMode::Isolated => {
+        ExecutionMode::Processes | ExecutionMode::Isolated | ExecutionMode::Deterministic => {
             let stop = || interrupt.is_set();
             let found = minimize_run(&request.dir, &request.options, &stop, &mut |line| {
                 note(line)
@@ -110,6 +110,24 @@ pub(super) struct ShrinkReport {
     pub text: String,
     /// Whether the violation recurred. Otherwise nothing can be shrunk.
     is_reproduced: bool,
+}
+
+/// Briefly shrinks a run of the deterministic supervisor, and describes the result.
+///
+/// # Errors
+/// The plan cannot be saved.
+pub(super) fn deterministic(
+    dir: &RunDir,
+    plan: &Plan,
+    result: &RunResult,
+    interrupt: &Interrupt,
+) -> Result<String, Failure> {
+    let options = MinimizeOptions {
+        time: std::time::Duration::from_secs(60),
+        check: target_check(result, plan).map(str::to_owned),
+        ..MinimizeOptions::for_mode(result.world)
+    };
+    minimize_run(dir, &options, &|| interrupt.is_set(), &mut |_| {}).map(|found| found.text)
 }
 
 /// Shrinks a simulated run, saves the plan in its directory, and describes the result.

@@ -41,9 +41,9 @@ impl SubprocessRun {
             File::create(&errors).map_err(|error| Failure::file("write", &errors, error))?;
         let mut command = Command::new(&program);
         command
-            .args(["run", "--progress", "none", "--out"])
+            .args(["run", "--no-shrink", "--progress", "none", "--out"])
             .arg(dir.path().join("run"))
-            .args((mode == ExecutionMode::Isolated).then_some("--isolated"))
+            .args(mode.option().split_whitespace())
             .arg(&file)
             // The outcome of an internal run does not belong in the summary of a CI job.
             .env_remove("GITHUB_STEP_SUMMARY")

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use nix::unistd::gettid;
 use paxosctl_engine::history::micros;
 use paxosctl_engine::record::CpuWait;
+use paxosctl_sim::guest::is_simulated;
 
 use super::tree::{OWN_TICKS, ProcessTree, TICKS_WITH_REAPED_CHILDREN, ids, stat_sum};
 
@@ -113,12 +114,16 @@ impl Drop for CpuMonitor {
 
 impl CpuMonitor {
     pub fn is_due(&self) -> bool {
-        (self.last.as_ref()).is_none_or(|last| last.at.elapsed() >= INTERVAL)
+        !is_simulated() && (self.last.as_ref()).is_none_or(|last| last.at.elapsed() >= INTERVAL)
     }
 
     /// Ends a sampling interval at the run's time `now`. `roots` are the first processes of the nodes, and `switch` is
     /// the thread that forwards their packets.
     pub fn sample(&mut self, now: Duration, roots: &[u32], switch: Option<u32>) {
+        // No virtual time is lost to other work.
+        if is_simulated() {
+            return;
+        }
         let counters = self.read(roots, switch);
         if let Some(last) = &self.last {
             let cores = available_parallelism().map_or(1, usize::from);

@@ -2,6 +2,7 @@
 
 mod checksummed;
 mod cluster;
+mod execution;
 mod external;
 mod lookup;
 mod manual_faults;
@@ -11,6 +12,7 @@ mod secret;
 
 pub use checksummed::ChecksummedFile;
 pub use cluster::{Clusters, Formation, Lock, RunningCluster, RunningNode};
+pub use execution::Execution;
 pub use external::{SOCKET_FILE, StoredSystem, SupervisedCluster};
 pub use lookup::AnyCluster;
 pub use manual_faults::{

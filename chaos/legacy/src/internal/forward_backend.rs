@@ -15,7 +15,7 @@ macro_rules! forward_backend {
 
             impl Backend for $backend {
                 fn world(&self) -> ExecutionMode {
-                    Engine::world(&(*self)$(.$field)?)
+                    paxosctl_engine::under_test::recorded_mode(Engine::world(&(*self)$(.$field)?))
                 }
                 fn planted(&self) -> Option<String> {
                     Engine::planted(&(*self)$(.$field)?)

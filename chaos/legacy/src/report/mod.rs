@@ -18,7 +18,7 @@ pub use paxosctl_engine::report::{
 pub use paxosctl_engine::result::{
     AssertionKind, AssertionRow, AssertionStatus, ClientRow, Damage, ErrorRow, FaultRow, HeldValue,
     Latency, LinkRow, MemberRow, MessageCounts, OperationRow, Outcome, ReplicaRow, SCHEMA_VERSION,
-    Stable, TrafficSummary, Verdict, WindowRow, check_title, mode_name,
+    Stable, TrafficSummary, Verdict, WindowRow, check_title,
 };
 pub use paxosctl_engine::stored::operation_error::{MALFORMED, RAISED};
 
@@ -136,4 +136,9 @@ pub fn tables(result: &RunResult, style: TerminalStyle) -> String {
 /// `verbose` requests their evidence and all violations. Empty for a run that never began.
 pub fn details(result: &RunResult, every_check: bool, style: TerminalStyle) -> String {
     CountedResult::from(result.clone()).details(every_check, style)
+}
+
+/// The name of an execution mode, as in JSON.
+pub fn mode_name(world: crate::under_test::ExecutionMode) -> &'static str {
+    engine::result::mode_name(engine::under_test::execution_mode(world, true))
 }

@@ -117,7 +117,8 @@ impl Convert for RunResult {
             errors,
             run_dir,
             command,
-            world,
+            world: engine::under_test::execution_mode(world, true),
+            simulation: None,
             planted,
             reasons: reasons
                 .into_iter()
@@ -156,6 +157,7 @@ impl Convert for RunResult {
             run_dir,
             command,
             world,
+            simulation: _,
             planted,
             reasons,
             checks,
@@ -186,7 +188,7 @@ impl Convert for RunResult {
             errors,
             run_dir,
             command,
-            world,
+            world: engine::under_test::recorded_mode(world),
             planted,
             reasons: reasons.iter().map(ToString::to_string).collect(),
             checks: released(checks),

@@ -52,7 +52,11 @@ pub fn run(
 
 /// The command line that reproduces a run.
 pub fn command(plan: &Plan, seed: u64, mode: ExecutionMode) -> String {
-    engine::run::command(&plan.to_engine(), seed, mode)
+    engine::run::command(
+        &plan.to_engine(),
+        seed,
+        engine::under_test::execution_mode(mode, true),
+    )
 }
 
 /// The `--image` options that pin a plan's images, each with a leading space.
@@ -65,7 +69,7 @@ pub fn could_not_run(plan: &Plan, seed: u64, mode: ExecutionMode, reason: String
     released(engine::run::could_not_run(
         &plan.to_engine(),
         seed,
-        mode,
+        engine::under_test::execution_mode(mode, true),
         reason,
     ))
 }

@@ -115,8 +115,8 @@ pub trait Backend {
 pub(crate) struct UserBackend<'a>(pub &'a mut dyn Backend);
 
 impl engine::under_test::Backend for UserBackend<'_> {
-    fn world(&self) -> ExecutionMode {
-        self.0.world()
+    fn world(&self) -> engine::under_test::ExecutionMode {
+        engine::under_test::execution_mode(self.0.world(), true)
     }
 
     fn planted(&self) -> Option<String> {

@@ -12,11 +12,11 @@ use paxosctl_tables::host::{HostFaultRule, HostFaults};
 use crate::internal::{convert_wrapper, released};
 
 pub use paxosctl_engine::under_test::{
-    Action, BackendError, ExecutionMode, ExpectedExit, Flipped, LinkHits, LogSource, LostData,
-    MAX_WRITEBACK_DELAY, MessageCounts, NodeAction, NodeChange, NodeState, Readiness, ReplicaLog,
-    ServerDisks, ServerQuery, clock_offset, describe_clock_change,
-    describe_unsynced as describe_unsynced_with_failed, flip, format_file_list, why_no_roll_back,
-    written_bytes,
+    Action, BackendError, ExpectedExit, Flipped, LinkHits, LogSource, LostData,
+    MAX_WRITEBACK_DELAY, MessageCounts, NodeAction, NodeChange, NodeState, Readiness,
+    RecordedMode as ExecutionMode, ReplicaLog, ServerDisks, ServerQuery, clock_offset,
+    describe_clock_change, describe_unsynced as describe_unsynced_with_failed, flip,
+    format_file_list, why_no_roll_back, written_bytes,
 };
 
 #[doc(hidden)]

@@ -373,6 +373,10 @@ impl ProcessMonitor for ExternalBackend {
 }
 
 impl Backend for ExternalBackend {
+    fn world(&self) -> paxosctl_engine::under_test::ExecutionMode {
+        crate::program::clock::execution_mode()
+    }
+
     fn now(&self) -> Duration {
         self.ready
             .map_or(Duration::ZERO, |ready| monotonic().saturating_sub(ready))

@@ -398,6 +398,10 @@ impl ProcessMonitor for MaelstromBackend {
 }
 
 impl Backend for MaelstromBackend {
+    fn world(&self) -> paxosctl_engine::under_test::ExecutionMode {
+        crate::program::clock::execution_mode()
+    }
+
     fn now(&self) -> Duration {
         self.ready
             .map_or(Duration::ZERO, |ready| self.clock().saturating_sub(ready))

@@ -13,6 +13,7 @@ use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_hosts::remove_all;
 use paxosctl_text::sanitize;
 
+use super::deterministic::DeterministicRun;
 use super::matrix::PlannedRun;
 use super::pass_counts::{self, PassCounts};
 use super::retry::Retries;
@@ -161,6 +162,19 @@ impl Runner<'_> {
             return simulated::execute(plan, planned.seed, self.saves, self.interrupt);
         }
         let request = self.request;
+        if planned.mode == ExecutionMode::Deterministic {
+            let mut display = self.board.run((request.jobs > 1).then(|| planned.name()));
+            let run = DeterministicRun {
+                plan,
+                seed: planned.seed,
+                original: planned.original.as_deref(),
+                traces: request.trace,
+                interrupt: self.interrupt,
+            };
+            let done = run.execute(&request.index, &mut display);
+            display.finish();
+            return done;
+        }
         if request.jobs == 1 || !request.runs.is_series() || request.keep != Keep::Never {
             return self.attempt(planned, plan);
         }
@@ -300,8 +314,15 @@ impl<'a> Reporter<'a> {
         });
         let in_footer = without_reasons.as_ref().unwrap_or(checked);
         self.detailed += usize::from(is_simulated);
+        let result = &checked.result;
+        let is_new = result
+            .simulation
+            .as_ref()
+            .is_some_and(|it| it.replay.is_none())
+            && !result.expected
+            && result.violated().next().is_some();
         let shrinks =
-            self.may_shrink && is_simulated && checked.result.verdict == Verdict::Violated;
+            self.may_shrink && (is_simulated || is_new) && result.verdict == Verdict::Violated;
         self.may_shrink &= !shrinks;
         self.board.suspend(|| reports.show_details(checked))?;
         let was_set = self.interrupt.is_set();
@@ -332,6 +353,9 @@ impl<'a> Reporter<'a> {
                 note("violated: shrinking the plan; Ctrl-C stops the search");
             }
             let dir = RunDir::open(Path::new(dir))?;
+            if result.world == ExecutionMode::Deterministic {
+                return shrink::deterministic(&dir, plan, result, self.interrupt);
+            }
             let runs = shrink::MAX_SIMULATED_RUNS;
             let shrunk =
                 shrink::simulated(&dir, plan, result, self.request.plant, runs, self.interrupt)?;
@@ -347,11 +371,13 @@ impl<'a> Reporter<'a> {
         let columns = usize::from(width().min(MAX_TABLE_WIDTH));
         let mut lines = summary::table(results, notes, columns);
         lines += &summary::damage(results, notes, columns);
+        if results.iter().any(|run| run.world.is_virtual()) {
+            lines += &summary::real_vs_sim(results);
+        }
         if results
             .iter()
             .any(|run| run.world == ExecutionMode::Simulation)
         {
-            lines += &summary::real_vs_sim(results);
             lines += &summary::simulation_speed(results, simulated_us);
         }
         lines += &summary::saved_location(results);

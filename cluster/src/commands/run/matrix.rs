@@ -8,6 +8,7 @@ use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::sanitize;
 
 use crate::program::cli::Shard;
+use crate::program::state::Execution;
 
 /// One entry of the run matrix.
 #[derive(Debug, Clone)]
@@ -21,6 +22,8 @@ pub struct PlannedRun {
     /// Label that distinguishes the plan from others of this command, which may have the same name in another
     /// directory.
     pub label: Arc<str>,
+    /// The saved run that this one replays. Its plan is already resolved.
+    pub original: Option<Arc<Execution>>,
 }
 
 impl PlannedRun {
@@ -39,13 +42,18 @@ impl PlannedRun {
 
     /// The plan with its random choices resolved from this run's seed.
     pub fn resolved_plan(&self) -> Plan {
-        schedule::expand_random(&self.written, self.seed)
+        match self.original {
+            Some(_) => Plan::clone(&self.written),
+            None => schedule::expand_random(&self.written, self.seed),
+        }
     }
 
     /// This run with its seed and number advanced.
     fn with_seed_offset(&self, offset: u64) -> PlannedRun {
         PlannedRun {
-            seed: self.seed.wrapping_add(offset),
+            seed: self
+                .seed
+                .wrapping_add(if self.original.is_some() { 0 } else { offset }),
             number: self.number + offset,
             ..self.clone()
         }
@@ -168,6 +176,7 @@ mod tests {
             written: plan("a.yaml", name),
             seed,
             mode: ExecutionMode::Simulation,
+            original: None,
             number: 1,
             label: name.into(),
         };

@@ -1,5 +1,6 @@
 //! `run`: starts clusters, injects faults, checks the histories and reports the results.
 
+pub(super) mod deterministic;
 mod execute;
 pub(super) mod job_pool;
 mod matrix;

@@ -146,7 +146,7 @@ impl PassCounts {
         let world = match self.world {
             ExecutionMode::Processes => "",
             ExecutionMode::Isolated => " (isolated)",
-            ExecutionMode::Simulation => " (simulated)",
+            ExecutionMode::Simulation | ExecutionMode::Deterministic => " (simulated)",
         };
         sanitize(&self.plan) + world
     }

@@ -101,7 +101,9 @@ impl SeriesProgress<'_> {
         let is_pass = result.is_some_and(|result| result.passed());
         let mut state = self.state.lock().expect("nobody panics");
         let runs = match mode {
-            ExecutionMode::Processes | ExecutionMode::Isolated => &mut state.processes,
+            ExecutionMode::Processes | ExecutionMode::Isolated | ExecutionMode::Deterministic => {
+                &mut state.processes
+            }
             ExecutionMode::Simulation => &mut state.simulated,
         };
         runs.done += 1;

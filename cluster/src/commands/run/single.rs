@@ -91,7 +91,7 @@ impl SingleRun<'_> {
             count(spec.clients.len(), "client"),
             match self.mode {
                 ExecutionMode::Isolated => ", each in its own sandbox",
-                ExecutionMode::Processes | ExecutionMode::Simulation => "",
+                _ => "",
             }
         ));
         if self.mode == ExecutionMode::Isolated {

@@ -14,12 +14,13 @@ use super::matrix::{self, PlannedRun, RunMatrix};
 use super::{Keep, RunRequest, series_dir, shard};
 use crate::program::backend::external::{check_pinned, pin_images};
 use crate::program::cli::RunArgs;
+use crate::program::commands::check_run::saved_plan;
 use crate::program::commands::reporting::Reports;
 use crate::program::exit::{Failure, PlanProblems};
 use crate::program::output::note;
 use crate::program::plans;
 use crate::program::randomness::random_u64;
-use crate::program::state::{Clusters, RunLocation, home};
+use crate::program::state::{Clusters, Execution, RunDir, RunLocation, home};
 
 impl RunRequest {
     /// Loads all plans before anything starts, and reports all their errors together.
@@ -112,18 +113,16 @@ fn first_runs(args: &RunArgs) -> Result<Vec<PlannedRun>, Failure> {
     };
     let mut firsts = Vec::new();
     let mut problems = PlanProblems::default();
-    for (path, loaded) in load_plans(&args.plans) {
+    let (saved, paths): (Vec<_>, Vec<_>) = args
+        .plans
+        .iter()
+        .cloned()
+        .partition(|path| args.sim && RunDir::open(path).is_ok() && path.is_dir());
+    for path in saved {
+        firsts.push(replay(args, &RunDir::open(&path)?)?);
+    }
+    for (_, loaded) in load_plans(&paths) {
         match loaded {
-            Ok(plan_as_written)
-                if !plan_as_written.system.can_be_simulated() && (args.sim || args.both) =>
-            {
-                let name = sanitize(plan_as_written.system.name());
-                problems.push(format!(
-                    "{}: only the chat can be simulated, but this plan is for {name}: omit {}",
-                    sanitize(&path.display().to_string()),
-                    if args.sim { "--sim" } else { "--both" }
-                ));
-            }
             Ok(mut plan_as_written) => {
                 if !args.dry_run && problems.is_empty() {
                     pin_images(&mut plan_as_written, &args.images)?;
@@ -142,6 +141,9 @@ fn first_runs(args: &RunArgs) -> Result<Vec<PlannedRun>, Failure> {
                         ExecutionMode::Processes if plan_as_written.needs_disks() => {
                             ExecutionMode::Isolated
                         }
+                        ExecutionMode::Simulation if !plan_as_written.system.has_simulator() => {
+                            ExecutionMode::Deterministic
+                        }
                         mode => mode,
                     };
                     firsts.push(PlannedRun {
@@ -149,6 +151,7 @@ fn first_runs(args: &RunArgs) -> Result<Vec<PlannedRun>, Failure> {
                         seed,
                         mode,
                         number: 1,
+                        original: None,
                         label: plan_as_written.name.as_str().into(),
                     });
                 }
@@ -157,6 +160,31 @@ fn first_runs(args: &RunArgs) -> Result<Vec<PlannedRun>, Failure> {
         }
     }
     problems.into_result().map(|()| firsts)
+}
+
+/// The run that repeats a saved deterministic one.
+fn replay(args: &RunArgs, dir: &RunDir) -> Result<PlannedRun, Failure> {
+    let refuse = |reason: &str| {
+        Failure::Usage(format!(
+            "{}: {reason}",
+            sanitize(&dir.path().display().to_string())
+        ))
+    };
+    let original = Execution::load(dir)?.ok_or_else(|| refuse("only a simulated run of an external system can be replayed from its directory; its report has the command that runs it again"))?;
+    if args.seed.is_some() || args.time_scale != 1.0 || !args.images.is_empty() {
+        return Err(refuse(
+            "a replay has the seed, time scale and images of the saved run; name a plan to change them",
+        ));
+    }
+    let plan = saved_plan(dir)?;
+    Ok(PlannedRun {
+        label: plan.name.as_str().into(),
+        written: Arc::new(plan),
+        seed: original.seed,
+        mode: ExecutionMode::Deterministic,
+        number: 1,
+        original: Some(Arc::new(original)),
+    })
 }
 
 /// Loads the plans, and skips the system descriptions and Compose files that a pattern such as `plans/*.yaml` matches
@@ -205,6 +233,28 @@ fn refuse_conflicts(args: &RunArgs, runs: &RunMatrix) -> Result<(), Failure> {
              holds the history and every server's log"
                 .into(),
         ));
+    }
+    for run in runs
+        .firsts
+        .iter()
+        .filter(|run| run.mode == ExecutionMode::Deterministic)
+    {
+        let plant = args
+            .plant
+            .as_ref()
+            .map(|_| "--plant knows only the chat's bugs");
+        let watch = args.watch.then_some(
+            "--watch cannot follow virtual time; `paxosctl watch RUN_DIR` plays the run back",
+        );
+        if let Some(reason) = super::deterministic::refusal(&run.written)
+            .or(plant)
+            .or(watch)
+        {
+            return Err(Failure::Usage(format!(
+                "{}: {reason}",
+                sanitize(&run.label)
+            )));
+        }
     }
     let is_isolated = |run: &PlannedRun| {
         !run.written.system.needs_supervisor() && run.mode == ExecutionMode::Isolated

@@ -61,6 +61,19 @@ impl Default for MinimizeOptions {
 }
 
 impl MinimizeOptions {
+    pub fn for_mode(mode: ExecutionMode) -> MinimizeOptions {
+        let defaults = MinimizeOptions::default();
+        match mode.is_virtual() {
+            // Each run saturates a core, and a second try has the same result.
+            true => MinimizeOptions {
+                jobs: available_parallelism().map_or(1, NonZero::get),
+                tries: Some(1),
+                ..defaults
+            },
+            false => defaults,
+        }
+    }
+
     fn signature_in(&self, result: &RunResult) -> Option<Signature> {
         match &self.signature {
             Some(key) => Signature::with_key(result, key),
@@ -208,10 +221,7 @@ pub(in crate::program::commands) fn minimize_run(
         StopReason::OutOfRuns => "it may shrink further: raise `--for`",
         StopReason::Stopped | StopReason::NotReproduced => "stopped early: it may shrink further",
     };
-    let flags = match result.world {
-        ExecutionMode::Isolated => " --isolated",
-        ExecutionMode::Processes | ExecutionMode::Simulation => "",
-    };
+    let flags = result.world.option();
     let outcome = format!("still {check} (after {runs}; {status})");
     let measured = match found.rate.runs {
         0 => rate.clone(),

@@ -1,0 +1,107 @@
+//! What a result says about a run under the deterministic supervisor.
+
+use std::fmt;
+
+use paxosctl_text::{count, time};
+use serde::{Deserialize, Serialize};
+
+/// The execution of a run whose `world` is `deterministic`. Its times count from the start of the first process.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Simulation {
+    /// A hash of the intercepted system calls and the data that they wrote.
+    pub digest: String,
+    pub calls: u64,
+    pub gaps: Vec<SimulationGap>,
+    /// Present if the run repeated a saved one.
+    pub replay: Option<Replay>,
+}
+
+/// A system call that was not modelled, or a forced preemption.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct SimulationGap {
+    pub node: String,
+    pub program: String,
+    /// Null for a preemption.
+    pub call: Option<String>,
+    pub first_us: u64,
+    pub times: u64,
+}
+
+/// The comparison with the saved run.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Replay {
+    /// The last time at which the two executions agreed. Null if they, and their histories, are identical.
+    pub diverged_after_us: Option<u64>,
+    /// Programs and libraries whose contents differ.
+    pub changed_programs: Vec<String>,
+}
+
+impl Simulation {
+    /// The lines that every report shows.
+    pub(crate) fn notes(&self) -> impl Iterator<Item = String> {
+        let preemption = self.gaps.iter().find(|gap| gap.call.is_none());
+        let replay = self
+            .replay
+            .as_ref()
+            .filter(|replay| replay.diverged_after_us.is_none());
+        let times =
+            Some("all times are virtual, and measure neither latency nor throughput".to_owned());
+        let notes = [
+            replay.map(ToString::to_string),
+            self.unmodelled_calls(),
+            preemption.map(ToString::to_string),
+            times,
+        ];
+        notes
+            .into_iter()
+            .flatten()
+            .map(|note| format!("note: {note}"))
+    }
+
+    /// Names the calls that were not modelled, if there are any.
+    pub fn unmodelled_calls(&self) -> Option<String> {
+        let mut gaps: Vec<&SimulationGap> =
+            self.gaps.iter().filter(|gap| gap.call.is_some()).collect();
+        gaps.sort_by_key(|gap| &gap.call);
+        gaps.dedup_by_key(|gap| &gap.call);
+        gaps.iter()
+            .map(ToString::to_string)
+            .reduce(|all, next| format!("{all}; {next}"))
+    }
+}
+
+impl fmt::Display for SimulationGap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (program, node, times) = (&self.program, &self.node, count(self.times, "time"));
+        match &self.call {
+            Some(call) => write!(
+                f,
+                "`{program}` on {node} used `{call}`, which is not modelled"
+            ),
+            None => write!(
+                f,
+                "`{program}` on {node} ran for long without a system call and was preempted by force {times}, so the run may not replay"
+            ),
+        }
+    }
+}
+
+impl fmt::Display for Replay {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.diverged_after_us {
+            None => f.write_str("the replay is identical to the saved run")?,
+            Some(at) => write!(
+                f,
+                "the replay diverged from the saved run {} of virtual time after the cluster's start",
+                time(at)
+            )?,
+        }
+        match self.changed_programs.as_slice() {
+            [] => Ok(()),
+            changed => write!(f, "; changed since then: {}", changed.join(", ")),
+        }
+    }
+}

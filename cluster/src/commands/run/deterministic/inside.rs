@@ -1,0 +1,136 @@
+//! The supervisor's and the harness's processes of a deterministic run.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::fd::AsRawFd;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use paxosctl_engine::checker;
+use paxosctl_engine::run::{self as run_loop, RunOutcome};
+use paxosctl_engine::under_test::Backend;
+use paxosctl_sim::{Options, Summary, Supervisor, guest};
+
+use super::{Job, Message, export, save};
+use crate::program::backend::external::{ExternalBackend, InitialData};
+use crate::program::backend::maelstrom::MaelstromBackend;
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::private_fs;
+use crate::program::state::{RunDir, RunLocation};
+
+/// Hidden first arguments.
+pub(super) const SUPERVISOR: &str = "simulation-supervisor";
+const HARNESS: &str = "simulation-harness";
+
+/// Both are in [`paxosctl_sim::PRIVATE_DIR`]. Programs see the run's path, so it must not vary.
+pub(super) const RUN_DIR: &str = "/dev/shm/paxosctl";
+const JOB_FILE: &str = "/dev/shm/job.json";
+
+/// Runs as the supervisor or the harness, if this process was started as one.
+pub fn serve_simulation() -> Option<ExitCode> {
+    let mut arguments = std::env::args_os().skip(1);
+    match arguments.next()?.to_str()? {
+        SUPERVISOR => {
+            let failed = |error: io::Error| Summary {
+                failure: Some(error.to_string()),
+                ..Summary::default()
+            };
+            send(&Message::Summary(
+                supervise(Path::new(&arguments.next()?)).unwrap_or_else(failed),
+            ));
+        }
+        HARNESS => {
+            let recorded = guest::run(|| record().map_err(|failure| failure.to_string()));
+            send(&Message::Recorded(
+                recorded.unwrap_or_else(|error| Err(error.to_string())),
+            ));
+        }
+        _ => return None,
+    }
+    Some(ExitCode::SUCCESS)
+}
+
+fn send(message: &Message) {
+    let line = serde_json::to_string(message).expect("a message is JSON") + "\n";
+    let _ = io::stdout().write_all(line.as_bytes());
+}
+
+fn supervise(dir: &Path) -> io::Result<Summary> {
+    let mut line = String::new();
+    io::stdin().read_line(&mut line)?;
+    let job: Job = serde_json::from_str(&line)?;
+    let trace = job
+        .traces
+        .then(|| {
+            private_fs::options()
+                .write(true)
+                .open(dir.join("calls.txt"))
+        })
+        .transpose()?;
+    // The simulation's mounts may hide the directory.
+    let dir = File::open(dir)?;
+    let context = |action| move |error| io::Error::other(format!("cannot {action}: {error}"));
+    let supervisor = Supervisor::isolate().map_err(context(
+        "create namespaces (`paxosctl doctor` checks the machine)",
+    ))?;
+    fs::write(JOB_FILE, line)?;
+    let summary = supervisor.run(Options {
+        harness: vec![HARNESS.into()],
+        seed: job.seed,
+        epoch: Duration::from_secs(job.epoch),
+        trace,
+    });
+    if Path::new(RUN_DIR).exists() {
+        let outside = PathBuf::from(format!("/proc/self/fd/{}", dir.as_raw_fd()));
+        export::copy_contents(Path::new(RUN_DIR), &outside).map_err(context("save its files"))?;
+    }
+    Ok(summary)
+}
+
+/// Runs the plan, and saves its history. Returns the reason if that was truncated.
+fn record() -> Result<Option<String>, Failure> {
+    let job = fs::read(JOB_FILE).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+    let Job { plan, seed, .. } =
+        job.map_err(|error| Failure::file("read", Path::new(JOB_FILE), error))?;
+    let dir = RunDir::create(&RunLocation::Out(RUN_DIR.into()), &plan.name, seed)?;
+    let (interrupt, nodes) = (Interrupt::install()?, dir.nodes());
+    let mut backend: Box<dyn Backend> = match (plan.system.maelstrom(), plan.system.description()) {
+        (Some(maelstrom), _) => Box::new(MaelstromBackend::start(
+            &plan,
+            maelstrom,
+            &nodes,
+            seed,
+            interrupt.clone(),
+        )?),
+        (_, Some(description)) => {
+            let note = &mut |text: &str| send(&Message::Note(text.into()));
+            Box::new(ExternalBackend::start_cluster(
+                &plan,
+                description,
+                &nodes,
+                InitialData::Empty,
+                seed,
+                interrupt.clone(),
+                note,
+            )?)
+        }
+        _ => unreachable!("the chat has its own simulator"),
+    };
+    let (outcome, truncated) = save::record_history(&dir, |sink, is_full| {
+        run_loop::run(
+            &plan,
+            seed,
+            checker::state_tracker(&plan),
+            &mut *backend,
+            &mut |line| sink(&line),
+            &mut |progress| send(&Message::Progress(progress.into())),
+            &|| interrupt.is_set() || is_full(),
+        )
+    })?;
+    match outcome {
+        RunOutcome::Complete | RunOutcome::Interrupted => Ok(truncated),
+        RunOutcome::CouldNotRun(error) => Err(error.into()),
+    }
+}

@@ -1,0 +1,214 @@
+//! Executes a single run of unmodified programs under the deterministic supervisor.
+//!
+//! Three processes take part. This one shows the progress, and checks the history. Its child is the supervisor, and
+//! that one's child is the harness, which runs the ordinary backend and run loop in virtual time.
+
+mod epoch;
+mod export;
+mod inside;
+
+use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::result::{Reason, Verdict};
+use paxosctl_engine::run as run_loop;
+use paxosctl_engine::system::UidMode;
+use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_sim::Summary;
+use paxosctl_text::sanitize;
+use serde::{Deserialize, Serialize};
+
+use super::save;
+use crate::program::backend::external;
+use crate::program::commands::check_run::{self, CheckedRun};
+use crate::program::exit::Failure;
+use crate::program::interrupt::Interrupt;
+use crate::program::process::trial::is_trial;
+use crate::program::progress::{RunProgress, Update};
+use crate::program::state::{Execution, RunDir, RunLocation};
+pub use inside::serve_simulation;
+
+/// Real time that an interrupted simulation gets to save its history.
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+const INTERRUPT_POLL: Duration = Duration::from_millis(50);
+
+/// The first line of the supervisor's input.
+#[derive(Serialize, Deserialize)]
+struct Job {
+    plan: Plan,
+    seed: u64,
+    epoch: u64,
+    traces: bool,
+}
+
+/// A line of the output of the harness or the supervisor.
+#[derive(Serialize, Deserialize)]
+enum Message {
+    Note(String),
+    Progress(Update),
+    /// The reason for a truncated history, or for having none.
+    Recorded(Result<Option<String>, String>),
+    Summary(Summary),
+}
+
+pub(in crate::program::commands) struct DeterministicRun<'a> {
+    /// The plan with its random choices resolved.
+    pub plan: &'a Plan,
+    pub seed: u64,
+    /// The saved run that this one repeats.
+    pub original: Option<&'a Execution>,
+    /// Whether to save a line for each intercepted system call.
+    pub traces: bool,
+    pub interrupt: &'a Interrupt,
+}
+
+/// Why a plan cannot run under the supervisor, if that is known beforehand.
+pub(in crate::program::commands) fn refusal(plan: &Plan) -> Option<&'static str> {
+    let mut specs = plan
+        .system
+        .description()
+        .into_iter()
+        .flat_map(|description| description.server_specs());
+    let has_many_ids = specs.any(|spec| spec.container.ids == Some(UidMode::Many));
+    paxosctl_sim::UNSUPPORTED
+        .or(has_many_ids.then_some("a simulation has one user ID, so it cannot run `ids: many`"))
+}
+
+impl DeterministicRun<'_> {
+    /// # Errors
+    /// The run could not be saved.
+    pub fn execute(
+        &self,
+        place: &RunLocation,
+        display: &mut RunProgress,
+    ) -> Result<CheckedRun, Failure> {
+        let (plan, seed) = (self.plan, self.seed);
+        let dir = save::create_run_dir(place, plan, seed)?;
+        display.message(&format!(
+            "plan `{}`, seed {seed}: simulating {}",
+            sanitize(&plan.name),
+            sanitize(plan.system.name())
+        ));
+        for lint in paxosctl_engine::plan::lints(plan) {
+            display.message(&format!("warning: {}; {}", lint.message, lint.help));
+        }
+        let epoch = self
+            .original
+            .map_or_else(|| epoch::for_plan(plan), |original| original.epoch);
+        let (mut recorded, mut summary) =
+            (Err("the simulation ended unexpectedly".to_owned()), None);
+        let job = Job {
+            plan: plan.clone(),
+            seed,
+            epoch,
+            traces: self.traces,
+        };
+        let supervised = self.supervise(&job, &dir, |message| match message {
+            Message::Note(text) => display.message(&text),
+            Message::Progress(update) => display.show_update(update),
+            Message::Recorded(result) => recorded = result,
+            Message::Summary(result) => summary = Some(result),
+        });
+        supervised
+            .map_err(|error| Failure::Cluster(format!("cannot start the supervisor: {error}")))?;
+        let killed = || Summary {
+            failure: Some("the supervisor was killed".into()),
+            ..Summary::default()
+        };
+        let mut execution = Execution::new(&dir, seed, epoch, summary.unwrap_or_else(killed));
+        execution.replay = self
+            .original
+            .filter(|_| !self.interrupt.is_set())
+            .map(|original| execution.compare(original));
+        execution.save(&dir)?;
+        if let Some(failure) = &execution.summary.failure {
+            recorded = Err(format!("the simulation failed: {failure}; omit --sim"));
+            // Nothing vouches for this history, so `check` must not find it.
+            let _ = fs::remove_file(dir.history());
+        }
+        let checked = match &recorded {
+            Ok(_) => check_run::saved_run(&dir, plan)?,
+            Err(reason) => self.could_not_run(
+                reason.replace(inside::RUN_DIR, &dir.path().to_string_lossy()),
+                execution,
+            ),
+        };
+        if checked.result.passed() && plan.system.description().is_some() {
+            // A replay makes the data again.
+            let _ = external::remove_data(plan, &dir.nodes());
+        }
+        save::finish(&dir, checked, recorded.unwrap_or_default())
+    }
+
+    fn could_not_run(&self, reason: String, execution: Execution) -> CheckedRun {
+        let mut result =
+            run_loop::could_not_run(self.plan, self.seed, ExecutionMode::Deterministic, reason);
+        if let Some(calls) = result
+            .simulation
+            .insert(execution.into_result())
+            .unmodelled_calls()
+        {
+            result.reasons.insert(
+                0,
+                Reason::Aborted(format!("{calls}; repeat the run without --sim")),
+            );
+            result.set_verdict(Verdict::Inconclusive);
+        }
+        if self.interrupt.is_set() {
+            result.set_verdict(Verdict::Interrupted);
+        }
+        result.into()
+    }
+
+    fn supervise(
+        &self,
+        job: &Job,
+        dir: &RunDir,
+        mut receive: impl FnMut(Message),
+    ) -> io::Result<()> {
+        let mut command = Command::new("/proc/self/exe");
+        command
+            .arg0("paxosctl")
+            .arg(inside::SUPERVISOR)
+            .arg(dir.path());
+        // Ctrl-C reaches the simulation only through us.
+        let mut child = command
+            .process_group(0)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()?;
+        let (mut input, output) = (child.stdin.take(), child.stdout.take().expect("a pipe"));
+        let line = serde_json::to_string(job).expect("a plan is JSON");
+        let _ = input.as_mut().map(|input| writeln!(input, "{line}"));
+        let (sender, messages) = mpsc::channel();
+        let lines = BufReader::new(output).lines().map_while(Result::ok);
+        thread::Builder::new().spawn(move || {
+            lines
+                .filter_map(|line| serde_json::from_str(&line).ok())
+                .try_for_each(|message| sender.send(message).ok())
+        })?;
+        let mut stopped_at = None;
+        loop {
+            match messages.recv_timeout(INTERRUPT_POLL) {
+                Ok(message) => receive(message),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return child.wait().map(drop),
+            }
+            if self.interrupt.is_set() {
+                drop(input.take());
+                if is_trial()
+                    || stopped_at.get_or_insert_with(Instant::now).elapsed() > STOP_TIMEOUT
+                {
+                    let _ = kill(Pid::from_raw(child.id() as i32), Signal::SIGKILL);
+                }
+            }
+        }
+    }
+}

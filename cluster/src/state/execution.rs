@@ -1,0 +1,127 @@
+//! `execution.json`: what a deterministic run saves so that a replay can be compared with it.
+
+use std::path::PathBuf;
+use std::{fs, io};
+
+use paxosctl_engine::result::{Replay, Simulation, SimulationGap};
+use paxosctl_engine::run::shell_quote;
+use paxosctl_sim::{CHECKPOINT_INTERVAL, GapKind, Summary};
+use serde::{Deserialize, Serialize};
+
+use super::RunDir;
+use crate::program::exit::Failure;
+
+const VERSION: u32 = 1;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Execution {
+    version: u32,
+    pub seed: u64,
+    /// The virtual wall clock at the start, in seconds since 1970.
+    pub epoch: u64,
+    /// The checksum of the history.
+    history: String,
+    pub summary: Summary,
+    pub replay: Option<Replay>,
+}
+
+fn path(dir: &RunDir) -> PathBuf {
+    dir.path().join("execution.json")
+}
+
+impl Execution {
+    pub fn new(dir: &RunDir, seed: u64, epoch: u64, summary: Summary) -> Execution {
+        let history = fs::read_to_string(dir.history_sum()).unwrap_or_default();
+        Execution {
+            version: VERSION,
+            seed,
+            epoch,
+            history,
+            summary,
+            replay: None,
+        }
+    }
+
+    /// `None` for a run that has no such file.
+    ///
+    /// # Errors
+    /// The file is damaged, or from a later release.
+    pub fn load(dir: &RunDir) -> Result<Option<Execution>, Failure> {
+        let path = path(dir);
+        let bytes = match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            read => read.map_err(|error| Failure::file("read", &path, error))?,
+        };
+        let problem = match serde_json::from_slice::<Execution>(&bytes) {
+            Ok(execution) if execution.version == VERSION => return Ok(Some(execution)),
+            Ok(execution) => format!("its version is {}; upgrade paxosctl", execution.version),
+            Err(error) => error.to_string(),
+        };
+        Err(Failure::Usage(format!(
+            "cannot read {}: {problem}",
+            path.display()
+        )))
+    }
+
+    /// # Errors
+    /// The file cannot be written.
+    pub fn save(&self, dir: &RunDir) -> Result<(), Failure> {
+        dir.save(
+            &path(dir),
+            &serde_json::to_string(self).expect("an execution is JSON"),
+        )
+    }
+
+    pub fn replay_command(dir: &RunDir) -> String {
+        format!(
+            "paxosctl run --sim {}",
+            shell_quote(&dir.path().to_string_lossy())
+        )
+    }
+
+    pub fn compare(&self, original: &Execution) -> Replay {
+        let (new, old) = (&self.summary, &original.summary);
+        let agreed = new
+            .checkpoints
+            .iter()
+            .zip(&old.checkpoints)
+            .take_while(|(new, old)| new == old)
+            .count();
+        let differs = new.digest != old.digest || self.history != original.history;
+        let changed = new
+            .programs
+            .iter()
+            .filter(|&(path, sum)| match old.programs.get(path) {
+                Some(before) => before != sum,
+                // The same name in another directory, as after a change of `PATH`.
+                None => old.programs.keys().any(|other| {
+                    !new.programs.contains_key(other)
+                        && other.rsplit('/').next() == path.rsplit('/').next()
+                }),
+            });
+        Replay {
+            diverged_after_us: differs
+                .then(|| agreed as u64 * CHECKPOINT_INTERVAL.as_micros() as u64),
+            changed_programs: changed.map(|(path, _)| path.clone()).collect(),
+        }
+    }
+
+    pub fn into_result(self) -> Simulation {
+        let gaps = self.summary.gaps.into_iter().map(|gap| SimulationGap {
+            node: gap.node,
+            program: gap.program,
+            call: match gap.kind {
+                GapKind::Call(call) => Some(call),
+                GapKind::Preemption => None,
+            },
+            first_us: gap.first_us,
+            times: gap.count,
+        });
+        Simulation {
+            digest: format!("{:016x}", self.summary.digest),
+            calls: self.summary.calls,
+            gaps: gaps.collect(),
+            replay: self.replay,
+        }
+    }
+}

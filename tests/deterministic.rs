@@ -1,0 +1,262 @@
+//! `run --sim` on unmodified programs: replay, its verification, and the limits of the supervisor.
+#![cfg(target_arch = "x86_64")]
+
+use std::arch::x86_64::{_rdrand64_step, _rdtsc};
+use std::hash::{BuildHasher, RandomState};
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant, SystemTime};
+use std::{env, fs, thread};
+
+use nix::libc;
+use serde_json::Value as Json;
+
+use crate::harness::{Need, ROLE_FLAG, require};
+use crate::support::{Workdir, assert_no_processes};
+
+/// Prints what differs between real runs, then listens.
+#[apply(role!)]
+fn leaking_server() {
+    let mut random = 0;
+    // SAFETY: the processor has each instruction that is executed.
+    let counter = unsafe {
+        _ = is_x86_feature_detected!("rdrand") && _rdrand64_step(&mut random) == 1;
+        _rdtsc()
+    };
+    println!(
+        "{random} {counter} {} {:?} {:p}",
+        RandomState::new().hash_one(0),
+        SystemTime::now(),
+        &random
+    );
+    fs::write("file", "text").expect("a file");
+    println!(
+        "{:?}",
+        fs::metadata("file").and_then(|file| file.modified())
+    );
+    for path in [
+        "/proc/self/stat",
+        "/proc/self/status",
+        "/proc/meminfo",
+        "/proc/sys/kernel/random/boot_id",
+    ] {
+        println!("{}", fs::read_to_string(path).expect("a readable file"));
+    }
+
+    // A port is free as soon as it is closed.
+    drop(TcpListener::bind("0.0.0.0:7001").expect("a port"));
+    let listener = TcpListener::bind("0.0.0.0:7001").expect("the same port");
+    let (is_done, started, sent) = (AtomicBool::new(false), Instant::now(), vec![7; 5 << 20]);
+    thread::scope(|scope| {
+        for name in ["a", "b", "c"] {
+            scope.spawn(move || (0..20).for_each(|_| println!("{name}")));
+        }
+        scope.spawn(|| {
+            TcpStream::connect("127.0.0.1:7001").and_then(|mut stream| stream.write_all(&sent))
+        });
+        scope.spawn(|| {
+            let mut received = Vec::new();
+            listener
+                .accept()
+                .and_then(|(mut stream, _)| stream.read_to_end(&mut received))
+                .expect("a stream");
+            assert!(received == sent);
+            thread::sleep(Duration::from_millis(1));
+            is_done.store(true, Ordering::SeqCst);
+        });
+        // Neither kind of busy-waiting may stop virtual time.
+        while !is_done.load(Ordering::SeqCst) {
+            std::hint::spin_loop();
+        }
+        while started.elapsed() < Duration::from_millis(200) {}
+    });
+    TcpListener::bind("0.0.0.0:7000")
+        .expect("a port")
+        .incoming()
+        .for_each(drop);
+}
+
+/// Exits a second after it has become ready, and makes the system call `CALL` before.
+#[apply(role!)]
+fn exiting_server() {
+    let _listener = TcpListener::bind("0.0.0.0:7000").expect("a port");
+    thread::sleep(Duration::from_secs(1));
+    let call: i64 = env::var("CALL").expect("a call").parse().expect("a number");
+    // SAFETY: the calls that the tests name accept a null pointer.
+    unsafe { libc::syscall(call, 0_usize) };
+    std::process::exit(1);
+}
+
+/// Writes a plan for one server, which runs `role` through the script `start.sh`.
+fn write_plan(workdir: &Workdir, role: &str, call: i64) {
+    workdir.write_script("start.sh", "#!/bin/sh\nexec \"$@\"\n");
+    let own = env::current_exe().expect("this program");
+    let plan = format!(
+        "version: 1
+system:
+  servers: {{count: 1, start: \"{{here}}/start.sh '{}' {ROLE_FLAG} {role}\", env: {{CALL: \"{call}\"}}, ready: {{tcp: 7000}}}}
+  clients: {{speaks: lines}}
+  workloads: [unique-ids]
+faults: [{{at: 0s, for: 3s, clock: {{node: s1, jump: 1s}}}}]
+settle: 2s
+",
+        own.display()
+    );
+    workdir.write_file("plan.yaml", &plan);
+}
+
+fn simulate(workdir: &Workdir, out: &str, arguments: &[&str]) -> Json {
+    let output = workdir.run(
+        &[
+            &["run", "--sim", "--no-shrink", "--report=json", "--out", out],
+            arguments,
+        ]
+        .concat(),
+    );
+    serde_json::from_str(&output.stdout).unwrap_or_else(|_| panic!("{}", output.stderr))
+}
+
+fn outcome<'a>(result: &'a Json, name: &str) -> &'a Json {
+    let mut checks = result["checks"].as_array().into_iter().flatten();
+    &checks
+        .find(|check| check["property"] == name)
+        .unwrap_or_else(|| panic!("no {name}: {result:#}"))["outcome"]
+}
+
+fn read(workdir: &Workdir, run: &str, file: &str) -> String {
+    fs::read_to_string(workdir.path().join(run).join(file)).expect("a saved file")
+}
+
+/// Runs a plan and replays it. Returns the first result.
+fn assert_replays(workdir: &Workdir, plan: &str) -> Json {
+    let first = simulate(workdir, "first", &[plan, "--seed", "7"]);
+    assert_eq!(first["command"], "paxosctl run --sim first", "{first:#}");
+    assert_eq!(
+        (&first["world"], &first["simulation"]["gaps"]),
+        (&"deterministic".into(), &Json::Array(Vec::new()))
+    );
+    let second = simulate(workdir, "the-replay", &["first"]);
+    assert_eq!(
+        outcome(&second, "replay"),
+        "holds",
+        "{:#}",
+        second["simulation"]
+    );
+    for file in ["history.jsonl", "nodes/s1/output.log"] {
+        assert!(
+            read(workdir, "first", file) == read(workdir, "the-replay", file),
+            "{file} differs"
+        );
+    }
+    assert_no_processes(workdir);
+    first
+}
+
+#[apply(slow!)]
+fn only_the_seed_and_the_programs_decide_a_run() {
+    require(&[Need::Hosts]);
+    let workdir = Workdir::new();
+    write_plan(&workdir, "leaking_server", 0);
+    assert_eq!(
+        outcome(&assert_replays(&workdir, "plan.yaml"), "nodes-alive"),
+        "holds"
+    );
+
+    simulate(&workdir, "other", &["plan.yaml", "--seed", "8"]);
+    let schedule = |run| {
+        read(&workdir, run, "nodes/s1/output.log")
+            .lines()
+            .filter(|line| line.len() == 1)
+            .collect::<String>()
+    };
+    assert_ne!(schedule("first"), schedule("other"));
+
+    workdir.write_script("start.sh", "#!/bin/sh\necho changed\nexec \"$@\"\n");
+    let changed = simulate(&workdir, "changed", &["first"]);
+    assert_eq!(outcome(&changed, "replay"), "inconclusive");
+    let replay = &changed["simulation"]["replay"];
+    assert_eq!(replay["diverged_after_us"], 0);
+    assert!(
+        replay["changed_programs"]
+            .to_string()
+            .ends_with("/start.sh\"]"),
+        "{replay}"
+    );
+}
+
+#[apply(slow!)]
+fn a_failure_after_an_unmodelled_call_is_inconclusive() {
+    require(&[Need::Hosts]);
+    for (call, code) in [(libc::SYS_mq_unlink, 4), (libc::SYS_clone3, 1)] {
+        let workdir = Workdir::new();
+        write_plan(&workdir, "exiting_server", call);
+        let result = simulate(&workdir, "run", &["plan.yaml"]);
+        assert_eq!(result["exit_code"], code, "{result:#}");
+        assert_eq!(
+            result["reasons"].to_string().contains("`mq_unlink`"),
+            code == 4
+        );
+        workdir.run(&["check", "run"]).expect_code(code);
+    }
+}
+
+#[apply(slow!)]
+fn a_go_system_replays_under_each_class_of_fault() {
+    require(&[Need::Disks, Need::Program("etcd")]);
+    let workdir = Workdir::new();
+    let plan = "version: 1
+system: etcd
+cluster: {servers: 3}
+traffic: [{at: 0s, for: 9s, load: {clients: 6, rate: 20/s}}]
+faults:
+  - {at: 1s, for: 1s, slow_disk: {node: leader, by: 50ms}}
+  - {at: 1s, for: 1s, clock: {node: s2, jump: -30s}}
+  - {at: 2s, for: 500ms, delay: {link: leader -> followers, by: 30ms}}
+  - {at: 3s, torn_write: follower, restart_after: 200ms}
+  - {when: {syncs: {follower: \"*.wal\"}, stage: before, from: 5s}, power_off: trigger(), restart_after: 200ms}
+";
+    workdir.write_file("plan.yaml", plan);
+    let result = assert_replays(&workdir, "plan.yaml");
+    assert_eq!(result["verdict"], "pass", "{result:#}");
+}
+
+#[apply(slow!)]
+fn a_c_system_loses_the_same_writes_in_each_power_loss() {
+    require(&[Need::Disks, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    let plan = "version: 1
+system:
+  servers: {count: 1, start: \"redis-server --protected-mode no --appendonly yes --appendfsync no\", ready: {tcp: 6379}}
+  clients: {speaks: redis, port: 6379}
+  workloads: [set]
+traffic: [{at: 0s, for: 2s, load: {clients: 2, rate: 50/s}}]
+faults: [{at: 1s, power_off: s1, restart_after: 200ms}]
+settle: 2s
+";
+    workdir.write_file("plan.yaml", plan);
+    assert_eq!(
+        outcome(&assert_replays(&workdir, "plan.yaml"), "lost"),
+        "violated"
+    );
+}
+
+#[apply(slow!)]
+fn a_python_system_replays_its_stale_read() {
+    require(&[Need::Hosts, Need::Python]);
+    let plan = concat!(env!("CARGO_MANIFEST_DIR"), "/plans/own/cut-off.yaml");
+    assert_eq!(assert_replays(&Workdir::new(), plan)["expected"], true);
+}
+
+#[apply(fast!)]
+fn options_that_need_real_time_or_the_chat_are_refused() {
+    let workdir = Workdir::new();
+    for (option, reason) in [("--keep", "cannot be kept"), ("--watch", "--watch")] {
+        let output = workdir.run(&["run", "--sim", "etcd/leader-kill", option]);
+        assert!(
+            output.expect_code(2).stderr.contains(reason),
+            "{}",
+            output.stderr
+        );
+    }
+}
