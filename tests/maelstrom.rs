@@ -109,7 +109,7 @@ fn nodes_that_send_each_other_nothing_pass_with_partitions() {
     let faults = [&faults[..], &["--availability", "total"]].concat();
     let output = test(&workdir, "unique-ids", &faults, &[]);
     output.expect_code(0);
-    let expected = "had nothing to check: faults-bit";
+    let expected = "skipped: faults-bit";
     assert!(output.stdout.contains(expected), "{}", output.stdout);
     // Nodes that only use a service also pass.
     test(&workdir, "lin-kv", &faults[..4], &[]).expect_code(0);

@@ -138,11 +138,7 @@ fn check_summary(out: &mut TerminalWriter, result: &RunResult) {
     let skipped = named(Outcome::NotJudged);
     for (names, one, several) in [
         (passed, "check holds", "checks hold"),
-        (
-            skipped,
-            "check had nothing to check",
-            "checks had nothing to check",
-        ),
+        (skipped, "check was skipped", "checks were skipped"),
     ] {
         if !names.is_empty() {
             let phrase = if names.len() == 1 { one } else { several };

@@ -133,7 +133,7 @@ impl Damage {
             Some(title) => format!("{check}: {} ({title})", self.sentence()),
             None => format!("{check}: {}", self.sentence()),
         };
-        let lines = [Some(counts), faults, self.span_line()];
+        let lines = [Some(counts), faults, self.span_line(check)];
         lines.iter().flatten().map(|line| sanitize(line)).collect()
     }
 
@@ -171,7 +171,7 @@ impl Damage {
     }
 
     /// `acknowledged from 0.016 s to 1.980 s by s1`
-    fn span_line(&self) -> Option<String> {
+    fn span_line(&self, check: &str) -> Option<String> {
         let span = self.from_us.zip(self.to_us).map(|(from_us, to_us)| {
             match (timestamp(from_us), timestamp(to_us)) {
                 (from, to) if from == to => format!("at {from}"),
@@ -182,7 +182,13 @@ impl Damage {
         let in_file = in_file.map(|(first, last)| format!("in {}", lines(first, last)));
         let span = span.or(in_file);
         let servers = (!self.servers.is_empty()).then(|| list(&self.servers, MAX_SERVERS));
-        Some(match (self.acknowledged, span, servers) {
+        // That checker stops at the first violation of each key, and explains only a few keys.
+        let caveat = if check == "linearizable" && self.count > 1 {
+            " (in the listed examples)"
+        } else {
+            ""
+        };
+        let line = match (self.acknowledged, span, servers) {
             (_, None, None) => return None,
             (true, Some(span), Some(servers)) => format!("acknowledged {span} by {servers}"),
             (true, Some(span), None) => format!("acknowledged {span}"),
@@ -190,7 +196,8 @@ impl Damage {
             (false, Some(span), Some(servers)) => format!("{span} on {servers}"),
             (false, Some(span), None) => span,
             (false, None, Some(servers)) => format!("on {servers}"),
-        })
+        };
+        Some(line + caveat)
     }
 }
 
@@ -298,7 +305,7 @@ impl RunResult {
         };
         let lines = [
             Some(format!("{check}: {}", self.headline_of(damage))),
-            damage.span_line(),
+            damage.span_line(check),
         ];
         let lines = lines.iter().flatten();
         lines.map(|line| sanitize(line) + "\n").collect()

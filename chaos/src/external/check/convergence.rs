@@ -41,6 +41,13 @@ pub(crate) fn check(context: &Context) -> CheckResult {
         true => format!("was not ready within {} of healing", time(limit_us)),
         false => "was not ready after healing, because a server had exited".to_owned(),
     };
+    let starting = context.connectivity.lifetimes.starting.iter();
+    let starting = starting.filter(|(_, spans)| {
+        spans
+            .last()
+            .is_some_and(|span| span.to_us >= history.end_us)
+    });
+    let starting: Vec<String> = starting.map(|(server, _)| server.to_string()).collect();
     match took_us {
         Some(took_us) if took_us <= limit_us => {}
         Some(took_us) => findings.violate_with(settled_us, || {
@@ -51,7 +58,10 @@ pub(crate) fn check(context: &Context) -> CheckResult {
             )
         }),
         None => findings.violate(|| Violation {
-            message: format!("the system {predicate}"),
+            message: match starting.as_slice() {
+ [] => format!("the system {predicate}"),
+ servers => format!("the system {predicate}: the readiness probe of {} has not passed since the restart", servers.join(", ")),
+},
             at_us: Some(history.end_us),
             ..Violation::default()
         }),
