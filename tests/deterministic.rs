@@ -202,6 +202,26 @@ fn a_failure_after_an_unmodelled_call_is_inconclusive() {
 }
 
 #[apply(slow!)]
+fn a_search_replays_its_finding() {
+    require(&[Need::Disks]);
+    let workdir = Workdir::new();
+    write_plan(&workdir, "exiting_server", libc::SYS_getpid);
+    let output = workdir.run(&[
+        "explore",
+        "--sim",
+        "plan.yaml",
+        "--fail-fast",
+        "--no-shrink",
+        "--report=json",
+    ]);
+    let report: Json = serde_json::from_str(&output.expect_code(1).stdout).expect("a report");
+    assert_eq!(
+        report["findings"][0]["simulation"]["replays"], true,
+        "{report:#}"
+    );
+}
+
+#[apply(slow!)]
 fn a_go_system_replays_under_each_class_of_fault() {
     require(&[Need::Disks, Need::Program("etcd")]);
     let workdir = Workdir::new();

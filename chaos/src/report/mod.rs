@@ -29,8 +29,8 @@ pub(crate) mod timeline;
 
 pub use annotations::{Annotation, workflow_commands};
 pub use exploration::{
-    CheckCoverage, Ending, Exploration, Finding, KindCoverage, KindStatus, Origin, RunCounts,
-    TriggerCounts,
+    CheckCoverage, Confirmation, Ending, Exploration, Finding, KindCoverage, KindStatus, Origin,
+    RunCounts, TriggerCounts,
 };
 pub use footer::verdict_line;
 pub use group_failures::{FailureGroups, describe_repeats, format_seeds};

@@ -20,7 +20,16 @@ pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
     let error = dominant_error(result, shown)
         .filter(|_| result.verdict != Verdict::Pass || stall.is_some() || last_writes.is_some());
     let notes = [stall, last_writes.map(write_stall), error];
-    notes.iter().flatten().map(|note| sanitize(note)).collect()
+    let simulation = result
+        .simulation
+        .iter()
+        .flat_map(|simulation| simulation.notes());
+    notes
+        .into_iter()
+        .flatten()
+        .chain(simulation)
+        .map(|note| sanitize(&note))
+        .collect()
 }
 
 /// Writes may stop without a gap in the acknowledgements, while dequeues or read-only transactions succeed.

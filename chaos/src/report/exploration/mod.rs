@@ -3,6 +3,7 @@
 //! A single run of dense faults is usually inconclusive, because some fault hit a server that was already down or some
 //! trigger never fired. The evidence for a pass is therefore judged over the whole search.
 
+mod confirmation;
 pub(crate) mod evidence;
 mod page;
 pub(crate) mod reach;
@@ -16,6 +17,7 @@ use super::text::{count, truncate};
 use crate::fault::FaultKind;
 use crate::result::{SCHEMA_VERSION, Verdict};
 use crate::stored::finding::have_same_signature;
+pub use confirmation::Confirmation;
 use evidence::{Evidence, ModeStatus, Suspicion};
 use reach::Reach;
 
@@ -180,6 +182,9 @@ pub struct Finding {
     pub rate: Option<[u32; 2]>,
     /// The outcome of minimization: `2 faults, fails in 7 of 10 runs`.
     pub reproduction: Option<String>,
+    /// Present in a search with `--sim`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) simulation: Option<Confirmation>,
 }
 
 /// The circumstances of a finding.

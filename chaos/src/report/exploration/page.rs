@@ -84,6 +84,7 @@ impl Exploration {
             ("seen", text(&finding.frequency())),
             ("minimization", prose(finding.minimization())),
         ];
+        rows.extend(finding.simulation.iter().flat_map(|it| it.rows()));
         let rate = |[failed, runs]: [u32; 2]| ("failure rate", format!("{failed} of {runs} runs"));
         // The summary of a minimization includes its rate.
         rows.extend(

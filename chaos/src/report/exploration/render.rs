@@ -217,6 +217,7 @@ impl Exploration {
             ("seen", finding.frequency()),
             ("minimization", finding.minimization().to_owned()),
         ];
+        details.extend(finding.simulation.iter().flat_map(|it| it.rows()));
         details.extend(
             finding
                 .runs
@@ -232,6 +233,7 @@ impl Exploration {
     pub(super) fn commands(&self, finding: &Finding) -> Vec<(&'static str, String)> {
         let quoted = |path: &str| shell_quote(&self.path(path));
         let options = match finding.rate {
+            _ if finding.simulation.is_some() => " --sim".to_owned(),
             // On average, that many runs fail three times.
             Some([failed, runs]) if failed < runs => format!(
                 " --runs {} --fail-fast",

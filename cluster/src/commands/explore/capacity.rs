@@ -150,7 +150,7 @@ impl Capacity {
     }
 }
 
-fn cores() -> usize {
+pub(super) fn cores() -> usize {
     thread::available_parallelism().map_or(1, |cores| cores.get())
 }
 

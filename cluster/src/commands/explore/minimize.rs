@@ -68,7 +68,7 @@ impl Session<'_> {
             jobs: self.capacity.limit(),
             signature: Some(finding.signature.clone()),
             work_dir: self.storage.minimization_dir(),
-            ..MinimizeOptions::default()
+            ..MinimizeOptions::for_mode(self.mode())
         }
     }
 
@@ -76,7 +76,10 @@ impl Session<'_> {
     /// fail, and minimization learns only from failures.
     fn screen_runs(&mut self, index: usize, deadline: Instant) -> Result<(), Failure> {
         let finding = self.explorer.report().findings[index].clone();
-        if finding.runs.len() < 2 || self.capacity.limit() < MIN_SCREENING_JOBS {
+        if self.mode().is_virtual()
+            || finding.runs.len() < 2
+            || self.capacity.limit() < MIN_SCREENING_JOBS
+        {
             return Ok(());
         }
         let best = most_reliable(&finding.runs, |run| {

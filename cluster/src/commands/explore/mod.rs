@@ -4,6 +4,7 @@
 
 mod budget;
 mod capacity;
+mod confirm;
 mod minimize;
 mod progress;
 pub(super) mod report;
@@ -72,6 +73,9 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
         let default = args.lasts.min(MAX_DEFAULT_SHRINK_TIME);
         done = session.minimize(args.shrink_for.unwrap_or(default));
     }
+    if done.is_ok() && args.sim {
+        done = session.confirm();
+    }
     let report = session.finish();
     let shown = report::save(&report, &dir).and(report::show(&report, &args.reports));
     interrupt.check()?;
@@ -89,6 +93,12 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
 /// Loads the system, and applies the options that restrict the search.
 fn subject(args: &ExploreArgs) -> Result<Subject, Failure> {
     let mut base = source::load(&args.system)?;
+    if args.sim
+        && !base.system.has_simulator()
+        && let Some(reason) = super::run::deterministic::refusal(&base)
+    {
+        return Err(Failure::Usage(reason.to_owned()));
+    }
     check_pinned([&base].into_iter(), &args.images)?;
     pin_images(&mut base, &args.images)?;
     if let Some(servers) = args.servers {
@@ -136,6 +146,7 @@ fn subject(args: &ExploreArgs) -> Result<Subject, Failure> {
 /// The options that change the generated plans, each with a leading space.
 fn options(args: &ExploreArgs) -> String {
     let options = [
+        args.sim.then(|| " --sim".to_owned()),
         (args.workload.as_ref()).map(|workload| format!(" --workload {workload}")),
         args.servers.map(|servers| format!(" --servers {servers}")),
         (args.failover).map(|time| format!(" --failover {}s", time.as_secs_f64())),

@@ -14,8 +14,9 @@ use paxosctl_engine::explore::{
 };
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::report::{Ending, Exploration};
+use paxosctl_engine::report::{Confirmation, Ending, Exploration};
 use paxosctl_engine::result::Verdict;
+use paxosctl_engine::under_test::ExecutionMode;
 
 use super::super::check_run::CheckedRun;
 use super::super::run::unattended;
@@ -75,7 +76,11 @@ impl<'a> Session<'a> {
         Session {
             explorer,
             progress: Progress::new(args.progress, args.lasts),
-            capacity: Capacity::new(args.jobs.map(usize::from)),
+            capacity: Capacity::new(
+                args.jobs
+                    .map(usize::from)
+                    .or(args.sim.then(capacity::cores)),
+            ),
             dir,
             interrupt,
             args,
@@ -160,6 +165,14 @@ impl<'a> Session<'a> {
         }
     }
 
+    pub fn mode(&self) -> ExecutionMode {
+        if self.args.sim {
+            ExecutionMode::Simulation
+        } else {
+            ExecutionMode::Processes
+        }
+    }
+
     fn is_over(&self) -> bool {
         let has_finding = self.explorer.report().violations().next().is_some();
         self.interrupt.is_set()
@@ -183,7 +196,8 @@ impl<'a> Session<'a> {
         thread::scope(|scope| {
             loop {
                 let is_over = self.is_over() || outcome.is_err();
-                if is_over {
+                // The real duration of a simulated run is hard to predict.
+                if is_over || (self.args.sim && self.budget.is_spent()) {
                     cancellation.cancel();
                 }
                 if is_over || self.budget.is_spent() {
@@ -222,10 +236,10 @@ impl<'a> Session<'a> {
                         true => &cancellation,
                         false => &unclaimed,
                     };
-                    let sender = sender.clone();
+                    let (sender, mode) = (sender.clone(), self.mode());
                     // Nodes die with the thread that spawned them, so each run has a thread for its whole duration.
                     scope.spawn(move || {
-                        let run = || execute(trial, plan, dir, learns, interrupt);
+                        let run = || execute(trial, plan, mode, dir, learns, interrupt);
                         let _ = sender
                             .send(std::panic::catch_unwind(std::panic::AssertUnwindSafe(run)));
                     });
@@ -269,7 +283,7 @@ impl<'a> Session<'a> {
         let failures = explorer.report().runs.could_not_run;
         let has_measured =
             checked.result.verdict != Verdict::CouldNotRun && cpu_wait::is_measured();
-        let is_overloaded = !has_measured && capacity::is_overloaded();
+        let is_overloaded = !self.args.sim && !has_measured && capacity::is_overloaded();
         if explorer.needs_history(trial)
             && let Ok(history) = fs::read(run.dir.join("history.jsonl"))
         {
@@ -289,6 +303,9 @@ impl<'a> Session<'a> {
         self.storage.move_to_memory(self.capacity.limit());
         if let Some(first) = recorded.new_finding {
             for finding in &mut explorer.report_mut().findings[first..] {
+                if self.args.sim {
+                    Confirmation::of(finding);
+                }
                 finding.found_after_us = micros(self.budget.elapsed());
                 self.progress.finding(finding, trial.name());
             }
@@ -312,12 +329,13 @@ impl<'a> Session<'a> {
 fn execute(
     trial: Trial,
     plan: Plan,
+    mode: ExecutionMode,
     dir: PathBuf,
     learns: bool,
     interrupt: &Interrupt,
 ) -> Finished {
     let started = Instant::now();
-    let checked = unattended::run(&plan, &dir, interrupt);
+    let checked = unattended::run(&plan, mode, &dir, interrupt);
     let took = started.elapsed();
     let mut vocabulary = Vocabulary::default();
     let is_observable = plan.system.description().is_some() && plan.system.maelstrom().is_none();

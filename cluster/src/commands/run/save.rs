@@ -17,7 +17,7 @@ use crate::program::exit::Failure;
 use crate::program::output::note;
 use crate::program::private_fs;
 use crate::program::process::trial::is_trial;
-use crate::program::state::{ChecksummedFile, RunDir, RunLocation};
+use crate::program::state::{ChecksummedFile, Execution, RunDir, RunLocation};
 
 /// Preallocated file that reserves disk space for the result during a run.
 const RESERVE_FILE: &str = "reserve";
@@ -167,6 +167,10 @@ pub(in crate::program::commands) fn finish(
         reasons.insert(0, Reason::Aborted(truncated));
     }
     checked.result.run_dir = Some(dir.path().display().to_string());
+    // The run may have been moved since it was checked.
+    if checked.result.simulation.is_some() && checked.timeline.is_some() {
+        checked.result.command = Execution::replay_command(dir);
+    }
     let page = (!is_trial()).then(|| {
         checked.find_key_events(dir);
         (dir.page(), saved_page(&checked))

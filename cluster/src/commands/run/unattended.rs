@@ -9,6 +9,8 @@ use paxosctl_engine::under_test::ExecutionMode;
 
 use super::super::check_run::CheckedRun;
 use super::Keep;
+use super::deterministic::DeterministicRun;
+use super::simulated::{self, SavePolicy};
 use super::single::SingleRun;
 use crate::program::cli::ProgressKind;
 use crate::program::exit::Failure;
@@ -17,25 +19,51 @@ use crate::program::process::trial;
 use crate::program::progress::ProgressBoard;
 use crate::program::state::{Clusters, RunLocation, home};
 
-/// Runs the plan with its own seed on real processes, and saves the run in `dir`.
+/// Runs the plan with its own seed, in virtual or real time as `mode` says, and saves the run in `dir`.
 ///
 /// # Errors
 /// The run could not be saved.
 pub(in crate::program::commands) fn run(
     plan: &Plan,
+    mode: ExecutionMode,
     dir: &Path,
     interrupt: &Interrupt,
 ) -> Result<CheckedRun, Failure> {
     let board = ProgressBoard::new(ProgressKind::None, 0);
+    let (seed, place) = (
+        plan.seed.unwrap_or_default(),
+        &RunLocation::Out(dir.to_owned()),
+    );
+    if mode.is_virtual() && plan.system.has_simulator() {
+        let policy = SavePolicy {
+            place,
+            all: true,
+            trace: false,
+            plant: None,
+            failed: 0.into(),
+            took_us: 0.into(),
+        };
+        return trial::scope(|| simulated::execute(plan, seed, &policy, interrupt));
+    }
+    if mode.is_virtual() {
+        let run = DeterministicRun {
+            plan,
+            seed,
+            original: None,
+            traces: false,
+            interrupt,
+        };
+        return trial::scope(|| run.execute(place, &mut board.run(None)));
+    }
     let run = SingleRun {
         plan,
-        seed: plan.seed.unwrap_or_default(),
+        seed,
         // Power loss needs FUSE disks, which only isolated hosts have.
         mode: match plan.needs_disks() {
             true => ExecutionMode::Isolated,
             false => ExecutionMode::Processes,
         },
-        place: &RunLocation::Out(dir.to_owned()),
+        place,
         clusters: &Clusters::new(&home()),
         keep: Keep::Never,
         may_keep: &AtomicBool::new(false),

@@ -1,0 +1,86 @@
+//! Repeats the findings of a simulated search: exactly, and in real time.
+
+use std::fs;
+use std::path::Path;
+
+use paxosctl_engine::report::Confirmation;
+use paxosctl_engine::result::Verdict;
+use paxosctl_engine::shrink::flaky::Signature;
+use paxosctl_engine::under_test::ExecutionMode;
+
+use super::super::check_run::saved_plan;
+use super::super::run::unattended;
+use super::session::Session;
+use super::storage;
+use crate::program::exit::Failure;
+use crate::program::plans;
+use crate::program::state::{Execution, RunDir};
+
+/// Runs in real time end at the first failure.
+const MAX_REAL_RUNS: u32 = 3;
+
+impl Session<'_> {
+    /// # Errors
+    /// A run cannot be read or saved.
+    pub fn confirm(&mut self) -> Result<(), Failure> {
+        let findings = self
+            .explorer
+            .report()
+            .findings
+            .clone()
+            .into_iter()
+            .enumerate();
+        for (index, finding) in findings.filter(|(_, finding)| finding.counts()) {
+            let Some(run) = finding.runs.first().filter(|_| !self.interrupt.is_set()) else {
+                continue;
+            };
+            self.progress.event(&format!("replaying {run}"));
+            let replays = self.replays(&RunDir::open(&self.dir.join(run))?)?;
+            let mut real_time = None;
+            if let Some(plan) = &finding.plan {
+                self.progress.event(&format!("running {plan} in real time"));
+                real_time = self.rate_in_real_time(&self.dir.join(plan), &finding.signature)?;
+            }
+            *Confirmation::of(&mut self.explorer.report_mut().findings[index]) =
+                Confirmation { replays, real_time };
+            self.save()?;
+        }
+        Ok(())
+    }
+
+    fn replays(&mut self, first: &RunDir) -> Result<Option<bool>, Failure> {
+        let (plan, dir) = (saved_plan(first)?, self.storage.work_dir("replay"));
+        unattended::run(&plan, ExecutionMode::Simulation, &dir, self.interrupt)?;
+        let identity = |run: &RunDir| {
+            let digest = Execution::load(run)
+                .ok()?
+                .map(|execution| execution.summary.digest);
+            Some((digest, fs::read(run.history_sum()).ok()?))
+        };
+        let second = RunDir::open(&dir).ok().as_ref().and_then(identity);
+        storage::remove(&dir);
+        Ok((!self.interrupt.is_set()).then(|| second.is_some() && second == identity(first)))
+    }
+
+    fn rate_in_real_time(
+        &mut self,
+        plan: &Path,
+        signature: &str,
+    ) -> Result<Option<[u32; 2]>, Failure> {
+        let (plan, mut runs) = (plans::load(plan).map_err(Failure::invalid_plan)?, 0);
+        for _ in (0..MAX_REAL_RUNS).take_while(|_| !self.interrupt.is_set()) {
+            let dir = self.storage.work_dir("real-time");
+            let result =
+                unattended::run(&plan, ExecutionMode::Processes, &dir, self.interrupt)?.result;
+            storage::remove(&dir);
+            if Signature::with_key(&result, signature).is_some() {
+                return Ok(Some([1, runs + 1]));
+            }
+            runs += u32::from(!matches!(
+                result.verdict,
+                Verdict::CouldNotRun | Verdict::Interrupted
+            ));
+        }
+        Ok((runs > 0).then_some([0, runs]))
+    }
+}
