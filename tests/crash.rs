@@ -3,6 +3,7 @@
 
 mod causes;
 mod lag;
+mod queues;
 
 use std::io::stdin;
 use std::path::Path;

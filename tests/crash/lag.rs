@@ -40,13 +40,27 @@ fn lagging_store_role() {
 /// It takes over 30 s.
 #[apply(slow!)]
 fn manual_lag_within_settle_is_no_wrong_data() {
+    let check = unaccused_check(2);
+    assert!(
+        !check.to_string().contains("did not reproduce"),
+        "{check:#}"
+    );
+}
+
+/// It takes over a minute.
+#[apply(slow!)]
+fn manual_a_single_lagging_server_is_not_accused() {
+    unaccused_check(1);
+}
+
+fn unaccused_check(servers: u16) -> Json {
     require(&[Need::Disks]);
     let program = std::env::current_exe().expect("this program");
     let plan = format!(
         "version: 1
 system:
   servers:
-    count: 2
+    count: {servers}
     start: \"paxosctl serve {{ip}}:7000 {} {ROLE_FLAG} lagging_store_role\"
     ready: {{tcp: 7000}}
   clients: {{run: 'paxosctl speak lines --model set {{s1.ip}}:7000'}}
@@ -73,8 +87,5 @@ traffic: [{{at: 0s, for: 1s, load: {{clients: 1, rate: 3/s, mix: {{add: 1}}}}}}]
         .find(|check| check["property"] == "power-cuts")
         .expect("a check");
     assert_eq!(check["violations"], json!([]), "{check:#}");
-    assert!(
-        !check.to_string().contains("did not reproduce"),
-        "{check:#}"
-    );
+    check.clone()
 }

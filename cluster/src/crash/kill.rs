@@ -11,7 +11,7 @@ use paxosctl_hosts::DiskSnapshot;
 
 use super::crash_states::{CrashPoint, SurvivingState};
 use super::explore::{Cause, CrashFinding};
-use super::recover::{CrashContext, RecoveryTester, Sequel};
+use super::recover::{CrashContext, RecoveryTester, SEQUELS, Sequel};
 use crate::program::backend::external::SmokeCluster;
 use crate::program::exit::Failure;
 
@@ -33,7 +33,7 @@ pub fn check_kills(
     let last = last.apply(&SurvivingState::All).disks;
     let mut tester = RecoveryTester::new(context, &dir.join("kill"));
     let after_reboot = tester.test(&last, Duration::MAX)?;
-    let (first, later) = tester.sequels().split_at(1);
+    let (first, later) = SEQUELS.split_at(1);
     // The servers were killed when the run ended, and their files are untouched.
     let untouched = tester.test_restart(&mut hosts, first[0], Duration::MAX)?;
     let mut kind_after = |sequels: &[Sequel], disks: &[DiskSnapshot], before: Duration| {
@@ -56,7 +56,7 @@ pub fn check_kills(
             kind
         }
     };
-    let mut kind_on = |disks: &[DiskSnapshot], before| kind_after(tester.sequels(), disks, before);
+    let mut kind_on = |disks: &[DiskSnapshot], before| kind_after(&SEQUELS, disks, before);
     for found in found.iter_mut().filter(|found| is_open(found)) {
         let kind = Some(&found.failure.kind);
         found.cause = match (after_kill.as_ref(), &after_reboot) {

@@ -63,6 +63,8 @@ pub struct RecoveryTester<'a> {
     writes: Vec<Operation>,
     /// Whether a response is awaited for the plan's `settle`, as it must before a system is accused.
     pub is_patient: bool,
+    /// Whether a single server gets that time to catch up, as replicas always do.
+    pub awaits_lag: bool,
     dir: PathBuf,
     /// Number of trials so far. Each has its own directory.
     trials: u32,
@@ -76,6 +78,8 @@ pub(super) enum Sequel {
     Read,
     Write,
 }
+
+pub(super) const SEQUELS: [Sequel; 2] = [Sequel::Read, Sequel::Write];
 
 /// Reason that an attempt ended early.
 enum AttemptError {
@@ -118,6 +122,7 @@ impl<'a> RecoveryTester<'a> {
             reads,
             writes: further_writes(plan, calls.count() as u64, MAX_INDETERMINATE as usize + 1),
             is_patient: false,
+            awaits_lag: false,
             dir: dir.to_owned(),
             trials: 0,
             trial: None,
@@ -137,7 +142,7 @@ impl<'a> RecoveryTester<'a> {
             Some(trial) => trial,
             None => self.new_trial()?,
         };
-        for &sequel in self.sequels() {
+        for sequel in SEQUELS {
             trial.restore_disks(disks)?;
             if let Some(failure) = self.test_restart(&mut trial, sequel, before)? {
                 // Dropping the trial destroys its hosts and any leftover processes.
@@ -146,14 +151,6 @@ impl<'a> RecoveryTester<'a> {
         }
         self.trial = Some(trial);
         Ok(None)
-    }
-
-    /// The sequels that a crash state must pass.
-    pub(super) fn sequels(&self) -> &'static [Sequel] {
-        match self.reads_mutate() {
-            true => &[Sequel::Write],
-            false => &[Sequel::Read, Sequel::Write],
-        }
     }
 
     /// Restarts killed servers in their hosts, without a reboot, and returns the recovery failure, if any.
@@ -215,8 +212,13 @@ impl<'a> RecoveryTester<'a> {
         let first = self.read_and_check(trial, before, &[])?;
         trial.kill_servers();
         self.start(trial, FailureKind::NoSecondStart)?;
+        if self.reads_mutate() {
+            // The claim decides whether a dequeued element may return.
+            return self.read_and_check(trial, before, &first).map(drop);
+        }
         let second = self.read_and_check(trial, before, &[])?;
-        if !self.allows_stale_reads() && !same_reads(&first, &second) {
+        let may_differ = self.plan.cluster.servers > 1 && self.allows_stale_reads();
+        if !may_differ && !same_reads(&first, &second) {
             let message = "a second start returns different data than the first";
             return Err(wrong_data_error(trial, FailureKind::DataChanged, message));
         }
@@ -251,7 +253,9 @@ impl<'a> RecoveryTester<'a> {
 
     /// Whether servers may temporarily return stale data, in which case reads are repeated.
     fn allows_stale_reads(&self) -> bool {
-        self.plan.cluster.servers > 1 && Claim::for_plan(&self.plan) != Claim::Linearizable
+        // A single server rarely lags, so it gets that time only before it is accused.
+        (self.plan.cluster.servers > 1 || self.awaits_lag)
+            && Claim::for_plan(&self.plan) != Claim::Linearizable
     }
 
     /// Reads all data after `writes`, and checks it against the history.
