@@ -12,6 +12,7 @@ mod reason;
 mod signature;
 mod simulation;
 mod titles;
+mod traffic;
 mod violation;
 
 pub use assertions::{AssertionKind, AssertionRow, AssertionStatus};
@@ -21,9 +22,9 @@ pub use delays::{MachineDelays, WriteStall};
 pub use key_event::{KeyEvent, KeyEventKind};
 pub use loss::Loss;
 pub use model::{
-    CheckResult, ClientRow, ErrorRow, FaultRow, GroupRow, HeldValue, InconclusiveCause, Latency,
-    LinkRow, MemberRow, MessageCounts, OperationRow, Outcome, ReplicaRow, RunResult, RunResults,
-    SCHEMA_VERSION, Stable, TrafficSummary, Verdict, Violation, WindowRow, mode_name,
+    CheckResult, FaultRow, GroupRow, HeldValue, InconclusiveCause, LinkRow, MemberRow,
+    OperationRow, Outcome, ReplicaRow, RunResult, RunResults, SCHEMA_VERSION, Verdict, Violation,
+    WindowRow, mode_name,
 };
 pub(crate) use reason::EXAMPLE;
 pub use reason::Reason;
@@ -31,4 +32,5 @@ pub use signature::FailureSignature;
 pub use simulation::{Replay, Simulation, SimulationGap};
 pub use titles::check_title;
 pub(crate) use titles::titled;
+pub use traffic::{ClientRow, ErrorRow, Latency, MessageCounts, Stable, TrafficSummary};
 pub use violation::ViolationKind;

@@ -2,11 +2,10 @@
 
 use std::collections::HashSet;
 
-use paxosctl_judge::workloads::{Checked, Operation};
+use paxosctl_judge::workloads::{Checked, Model, Operation};
 
 use super::context::Context;
 use crate::result::Loss;
-use crate::workload::Model;
 
 const MAX_RANGES: usize = 8;
 /// More characters than a `u64` has.
