@@ -44,6 +44,14 @@ fn leaking_server() {
         println!("{}", fs::read_to_string(path).expect("a readable file"));
     }
 
+    println!("{:?}", fs::read_link("/proc/self/fd/1"));
+    let line = [std::io::IoSlice::new(b"appended\n")];
+    // SAFETY: an `IoSlice` is a `struct iovec`.
+    assert_eq!(
+        unsafe { libc::pwritev2(1, line.as_ptr().cast(), 1, -1, libc::RWF_APPEND) },
+        9
+    );
+
     // A port is free as soon as it is closed.
     drop(TcpListener::bind("0.0.0.0:7001").expect("a port"));
     let listener = TcpListener::bind("0.0.0.0:7001").expect("the same port");

@@ -31,17 +31,17 @@ const NATIVE: &[Sysno] = &[
     inotify_init1, inotify_add_watch, inotify_rm_watch,
     // Files.
     pread64, preadv, lseek, getdents, getdents64, fadvise64, readahead, access, faccessat, faccessat2, getcwd, chdir,
-    fchdir, umask, readlink, readlinkat, chmod, fchmod, fchmodat, chown, fchown, lchown, fchownat, utime, utimes,
+    fchdir, umask, copy_file_range, chmod, fchmod, fchmodat, chown, fchown, lchown, fchownat, utime, utimes,
     utimensat, futimesat, getxattr, lgetxattr, fgetxattr, setxattr, lsetxattr, fsetxattr, listxattr, llistxattr,
-    flistxattr, removexattr, lremovexattr, fremovexattr, sync_file_range,
+    flistxattr, removexattr, lremovexattr, fremovexattr, sync_file_range, fchmodat2,
 ];
 
 /// Calls that fail with `ENOSYS` unreported. Older kernels or container runtimes refuse them too, so programs have a
 /// fallback.
 #[rustfmt::skip]
 const OPTIONAL: &[Sysno] = &[
-    clone3, openat2, epoll_pwait2, futex_waitv, io_uring_setup, io_setup, copy_file_range, preadv2, pwritev2,
-    fchmodat2, perf_event_open, userfaultfd, bpf, keyctl, add_key, request_key, landlock_create_ruleset, sched_getattr,
+    clone3, openat2, epoll_pwait2, futex_waitv, io_uring_setup, io_setup,
+    perf_event_open, userfaultfd, bpf, keyctl, add_key, request_key, landlock_create_ruleset, sched_getattr,
 ];
 
 /// Calls that are native if the argument with this index has this value.

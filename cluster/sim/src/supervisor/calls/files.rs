@@ -22,6 +22,9 @@ const SYNC_TIME: Range<Nanos> = 200 * MICROSECOND..2000 * MICROSECOND;
 /// Files of `/proc` that programs open relative to a directory.
 const RELATIVE_PROC_FILES: [&str; 5] = ["stat", "statm", "status", "maps", "mountinfo"];
 
+/// As in Linux, longer cycles of waiters go unnoticed.
+const MAX_LOCK_CHAIN: usize = 10;
+
 impl Machine {
     pub(super) fn open(&mut self, call: &Call) -> Answer {
         let path_index = usize::from(call.name == Sysno::openat);
@@ -193,8 +196,43 @@ impl Machine {
             _ => return Ok(Outcome::Native),
         };
         match self.execute(call, call.name, &call.with(1, attempt)) {
+            Err(Errno::EAGAIN) if call.int(1) == libc::F_SETLKW && self.is_deadlock(call)? => {
+                Err(Errno::EDEADLK)
+            }
             Err(Errno::EAGAIN) => self.retry_soon(call),
             result => result.map(Outcome::Return),
         }
+    }
+
+    /// Whether the holder of the wanted record lock waits, directly or not, for one of the caller's.
+    fn is_deadlock(&mut self, call: &Call) -> nix::Result<bool> {
+        call.tid.write(
+            SCRATCH,
+            call.tid
+                .read::<[u8; size_of::<libc::flock>()]>(call.args[2])?,
+        )?;
+        self.execute(
+            call,
+            Sysno::fcntl,
+            &[call.args[0], libc::F_GETLK as u64, SCRATCH],
+        )?;
+        let pid = call
+            .tid
+            .read(SCRATCH + std::mem::offset_of!(libc::flock, l_pid) as u64)?;
+        let holder = self
+            .find_thread(call, pid)
+            .map(|id| self.threads[id].process);
+        self.pending(call).lock_holder = holder;
+        let awaited = |&process: &usize| {
+            let mut threads = self.processes.get(process)?.threads.iter();
+            threads.find_map(|&id| self.threads[id].pending.as_ref()?.lock_holder)
+        };
+        let is_cycle = std::iter::successors(holder, awaited)
+            .take(MAX_LOCK_CHAIN)
+            .any(|process| process == call.process);
+        // Another waiter's holder may be out of date until that waiter has tried again.
+        let attempts = &mut self.pending(call).attempts_in_cycle;
+        *attempts = if is_cycle { *attempts + 1 } else { 0 };
+        Ok(*attempts > MAX_LOCK_CHAIN)
     }
 }

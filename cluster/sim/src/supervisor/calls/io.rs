@@ -15,8 +15,6 @@ use crate::supervisor::clock::{ClockKind, MICROSECOND, MILLISECOND};
 use crate::supervisor::descriptors::{Descriptor, Handle, Object};
 use crate::supervisor::machine::Machine;
 
-/// The start of each write to a file or a pipe enters the digest.
-const DIGESTED_BYTES: usize = 4096;
 /// The most that the supervisor copies in one step.
 pub const MAX_TRANSFER: usize = 1 << 20;
 /// Linux returns no more random bytes at once.
@@ -25,7 +23,10 @@ pub const MAX_RANDOM: usize = 32 << 20;
 impl Call {
     pub(super) fn reads(&self) -> bool {
         use Sysno::*;
-        matches!(self.name, read | readv | recvfrom | recvmsg | recvmmsg)
+        matches!(
+            self.name,
+            read | readv | preadv2 | recvfrom | recvmsg | recvmmsg
+        )
     }
 
     pub(super) fn may_block(&self, handle: &Handle) -> bool {
@@ -68,7 +69,7 @@ impl Machine {
     fn digest_write(&mut self, call: &Call) -> nix::Result<()> {
         if !call.is_harness && call.wake.is_none() && call.name != Sysno::sendfile {
             self.recorder
-                .data(self.now, &Message::of(call)?.data(DIGESTED_BYTES)?);
+                .data(self.now, &Message::of(call)?.data(MAX_TRANSFER)?);
         }
         Ok(())
     }

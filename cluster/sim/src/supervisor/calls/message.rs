@@ -25,6 +25,7 @@ impl Call {
         match self.name {
             sendto | recvfrom | sendmmsg | recvmmsg => self.has_flag(3, flags),
             sendmsg | recvmsg => self.has_flag(2, flags),
+            preadv2 | pwritev2 => flags == libc::MSG_DONTWAIT && self.has_flag(5, libc::RWF_NOWAIT),
             _ => false,
         }
     }
@@ -111,7 +112,9 @@ impl Message {
             _ => Err(too_long),
         };
         let (spans, name, header) = match call.name {
-            readv | writev | pwritev => (vector(buffer, count, Errno::EINVAL)?, [0; 2], None),
+            readv | preadv2 | writev | pwritev | pwritev2 => {
+                (vector(buffer, count, Errno::EINVAL)?, [0; 2], None)
+            }
             sendto | recvfrom => (vec![[buffer, count]], [name, length], None),
             sendmsg | recvmsg | sendmmsg | recvmmsg => {
                 let [name, length, address, count] = tid.read::<[u64; 4]>(buffer)?;

@@ -82,7 +82,7 @@ impl Call {
     pub fn writes(&self) -> bool {
         matches!(
             self.name,
-            write | writev | pwrite64 | pwritev | sendto | sendmsg | sendmmsg | sendfile
+            write | writev | pwrite64 | pwritev | pwritev2 | sendto | sendmsg | sendmmsg | sendfile
         )
     }
 
@@ -127,6 +127,9 @@ pub struct Pending {
     pub awaits_exit: bool,
     /// The bytes that have been transferred.
     progress: usize,
+    /// The process whose record lock it waits for.
+    lock_holder: Option<ProcessId>,
+    attempts_in_cycle: usize,
 }
 
 impl Pending {
@@ -141,6 +144,8 @@ impl Pending {
             awaited_signals: 0,
             awaits_exit: false,
             progress: 0,
+            lock_holder: None,
+            attempts_in_cycle: 0,
         }
     }
 }
@@ -272,10 +277,10 @@ impl Machine {
             poll | ppoll => self.poll(call),
             select | pselect6 => self.select(call),
 
-            read | readv | recvfrom | recvmsg | recvmmsg | accept | accept4 | write | writev
-            | pwrite64 | pwritev | sendto | sendmsg | sendmmsg | sendfile | bind | listen
-            | connect | shutdown | getsockname | getpeername | getsockopt | setsockopt | ioctl
-            | timerfd_settime | timerfd_gettime => self.descriptor_call(call),
+            read | readv | preadv2 | recvfrom | recvmsg | recvmmsg | accept | accept4 | write
+            | writev | pwrite64 | pwritev | pwritev2 | sendto | sendmsg | sendmmsg | sendfile
+            | bind | listen | connect | shutdown | getsockname | getpeername | getsockopt
+            | setsockopt | ioctl | timerfd_settime | timerfd_gettime => self.descriptor_call(call),
             close | close_range | dup2 | dup3 => self.close(call),
             socket => self.socket(call),
             // Callers take this for a kind of file that cannot be spliced, and copy instead.
@@ -283,6 +288,7 @@ impl Machine {
 
             open | openat => self.open(call),
             mmap => self.map_code(call),
+            readlink | readlinkat => self.readlink(call),
             mknod | mknodat => self.mknod(call),
             creat | mkdir | mkdirat | rmdir | link | linkat | symlink | symlinkat | unlink
             | unlinkat | rename | renameat | renameat2 | truncate | ftruncate | fallocate => {

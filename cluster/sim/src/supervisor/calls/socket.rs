@@ -116,6 +116,9 @@ impl Machine {
             _ if call.has_message_flag(libc::MSG_OOB) => {
                 return self.unmodelled(call, "MSG_OOB", Errno::EOPNOTSUPP);
             }
+            _ if call.has_message_flag(libc::MSG_MORE) && !socket.is_tcp() => {
+                return self.unmodelled(call, "MSG_MORE on UDP", Errno::EOPNOTSUPP);
+            }
             _ if call.has_message_flag(libc::MSG_FASTOPEN) => return Err(Errno::EOPNOTSUPP),
             _ if call.has_message_flag(libc::MSG_ERRQUEUE) => return Err(Errno::EAGAIN),
             _ if call.writes() => return self.send(call, id, handle),
@@ -227,12 +230,16 @@ impl Machine {
         message.fill(&data)?;
         call.write_address(message.name, from, self.network.sockets[id].is_v6)?;
         if call.has_message_flag(libc::MSG_WAITALL)
-            && !peeks
             && from.is_none()
             && (1..message.len()).contains(&data.len())
         {
-            self.pending(call).progress += data.len();
-            return self.receive(call, id, handle);
+            if !peeks {
+                self.pending(call).progress += data.len();
+                return self.receive(call, id, handle);
+            }
+            if call.may_block(handle) && !self.network.readiness(id).is_at_end {
+                return self.await_handle(call, handle, POLLIN);
+            }
         }
         call.transferred(
             done + if call.has_message_flag(libc::MSG_TRUNC) {

@@ -95,6 +95,9 @@ impl Machine {
         );
         let buffer = (2 * number).clamp(4608, 4 << 20) as usize;
         match option {
+            (SOL_SOCKET, libc::SO_RCVLOWAT) if number > 1 => {
+                return self.unmodelled(call, "SO_RCVLOWAT", Errno::ENOPROTOOPT);
+            }
             (SOL_SOCKET, libc::SO_SNDBUF) => tcp.send_buffer = buffer,
             (SOL_SOCKET, libc::SO_RCVBUF) => tcp.receive_buffer = buffer,
             (SOL_SOCKET, libc::SO_KEEPALIVE) => tcp.keeps_alive = number != 0,

@@ -7,7 +7,7 @@ use nix::time::{ClockId, clock_gettime};
 use syscalls::Sysno;
 
 use super::time::{TIMESPEC, encode};
-use super::{Answer, Call, SUCCESS};
+use super::{Answer, Call, Outcome, SUCCESS};
 use crate::supervisor::clock::{ClockKind, Nanos};
 use crate::supervisor::machine::{Machine, ROOT};
 
@@ -172,6 +172,34 @@ impl Machine {
             (field.tv_sec, field.tv_nsec) = (seconds, nanos as u32);
         }
         call.tid.write(call.args[4], stat).and(SUCCESS)
+    }
+
+    /// Renumbers the target of a link in `/proc`, such as `pipe:[1234]`.
+    pub(super) fn readlink(&mut self, call: &Call) -> Answer {
+        let buffer = 1 + usize::from(call.name == Sysno::readlinkat);
+        let length = self.execute(call, call.name, &[])?;
+        let target = call
+            .tid
+            .read_all::<u8>(call.args[buffer], length as usize)?;
+        let parts = str::from_utf8(&target)
+            .ok()
+            .and_then(|text| text.strip_suffix(']')?.split_once(":["));
+        let Some((kind, Ok(inode))) = parts
+            .map(|(kind, inode)| (kind, inode.parse()))
+            .filter(|_| !call.is_harness)
+        else {
+            return Ok(Outcome::Return(length));
+        };
+        let inodes = &mut self.nodes[call.node].files.inodes;
+        let next = inodes.len() as u64 + 1;
+        let mut text =
+            format!("{kind}:[{}]", inodes.entry([0, inode]).or_insert(next)).into_bytes();
+        text.truncate(call.int(buffer + 1) as usize);
+        call.tid
+            .write_all(call.args[buffer], &vec![0_u8; target.len()])?;
+        call.tid
+            .write_all(call.args[buffer], &text)
+            .map(|()| Outcome::Return(text.len() as u64))
     }
 
     pub(super) fn statfs(&mut self, call: &Call) -> Answer {

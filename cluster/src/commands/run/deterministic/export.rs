@@ -7,36 +7,45 @@ use std::path::Path;
 
 use nix::unistd::{Whence, lseek};
 
-/// Sockets, FIFOs and devices are left out.
-pub(super) fn copy_contents(from: &Path, to: &Path) -> io::Result<()> {
+/// Returns a checksum of the names and contents. Sockets, FIFOs and devices are left out.
+pub(super) fn copy_contents(from: &Path, to: &Path) -> io::Result<u32> {
+    let mut total = 0_u32;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let (from, to, found) = (entry.path(), to.join(entry.file_name()), entry.metadata()?);
         let mode = found.permissions().mode() & 0o777;
+        let mut sum = 0;
         if found.is_dir() {
             fs::create_dir_all(&to)?;
             fs::set_permissions(&to, Permissions::from_mode(mode | 0o700))?;
-            copy_contents(&from, &to)?;
+            sum = copy_contents(&from, &to)?;
         } else if found.is_file() {
             let copy = File::create(&to)?;
             copy.set_permissions(Permissions::from_mode(mode))?;
             copy.set_len(found.len())?;
-            copy_data(&File::open(&from)?, &copy)?;
+            sum = copy_data(&File::open(&from)?, &copy)?;
         } else if found.is_symlink() {
             symlink(fs::read_link(&from)?, &to)?;
         }
+        total = total.wrapping_add(crc32c::crc32c_append(
+            sum,
+            entry.file_name().as_encoded_bytes(),
+        ));
     }
-    Ok(())
+    Ok(total)
 }
 
 /// Skips holes, which make up most of a preallocated log.
-fn copy_data(mut from: &File, mut to: &File) -> io::Result<()> {
-    let mut end = 0;
+fn copy_data(mut from: &File, mut to: &File) -> io::Result<u32> {
+    let (mut end, mut copy) = (0, crc32c::Crc32cWriter::new(to));
     while let Ok(start) = lseek(from, end, Whence::SeekData) {
         end = lseek(from, start, Whence::SeekHole)?;
         from.seek(SeekFrom::Start(start as u64))?;
         to.seek(SeekFrom::Start(start as u64))?;
-        io::copy(&mut from.take((end - start) as u64), &mut to)?;
+        io::copy(
+            &mut io::BufReader::with_capacity(128 << 10, from.take((end - start) as u64)),
+            &mut copy,
+        )?;
     }
-    Ok(())
+    Ok(copy.crc32c())
 }

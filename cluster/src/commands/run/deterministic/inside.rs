@@ -76,7 +76,7 @@ fn supervise(dir: &Path) -> io::Result<Summary> {
         "create namespaces (`paxosctl doctor` checks the machine)",
     ))?;
     fs::write(JOB_FILE, line)?;
-    let summary = supervisor.run(Options {
+    let mut summary = supervisor.run(Options {
         harness: vec![HARNESS.into()],
         seed: job.seed,
         epoch: Duration::from_secs(job.epoch),
@@ -84,7 +84,10 @@ fn supervise(dir: &Path) -> io::Result<Summary> {
     });
     if Path::new(RUN_DIR).exists() {
         let outside = PathBuf::from(format!("/proc/self/fd/{}", dir.as_raw_fd()));
-        export::copy_contents(Path::new(RUN_DIR), &outside).map_err(context("save its files"))?;
+        let files = export::copy_contents(Path::new(RUN_DIR), &outside)
+            .map_err(context("save its files"))?;
+        // This covers what was written without a system call.
+        summary.digest ^= u64::from(files);
     }
     Ok(summary)
 }
