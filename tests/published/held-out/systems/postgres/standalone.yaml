@@ -13,7 +13,8 @@ servers:
   ready: {run: "pg_isready --host {ip} --username postgres"}
 clients: {speaks: postgres}
 do:
-  checkpoint: "sh -c 'psql -X -h {ip} -U postgres -c checkpoint || true'"
+  # A checkpoint that a disk fault aborts still counts as run.
+  checkpoint: {run: "sh -c 'psql -X -h {ip} -U postgres -c checkpoint || true'", safe: any}
 workloads: [set, register, log, queue, counter, bank]
 claims: durable
 survives: [process, network, power, clock, fail_fsync, disk_full]
