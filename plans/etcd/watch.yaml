@@ -1,4 +1,4 @@
-# etcd's watches deliver every change once and in order while its leader fails.
+# Watches miss no change while the leader fails.
 # Watches resume from their last revision after the kill, and keep moving between members.
 # With `progress: true` in the load, etcd 3.4.23 violates `watch-progress`.
 version: 1
