@@ -217,7 +217,9 @@ impl<'a> RecoveryTester<'a> {
             return self.read_and_check(trial, before, &first).map(drop);
         }
         let second = self.read_and_check(trial, before, &[])?;
-        let may_differ = self.plan.cluster.servers > 1 && self.allows_stale_reads();
+        // Even on a single server, an unacknowledged write may become visible late.
+        let may_differ = self.plan.allows_late_writes()
+            || (self.plan.cluster.servers > 1 && self.allows_stale_reads());
         if !may_differ && !same_reads(&first, &second) {
             let message = "a second start returns different data than the first";
             return Err(wrong_data_error(trial, FailureKind::DataChanged, message));

@@ -212,6 +212,13 @@ impl<'a> Context<'a> {
     }
 }
 
+impl Plan {
+    /// Whether a write may become visible as late as the end of `settle`, even on a single server.
+    pub fn allows_late_writes(&self) -> bool {
+        Claim::for_plan(self) != Claim::Linearizable && Claim::allows_lag(self)
+    }
+}
+
 impl Claim {
     /// Whether the plan's checks allow replicas to lag until `settle` is over.
     pub(crate) fn allows_lag(plan: &Plan) -> bool {
