@@ -40,7 +40,7 @@ servers:
 do: {show: "echo {secret:IN_STEP}"}
 clients: {speaks: redis, password: "{secret:LOGIN}"}
 workloads: [set]
-claims: durable
+claims: linearizable
 survives: [kill]
 "#;
 

@@ -59,6 +59,14 @@ impl Site {
         Site::new(&description, fault)
     }
 
+    /// Under this claim, `crash` does not wait for a missing write to appear.
+    fn linearizable(self) -> Site {
+        let description = fs::read_to_string(self.0.path().join("kv.yaml")).expect("a description");
+        self.0
+            .write_file("kv.yaml", &description.replace("durable", "linearizable"));
+        self
+    }
+
     /// Runs the command and returns its output, with lines joined. The command must exit with `code`.
     #[track_caller]
     fn prints(&self, arguments: &[&str], code: i32) -> String {
@@ -195,10 +203,11 @@ fn a_failed_sync_that_meets_nothing_names_the_directory() {
 #[apply(slow!)]
 fn crash_names_the_directory_outside_the_recorded_disk() {
     let crash = ["crash", "--for", "3s"];
-    let site = Site::plain("/tmp/journal", "kill: s1");
+    let site = Site::plain("/tmp/journal", "kill: s1").linearizable();
     site.expect(&crash, VIOLATED, "note: s1 stored data in /tmp (journal)");
     let site = Site::compose(&format!("command: {REDIS} --dir /tmp"), "", "kill: s1");
-    site.expect(&crash, INCONCLUSIVE, "data in /tmp/appendonlydir");
+    site.linearizable()
+        .expect(&crash, INCONCLUSIVE, "data in /tmp/appendonlydir");
 }
 
 #[apply(slow!)]
@@ -206,7 +215,9 @@ fn crash_does_not_accuse_a_server_that_keeps_a_marker_in_its_layer() {
     let script =
         format!("test -f /initialized || rm -rf /data/*; echo yes > /initialized; exec {REDIS}");
     let site = Site::compose(&format!("command: [sh, -c, \"{script}\"]"), "", "kill: s1");
-    let printed = site.prints(&["crash", "--for", "3s", "plan.yaml"], INCONCLUSIVE);
+    let printed = site
+        .linearizable()
+        .prints(&["crash", "--for", "3s", "plan.yaml"], INCONCLUSIVE);
     assert!(
         printed.contains("the crash states lack /initialized"),
         "{printed}"
