@@ -3,6 +3,8 @@
 //! A call that is not modelled fails, and nobody can tell what a program concludes from that. Every violation of such a
 //! run is therefore withdrawn. A replay that diverged did not test the saved execution, so it cannot pass.
 
+use super::ack_latency::PROPERTIES as ACK_LATENCY;
+use super::starvation::{STABLE_LATENCY, withdraw};
 use super::verdict::decide_verdict;
 use crate::history::RunRecord;
 use crate::plan::Plan;
@@ -13,11 +15,11 @@ impl RunResult {
     pub fn add_simulation(&mut self, simulation: Simulation, record: &RunRecord, plan: &Plan) {
         // Computation takes no virtual time.
         self.traffic.latency = None;
-        for check in self
-            .checks
-            .iter_mut()
-            .filter(|check| check.property.starts_with("ack-latency"))
-        {
+        for check in self.checks.iter_mut().filter(|check| {
+            [ACK_LATENCY, STABLE_LATENCY]
+                .as_flattened()
+                .contains(&check.property.as_str())
+        }) {
             withdraw(
                 check,
                 Outcome::NotJudged,
@@ -49,9 +51,4 @@ impl RunResult {
         self.simulation = Some(simulation);
         decide_verdict(self, record, plan);
     }
-}
-
-fn withdraw(check: &mut CheckResult, outcome: Outcome, reason: String) {
-    (check.violations, check.more_violations) = (Vec::new(), 0);
-    check.downgrade(outcome, reason);
 }

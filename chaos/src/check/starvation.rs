@@ -22,12 +22,14 @@ const QUEUEING_FACTOR: f64 = 2.0;
 /// Checks that a lagging replica can violate, unless the claim forbids lag.
 const EXPLAINED_BY_LAG: [&str; 3] = ["lost", "agreement", "reordered"];
 /// Other checks of the plan's time limits.
-const TIMED: [&str; 9] = [
+const TIMED: [&str; 5] = [
     "acked",
     "seen-by",
     "learned",
     "told-no-majority",
     "rerouted",
+];
+pub(super) const STABLE_LATENCY: [&str; 4] = [
     "stable-latency-p50",
     "stable-latency-p95",
     "stable-latency-p99",
@@ -56,7 +58,7 @@ pub(crate) fn apply(
     let excuses: Vec<Option<CpuWait>> = result.checks.iter().map(|it| run.excuse(it)).collect();
     for (check, lost) in result.checks.iter_mut().zip(&excuses) {
         if let Some(lost) = lost {
-            withdraw(check, lost);
+            blame_machine(check, lost);
         }
     }
     let is_notable = whole.share() >= STARVED_SHARE
@@ -68,7 +70,13 @@ pub(crate) fn apply(
     });
 }
 
-fn withdraw(check: &mut CheckResult, lost: &CpuWait) {
+/// Replaces a check's outcome, and forgets its violations.
+pub(super) fn withdraw(check: &mut CheckResult, outcome: Outcome, reason: String) {
+    (check.violations, check.more_violations) = (Vec::new(), 0);
+    check.downgrade(outcome, reason);
+}
+
+fn blame_machine(check: &mut CheckResult, lost: &CpuWait) {
     let summary = check.damage.as_ref().map(|damage| damage.summary.as_str());
     let reason = format!(
         "{}, but the machine was overloaded: the run waited for a processor for {} of {}; \
@@ -77,9 +85,7 @@ fn withdraw(check: &mut CheckResult, lost: &CpuWait) {
         time(lost.waited_us),
         time(lost.to_us - lost.from_us)
     );
-    check.violations.clear();
-    check.more_violations = 0;
-    check.downgrade(Outcome::Inconclusive, reason);
+    withdraw(check, Outcome::Inconclusive, reason);
     check.cause = Some(InconclusiveCause::Starved);
 }
 
@@ -116,7 +122,10 @@ impl Starvation<'_> {
             // With a quorum throughout, no notification was due.
             "told-no-majority" if self.base.gaps.no_quorum.is_empty() => None,
             _ if ACK_LATENCY.contains(&name) => self.latency(name),
-            _ if TIMED.contains(&name) || (self.may_lag && name == "sees") => {
+            _ if TIMED.contains(&name)
+                || STABLE_LATENCY.contains(&name)
+                || (self.may_lag && name == "sees") =>
+            {
                 Some(self.whole()).filter(|lost| lost.share() >= SEVERELY_STARVED_SHARE)
             }
             _ => None,
