@@ -7,7 +7,7 @@
 //! | 3 | each other workload without faults | a workload that fails or is inconclusive is left out, with a note. If hardly a write was acknowledged, it first gets a longer run |
 //! | | the modes of a workload: `cas`, and Kafka's transactions and consumer groups | a mode whose operation never succeeds is left out, and the report says so |
 //! | | 5 and 4 servers without faults, if the system has 3 and its description neither fixes their number nor names one of them | a size that passes gets some of the runs. A violation here makes the search inconclusive: search that size with `--servers`, or rule it out with `count` |
-//! | | 2 servers and 1, likewise | a failure here is only a note: many descriptions presume three replicas |
+//! | | 2 servers and 1, likewise | a size that does not start or serve is only a note, because many descriptions presume three replicas |
 //! | | each claimed fault kind alone | a claimed kind that causes a violation is a finding, and is left out so that it does not hide other bugs |
 
 use std::time::Duration;

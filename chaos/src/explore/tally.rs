@@ -148,10 +148,6 @@ impl Explorer {
                 ..Recorded::default()
             };
         }
-        if self.tries_smaller_size(trial) {
-            self.record_failure(trial, &result.first_reason());
-            return Recorded::default();
-        }
         // Replicas that have not settled may also differ.
         let is_late = |check: &str| TIMED.contains(&check);
         let may_be_lag =

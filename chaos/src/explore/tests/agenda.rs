@@ -137,20 +137,15 @@ fn a_screening_without_evidence_clears_no_kind() {
 }
 
 #[test]
-fn a_smaller_cluster_that_fails_without_faults_is_left_out() {
+fn a_violation_in_a_smaller_cluster_prevents_a_pass() {
     let (report, _) = explore(built_in("etcd"), [1, 3], 4, |plan| {
         match plan.cluster.servers {
             1 => result(plan, Outcome::Violated),
             _ => holds(plan),
         }
     });
-    assert_eq!(report.verdict(), Verdict::Pass);
-    assert!(
-        report
-            .notes
-            .concat()
-            .contains("a cluster of 1 server is left out")
-    );
+    assert_eq!(report.verdict(), Verdict::Inconclusive);
+    assert_eq!(report.findings[0].servers, 1);
     assert!(report.cluster_sizes.contains_key("5") && !report.cluster_sizes.contains_key("1"));
 }
 
