@@ -5,7 +5,7 @@ use std::arch::x86_64::{_rdrand64_step, _rdtsc};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 use std::{env, fs, thread};
 
@@ -94,6 +94,46 @@ fn exiting_server() {
     // SAFETY: the calls that the tests name accept a null pointer.
     unsafe { libc::syscall(call, 0_usize) };
     std::process::exit(1);
+}
+
+/// Appends ten lines to the file `ticks` in each second of its monotonic clock. A second thread, which is as fast, prints
+/// a line if the two drift apart.
+#[apply(role!)]
+fn ticking_server() {
+    static LEAD: AtomicI32 = AtomicI32::new(0);
+    const TICK: Duration = Duration::from_millis(100);
+    let _listener = TcpListener::bind("0.0.0.0:7000").expect("a port");
+    let mut file = fs::File::options()
+        .create(true)
+        .append(true)
+        .open("ticks")
+        .expect("a file");
+    println!(
+        "started with {} ticks",
+        file.metadata().expect("a size").len()
+    );
+    thread::spawn(|| {
+        loop {
+            thread::sleep(TICK);
+            if LEAD.fetch_sub(1, Ordering::SeqCst).abs() > 2 {
+                println!("drifted apart");
+            }
+        }
+    });
+    loop {
+        thread::sleep(TICK);
+        LEAD.fetch_add(1, Ordering::SeqCst);
+        file.write_all(b"\n").expect("a write");
+    }
+}
+
+/// Writes the plan of a ticking server, with this fault and these further lines.
+fn ticking_plan(fault: &str, more: &str) -> Workdir {
+    let workdir = Workdir::new();
+    write_plan(&workdir, "ticking_server", 0);
+    let plan = read(&workdir, "", "plan.yaml").replace("faults: [", &format!("faults: [{fault}, "));
+    workdir.write_file("plan.yaml", &(plan + more));
+    workdir
 }
 
 /// Writes a plan for one server, which runs `role` through the script `start.sh`.
@@ -287,4 +327,74 @@ fn options_that_need_real_time_or_the_chat_are_refused() {
             output.stderr
         );
     }
+}
+
+#[apply(slow!)]
+fn only_a_monotonic_clock_fault_changes_timeouts() {
+    require(&[Need::Hosts]);
+    for (kind, ticks) in [("clock", 20), ("monotonic_clock", 40)] {
+        let faults = format!(
+            "{{at: 0s, for: 1s, {kind}: {{node: s1, rate: 3}}}}, {{when: {{after: f1, and: 1020ms}}, restart: s1}}"
+        );
+        let workdir = ticking_plan(&faults, "");
+        assert_replays(&workdir, "plan.yaml");
+        let output = read(&workdir, "first", "nodes/s1/output.log");
+        assert!(
+            output.contains(&format!("started with {ticks} ticks")),
+            "{output}"
+        );
+    }
+    let workdir = ticking_plan("{at: 0s, monotonic_clock: {node: s1, rate: 3}}", "");
+    let output = workdir.run(&["run", "plan.yaml"]);
+    assert!(output.expect_code(2).stderr.contains("--sim"));
+}
+
+#[apply(slow!)]
+fn a_stall_delays_one_thread_of_a_process() {
+    require(&[Need::Hosts]);
+    for (more, drifts) in [("", false), ("stalls: 4s\n", true)] {
+        let workdir = ticking_plan("{at: 0s, for: 60s, clock: {node: s1, jump: 1s}}", more);
+        let result = assert_replays(&workdir, "plan.yaml");
+        assert_eq!(result["simulation"]["stalls"] != 0, drifts);
+        assert_eq!(
+            read(&workdir, "first", "nodes/s1/output.log").contains("drifted apart"),
+            drifts
+        );
+    }
+}
+
+#[apply(slow!)]
+fn a_server_crashes_between_two_writes() {
+    require(&[Need::Disks]);
+    // The writer is held during the delay.
+    let fault = "{when: {writes: {s1: ticks}, nth: 7, and: 500ms}, kill: s1, restart_after: 10ms}";
+    let workdir = ticking_plan(fault, "");
+    assert_replays(&workdir, "plan.yaml");
+    let output = read(&workdir, "first", "nodes/s1/output.log");
+    assert!(output.contains("started with 7 ticks"), "{output}");
+}
+
+#[apply(slow!)]
+fn a_replay_stops_for_a_debugger_until_down() {
+    require(&[Need::Disks]);
+    let workdir = ticking_plan("{at: 0s, for: 1s, slow_disk: {node: s1, by: 1ms}}", "");
+    simulate(&workdir, "first", &["plan.yaml", "--seed", "7"]);
+    let stop_at = |time| workdir.run(&["run", "--sim", "first", "--stop-at", time, "--out", time]);
+    assert!(stop_at("1h").expect_code(2).stderr.contains("ended before"));
+
+    let stopped = stop_at("1520ms");
+    let mut rows = stopped.expect_code(0).stdout.lines();
+    let pid = rows.find_map(|row| row.strip_prefix("s1 ")?.split_whitespace().next());
+    let status =
+        fs::read_to_string(format!("/proc/{}/status", pid.unwrap_or("0"))).unwrap_or_default();
+    workdir.run(&["down"]).expect_code(0);
+    assert!(
+        status.contains("T (stopped)") && status.contains("TracerPid:\t0"),
+        "{status}"
+    );
+    assert_eq!(read(&workdir, "1520ms", "nodes/s1/data/ticks").len(), 15);
+    assert_no_processes(&workdir);
+
+    workdir.write_script("start.sh", "#!/bin/sh\necho changed\nexec \"$@\"\n");
+    assert!(stop_at("1s").expect_code(3).stderr.contains("diverged"));
 }

@@ -23,7 +23,7 @@ const JOBS: usize = 4;
 
 const LOAD: &str = "{clients: 6, rate: 60/s, keys: 3, mix: {read: 1, write: 2}}";
 
-/// The kinds that a described system can suffer, except those that destroy data that was synced.
+/// The kinds that a described system can suffer in real time, except those that destroy data that was synced.
 fn survivable() -> Vec<&'static FaultKind> {
     let applies = |kind: &&FaultKind| {
         kind.unsupported_hint(&[SystemClass::Others, SystemClass::InHosts])
@@ -31,7 +31,7 @@ fn survivable() -> Vec<&'static FaultKind> {
     };
     let kinds = KINDS.iter().copied().filter(applies);
     kinds
-        .filter(|kind| !kind.default_effect().is_permanent())
+        .filter(|kind| !kind.default_effect().is_permanent() && !kind.needs_simulation)
         .collect()
 }
 

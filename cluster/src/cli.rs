@@ -43,7 +43,7 @@ pub(crate) use plan::PlanParser;
 pub use plan::{ExampleFor, PlanCommand};
 pub(crate) use report::ReportParser;
 pub use report::{Report, ReportArgs, ReportCommand, ReportKind};
-pub use runs::{CrashArgs, RunArgs, SelftestArgs, SeriesArgs, ShrinkArgs};
+pub use runs::{CrashArgs, DebuggerArgs, RunArgs, SelftestArgs, SeriesArgs, ShrinkArgs};
 pub use shard::{Shard, ShardArg};
 pub use system::SystemCommand;
 pub use transactions::{Output, TransactionArgs};
@@ -99,7 +99,12 @@ pub(crate) fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
 #[derive(Debug, Subcommand)]
 pub enum CliCommand {
     /// Run a plan: start a cluster, inject faults, check the history
-    Run(RunArgs),
+    Run {
+        #[command(flatten)]
+        args: RunArgs,
+        #[command(flatten)]
+        debugger: DebuggerArgs,
+    },
     /// Start a cluster and keep it running, to inject faults manually
     Up(UpArgs),
     /// Stop a cluster that `up` started

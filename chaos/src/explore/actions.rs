@@ -94,7 +94,20 @@ impl Explorer {
         let weighted = actions.iter().map(|action| {
             let coverage = self.report.reach.actions.get(&action.name);
             let is_new = coverage.is_none_or(|it| it.injected == 0);
-            (action, if is_new { 5 } else { 1 })
+            // A crash does most harm to an action that rearranges files.
+            let seen = self.action_events.get(&action.name);
+            let has_files =
+                seen.is_some_and(|it| it.without(&self.vocabulary).has_file_operations());
+            (
+                action,
+                if is_new {
+                    12
+                } else if has_files && !action.removes {
+                    4
+                } else {
+                    1
+                },
+            )
         });
         let action = schedule.pick(&weighted.collect::<Vec<_>>());
         if self.subject.spares_majority() {

@@ -53,6 +53,7 @@ impl Explorer {
                 || (self.subject.spares_majority() && kind.target != SelectorKind::Links);
             let is_claimed = is_claimed(&base.system, kind);
             let is_possible = kind.unsupported_hint(&base.system.classes()).is_none()
+                && (self.subject.is_simulated || !kind.needs_simulation)
                 && kind.is_possible(servers, false)
                 && (tolerates_any || !needs_tolerance);
             if !is_possible || (is_destructive(kind) && !is_claimed) {

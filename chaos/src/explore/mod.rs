@@ -31,6 +31,7 @@ mod saturation;
 mod scenarios;
 mod schedule;
 mod screening;
+mod simulated;
 mod strategies;
 mod subject;
 mod tally;

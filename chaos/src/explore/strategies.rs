@@ -27,6 +27,7 @@ use super::kinds::{profile, weighted};
 use super::modes::Mode;
 use super::scenarios::SCENARIOS;
 use super::schedule::{Action, PEER_LINKS, Schedule};
+use super::simulated::CRASH_POINT_SHARE;
 use super::subject::weight;
 use super::traffic::Intensity;
 use super::{Explorer, Purpose, Trial};
@@ -225,10 +226,16 @@ impl Explorer {
         if is_timed && schedule.chance(if needs_actions { 0.5 } else { ACTION_SHARE }) {
             schedule.scatter_actions(&actions);
         }
+        if is_timed {
+            schedule.drift();
+        }
         // Triggers are drawn last, because the vocabulary grows during the search.
         if strategy == Strategy::Triggers || (strategy == Strategy::Outage && schedule.chance(0.6))
         {
             schedule.triggers(&self.vocabulary);
+        }
+        if is_timed && self.subject.is_simulated && schedule.chance(CRASH_POINT_SHARE) {
+            schedule.crash_points(&self.vocabulary);
         }
         let layout = TrialLayout {
             workload,
@@ -239,6 +246,7 @@ impl Explorer {
             seed: traffic_seed,
         };
         let mut trial = self.trial(name, Purpose::Search(strategy.name()), schedule, layout);
+        trial.body += &self.stalls(&trial.name, pace).unwrap_or_default();
         if saturates {
             trial.saturated = Some(number);
             // Replicas have far more to catch up on.

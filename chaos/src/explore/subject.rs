@@ -12,6 +12,8 @@ use crate::workload::Model;
 /// The system to explore, with its settings.
 #[derive(Debug, Clone)]
 pub struct Subject {
+    /// Whether the runs are in virtual time.
+    pub is_simulated: bool,
     pub(super) base: Plan,
     /// The `random` blocks of the user's plan, which no run uses.
     random: Vec<RandomFaults>,
@@ -56,6 +58,7 @@ impl Subject {
             sizes.extend(description.map_or(&[][..], |_| &[2, 1]));
         }
         Subject {
+            is_simulated: false,
             base,
             random: Vec::new(),
             system: Some(system),
@@ -81,6 +84,7 @@ impl Subject {
             base.faults.clear();
         }
         Subject {
+            is_simulated: false,
             random,
             system: None,
             workloads: vec![base.workload],
@@ -213,7 +217,7 @@ impl Subject {
         own_faults: bool,
     ) -> String {
         let mut plan = self.base.clone();
-        plan.cluster.servers = servers;
+        (plan.cluster.servers, plan.stalls) = (servers, None);
         plan.faults.retain(|_| own_faults);
         for item in &mut plan.traffic {
             if let TrafficAction::Load { load, .. } = &mut item.what {

@@ -9,6 +9,7 @@ use rand::RngExt;
 
 use super::schedule::{Action, Schedule};
 use crate::history::output_index::literal_text;
+use crate::plan::FileActivity;
 use crate::plan::emit::quoted;
 
 /// Bounds on what is remembered, for servers whose every line differs.
@@ -126,6 +127,10 @@ impl Vocabulary {
         self.filtered(|(event, _)| event != PRINTS)
     }
 
+    pub(super) fn has_file_operations(&self) -> bool {
+        self.events.keys().any(|(event, _)| event != PRINTS)
+    }
+
     fn filtered(&self, keeps: impl Fn(&(String, String)) -> bool) -> Vocabulary {
         let mut events = self.events.clone();
         events.retain(|key, _| keeps(key));
@@ -157,10 +162,14 @@ pub(super) struct Event<'a> {
     /// The text of the line, or the pattern of the files.
     text: &'a str,
     /// The highest number of occurrences in one run.
-    count: u64,
+    pub count: u64,
 }
 
 impl Event<'_> {
+    fn has_stages(&self) -> bool {
+        FileActivity::EVENTS.contains(&self.key)
+    }
+
     /// The entry of `when` that waits for this event on `server`, which may be `any`.
     pub fn on(&self, server: &str) -> String {
         format!("{}: {{{server}: {}}}", self.key, quoted(self.text))
@@ -180,7 +189,7 @@ impl Schedule {
     /// The entries of `when` for the next occurrence of a random event; `None` if none is known.
     pub(super) fn crash_point(&mut self, vocabulary: &Vocabulary) -> Option<String> {
         let event = self.event(vocabulary)?;
-        let is_before = event.key != PRINTS && self.chance(0.4);
+        let is_before = event.has_stages() && self.chance(0.4);
         Some(event.on("any") + if is_before { ", stage: before" } else { "" })
     }
 
@@ -195,7 +204,7 @@ impl Schedule {
             let percent =
                 (self.between(600.0, 2500.0) / event.count.max(1) as f64).clamp(0.5, 80.0);
             let mut when = format!("{}, probability: {percent:.1}%", event.on("any"));
-            if at_file && self.chance(0.5) {
+            if event.has_stages() && self.chance(0.5) {
                 when += ", stage: before";
             } else if !at_file && self.chance(0.5) {
                 // The server gets to send the message that the line announces.

@@ -12,6 +12,13 @@ use super::{
 };
 use crate::units::signed_micros;
 
+pub(super) const RATE: ParamSpec = ParamSpec::new(
+    "rate",
+    ParamType::Rate,
+    "Clock rate or drift, such as 1.5 or +200ppm",
+    |rate| format!(" rate {rate}"),
+);
+
 pub static CLOCK: FaultKind = FaultKind {
     keys: &[
         ParamSpec::new(
@@ -23,12 +30,7 @@ pub static CLOCK: FaultKind = FaultKind {
                 false => format!(" jump +{jump}"),
             },
         ),
-        ParamSpec::new(
-            "rate",
-            ParamType::Rate,
-            "Clock rate or drift, such as 1.5 or +200ppm",
-            |rate| format!(" rate {rate}"),
-        ),
+        RATE,
     ],
     validate,
     not_for: &[(

@@ -39,6 +39,7 @@ pub mod flip_byte;
 pub mod isolate;
 pub mod kill;
 pub mod mode;
+pub mod monotonic_clock;
 pub mod partition;
 pub mod pause;
 pub mod power_off;
@@ -102,6 +103,7 @@ pub static KINDS: &[&FaultKind] = &[
     &refuse::REFUSE,
     &reset::RESET,
     &bandwidth::BANDWIDTH,
+    &monotonic_clock::MONOTONIC_CLOCK,
 ];
 
 /// A function that generates a random fault, or `None` if the cluster cannot afford one.
@@ -130,6 +132,8 @@ pub struct FaultKind {
     pub in_random: DefaultInRandom,
     /// Whether a command injects it manually into a running cluster.
     pub has_command: bool,
+    /// Whether only the deterministic supervisor can inject it.
+    pub needs_simulation: bool,
     /// Other tools' names for the fault, separated by spaces. They only produce hints.
     pub synonyms: &'static str,
     /// Whether the fault may destroy data or remove a server. A similar spelling is no reason to suggest such a kind.
@@ -254,6 +258,7 @@ impl FaultKind {
             draw: None,
             in_random: DefaultInRandom::Never,
             has_command: true,
+            needs_simulation: false,
             synonyms: "",
             may_lose_data: false,
             survives: None,

@@ -55,7 +55,7 @@ faults:
   # - {when: {prints: {s2: "installing snapshot"}}, kill: s2}
   # - {when: {syncs: {any: "*.wal"}, stage: before, from: 2s, nth: 3}, power_off: trigger()}   # on the server that syncs
   # - {when: {renames: {leader: "*.snap"}, probability: 20%}, times: 3, kill: trigger(), restart_after: 1s}
-  #   also creates: {s2: "*.tmp"}, removes: {follower: "*.wal"}
+  #   also creates: {s2: "*.tmp"}, writes: {any: "*"}, removes: {follower: "*.wal"}
   - {at: 6s, restart: {node: s2, program: etcd}}             # restart with another binary, such as ./etcd-3.5
   - {at: 8s, for: 1500ms, partition: "leader | rest"}
   # - {at: 9s, for: 1s, partition: {groups: "leader | rest", port: 2380}}   # peer traffic only; every network
@@ -63,6 +63,8 @@ faults:
   # - {at: 9s, do: {promote: "ahead()"}}                     # an operator action of the system
   # - {at: 9s, roll_back: s2, restart_after: 1s}             # resets its files to the start of the run
   # - {at: 9s, flip_byte: {node: s2, file: "*.wal"}}         # a disk fault limited to some files
+  # - {at: 9s, for: 5s, monotonic_clock: {node: leader, rate: 0.5}}   # with --sim: its timeouts take twice as long
+# stalls: 200ms                   # with --sim: single threads of the servers stall, each time for up to this long
 settle: 15s
 expect:
   recovered_within: 5s

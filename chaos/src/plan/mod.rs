@@ -101,15 +101,16 @@ pub fn load(path: &Path) -> Result<Plan, PlanErrors> {
     parse(path, &read_text(path, "the plan")?)
 }
 
-/// Passes on a plan whose workload the released Rust types can hold.
+/// Passes on a plan that the released Rust types can hold.
 ///
 /// # Errors
-/// The workload is newer than those types.
-pub fn require_released_workload(plan: Plan) -> Result<Plan, PlanErrors> {
-    if plan.workload.is_released() {
-        return Ok(plan);
-    }
-    let reason = format!("the {} workload has no Rust API", plan.workload.as_str());
+/// The plan uses a feature that is newer than those types.
+pub fn require_released_features(plan: Plan) -> Result<Plan, PlanErrors> {
+    let reason = match plan.stalls {
+        Some(_) => "`stalls` has no Rust API".to_owned(),
+        None if plan.workload.is_released() => return Ok(plan),
+        None => format!("the {} workload has no Rust API", plan.workload.as_str()),
+    };
     Err(PlanErrors::unreadable(
         &plan.path,
         "the plan",
@@ -263,6 +264,9 @@ pub struct Plan {
     /// Faults to be generated from the run's seed; `schedule::drawn` merges them with the others.
     #[serde(default)]
     pub random: Vec<RandomFaults>,
+    /// The longest time for which a deterministic run stalls a single thread of a server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stalls: Option<Duration>,
     /// Maximum time after the final heal for all pending requests to complete and all replicas to converge.
     pub settle: Duration,
     pub expect: Expect,

@@ -129,7 +129,7 @@ keys! {
     RawPlan, "a plan", free: true, {
         version: "version", name: "name", seed: "seed", system: "system", workload: "workload",
         claims: "claims", cluster: "cluster", script: "script", traffic: "traffic",
-        faults: "faults", settle: "settle", expect: "expect",
+        faults: "faults", stalls: "stalls", settle: "settle", expect: "expect",
     }
 }
 
@@ -250,7 +250,7 @@ impl<'a> RawFault<'a> {
 keys! {
     RawWhen, "`when`", free: false, {
         acked: "acked", leader_changed: "leader_changed", ready: "ready", after: "after", prints: "prints", and: "and",
-        creates: "creates", syncs: "syncs", renames: "renames", removes: "removes",
+        creates: "creates", writes: "writes", syncs: "syncs", renames: "renames", removes: "removes",
         from: "from", nth: "nth", probability: "probability", stage: "stage",
     }
 }

@@ -111,7 +111,7 @@ pub enum Activity {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FileActivity {
-    /// The key in a plan: one of [`FileActivity::EVENTS`].
+    /// The key in a plan: `writes`, or one of [`FileActivity::EVENTS`].
     pub event: String,
     pub pattern: FilePattern,
     /// Whether the trigger fires before the operation takes effect, rather than after.

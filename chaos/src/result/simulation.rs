@@ -1,4 +1,4 @@
-//! What a result says about a run under the deterministic supervisor.
+//! The part of a result that describes a run under the deterministic supervisor.
 
 use std::fmt;
 
@@ -12,6 +12,9 @@ pub struct Simulation {
     /// A hash of the intercepted system calls and the data that they wrote.
     pub digest: String,
     pub calls: u64,
+    /// The number of times that a thread was stalled.
+    #[serde(default)]
+    pub stalls: u64,
     pub gaps: Vec<SimulationGap>,
     /// Present if the run repeated a saved one.
     pub replay: Option<Replay>,
@@ -53,6 +56,8 @@ impl Simulation {
             replay.map(ToString::to_string),
             self.unmodelled_calls(),
             preemption.map(ToString::to_string),
+            (self.stalls > 0)
+                .then(|| format!("threads were stalled {}", count(self.stalls, "time"))),
             times,
         ];
         notes

@@ -193,7 +193,7 @@ impl ExecutionMode {
     }
 }
 
-/// How the cluster under test is executed, as a history records it. The history also names the system, and that decides
+/// The execution mode, as a history records it. The history also names the system, and that decides
 /// between the two simulators.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

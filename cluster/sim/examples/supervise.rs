@@ -27,7 +27,7 @@ fn main() -> std::io::Result<ExitCode> {
         epoch: Duration::from_secs(1_767_225_600),
         trace: env::var_os("TRACE").map(File::create).transpose()?,
     };
-    let summary = Supervisor::isolate()?.run(options);
+    let summary = Supervisor::isolate(false)?.run(options);
     summary.gaps.iter().for_each(|gap| eprintln!("{gap:?}"));
     eprintln!(
         "digest {:016x}, {} calls, {} virtual µs",

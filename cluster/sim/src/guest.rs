@@ -7,6 +7,7 @@
 
 use std::ffi::OsStr;
 use std::io;
+use std::net::Ipv4Addr;
 use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -146,8 +147,9 @@ pub fn caller() -> Option<Caller> {
 /// Parks the caller when it leaves the kernel, until `limit` has passed or `token` is [released](release). A call that
 /// failed with `EINTR` is then repeated.
 pub fn hold_caller(caller: Caller, limit: Duration, token: u64) {
-    let nanos = limit.as_nanos().clamp(1, i64::MAX as u128 / 2);
-    page().hold_for.fetch_max(nanos as i64, SeqCst);
+    page()
+        .hold_for
+        .fetch_max(nanos(limit).max(1) as i64, SeqCst);
     page().hold_token.store(token, SeqCst);
     // The supervisor suppresses the signal.
     // SAFETY: the call takes no pointers.
@@ -178,6 +180,32 @@ pub fn bypass(from: BorrowedFd, to: BorrowedFd, is_allowed: bool) {
 /// nanoseconds since 1970.
 pub fn set_clock(wall: i64, rate_ppm: u64) -> i64 {
     hypercall(request::SET_CLOCK, [wall as u64, rate_ppm, 0]).unwrap_or(wall)
+}
+
+/// Sets the rate of the monotonic clock, and so of all timeouts, on the node that now has this address.
+pub fn set_monotonic_rate(node: Ipv4Addr, rate_ppm: u32) {
+    let _ = hypercall(
+        request::SET_MONOTONIC_RATE,
+        [node.to_bits().into(), rate_ppm.into(), 0],
+    );
+}
+
+/// Lets the scheduler stall the threads at this address, each time for at most `longest`. Zero ends the stalls.
+pub fn allow_stalls(node: Ipv4Addr, longest: Duration) {
+    let _ = hypercall(
+        request::ALLOW_STALLS,
+        [node.to_bits().into(), nanos(longest), 0],
+    );
+}
+
+/// Ends the simulation after this much virtual time, and leaves its subjects stopped for a debugger.
+pub fn stop_after(delay: Duration) {
+    let _ = hypercall(request::STOP_AFTER, [nanos(delay), 0, 0]);
+}
+
+/// Leaves room to add the current time.
+fn nanos(duration: Duration) -> u64 {
+    duration.as_nanos().min(i64::MAX as u128 / 2) as u64
 }
 
 /// Makes `sync` and `syncfs` in this network namespace set an extended attribute, because Linux does not pass them on

@@ -21,12 +21,12 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::time::Duration;
 
-pub use summary::{CHECKPOINT_INTERVAL, Gap, GapKind, Summary};
+pub use summary::{CHECKPOINT_INTERVAL, Gap, GapKind, StoppedProcess, Summary};
 
 /// An empty tmpfs inside a simulation. Its inode numbers and directory order repeat, unlike those of a real disk.
 pub const PRIVATE_DIR: &str = "/dev/shm";
 
-/// Why this build cannot simulate, if it cannot.
+/// The reason that this build cannot simulate, if it cannot.
 pub const UNSUPPORTED: Option<&str> = match cfg!(target_arch = "x86_64") {
     true => None,
     false => Some("simulating unmodified programs needs an x86-64 processor"),
@@ -53,7 +53,7 @@ pub enum Supervisor {}
 
 #[cfg(not(target_arch = "x86_64"))]
 impl Supervisor {
-    pub fn isolate() -> std::io::Result<Supervisor> {
+    pub fn isolate(_: bool) -> std::io::Result<Supervisor> {
         Err(std::io::Error::other(UNSUPPORTED.unwrap_or_default()))
     }
 

@@ -17,6 +17,9 @@ pub mod request {
     pub const SET_CLOCK: u64 = 2;
     pub const ON_SYNC: u64 = 3;
     pub const RELEASE: u64 = 4;
+    pub const SET_MONOTONIC_RATE: u64 = 5;
+    pub const ALLOW_STALLS: u64 = 6;
+    pub const STOP_AFTER: u64 = 7;
 }
 
 /// All times are in nanoseconds.

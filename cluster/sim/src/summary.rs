@@ -1,4 +1,4 @@
-//! What a supervisor reports about a finished simulation.
+//! A supervisor's report on a finished simulation.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ pub const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(100);
 pub struct Summary {
     /// The exit code of the harness, or 128 plus its fatal signal.
     pub exit_code: i32,
-    /// Why the supervisor gave up, if it did.
+    /// The reason that the supervisor gave up, if it did.
     pub failure: Option<String>,
     pub virtual_us: u64,
     /// Intercepted system calls of subjects.
@@ -24,6 +24,21 @@ pub struct Summary {
     /// CRC-32C of executables, of the files that their arguments name, and of their libraries, by path.
     pub programs: BTreeMap<String, u32>,
     pub gaps: Vec<Gap>,
+    /// The number of times that a thread was stalled.
+    #[serde(default)]
+    pub stalls: u64,
+    /// The subjects, if the simulation ended at [`crate::guest::stop_after`]. They exist until the supervisor exits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped: Option<Vec<StoppedProcess>>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct StoppedProcess {
+    /// The hostname.
+    pub node: String,
+    pub program: String,
+    /// In the supervisor's PID namespace.
+    pub pid: u32,
 }
 
 /// A point at which the simulation departed from Linux or from determinism.

@@ -113,7 +113,7 @@ mod tests {
     fn reports(arguments: &[&str]) -> Result<Vec<Report>, clap::Error> {
         let all = ["paxosctl", "run", "plan.yaml"].iter().chain(arguments);
         Cli::try_parse_from(all).map(|cli| match cli.command {
-            CliCommand::Run(run) => run.reports,
+            CliCommand::Run { args, .. } => args.reports,
             other => panic!("parsed as {other:?}"),
         })
     }

@@ -86,6 +86,13 @@ pub struct RunArgs {
     pub progress: ProgressKind,
 }
 
+#[derive(Debug, Default, Args)]
+pub struct DebuggerArgs {
+    /// Simulate until this time of the run, and leave the processes stopped for `gdb -p`, until `paxosctl down`
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "sim", conflicts_with_all = ["dry_run", "reports"])]
+    pub stop_at: Option<Duration>,
+}
+
 #[derive(Debug, Args)]
 pub struct CrashArgs {
     /// A built-in system, a system description, or a plan (for its settings, workload and load)

@@ -64,7 +64,13 @@ pub use up::UpRequest;
 pub fn execute(args: Cli) -> Result<Exit, Failure> {
     let clusters = Clusters::new(&home());
     match args.command {
-        CliCommand::Run(run) => run::run(&RunRequest::new(run, clusters)?),
+        CliCommand::Run { args, debugger } => {
+            let request = RunRequest::new(args, clusters)?;
+            match debugger.stop_at {
+                Some(time) => run::deterministic::stop_at::run(&request, time),
+                None => run::run(&request),
+            }
+        }
         CliCommand::Maelstrom(MaelstromCommand::Test(test)) => maelstrom::test(*test, clusters),
         CliCommand::Maelstrom(MaelstromCommand::Other(argv)) => {
             Err(maelstrom::unsupported_command(&argv))

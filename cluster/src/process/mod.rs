@@ -26,6 +26,7 @@ pub use parent_death::{RELEASED_FILE, TieError, die_with_parent, tie_before_exec
 pub use paxosctl_hosts::process::{Identity, ProcStat, close_inherited, open_files};
 pub use tail::{FileWatcher, Tail, last_lines};
 pub use teardown::{Leftover, tear_down};
+pub(crate) use tree::nested_pids;
 
 use std::ffi::OsString;
 use std::fs::{self, File};

@@ -39,6 +39,27 @@ impl ProcessTree {
     }
 }
 
+/// The descendants of a process that are in a PID namespace below its own, by their PID in that namespace.
+pub(crate) fn nested_pids(root: u32) -> BTreeMap<u32, u32> {
+    let pids = |pid: u32| -> Option<Vec<u32>> {
+        let status = fs::read(format!("/proc/{pid}/status")).ok()?;
+        let status = String::from_utf8_lossy(&status);
+        let pids = status
+            .lines()
+            .find_map(|line| line.strip_prefix("NSpid:"))?;
+        pids.split_whitespace()
+            .map(|pid| pid.parse().ok())
+            .collect()
+    };
+    let depth = pids(root).map_or(1, |own| own.len());
+    let mut tree = ProcessTree::default();
+    tree.refresh();
+    let members = tree.members(&[root]).into_iter();
+    members
+        .filter_map(|(pid, _)| Some((*pids(pid)?.get(depth)?, pid)))
+        .collect()
+}
+
 /// Ranges of fields of `/proc/PID/stat`, numbered as in proc(5).
 type Fields = std::ops::RangeInclusive<usize>;
 const PARENT: Fields = 4..=4;

@@ -106,6 +106,14 @@ impl Execution {
         }
     }
 
+    /// Like [`Execution::compare`], for an execution that was stopped early.
+    pub fn compare_beginning(&self, original: &Execution) -> Replay {
+        let mut replay = self.compare(original);
+        let agrees = (original.summary.checkpoints).starts_with(&self.summary.checkpoints);
+        replay.diverged_after_us.take_if(|_| agrees);
+        replay
+    }
+
     pub fn into_result(self) -> Simulation {
         let gaps = self.summary.gaps.into_iter().map(|gap| SimulationGap {
             node: gap.node,
@@ -120,6 +128,7 @@ impl Execution {
         Simulation {
             digest: format!("{:016x}", self.summary.digest),
             calls: self.summary.calls,
+            stalls: self.summary.stalls,
             gaps: gaps.collect(),
             replay: self.replay,
         }

@@ -40,6 +40,9 @@ pub struct SupervisedCluster {
     pub nodes: PathBuf,
     /// Each host's init process, which exits after all others in the host.
     pub hosts: Vec<Identity>,
+    /// Whether `run --stop-at` left it. Its supervisor then answers no requests.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_stopped_simulation: bool,
 }
 
 /// The system and server count that a stopped cluster's data belongs to.
@@ -71,6 +74,7 @@ impl SupervisedCluster {
             in_foreground,
             nodes,
             hosts,
+            is_stopped_simulation: false,
         }
     }
 

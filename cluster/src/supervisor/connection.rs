@@ -41,6 +41,11 @@ impl Connection {
         if !cluster.is_up() {
             return Err(Failure::Cluster(killed_message(name, cluster.keeper.pid)));
         }
+        if cluster.is_stopped_simulation {
+            return Err(Failure::Usage(format!(
+                "`{name}` is a stopped simulation, which only a debugger can inspect; `paxosctl down {name}` ends it"
+            )));
+        }
         let connect = || -> io::Result<UnixStream> {
             let stream = socket::connect(&clusters.cluster_dir(name))?;
             stream.set_read_timeout(Some(POLL_INTERVAL))?;

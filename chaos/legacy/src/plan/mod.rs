@@ -31,14 +31,14 @@ pub fn lints(plan: &Plan) -> Vec<Lint> {
 /// Loads and validates the plan at `path` and the scripts that it names.
 pub fn load(path: &Path) -> Result<Plan, PlanErrors> {
     engine::plan::load(path)
-        .and_then(engine::plan::require_released_workload)
+        .and_then(engine::plan::require_released_features)
         .map(released)
 }
 
 /// Parses and validates a plan. `path` names it in errors, and its scripts are resolved relative to `path`.
 pub fn parse(path: &Path, text: &str) -> Result<Plan, PlanErrors> {
     engine::plan::parse(path, text)
-        .and_then(engine::plan::require_released_workload)
+        .and_then(engine::plan::require_released_features)
         .map(released)
 }
 

@@ -53,8 +53,10 @@ convert_struct!(Plan = engine::plan::Plan {
     for block in &mut random {
         block.ports = system.random_ports(&block.id);
     }
-    let system = system.into_engine();
-} from_engine(system, random) {
+    let (system, stalls) = (system.into_engine(), None);
+} from_engine(system, random, stalls) {
+    // Only a saved run gets here with stalls, and its checks do not depend on them.
+    let _ = stalls;
     let mut system: System = released(system);
     for block in &random {
         system.set_random_ports(&block.id, &block.ports);

@@ -171,3 +171,20 @@ fn without_a_failover_the_pace_ignores_the_restart_time_until_one_is_seen() {
         assert_eq!(explorer.report.pace_us, [20_000_000; 2]);
     }
 }
+
+#[test]
+fn only_a_simulated_search_stalls_threads_and_tries_monotonic_clocks() {
+    for is_simulated in [false, true] {
+        let mut subject = built_in("etcd");
+        subject.is_simulated = is_simulated;
+        let (report, started) = explore(subject, [1, 3], 4, holds);
+        let searches = |text| {
+            started
+                .iter()
+                .any(|(_, trial)| trial.is_search() && trial.body.contains(text))
+        };
+        assert_eq!(searches("\nstalls: "), is_simulated);
+        assert_eq!(report.kinds.contains_key("monotonic_clock"), is_simulated);
+        assert!(!searches("monotonic_clock"), "it is not claimed");
+    }
+}

@@ -86,7 +86,7 @@ impl FaultImpact for Context<'_> {
 }
 
 impl Context<'_> {
-    /// What remains of the write that a `torn_write` injection cut short, if the history records it.
+    /// The remainder of the write that a `torn_write` injection cut short, if the history records it.
     fn cut_write(&self, injection: &Injection, server: &str) -> Option<String> {
         let writes = self.history.circumstances.cut_writes.iter();
         let mut later = writes.filter(|write| write.at_us >= injection.begun_us());

@@ -259,6 +259,7 @@ fn plan(model: Model, claim: Claim) -> Plan {
         traffic: Vec::new(),
         faults: Vec::new(),
         random: Vec::new(),
+        stalls: None,
         settle: Duration::from_secs(10),
         expect: Expect::default(),
         time_scale: 1.0,

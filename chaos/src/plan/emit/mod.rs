@@ -53,6 +53,9 @@ pub fn yaml_with(plan: &Plan, notes: &PlanComments) -> String {
     text += &format!("cluster:\n{}", cluster(plan).block());
     text += &section("traffic", &traffic::items(plan));
     text += &section("faults", &faults::items(plan, &notes.faults));
+    if let Some(longest) = plan.stalls {
+        text += &format!("stalls: {}\n", format_duration(longest));
+    }
     text += &format!("settle: {}\n", format_duration(plan.settle));
     text + &section("expect", &expect::lines(&plan.expect))
 }

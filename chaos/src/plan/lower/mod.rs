@@ -213,6 +213,9 @@ impl Lowering {
         let settle = raw.settle.map_or(Some(DEFAULT_SETTLE), |settle| {
             self.positive_duration(settle)
         });
+        let stalls = raw
+            .stalls
+            .and_then(|longest| self.positive_duration(longest));
         let expect = self.expect(raw.expect, &faults);
         Some(Plan {
             path: path.to_owned(),
@@ -226,6 +229,7 @@ impl Lowering {
             traffic,
             faults,
             random,
+            stalls,
             settle: settle?,
             expect,
             time_scale: 1.0,

@@ -1,4 +1,4 @@
-//! What is known about a finding of a simulated search: whether it replays, and whether it shows in real time.
+//! The repetitions of a finding of a simulated search: whether it replays, and whether it shows in real time.
 
 use serde::{Deserialize, Serialize};
 

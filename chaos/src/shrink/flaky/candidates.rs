@@ -59,6 +59,11 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
     generator.windows();
     generator.removals();
     generator.less_traffic();
+    let unstalled = plan.stalls.map(|_| Plan {
+        stalls: None,
+        ..plan.clone()
+    });
+    generator.add("without stalls".to_owned(), 2.0, unstalled);
     let reductions = generator.found.len();
     generator.rewrites();
     if plan.faults.len() > SMALL {
@@ -88,6 +93,7 @@ impl Generator<'_> {
             return;
         };
         let is_smaller = plan.faults.len() < self.plan.faults.len()
+            || plan.stalls < self.plan.stalls
             || plan.traffic.len() < self.plan.traffic.len()
             || traffic_end(&plan) < traffic_end(self.plan);
         self.found.push(Candidate {

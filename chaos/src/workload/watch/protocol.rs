@@ -45,7 +45,7 @@ impl Event {
     }
 }
 
-/// What one watch received since the last poll. The response to a poll has one batch for each watch.
+/// The responses that one watch received since the last poll. The response to a poll has one batch for each watch.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Batch {
     /// In the order of arrival.

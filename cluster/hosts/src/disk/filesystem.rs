@@ -78,6 +78,7 @@ pub struct FileSystem {
     pub(super) faults: Arc<ActiveDiskFaults>,
     pub(super) recorder: Option<Recorder>,
     pub(super) observer: Option<Observer>,
+    pub(super) observes_writes: bool,
     /// In a simulation, the FUSE descriptor while the disk is mounted.
     pub(super) device: Option<Arc<std::fs::File>>,
 }
@@ -143,6 +144,7 @@ impl FileSystem {
             faults,
             recorder: None,
             observer: None,
+            observes_writes: false,
             device: None,
         })
     }

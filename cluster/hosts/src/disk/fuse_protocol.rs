@@ -305,7 +305,7 @@ fn parse_op(operation: u32, node: u64, mut rest: Cursor<'_>) -> Option<FuseOp<'_
             rest.u64()?;
             let offset = rest.u64()?;
             let length = rest.u32()? as usize;
-            let strip_setuid = rest.u32()? & 1 << 2 != 0;
+            let write_flags = rest.u32()?;
             rest.u64()?;
             let flags = rest.u32()? as i32;
             rest.u32()?;
@@ -313,8 +313,8 @@ fn parse_op(operation: u32, node: u64, mut rest: Cursor<'_>) -> Option<FuseOp<'_
             FuseOp::Write {
                 offset,
                 bytes,
-                strip_setuid,
-                sync_mode: SyncMode::from_flags(flags),
+                strip_setuid: write_flags & 1 << 2 != 0,
+                sync_mode: SyncMode::from_flags(flags, write_flags & 1 != 0),
             }
         }
         17 => FuseOp::StatFs,

@@ -10,7 +10,8 @@ use paxosctl_tables::monotonic;
 use super::Disk;
 use super::filesystem::FileSystem;
 use super::fuse_loop::lock;
-use super::fuse_protocol::{FuseOp, ROOT, Request};
+use super::fuse_protocol::{AttrChanges, FuseOp, ROOT, Request};
+use super::sync_writes::SyncMode;
 
 /// A kind of file operation that [`Disk::observe`] reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,6 +25,8 @@ pub enum FileOperation {
     Rename,
     /// `unlink` or `rmdir`.
     Remove,
+    /// A write that is not synchronous, a truncation or an allocation. See [`Disk::observe_writes`].
+    Write,
 }
 
 /// A file operation that is about to take effect, or has just succeeded. Its caller has no reply yet.
@@ -123,18 +126,26 @@ impl Disk {
     pub fn observe(&self, observer: impl Fn(&FileEvent) + Send + Sync + 'static) {
         self.store().observer = Some(Arc::new(observer));
     }
+
+    /// Makes the observer also receive each [`FileOperation::Write`]. Only the writeback of mapped pages is left out.
+    pub fn observe_writes(&self) {
+        self.store().observes_writes = true;
+    }
 }
 
 impl FileSystem {
     /// The observer and the event for a request. `None` without an observer, or if the file has no name.
     pub(super) fn file_event(&self, request: &Request) -> Option<(Observer, FileEvent)> {
         let observer = self.observer.clone().filter(|_| !self.is_off)?;
+        let operation = request.file_operation()?;
+        if operation == FileOperation::Write && !self.observes_writes {
+            return None;
+        }
         let root = self.inodes.path(ROOT).ok()?;
         let path_of = |node| {
             let path = self.inodes.path(node).ok()?;
             path.strip_prefix(&root).ok().map(PathBuf::from)
         };
-        let operation = request.file_operation()?;
         let own = path_of(request.node)?;
         let (path, old_path) = match request.call {
             FuseOp::Rename {
@@ -170,7 +181,17 @@ impl Request<'_> {
             | FuseOp::Symlink { .. } => Some(FileOperation::Create),
             FuseOp::Rename { .. } => Some(FileOperation::Rename),
             FuseOp::Unlink { .. } | FuseOp::RemoveDir { .. } => Some(FileOperation::Remove),
-            _ => self.needs_sync().then_some(FileOperation::Sync),
+            _ if self.needs_sync() => Some(FileOperation::Sync),
+            FuseOp::Write {
+                sync_mode: SyncMode::Mapped,
+                ..
+            } => None,
+            FuseOp::Write { .. }
+            | FuseOp::Allocate { .. }
+            | FuseOp::SetAttributes(AttrChanges { size: Some(_), .. }) => {
+                Some(FileOperation::Write)
+            }
+            _ => None,
         }
     }
 }

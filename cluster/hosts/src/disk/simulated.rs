@@ -83,7 +83,7 @@ pub(super) fn serve(store: Arc<Mutex<FileSystem>>, fuse: OwnedFd) -> io::Result<
 
 #[derive(Default)]
 struct Device {
-    /// How far the request of each held thread got.
+    /// The progress of each held thread's request.
     held: BTreeMap<i32, Stage>,
 }
 

@@ -18,6 +18,8 @@ use nix::libc;
 pub enum SyncMode {
     /// When the program syncs the file.
     Buffered,
+    /// Likewise, for a mapped page that the kernel writes back.
+    Mapped,
     /// At the thread's next fsync, which covers only this write.
     SyncFollows,
     /// Before the response. `data_only` means `fdatasync` semantics.
@@ -26,8 +28,9 @@ pub enum SyncMode {
 
 impl SyncMode {
     /// Derives the mode from the open flags or per-write flags.
-    pub fn from_flags(flags: i32) -> SyncMode {
+    pub fn from_flags(flags: i32, is_writeback: bool) -> SyncMode {
         match (flags & libc::O_DSYNC != 0, flags & libc::O_DIRECT != 0) {
+            (false, _) if is_writeback => SyncMode::Mapped,
             (false, _) => SyncMode::Buffered,
             (true, false) => SyncMode::SyncFollows,
             (true, true) => SyncMode::Immediate {

@@ -17,6 +17,7 @@ use super::descriptors::{Descriptors, Objects};
 use super::image::{Mapping, Vdso};
 use super::net::Network;
 use super::recorder::Recorder;
+use super::stalls::Stalls;
 use super::tracee::Tid;
 use crate::{GapKind, Options};
 
@@ -79,6 +80,8 @@ pub enum State {
     Blocked,
     /// Off the processor for a reason that the program cannot see, and that no signal ends.
     Parked,
+    /// Parked by [`Stalls`].
+    Stalled,
     /// Parked by a device, with this token.
     Held(u64),
 }
@@ -156,6 +159,9 @@ pub struct Machine {
     harness_random: ChaCha8Rng,
     /// A subject is preempted at one in this many calls.
     pub preemption_odds: u32,
+    pub stalls: Stalls,
+    /// The virtual time at which the subjects are left to a debugger.
+    pub stop_at: Option<Nanos>,
     pub nodes: Vec<Node>,
     pub processes: Table<Process>,
     pub threads: Table<Thread>,
@@ -193,6 +199,8 @@ impl Machine {
             network: Network::new(random.random()),
             preemption_odds: 4 << random.random_range(0..5),
             random,
+            stalls: Stalls::default(),
+            stop_at: None,
             nodes: Vec::new(),
             processes: Table::default(),
             threads: Table::default(),

@@ -4,6 +4,7 @@ mod beacon;
 mod calls;
 mod clock;
 mod descriptors;
+mod detach;
 mod image;
 mod instructions;
 mod lifecycle;
@@ -13,6 +14,7 @@ mod procfs;
 mod recorder;
 mod scheduler;
 mod signals;
+mod stalls;
 mod tracee;
 mod watchdog;
 
@@ -48,11 +50,11 @@ pub struct Supervisor {
 
 impl Supervisor {
     /// Forks into new namespaces, and returns in the child. The parent exits with the child's status. The process must
-    /// be single-threaded.
+    /// be single-threaded. Unless it `may_outlive` its own parent, it dies with that.
     ///
     /// # Errors
     /// The machine does not allow user namespaces.
-    pub fn isolate() -> io::Result<Supervisor> {
+    pub fn isolate(may_outlive: bool) -> io::Result<Supervisor> {
         let core = pin_to_core();
         let (user, group) = (geteuid(), getegid());
         unshare(
@@ -65,7 +67,7 @@ impl Supervisor {
         fs::write("/proc/self/setgroups", "deny")?;
         fs::write("/proc/self/uid_map", format!("{user} {user} 1"))?;
         fs::write("/proc/self/gid_map", format!("{group} {group} 1"))?;
-        set_pdeathsig(Signal::SIGKILL)?;
+        set_pdeathsig((!may_outlive).then_some(Signal::SIGKILL))?;
         // SAFETY: `unshare` has verified that this process has one thread.
         if let ForkResult::Parent { child } = unsafe { fork() }? {
             match Tid(child.as_raw()).wait() {
@@ -111,6 +113,13 @@ impl Supervisor {
             Err(format!("internal error: {}", text.unwrap_or_default()))
         });
         watchdog::stop();
+        let Some(done) = done.transpose() else {
+            let stopped = Some(machine.detach_subjects());
+            return Summary {
+                stopped,
+                ..machine.recorder.finish(machine.now, Ok(0))
+            };
+        };
         // In this PID namespace, -1 reaches only the simulation's processes.
         let _ = nix::sys::signal::kill(Pid::from_raw(-1), Signal::SIGKILL);
         while tracee::wait(None).is_ok() {}

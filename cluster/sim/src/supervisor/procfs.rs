@@ -32,7 +32,7 @@ pub enum View {
 }
 
 impl Machine {
-    /// What the caller reads from a regular file, given by its canonical path. `real` reads the kernel's text.
+    /// The contents that the caller reads from a regular file, given by its canonical path. `real` reads the kernel's text.
     pub fn view(&mut self, call: &Call, path: &str, real: impl FnOnce() -> String) -> View {
         let mut parts = path.splitn(4, '/').skip(2);
         if let (Some(Ok(pid)), Some(name)) = (parts.next().map(str::parse), parts.next()) {

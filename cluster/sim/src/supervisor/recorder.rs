@@ -53,6 +53,14 @@ impl Recorder {
         );
     }
 
+    pub fn stall(&mut self, now: Nanos, duration: Nanos) {
+        self.summary.stalls += 1;
+        self.trace(
+            now,
+            format_args!("  stalled for {} µs", duration / MICROSECOND),
+        );
+    }
+
     pub fn trace(&mut self, now: Nanos, line: Arguments) {
         if let Some(trace) = &mut self.trace {
             let _ = writeln!(trace, "{}.{:09} {line}", now / SECOND, now % SECOND);

@@ -21,15 +21,22 @@ const MAX_SLICE: u32 = 100;
 const BUSY_POLLS: i64 = 50;
 
 impl Machine {
-    /// Returns the exit code of the harness.
-    pub fn run(&mut self, harness: Tid) -> Result<i32, String> {
+    /// Returns the exit code of the harness, or `None` at [`Machine::stop_at`].
+    pub fn run(&mut self, harness: Tid) -> Result<Option<i32>, String> {
         self.adopt_harness(harness)
             .map_err(|error| format!("cannot prepare the harness: {error}"))?;
         watchdog::start();
         let mut is_interrupted = false;
         loop {
             if let Some(code) = self.exit_code {
-                return Ok(code);
+                return Ok(Some(code));
+            }
+            // A harness that is between two waits may hold the lock of a disk.
+            if self.stop_at.is_some_and(|at| self.now >= at)
+                && self.urgent.is_empty()
+                && !is_interrupted
+            {
+                return Ok(None);
             }
             if !is_interrupted && watchdog::is_cancelled() {
                 is_interrupted = true;
@@ -107,7 +114,7 @@ impl Machine {
         match self.threads[id].state {
             State::Runnable => return,
             State::Blocked => self.end_wait(id, reason),
-            State::Parked | State::Held(_) => {}
+            State::Parked | State::Stalled | State::Held(_) => {}
         }
         self.suspend(id, State::Runnable, None);
         self.enqueue(id);
@@ -275,6 +282,9 @@ impl Machine {
             self.count_poll(id);
         } else if call.writes() && !call.is_harness {
             thread.polls = 0;
+        }
+        if !call.is_harness {
+            self.consider_stall(id);
         }
     }
 

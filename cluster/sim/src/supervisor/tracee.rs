@@ -379,6 +379,14 @@ impl Frame {
         self.tid.set_registers(&self.registers);
     }
 
+    /// Cancels the call, and leaves the thread just before its instruction.
+    pub fn rewind(self) {
+        self.tid.set_registers(&user_regs_struct {
+            orig_rax: u64::MAX,
+            ..rewound(self.registers)
+        });
+    }
+
     /// Lets the kernel execute the program's own call.
     pub fn pass(mut self, call: Sysno) {
         if !self.is_at_entry {

@@ -51,7 +51,7 @@ const MAX_LINE_BYTES: u64 = 16 << 20;
 /// Characters of a malformed line that the report quotes.
 const MAX_QUOTE: usize = 200;
 
-/// Why the assertions in an ordinary file are incomplete.
+/// The reason that the assertions in an ordinary file are incomplete.
 const OVERWRITTEN: &str = "its processes may have overwritten each other's output; make /dev/fuse available, or use an SDK version that appends";
 
 /// The state of a cluster's output files, shared by the code that starts programs and the reader.

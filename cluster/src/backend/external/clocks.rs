@@ -9,12 +9,14 @@ use paxosctl_tables::host::{HostFault, HostFaultRule};
 
 use super::ExternalBackend;
 use super::node_map::NodeMap;
+use super::simulation::MonotonicClock;
 use crate::program::clock::monotonic;
 
 /// The skew of a server's virtual clock, if it has one.
 #[derive(Debug)]
 pub struct ServerClock {
     clock: Clock,
+    monotonic: Option<MonotonicClock>,
     /// The plan's initial clock rule, if any.
     initial: Vec<HostFaultRule>,
     /// The active clock rules from faults.
@@ -45,6 +47,7 @@ impl ServerClock {
         clock.set(monotonic(), &initial);
         ServerClock {
             clock,
+            monotonic: MonotonicClock::new(server, map),
             initial,
             rules: Vec::new(),
         }
@@ -55,6 +58,9 @@ impl ServerClock {
     /// # Errors
     /// The host does not support a virtual clock.
     pub fn apply_to(&self, host: &mut Host) -> Result<(), HostError> {
+        self.monotonic
+            .iter()
+            .for_each(|clock| clock.apply(&self.rules));
         match self.setting() {
             ClockSetting::RIGHT => Ok(()),
             setting => host.set_clock(setting).map(drop),
@@ -74,6 +80,9 @@ impl ServerClock {
         if host.is_lost() {
             return Some(ClockUpdate::Later);
         }
+        self.monotonic
+            .iter()
+            .for_each(|clock| clock.apply(&self.rules));
         let wanted = self.setting();
         let set = host.set_clock(wanted);
         Some(ClockUpdate::Now(set.map(|set| (set, wanted.rate_permille))))

@@ -37,6 +37,7 @@ pub(super) fn event_name(operation: FileOperation) -> &'static str {
         FileOperation::Create => "creates",
         FileOperation::Rename => "renames",
         FileOperation::Remove => "removes",
+        FileOperation::Write => "writes",
         _ => "syncs",
     }
 }

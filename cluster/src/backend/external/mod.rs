@@ -34,6 +34,7 @@ mod sandbox;
 mod secret_files;
 mod server;
 mod sidecars;
+pub(crate) mod simulation;
 mod smoke_test;
 mod start;
 mod start_order;
@@ -433,6 +434,7 @@ impl Backend for ExternalBackend {
                 self.inbox.push(Observation::LoadDone { name });
             }
             Op::Settle => {
+                self.allow_stalls(None);
                 let servers = self.servers.iter();
                 let again = servers.map(|server| match &self.operations.absent {
                     absent if absent.is_empty() => Prober::new(server),

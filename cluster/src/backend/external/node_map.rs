@@ -132,6 +132,7 @@ pub struct NodeMap {
     pub rolls_back: bool,
     /// Initial clock offsets by server, in microseconds. `None` if all servers use the machine's clock.
     pub clocks: Option<BTreeMap<String, i64>>,
+    pub(super) monotonic_faults: Vec<String>,
     /// (server, text) pairs for the output that faults wait for.
     pub awaited: Vec<(String, String)>,
     /// The servers that the plan assigns to clients.
@@ -210,6 +211,7 @@ impl NodeMap {
                     .map(|(server, by_us)| (server.to_string(), *by_us))
                     .collect()
             }),
+            monotonic_faults: super::simulation::monotonic_faults(plan),
             awaited: plan.awaited_texts(),
             own_servers: plan.cluster.own_servers.clone(),
             images: Images::new(),

@@ -135,6 +135,9 @@ impl ExternalBackend {
         interrupt: Interrupt,
         report: &mut dyn FnMut(&str),
     ) -> Result<ExternalBackend, StartError> {
+        if plan.stalls.is_some() && !paxosctl_sim::guest::is_simulated() {
+            report("warning: `stalls` has no effect without --sim");
+        }
         let mut cluster = ExternalBackend::create_hosts(plan, description, dir, seed, interrupt)?;
         let mut report_late = |waited: Duration, late: &[NotReadyInfo]| {
             let seconds = waited.as_secs();
@@ -173,6 +176,7 @@ impl ExternalBackend {
         written.map_err(|error| StartError::File(cluster.dir().to_owned(), error))?;
         cluster.ready = Some(ready);
         cluster.observe_disks();
+        cluster.allow_stalls(plan.stalls);
         Ok(cluster)
     }
 

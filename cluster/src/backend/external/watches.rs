@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use paxosctl_engine::plan::{Activity, Watch};
 use paxosctl_engine::under_test::Observation;
-use paxosctl_hosts::{FileEvent, HeldOperation};
+use paxosctl_hosts::{FileEvent, FileOperation, HeldOperation};
+use paxosctl_sim::guest;
 use paxosctl_text::{count, message};
 
 use super::ExternalBackend;
@@ -127,6 +128,10 @@ impl ExternalBackend {
             let (state, name) = (Arc::clone(&self.watches.0), server.name.clone());
             if let Some(disk) = &server.disk {
                 disk.observe(move |event| lock(&state).on_file_event(&name, event));
+                // Writes are too frequent to count them in every run in real time.
+                if guest::is_simulated() {
+                    disk.observe_writes();
+                }
             }
         }
     }
@@ -141,6 +146,11 @@ impl ExternalBackend {
         if let Activity::Prints(text) = &watch.activity {
             // Earlier output counts only for the triggers that were already armed.
             self.match_output(text);
+        }
+        if matches!(&watch.activity, Activity::File(file) if file.event == event_name(FileOperation::Write))
+        {
+            let disks = self.servers.iter().flat_map(|server| &server.disk);
+            disks.for_each(|disk| disk.observe_writes());
         }
         let armed = Armed {
             watch: watch.clone(),

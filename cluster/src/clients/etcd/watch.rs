@@ -19,9 +19,9 @@ pub const METHOD: &str = "/etcdserverpb.Watch/Watch";
 pub const PREFIX: &str = "watch/";
 const PREFIX_END: &str = "watch0";
 
-/// How long a poll collects responses.
+/// Time for which a poll collects responses.
 const POLL_TIME: Duration = Duration::from_millis(10);
-/// How long it waits for the first event of a watch that has no later poll. etcd serves old revisions every 100 ms.
+/// Time for which a poll waits for the first event of a watch that has no later poll. etcd serves old revisions every 100 ms.
 const SINGLE_POLL_TIME: Duration = Duration::from_secs(1);
 /// A poll leaves further responses to the next after this many bytes.
 const MAX_POLL_BYTES: usize = 256 << 10;

@@ -12,6 +12,7 @@ use super::super::check_run::saved_plan;
 use super::super::run::unattended;
 use super::session::Session;
 use super::storage;
+use crate::program::backend::external::simulation::real_time_refusal;
 use crate::program::exit::Failure;
 use crate::program::plans;
 use crate::program::state::{Execution, RunDir};
@@ -51,15 +52,10 @@ impl Session<'_> {
     fn replays(&mut self, first: &RunDir) -> Result<Option<bool>, Failure> {
         let (plan, dir) = (saved_plan(first)?, self.storage.work_dir("replay"));
         unattended::run(&plan, ExecutionMode::Simulation, &dir, self.interrupt)?;
-        let identity = |run: &RunDir| {
-            let digest = Execution::load(run)
-                .ok()?
-                .map(|execution| execution.summary.digest);
-            Some((digest, fs::read(run.history_sum()).ok()?))
-        };
-        let second = RunDir::open(&dir).ok().as_ref().and_then(identity);
+        let is_same =
+            RunDir::open(&dir).is_ok_and(|second| is_replay(first, &second) == Some(true));
         storage::remove(&dir);
-        Ok((!self.interrupt.is_set()).then(|| second.is_some() && second == identity(first)))
+        Ok((!self.interrupt.is_set()).then_some(is_same))
     }
 
     fn rate_in_real_time(
@@ -68,6 +64,9 @@ impl Session<'_> {
         signature: &str,
     ) -> Result<Option<[u32; 2]>, Failure> {
         let (plan, mut runs) = (plans::load(plan).map_err(Failure::invalid_plan)?, 0);
+        if real_time_refusal(&plan).is_some() {
+            return Ok(None);
+        }
         for _ in (0..MAX_REAL_RUNS).take_while(|_| !self.interrupt.is_set()) {
             let dir = self.storage.work_dir("real-time");
             let result =
@@ -83,4 +82,17 @@ impl Session<'_> {
         }
         Ok((runs > 0).then_some([0, runs]))
     }
+}
+
+/// `None` if a run cannot be read.
+fn is_replay(first: &RunDir, second: &RunDir) -> Option<bool> {
+    Some(match Execution::load(first).ok()? {
+        Some(original) => Execution::load(second)
+            .ok()??
+            .compare(&original)
+            .diverged_after_us
+            .is_none(),
+        // The chat's history is its whole execution.
+        None => fs::read(first.history_sum()).ok()? == fs::read(second.history_sum()).ok()?,
+    })
 }

@@ -36,7 +36,8 @@ use session::Session;
 const MAX_DEFAULT_SHRINK_TIME: Duration = Duration::from_secs(600);
 
 pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
-    let subject = subject(args)?;
+    let mut subject = subject(args)?;
+    subject.is_simulated = args.sim;
     let seed = match args.seed {
         Some(seed) => seed,
         // Short enough to retype.

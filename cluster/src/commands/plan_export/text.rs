@@ -142,6 +142,7 @@ pub(super) fn plan(
         traffic: traffic(from_tenths(span.end_tenths()), work, &messages),
         faults: plan_faults,
         random: Vec::new(),
+        stalls: None,
         settle: Duration::from_secs(20),
         expect: Expect::default(),
         time_scale: 1.0,

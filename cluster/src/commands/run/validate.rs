@@ -12,6 +12,7 @@ use paxosctl_text::sanitize;
 
 use super::matrix::{self, PlannedRun, RunMatrix};
 use super::{Keep, RunRequest, series_dir, shard};
+use crate::program::backend::external::simulation::real_time_refusal;
 use crate::program::backend::external::{check_pinned, pin_images};
 use crate::program::cli::RunArgs;
 use crate::program::commands::check_run::saved_plan;
@@ -250,6 +251,18 @@ fn refuse_conflicts(args: &RunArgs, runs: &RunMatrix) -> Result<(), Failure> {
             .or(plant)
             .or(watch)
         {
+            return Err(Failure::Usage(format!(
+                "{}: {reason}",
+                sanitize(&run.label)
+            )));
+        }
+    }
+    for run in runs
+        .firsts
+        .iter()
+        .filter(|run| !run.mode.is_virtual() && !args.dry_run)
+    {
+        if let Some(reason) = real_time_refusal(&run.written) {
             return Err(Failure::Usage(format!(
                 "{}: {reason}",
                 sanitize(&run.label)

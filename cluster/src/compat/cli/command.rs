@@ -122,7 +122,10 @@ impl CliCommand {
     pub(in crate::compat) fn into_working(self) -> working::CliCommand {
         use working::CliCommand as Working;
         match self {
-            Self::Run(args) => Working::Run(args),
+            Self::Run(args) => Working::Run {
+                args,
+                debugger: Default::default(),
+            },
             Self::Members(args) => Working::Members(args),
             Self::Chat(args) => Working::Chat(args),
             Self::Image(args) => Working::Image(args),

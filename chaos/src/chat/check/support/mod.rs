@@ -109,6 +109,7 @@ impl TestHistory {
                 traffic: Vec::new(),
                 faults: Vec::new(),
                 random: Vec::new(),
+                stalls: None,
                 settle: Duration::from_secs(10),
                 expect: Expect::default(),
                 time_scale: 1.0,

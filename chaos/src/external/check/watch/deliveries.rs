@@ -59,7 +59,7 @@ impl WatchState<'_> {
         )
     }
 
-    /// Why this change must not come next. A change that a progress notification overtook is left to `watch-progress`.
+    /// The reason that this change must not come next. A change that a progress notification overtook is left to `watch-progress`.
     fn disorder(&self, watch: &Watch, revision: u64, key: &str) -> Option<String> {
         match self.last_change.map(|last| last.event.revision()) {
             Some(last) if revision == last => Some(" twice".to_owned()),

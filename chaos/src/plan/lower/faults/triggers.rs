@@ -63,6 +63,7 @@ impl Lowering {
             raw.after,
             raw.prints,
             raw.creates,
+            raw.writes,
             raw.syncs,
             raw.renames,
             raw.removes,
@@ -111,7 +112,8 @@ impl Lowering {
     fn reject_foreign_keys(&mut self, event: &str, raw: &RawWhen) {
         const COUNTED: &str = "it applies to `prints` and to file operations, such as `syncs`";
         let is_file = FileActivity::EVENTS.contains(&event);
-        let is_counted = is_file || event == "prints";
+        // The kernel splits a write into several requests, so there is no moment before it.
+        let is_counted = is_file || ["prints", "writes"].contains(&event);
         let keys = [
             (raw.nth, is_counted, COUNTED),
             (raw.probability, is_counted, COUNTED),

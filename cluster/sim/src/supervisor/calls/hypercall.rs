@@ -1,5 +1,6 @@
 //! The harness's requests to the supervisor, which [`crate::guest`] describes, and its I/O on wires.
 
+use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
 use nix::errno::Errno;
@@ -17,6 +18,7 @@ use crate::supervisor::machine::{Machine, NodeId, State};
 impl Machine {
     pub(super) fn hypercall(&mut self, call: &Call) -> Answer {
         let [request, first, second, third, ..] = call.args;
+        let address = IpAddr::V4(Ipv4Addr::from_bits(first as u32));
         match request {
             request::ATTACH => {
                 self.network.hosts[call.node].wire = Some(Default::default());
@@ -45,16 +47,22 @@ impl Machine {
                     reading: first as i64,
                     rate_ppm: second as i64,
                 };
-                self.threads
-                    .select(|thread| thread.state == State::Blocked)
-                    .into_iter()
-                    .for_each(|id| self.begin_wait(id));
-                self.timers
-                    .select(|_| true)
-                    .into_iter()
-                    .for_each(|id| self.schedule_timer(id));
+                self.reschedule_deadlines();
                 return Ok(Outcome::Return(before as u64));
             }
+            request::SET_MONOTONIC_RATE => {
+                let mut hosts = self.network.hosts.iter();
+                let node = hosts.rposition(|host| host.addresses.contains(&address));
+                let clocks = &mut self.nodes[node.ok_or(Errno::EINVAL)?].clocks;
+                clocks.monotonic = Clock {
+                    since: self.now,
+                    reading: clocks.read(ClockKind::Monotonic, self.now),
+                    rate_ppm: second as i64,
+                };
+                self.reschedule_deadlines();
+            }
+            request::ALLOW_STALLS => self.allow_stalls(address, second as i64),
+            request::STOP_AFTER => self.stop_at = Some(self.now + first as i64),
             request::ON_SYNC => {
                 let (path, attribute) =
                     (call.tid.read_string(first)?, call.tid.read_string(second)?);
@@ -71,6 +79,15 @@ impl Machine {
             _ => return Err(Errno::EINVAL),
         }
         SUCCESS
+    }
+
+    fn reschedule_deadlines(&mut self) {
+        for id in self.threads.select(|thread| thread.state == State::Blocked) {
+            self.begin_wait(id);
+        }
+        for id in self.timers.select(|_| true) {
+            self.schedule_timer(id);
+        }
     }
 
     fn node_of_wire(&mut self, call: &Call, fd: u64) -> nix::Result<NodeId> {

@@ -45,7 +45,7 @@ pub struct Call {
     pub process: ProcessId,
     pub node: NodeId,
     pub is_harness: bool,
-    /// Why the handler runs again. `None` at the first attempt.
+    /// The reason that the handler runs again. `None` at the first attempt.
     wake: Option<Wake>,
 }
 
@@ -116,7 +116,7 @@ pub enum Wake {
 /// An intercepted call, and what it waits for.
 pub struct Pending {
     pub call: Call,
-    frame: Frame,
+    pub frame: Frame,
     deadline: Option<Deadline>,
     /// For a condition that raises no event: the interval at which it is checked.
     retry_after: Option<Nanos>,
@@ -173,7 +173,7 @@ enum Outcome {
 type Answer = nix::Result<Outcome>;
 const SUCCESS: Answer = Ok(Outcome::Return(0));
 
-/// What becomes of the calling thread.
+/// The fate of the calling thread.
 pub enum Next {
     Run,
     Yield,

@@ -23,7 +23,7 @@ pub struct SyncHook {
     pub attribute: Vec<u8>,
 }
 
-/// What one node has seen of files. Files are identified by device and inode number.
+/// The file metadata that one node has seen. Files are identified by device and inode number.
 #[derive(Default)]
 pub struct FileTable {
     /// The real time at which the simulation started.

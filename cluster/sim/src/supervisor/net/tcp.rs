@@ -58,7 +58,7 @@ pub enum Phase {
 pub struct Connection {
     pub phase: Phase,
     pub settings: Settings,
-    /// Why the connection was closed, until the socket takes it.
+    /// The error that closed the connection, until the socket takes it.
     pub error: Option<Errno>,
     pub output: Vec<Segment>,
 

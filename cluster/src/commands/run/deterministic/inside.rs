@@ -37,9 +37,15 @@ pub fn serve_simulation() -> Option<ExitCode> {
                 failure: Some(error.to_string()),
                 ..Summary::default()
             };
-            send(&Message::Summary(
-                supervise(Path::new(&arguments.next()?)).unwrap_or_else(failed),
-            ));
+            let summary = supervise(Path::new(&arguments.next()?)).unwrap_or_else(failed);
+            let is_stopped = summary.stopped.is_some();
+            send(&Message::Summary(summary));
+            // A second line of input says that `down` knows of the stopped processes.
+            if is_stopped && io::stdin().lines().next().is_some() {
+                loop {
+                    std::thread::park();
+                }
+            }
         }
         HARNESS => {
             let recorded = guest::run(|| record().map_err(|failure| failure.to_string()));
@@ -72,7 +78,7 @@ fn supervise(dir: &Path) -> io::Result<Summary> {
     // The simulation's mounts may hide the directory.
     let dir = File::open(dir)?;
     let context = |action| move |error| io::Error::other(format!("cannot {action}: {error}"));
-    let supervisor = Supervisor::isolate().map_err(context(
+    let supervisor = Supervisor::isolate(job.stop_at.is_some()).map_err(context(
         "create namespaces (`paxosctl doctor` checks the machine)",
     ))?;
     fs::write(JOB_FILE, line)?;
@@ -95,8 +101,12 @@ fn supervise(dir: &Path) -> io::Result<Summary> {
 /// Runs the plan, and saves its history. Returns the reason if that was truncated.
 fn record() -> Result<Option<String>, Failure> {
     let job = fs::read(JOB_FILE).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
-    let Job { plan, seed, .. } =
-        job.map_err(|error| Failure::file("read", Path::new(JOB_FILE), error))?;
+    let Job {
+        plan,
+        seed,
+        stop_at,
+        ..
+    } = job.map_err(|error| Failure::file("read", Path::new(JOB_FILE), error))?;
     let dir = RunDir::create(&RunLocation::Out(RUN_DIR.into()), &plan.name, seed)?;
     let (interrupt, nodes) = (Interrupt::install()?, dir.nodes());
     let mut backend: Box<dyn Backend> = match (plan.system.maelstrom(), plan.system.description()) {
@@ -121,6 +131,9 @@ fn record() -> Result<Option<String>, Failure> {
         }
         _ => unreachable!("the chat has its own simulator"),
     };
+    if let Some(time) = stop_at {
+        guest::stop_after(time.saturating_sub(backend.now()));
+    }
     let (outcome, truncated) = save::record_history(&dir, |sink, is_full| {
         run_loop::run(
             &plan,

@@ -6,10 +6,11 @@
 mod epoch;
 mod export;
 mod inside;
+pub(in crate::program::commands) mod stop_at;
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
@@ -46,6 +47,8 @@ struct Job {
     seed: u64,
     epoch: u64,
     traces: bool,
+    /// A time of the run at which its processes are left to a debugger.
+    stop_at: Option<Duration>,
 }
 
 /// A line of the output of the harness or the supervisor.
@@ -69,7 +72,7 @@ pub(in crate::program::commands) struct DeterministicRun<'a> {
     pub interrupt: &'a Interrupt,
 }
 
-/// Why a plan cannot run under the supervisor, if that is known beforehand.
+/// The reason that a plan cannot run under the supervisor, if that is known beforehand.
 pub(in crate::program::commands) fn refusal(plan: &Plan) -> Option<&'static str> {
     let mut specs = plan
         .system
@@ -79,6 +82,10 @@ pub(in crate::program::commands) fn refusal(plan: &Plan) -> Option<&'static str>
     let has_many_ids = specs.any(|spec| spec.container.ids == Some(UidMode::Many));
     paxosctl_sim::UNSUPPORTED
         .or(has_many_ids.then_some("a simulation has one user ID, so it cannot run `ids: many`"))
+}
+
+fn start_failure(error: io::Error) -> Failure {
+    Failure::Cluster(format!("cannot start the supervisor: {error}"))
 }
 
 impl DeterministicRun<'_> {
@@ -99,30 +106,21 @@ impl DeterministicRun<'_> {
         for lint in paxosctl_engine::plan::lints(plan) {
             display.message(&format!("warning: {}; {}", lint.message, lint.help));
         }
-        let epoch = self
-            .original
-            .map_or_else(|| epoch::for_plan(plan), |original| original.epoch);
         let (mut recorded, mut summary) =
             (Err("the simulation ended unexpectedly".to_owned()), None);
-        let job = Job {
-            plan: plan.clone(),
-            seed,
-            epoch,
-            traces: self.traces,
-        };
+        let job = self.job(None);
         let supervised = self.supervise(&job, &dir, |message| match message {
             Message::Note(text) => display.message(&text),
             Message::Progress(update) => display.show_update(update),
             Message::Recorded(result) => recorded = result,
             Message::Summary(result) => summary = Some(result),
         });
-        supervised
-            .map_err(|error| Failure::Cluster(format!("cannot start the supervisor: {error}")))?;
+        supervised.map_err(start_failure)?;
         let killed = || Summary {
             failure: Some("the supervisor was killed".into()),
             ..Summary::default()
         };
-        let mut execution = Execution::new(&dir, seed, epoch, summary.unwrap_or_else(killed));
+        let mut execution = Execution::new(&dir, seed, job.epoch, summary.unwrap_or_else(killed));
         execution.replay = self
             .original
             .filter(|_| !self.interrupt.is_set())
@@ -147,6 +145,17 @@ impl DeterministicRun<'_> {
         save::finish(&dir, checked, recorded.unwrap_or_default())
     }
 
+    fn job(&self, stop_at: Option<Duration>) -> Job {
+        Job {
+            plan: self.plan.clone(),
+            seed: self.seed,
+            epoch: (self.original)
+                .map_or_else(|| epoch::for_plan(self.plan), |original| original.epoch),
+            traces: self.traces,
+            stop_at,
+        }
+    }
+
     fn could_not_run(&self, reason: String, execution: Execution) -> CheckedRun {
         let mut result =
             run_loop::could_not_run(self.plan, self.seed, ExecutionMode::Deterministic, reason);
@@ -167,17 +176,22 @@ impl DeterministicRun<'_> {
         result.into()
     }
 
+    /// Returns the supervisor if it holds stopped processes.
     fn supervise(
         &self,
         job: &Job,
         dir: &RunDir,
         mut receive: impl FnMut(Message),
-    ) -> io::Result<()> {
+    ) -> io::Result<Option<Child>> {
         let mut command = Command::new("/proc/self/exe");
         command
             .arg0("paxosctl")
             .arg(inside::SUPERVISOR)
             .arg(dir.path());
+        if job.stop_at.is_some() {
+            // Our caller may wait for the end of our output.
+            command.stderr(Stdio::null());
+        }
         // Ctrl-C reaches the simulation only through us.
         let mut child = command
             .process_group(0)
@@ -197,9 +211,14 @@ impl DeterministicRun<'_> {
         let mut stopped_at = None;
         loop {
             match messages.recv_timeout(INTERRUPT_POLL) {
+                Ok(Message::Summary(summary)) if summary.stopped.is_some() && input.is_some() => {
+                    receive(Message::Summary(summary));
+                    child.stdin = input;
+                    return Ok(Some(child));
+                }
                 Ok(message) => receive(message),
                 Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return child.wait().map(drop),
+                Err(RecvTimeoutError::Disconnected) => return child.wait().map(|_| None),
             }
             if self.interrupt.is_set() {
                 drop(input.take());

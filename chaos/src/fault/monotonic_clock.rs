@@ -1,0 +1,56 @@
+//! A fast or slow oscillator: `monotonic_clock: {node: leader, rate: 0.5}`.
+//!
+//! The wall clock drifts as under `clock`. So do the monotonic clock and every timeout, on which leases rely.
+
+use super::clock::CLOCK;
+use super::{
+    ErrorLocation, FaultKind, ParamError, Params, SearchProfile, SelectorKind, SurvivesEntry,
+    SystemClass,
+};
+
+pub static MONOTONIC_CLOCK: FaultKind = FaultKind {
+    keys: &[super::clock::RATE],
+    validate,
+    not_for: &[
+        (SystemClass::TheChat, "use `clock` with a `rate`"),
+        (
+            SystemClass::Maelstrom,
+            "Maelstrom nodes all share the machine's clock",
+        ),
+    ],
+    has_command: false,
+    needs_simulation: true,
+    survives: Some(SurvivesEntry {
+        group: None,
+        list_rank: u8::MAX,
+    }),
+    search: Some(SearchProfile {
+        weight: 2,
+        lasts: (3.0, 12.0),
+        calibrates_on_all: false,
+        parameters: |draw| {
+            format!(
+                ", rate: {}",
+                draw.pick(&[(0.1, 2), (0.3, 2), (0.7, 1), (1.5, 1), (4.0, 2)])
+            )
+        },
+        ..SearchProfile::DEFAULT
+    }),
+    ..FaultKind::new(
+        "monotonic_clock",
+        "Change the rate of servers' clocks and timeouts; needs `--sim`",
+        SelectorKind::AllServers,
+        CLOCK.effect,
+    )
+};
+
+fn validate(params: &Params) -> Vec<ParamError> {
+    let error = || {
+        ParamError::new(
+            ErrorLocation::Verb,
+            "`monotonic_clock` needs `rate`",
+            "set a rate, such as rate: 0.5",
+        )
+    };
+    Vec::from_iter(params.get("rate").is_none().then(error))
+}
