@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::panic::resume_unwind;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -233,7 +233,6 @@ pub fn explore_crash_states(
         jobs: budget.jobs,
         dir,
         failed: AtomicUsize::new(0),
-        has_lasting_damage: AtomicBool::new(false),
     };
     let (all, until) = (items.len(), begun + budget.duration);
     let first = until - budget.duration.mul_f64(RECOVERY_TIME_SHARE);
@@ -365,11 +364,13 @@ struct Explorer<'a> {
     jobs: usize,
     dir: &'a Path,
     failed: AtomicUsize,
-    /// Whether wrong data has outlasted `settle` once, so that further retests need not wait for a single server.
-    has_lasting_damage: AtomicBool,
 }
 
 impl Explorer<'_> {
+    fn is_over(&self, until: Instant) -> bool {
+        Instant::now() >= until + self.context.lag.futile_wait()
+    }
+
     fn failed(&self) -> usize {
         self.failed.load(Ordering::Relaxed)
     }
@@ -400,7 +401,7 @@ impl Explorer<'_> {
             let mut tester =
                 RecoveryTester::new(self.context, &self.dir.join(format!("t{number}")));
             let mut results = Vec::new();
-            while Instant::now() < until {
+            while !self.is_over(until) {
                 let index = next.fetch_add(1, Ordering::Relaxed);
                 let Some(item) = items.get(index) else { break };
                 results.push((index, action(&mut tester, item)?));
@@ -442,7 +443,7 @@ impl Explorer<'_> {
         });
         let (mut tried, mut failing) = (0, Vec::new());
         for cut in cuts.into_iter().take(STATES_PER_RECOVERY) {
-            if Instant::now() >= until {
+            if self.is_over(until) {
                 break;
             }
             let item = Candidate {
@@ -485,15 +486,11 @@ impl Explorer<'_> {
         let was_starved = Cell::new(false);
         let mut retest = |item: &Candidate, is_patient: bool| {
             tester.is_patient = is_patient;
-            tester.awaits_lag = is_patient && !self.has_lasting_damage.load(Ordering::Relaxed);
             tester.reset_hosts();
             let mut failure = item.test(&mut tester)?;
             if failure.take_if(|failure| failure.is_starved).is_some() {
                 was_starved.set(true);
             }
-            let is_lasting = tester.awaits_lag && failure.as_ref().is_some_and(|it| it.is_silent);
-            self.has_lasting_damage
-                .fetch_or(is_lasting, Ordering::Relaxed);
             Ok::<_, Failure>(failure)
         };
         let mut reproduced = None;

@@ -12,6 +12,7 @@ mod drain;
 mod explore;
 mod failure_kind;
 mod kill;
+mod lag;
 mod length;
 mod minimize;
 mod recover;

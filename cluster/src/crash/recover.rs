@@ -13,6 +13,7 @@ use paxosctl_hosts::{DiskSnapshot, Recording};
 use super::FailureKind;
 use super::check::{AckedState, CompletedOp, same_reads};
 use super::drain::is_empty;
+use super::lag::LagEvidence;
 use super::wait::{Limit, Wait};
 use crate::program::backend::common::final_read_ops::FinalReadOps;
 use crate::program::backend::external::{SmokeCluster, StartError, further_writes};
@@ -52,6 +53,7 @@ pub struct CrashContext<'a> {
     pub description: &'a Description,
     pub acked: AckedState<'a>,
     pub interrupt: &'a Interrupt,
+    pub lag: &'a LagEvidence,
 }
 
 /// Starts the system on one crash state after another, reusing its hosts.
@@ -63,8 +65,6 @@ pub struct RecoveryTester<'a> {
     writes: Vec<Operation>,
     /// Whether a response is awaited for the plan's `settle`, as it must before a system is accused.
     pub is_patient: bool,
-    /// Whether a single server gets that time to catch up, as replicas always do.
-    pub awaits_lag: bool,
     dir: PathBuf,
     /// Number of trials so far. Each has its own directory.
     trials: u32,
@@ -122,7 +122,6 @@ impl<'a> RecoveryTester<'a> {
             reads,
             writes: further_writes(plan, calls.count() as u64, MAX_INDETERMINATE as usize + 1),
             is_patient: false,
-            awaits_lag: false,
             dir: dir.to_owned(),
             trials: 0,
             trial: None,
@@ -255,8 +254,7 @@ impl<'a> RecoveryTester<'a> {
 
     /// Whether servers may temporarily return stale data, in which case reads are repeated.
     fn allows_stale_reads(&self) -> bool {
-        // A single server rarely lags, so it gets that time only before it is accused.
-        (self.plan.cluster.servers > 1 || self.awaits_lag)
+        (self.plan.cluster.servers > 1 || self.context.lag.may_lag())
             && Claim::for_plan(&self.plan) != Claim::Linearizable
     }
 
@@ -268,7 +266,7 @@ impl<'a> RecoveryTester<'a> {
         writes: &[CompletedOp],
     ) -> Result<Vec<CompletedOp>, AttemptError> {
         let wait = begin_wait(trial);
-        let mut read = Vec::new();
+        let (mut read, mut was_stale) = (Vec::new(), false);
         loop {
             // Elements that an earlier round dequeued are not lost.
             read.retain(|(_, response): &CompletedOp| self.reads_mutate() && !is_empty(response));
@@ -278,14 +276,23 @@ impl<'a> RecoveryTester<'a> {
             // With a shorter limit, a retest could not tell lag from wrong data that does not repeat.
             let is_over = wait.is_over(self.plan.settle, monotonic(), loss);
             match self.context.acked.check(before, &all) {
-                None => return Ok(read),
+                None => {
+                    if was_stale {
+                        self.context.lag.note_catch_up();
+                    }
+                    return Ok(read);
+                }
                 Some(_) if self.allows_stale_reads() && !is_over => {
+                    was_stale = true;
                     std::thread::sleep(STALE_RETRY_INTERVAL);
                 }
                 Some(violated) => {
                     let kind = FailureKind::Violated(violated.property.clone());
                     let may_lag =
                         self.allows_stale_reads() && wait.is_starved(Limit::Extended, loss);
+                    if was_stale && !may_lag && self.plan.cluster.servers == 1 {
+                        self.context.lag.note_futile_wait(self.plan.settle);
+                    }
                     return Err(
                         wrong_data_error(trial, kind, &violated.message).starved_if(may_lag)
                     );

@@ -251,6 +251,7 @@ impl<'a> CrashTest<'a> {
                 may_lose: self.description.crash.may_lose,
             },
             interrupt: self.interrupt,
+            lag: &Default::default(),
         };
         let bar = board.series_bar(1);
         let reported_at = Mutex::new(Instant::now());
