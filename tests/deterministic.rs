@@ -337,7 +337,9 @@ fn only_a_monotonic_clock_fault_changes_timeouts() {
             "{{at: 0s, for: 1s, {kind}: {{node: s1, rate: 3}}}}, {{when: {{after: f1, and: 1020ms}}, restart: s1}}"
         );
         let workdir = ticking_plan(&faults, "");
-        assert_replays(&workdir, "plan.yaml");
+        // The jump of another fault is no part of the drift.
+        let effects = assert_replays(&workdir, "plan.yaml")["faults"].to_string();
+        assert!(effects.contains("drifted by +2 s"), "{effects}");
         let output = read(&workdir, "first", "nodes/s1/output.log");
         assert!(
             output.contains(&format!("started with {ticks} ticks")),

@@ -179,6 +179,38 @@ fn interruptions<'a>(base: &'a CheckBase, injection: &Injection) -> &'a [ActionL
     }
 }
 
+/// The drift of a node's clock from an injection to its heal, without the jumps of other faults in between.
+fn clock_drift_us(base: &CheckBase, injection: &Injection, node: &str) -> Option<i64> {
+    let offsets = |line: &ActionLine| {
+        line.changes.iter().find_map(|change| match change {
+            NodeChange::Clock {
+                node: at,
+                before_us,
+                after_us,
+                ..
+            } if at == node => Some((*before_us, *after_us)),
+            _ => None,
+        })
+    };
+    let (mut drift_us, mut set_us) = (0, None);
+    for line in base
+        .record
+        .actions
+        .iter()
+        .skip_while(|line| !injection.breaks.contains(line))
+    {
+        if let Some((before_us, after_us)) = offsets(line) {
+            drift_us += set_us
+                .replace(after_us)
+                .map_or(0, |set_us| before_us - set_us);
+            if injection.heals.contains(&line) {
+                return Some(drift_us);
+            }
+        }
+    }
+    None
+}
+
 /// Describes the first step of an injection that failed or was not observed. An operator action that one of
 /// `interruptions` cut short has had its effect.
 fn execution_error(injection: &Injection, interruptions: &[ActionLine]) -> Option<String> {
@@ -451,17 +483,9 @@ fn describe_effect(base: &CheckBase, injection: &Injection, impact: &dyn FaultIm
                 after_us,
                 rate_permille,
             } => {
-                let heals = injection.heals.iter().flat_map(|line| &line.changes);
-                let mut off = heals.filter_map(|change| match change {
-                    NodeChange::Clock {
-                        node: at,
-                        before_us,
-                        ..
-                    } if at == node => Some(before_us - after_us),
-                    _ => None,
-                });
+                let drift_us = clock_drift_us(base, injection, node);
                 let description =
-                    describe_clock_change(after_us - before_us, *rate_permille, off.next());
+                    describe_clock_change(after_us - before_us, *rate_permille, drift_us);
                 format!("{node}: {description}")
             }
             NodeChange::Flipped {
