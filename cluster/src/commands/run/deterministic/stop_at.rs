@@ -76,8 +76,15 @@ pub(in crate::program::commands) fn run(
     let replay = run
         .original
         .map(|original| execution.compare_beginning(original));
-    if let Some(replay) = replay.filter(|replay| replay.diverged_after_us.is_some()) {
-        return Err(Failure::Cluster(replay.to_string()));
+    match replay {
+        Some(replay) if replay.diverged_after_us.is_some() => {
+            return Err(Failure::Cluster(replay.to_string()));
+        }
+        Some(replay) if !replay.changed_programs.is_empty() => {
+            let changed = sanitize(&replay.changed_programs.join(", "));
+            note(&format!("warning: changed since the saved run: {changed}"));
+        }
+        _ => {}
     }
     let pids = nested_pids(supervisor.id());
     let name = format!("stopped-{}", supervisor.id());
@@ -93,7 +100,7 @@ pub(in crate::program::commands) fn run(
     );
     keep(request, cluster, supervisor)?;
     print(&format!(
-        "{}\nstopped at {at}; the processes cannot continue\ninspect one: gdb -p PID\n\
+        "{}\nstopped at {at}; the processes cannot continue\ninspect one: gdb -iex 'set sysroot /' -p PID\n\
          their files and logs: {}\nclean up: paxosctl down {name}\n",
         table(stopped, &pids),
         dir.nodes().display()
