@@ -185,6 +185,8 @@ impl Damage {
         // That checker stops at the first violation of each key, and explains only a few keys.
         let caveat = if check == "linearizable" && self.count > 1 {
             " (in the listed examples)"
+        } else if check == "linearizable" && self.from_us.is_some() {
+            " (the first violation)"
         } else {
             ""
         };
