@@ -279,6 +279,8 @@ impl<'a> RecoveryTester<'a> {
                 None => {
                     if was_stale {
                         self.context.lag.note_catch_up();
+                    } else if self.has_recovered_data(writes, &read) {
+                        self.context.lag.note_prompt_read();
                     }
                     return Ok(read);
                 }
@@ -298,6 +300,16 @@ impl<'a> RecoveryTester<'a> {
                     );
                 }
             }
+        }
+    }
+
+    /// Whether a correct `read` after `writes` needed data from before the restart.
+    fn has_recovered_data(&self, writes: &[CompletedOp], read: &[CompletedOp]) -> bool {
+        match self.reads_mutate() {
+            true => read
+                .iter()
+                .any(|(_, response)| response.outcome == Outcome::Ok && !is_empty(response)),
+            false => !writes.is_empty(),
         }
     }
 

@@ -78,9 +78,14 @@ pub fn recording_plan(plan: Plan, servers: Option<u16>) -> Plan {
             effect,
             FaultEffect::Step(_) | FaultEffect::Restart | FaultEffect::Kill | FaultEffect::Stop
         );
-// A crash state must have all servers as members.
-let changes_members = matches!((&effect, plan.system.description()), (FaultEffect::Step(action), Some(system)) if system.operator.membership(action).is_some());
-is_process_fault && !changes_members && begins(fault.at) && fault.when.is_none()
+        // A crash state must have all servers as members.
+        let changes_members = match (&effect, plan.system.description()) {
+            (FaultEffect::Step(action), Some(system)) => {
+                system.operator.membership(action).is_some()
+            }
+            _ => false,
+        };
+        is_process_fault && !changes_members && begins(fault.at) && fault.when.is_none()
     });
     if faults.is_empty() {
         faults = default_plan().faults;
