@@ -246,7 +246,9 @@ impl Explorer {
             seed: traffic_seed,
         };
         let mut trial = self.trial(name, Purpose::Search(strategy.name()), schedule, layout);
-        trial.body += &self.stalls(&trial.name, pace).unwrap_or_default();
+        if strategy != Strategy::Destructive {
+            trial.body += &self.stalls(&trial.name, pace).unwrap_or_default();
+        }
         if saturates {
             trial.saturated = Some(number);
             // Replicas have far more to catch up on.

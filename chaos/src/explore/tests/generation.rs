@@ -152,3 +152,12 @@ fn actions_stay_within_a_spared_majority() {
         }
     }
 }
+
+#[test]
+fn stalls_never_accompany_a_fault_that_destroys_data() {
+    let mut subject = described(3, "survives: [pause, wipe]");
+    subject.is_simulated = true;
+    let trials = trials_of(&calibrated(subject, 1), "destructive", 200);
+    assert!(trials.len() > 5);
+    assert!(trials.iter().all(|trial| !trial.body.contains("stalls")));
+}
