@@ -7,24 +7,36 @@ use super::subject::is_sharded;
 use crate::history::Line;
 use crate::plan::Plan;
 use crate::result::RunResult;
-use crate::workload::Outcome;
+use crate::workload::{OpKind, Operation, Outcome};
+
+/// An acknowledged write.
+struct Write {
+    called_us: u64,
+    returned_us: u64,
+    server: Option<String>,
+}
+
+fn is_write(operation: &Operation) -> bool {
+    !operation.only_reads() && operation.function != OpKind::Poll
+}
 
 /// For each fault of the run, the time from its injection until the system served writes again while the fault lasted.
 ///
 /// That is the earlier of two upper bounds. The first acknowledgement of a later write is late if all sessions are
 /// blocked on the faulty server, and the report of a new leader is late by the polling interval of the leader probe.
-/// In a sharded system the other shards keep serving, so the first bound is that of the slowest key.
+/// In a sharded system the other shards keep serving, so the first bound is that of the slowest key. A leader
+/// that replicates asynchronously keeps acknowledging writes while it is partitioned, which is no failover.
 pub fn measure_failover(history: &[u8], plan: &Plan, result: &RunResult) -> Vec<Duration> {
     let is_sharded = is_sharded(plan, plan.cluster.servers);
     let mut writes = BTreeMap::new();
-    // Invocation and completion times of acknowledged writes, by key if the system is sharded.
-    let mut acknowledged: BTreeMap<Option<String>, Vec<(u64, u64)>> = BTreeMap::new();
+    // By key if the system is sharded.
+    let mut acknowledged: BTreeMap<Option<String>, Vec<Write>> = BTreeMap::new();
     let mut calls: BTreeMap<Option<String>, usize> = BTreeMap::new();
     let mut leaders = Vec::new();
     let lines = history.split(|byte| *byte == b'\n');
     for line in lines.filter_map(|line| Line::read(line).ok()) {
         match line {
-            Line::Call(call) if !call.operation.only_reads() => {
+            Line::Call(call) if is_write(&call.operation) => {
                 let key = call.operation.key.filter(|_| is_sharded);
                 let key = key.map(|key| key.to_string());
                 *calls.entry(key.clone()).or_default() += 1;
@@ -33,8 +45,11 @@ pub fn measure_failover(history: &[u8], plan: &Plan, result: &RunResult) -> Vec<
             }
             Line::Return(response) if response.outcome == Outcome::Ok => {
                 if let Some((key, called_us)) = writes.remove(&response.id) {
-                    let times = acknowledged.entry(key).or_default();
-                    times.push((called_us, response.at_us));
+                    acknowledged.entry(key).or_default().push(Write {
+                        called_us,
+                        returned_us: response.at_us,
+                        server: response.server,
+                    });
                 }
             }
             Line::Leader {
@@ -57,12 +72,15 @@ pub fn measure_failover(history: &[u8], plan: &Plan, result: &RunResult) -> Vec<
     let faults = result.faults.iter().filter(|fault| fault.bit);
     let times = faults.filter_map(|fault| {
         let from_us = fault.fired_at_us;
-        let served = acknowledged.values().map(|times| {
-            let mut times = times.iter();
-            let later = times.find(|(called_us, _)| *called_us > from_us + INJECTION_US);
-            later.map_or(u64::MAX, |(_, at_us)| *at_us)
-        });
         let before = leaders.iter().rfind(|(at_us, _)| *at_us <= from_us);
+        let is_later = |write: &&Write| {
+            write.called_us > from_us + INJECTION_US
+                && before.is_none_or(|(_, old)| write.server.as_ref() != Some(old))
+        };
+        let served = acknowledged.values().map(|writes| {
+            let later = writes.iter().find(is_later);
+            later.map_or(u64::MAX, |write| write.returned_us)
+        });
         let elected = leaders.iter().filter(|(at_us, server)| {
             *at_us > from_us && before.is_some_and(|(_, old)| old != server)
         });

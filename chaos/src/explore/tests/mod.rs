@@ -350,6 +350,10 @@ fn failover_ends_with_a_later_write_or_a_new_leader() {
     assert!(measure(&[first, early]).is_empty());
     assert_eq!(measure(&[first, early, later]), [700]);
     assert_eq!(measure(&[first, early, elected, later]), [500]);
+    let answered_by = |server| later.replace(r#""ok""#, &format!(r#""ok","server":"{server}""#));
+    assert_eq!(measure(&[first, &answered_by("s2")]), [700]);
+    assert!(measure(&[first, &answered_by("s1")]).is_empty());
+    assert!(measure(&[first, &later.replace("add", "poll")]).is_empty());
 }
 
 #[test]
