@@ -83,9 +83,11 @@ impl Explorer {
         }
         let error = error.map_or(String::new(), |error| format!(": {error}"));
         let reason = format!("no `{}` succeeded{error}", operation.as_str());
-        if operation != OpKind::Cas {
+        let lacks_cas = has_others && calls.len() >= MIN_FAILED_CAS;
+        // In a screening, the faults may be the cause.
+        if operation != OpKind::Cas || (lacks_cas && trial.purpose == Purpose::Screening) {
             self.unserved.insert(trial.name.clone(), reason);
-        } else if has_others && calls.len() >= MIN_FAILED_CAS {
+        } else if lacks_cas {
             self.uses_cas = false;
             self.leave_out("register with cas".to_owned(), &reason);
         }

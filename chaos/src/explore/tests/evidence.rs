@@ -317,6 +317,19 @@ fn cas_is_left_out_if_it_never_succeeds() {
 }
 
 #[test]
+fn a_cas_that_fails_under_faults_is_tried_without_them() {
+    let mut explorer = Explorer::new(built_in("postgres"), 1, Some(FAILOVER));
+    let quiet = named(&explorer, "no-faults-register");
+    let screening = explorer
+        .screenings(vec![quiet], Duration::from_secs(600))
+        .remove(0);
+    explorer.record_history(&screening, &history("cas", "fail"));
+    record(&mut explorer, &screening, holds);
+    assert!(explorer.uses_cas);
+    assert_eq!(explorer.due[0].name, "no-faults-register");
+}
+
+#[test]
 fn the_search_uses_the_kafka_modes_that_the_client_serves() {
     let mut explorer = with_workloads("kafka", "claims: durable");
     record_search(&mut explorer, 8, holds);
