@@ -246,3 +246,26 @@ settle: 5s
     let checked = workdir.run(&["check", "out", "--report=json"]);
     assert!(checked.stdout.contains(expected), "{}", checked.stdout);
 }
+
+#[apply(slow!)]
+fn a_postgres_replica_reconnects_after_a_peer_died_during_the_handshake() {
+    require(&[Need::Hosts, Need::Program("psql")]);
+    let workdir = Workdir::new();
+    let plan = "version: 1
+system: postgres
+cluster: {servers: 3}
+traffic: [{at: 0s, for: 5s, load: {clients: 1, rate: 10/s}}]
+faults:
+  - {at: 1s, pause: s3, for: 3s}
+  - {at: 1s, kill: s1, restart_after: 3s}
+  - {at: 2800ms, partition: 's3 | rest', for: 1s}
+  - {at: 3s, kill: s3, restart_after: 500ms}
+settle: 60s
+";
+    workdir.write_file("plan.yaml", plan);
+    let output = workdir.run(&["run", "plan.yaml", "--report=json"]);
+    let result: serde_json::Value = serde_json::from_str(&output.stdout).expect("JSON");
+    let mut checks = result["checks"].as_array().expect("checks").iter();
+    let settled = checks.find(|check| check["property"] == "settled");
+    assert_eq!(settled.expect("the check")["outcome"], "holds", "{result}");
+}

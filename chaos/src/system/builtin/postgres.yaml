@@ -37,14 +37,15 @@ servers:
         pg_basebackup --host "$new" --username postgres --pgdata data --checkpoint fast --no-sync --write-recovery-conf
       fi
       exec "$@"
-  # A replica follows whichever server is the primary, and disconnects after three seconds of silence.
+  # A replica follows whichever server is the primary, and disconnects after three seconds of silence. The WAL receiver
+  # ignores `connect_timeout`: without keepalives, it waits two hours for a peer that died during the handshake.
   start: >
     postgres -D {dir}/data -k /tmp -c listen_addresses={ip} -c hba_file={dir}/hba.conf
-    -c 'primary_conninfo=host={hosts} user=postgres target_session_attrs=primary connect_timeout=2'
+    -c 'primary_conninfo=host={hosts} user=postgres target_session_attrs=primary keepalives_idle=1 keepalives_interval=1 tcp_user_timeout=3000'
     -c wal_keep_size=1GB -c wal_retrieve_retry_interval=200ms -c wal_receiver_timeout=3s
   restart: >
     sh restart.sh postgres -D {dir}/data -k /tmp -c listen_addresses={ip} -c hba_file={dir}/hba.conf
-    -c 'primary_conninfo=host={hosts} user=postgres target_session_attrs=primary connect_timeout=2'
+    -c 'primary_conninfo=host={hosts} user=postgres target_session_attrs=primary keepalives_idle=1 keepalives_interval=1 tcp_user_timeout=3000'
     -c wal_keep_size=1GB -c wal_retrieve_retry_interval=200ms -c wal_receiver_timeout=3s
   # Shutdown does not wait for clients, but does wait until the replicas have the whole WAL.
   stop: SIGINT
