@@ -26,6 +26,9 @@ pub struct Circumstances {
     pub role_leaders: Vec<RoleLeader>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<Removal>,
+    /// The servers whose readiness probe did not pass after healing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unready: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub digests: Option<Box<super::Digests>>,
 }

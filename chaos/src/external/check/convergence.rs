@@ -48,6 +48,12 @@ pub(crate) fn check(context: &Context) -> CheckResult {
             .is_some_and(|span| span.to_us >= history.end_us)
     });
     let starting: Vec<String> = starting.map(|(server, _)| server.to_string()).collect();
+    let probe_of = |servers: &[String]| format!(": the readiness probe of {}", servers.join(", "));
+    let cause = match (&starting[..], &history.circumstances.unready[..]) {
+        ([], []) => String::new(),
+        ([], unready) => probe_of(unready) + " does not pass",
+        (starting, _) => probe_of(starting) + " has not passed since the restart",
+    };
     match took_us {
         Some(took_us) if took_us <= limit_us => {}
         Some(took_us) => findings.violate_with(settled_us, || {
@@ -58,10 +64,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
             )
         }),
         None => findings.violate(|| Violation {
-            message: match starting.as_slice() {
- [] => format!("the system {predicate}"),
- servers => format!("the system {predicate}: the readiness probe of {} has not passed since the restart", servers.join(", ")),
-},
+            message: format!("the system {predicate}{cause}"),
             at_us: Some(history.end_us),
             ..Violation::default()
         }),

@@ -297,6 +297,12 @@ impl ExternalBackend {
                 self.mark_ready(index);
             }
         }
+        let unready = self
+            .servers
+            .iter()
+            .zip(&ready)
+            .filter(|(_, is_ready)| !**is_ready);
+        self.circumstances.unready = unready.map(|(server, _)| server.name.clone()).collect();
         if !ready.contains(&false) && !self.sidecars.iter().any(|it| it.is_recovering()) {
             self.inbox.push(Observation::Settled);
         } else {
