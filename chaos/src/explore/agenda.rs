@@ -118,7 +118,8 @@ impl Agenda {
         // A kind that fails alone would fail most runs of the search.
         if !explorer.awaited.is_empty() && running > 0 && elapsed < self.limit / CALIBRATION_ONE_IN
         {
-            return Poll::Pending;
+            let meanwhile = self.affordable(explorer, fits);
+            return meanwhile.map_or(Poll::Pending, |trial| Poll::Ready(Some(trial)));
         }
         explorer.awaited.clear();
         let screenings = explorer.screenings(std::mem::take(&mut self.postponed), self.job_time);
@@ -129,6 +130,8 @@ impl Agenda {
         if elapsed >= self.limit / 2 {
             self.optional.append(&mut self.unclaimed);
         }
+        // A server that always reports progress too early would end `--fail-fast` before any fault could show a bug.
+        explorer.subject.requests_progress = elapsed >= self.limit / 4 * 3;
         let trial = required
             .or_else(|| self.affordable(explorer, fits))
             .or_else(|| self.search(explorer, elapsed, fits))

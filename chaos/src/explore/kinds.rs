@@ -53,10 +53,16 @@ impl Explorer {
                 || (self.subject.spares_majority() && kind.target != SelectorKind::Links);
             let is_claimed = is_claimed(&base.system, kind);
             let is_possible = kind.unsupported_hint(&base.system.classes()).is_none()
-                && (self.subject.is_simulated || !kind.needs_simulation)
                 && kind.is_possible(servers, false)
                 && (tolerates_any || !needs_tolerance);
             if !is_possible || (is_destructive(kind) && !is_claimed) {
+                continue;
+            }
+            if kind.needs_simulation && !self.subject.is_simulated {
+                if is_claimed {
+                    self.report.kind_mut(kind.name).status = KindStatus::Unavailable;
+                    (self.report).add_note(format!("`{}` needs `explore --sim`", kind.name));
+                }
                 continue;
             }
             let status = match is_claimed {

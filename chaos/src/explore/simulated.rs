@@ -38,8 +38,8 @@ impl Explorer {
 }
 
 impl Schedule {
-    /// Crashes after file operations. Each kind of operation on each kind of file is equally likely, and so is each
-    /// of its occurrences.
+    /// Crashes after file operations. Each kind of operation on each kind of file is equally likely. The more often
+    /// it occurs, the lower the probability of a crash at one occurrence.
     pub(super) fn crash_points(&mut self, vocabulary: &Vocabulary) {
         let operations = vocabulary.file_operations();
         for _ in 0..3 {

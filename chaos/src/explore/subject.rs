@@ -14,6 +14,8 @@ use crate::workload::Model;
 pub struct Subject {
     /// Whether the runs are in virtual time.
     pub is_simulated: bool,
+    /// Whether watches may request progress notifications.
+    pub(super) requests_progress: bool,
     pub(super) base: Plan,
     /// The `random` blocks of the user's plan, which no run uses.
     random: Vec<RandomFaults>,
@@ -59,6 +61,7 @@ impl Subject {
         }
         Subject {
             is_simulated: false,
+            requests_progress: false,
             base,
             random: Vec::new(),
             system: Some(system),
@@ -85,6 +88,7 @@ impl Subject {
         }
         Subject {
             is_simulated: false,
+            requests_progress: false,
             random,
             system: None,
             workloads: vec![base.workload],

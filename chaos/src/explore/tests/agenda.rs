@@ -188,3 +188,21 @@ fn only_a_simulated_search_stalls_threads_and_tries_monotonic_clocks() {
         assert!(!searches("monotonic_clock"), "it is not claimed");
     }
 }
+
+#[test]
+fn a_claimed_kind_that_needs_simulation_prevents_a_pass_in_real_time() {
+    for (is_simulated, verdict) in [(false, Verdict::Inconclusive), (true, Verdict::Pass)] {
+        let mut subject = described(3, "survives: [process, monotonic_clock]");
+        subject.is_simulated = is_simulated;
+        let (report, _) = explore(subject, [1, 3], 4, holds);
+        assert_eq!(report.verdict(), verdict, "{:?}", report.reasons());
+    }
+}
+
+#[test]
+fn watches_request_progress_only_late_in_the_search() {
+    let (_, started) = explore(built_in("etcd"), [1, 3], 4, holds);
+    let mut started = started.into_iter();
+    let first = started.find(|(_, trial)| trial.body.contains("progress: true"));
+    assert!(first.expect("a run requests progress").0 >= LIMIT / 4 * 3);
+}
