@@ -16,6 +16,9 @@ const DEFAULT_MAX_WRITES_PER_KEY: u64 = 16;
 /// Number of keys read together to detect a long fork.
 const LONG_FORK_GROUP: u64 = 4;
 
+/// One `cas` in this many expects a wrong value. Otherwise only races would test its comparison.
+const MISMATCH_ONE_IN: u64 = 4;
+
 /// Generates operations from a seed. Its written values are unique across all loads of the plan.
 #[derive(Debug)]
 pub struct OpGenerator {
@@ -32,6 +35,10 @@ pub struct OpGenerator {
     zipf_cdf: Vec<f64>,
     /// Last observed value of each key, used as the expected value of a `cas`.
     last_values: HashMap<u32, Json>,
+    /// The value of each key before that, and the last value of any key.
+    outdated_values: HashMap<u32, Json>,
+    latest_value: Json,
+    cas_count: u64,
     /// Whether keys are numbers, as in Maelstrom, rather than strings.
     pub(crate) numeric_keys: bool,
     /// Range of the amounts added to a counter.
@@ -101,6 +108,9 @@ impl OpGenerator {
             stride: loads.max(1),
             zipf_cdf,
             last_values: HashMap::new(),
+            outdated_values: HashMap::new(),
+            latest_value: Json::Null,
+            cas_count: 0,
             numeric_keys: false,
             counter_deltas: 1..=5,
             txn_keys: Vec::new(),
@@ -154,7 +164,7 @@ impl OpGenerator {
                 Some(self.rng.random_range(self.counter_deltas.clone()).into())
             }
             OpKind::Cas => {
-                let from = key.and_then(|key| self.last_values.get(&key).cloned());
+                let from = key.map(|key| self.expected_value(key));
                 Some(Json::Array(vec![
                     from.unwrap_or_default(),
                     self.fresh_value(),
@@ -171,6 +181,16 @@ impl OpGenerator {
             }),
             value,
         }
+    }
+
+    /// The `from` of the next `cas`. A wrong value is outdated, or another key's if this key has had no value.
+    fn expected_value(&mut self, key: u32) -> Json {
+        self.cas_count += 1;
+        let value = match self.cas_count.is_multiple_of(MISMATCH_ONE_IN) {
+            true => self.outdated_values.get(&key).or(Some(&self.latest_value)),
+            false => self.last_values.get(&key),
+        };
+        value.cloned().unwrap_or_default()
     }
 
     /// Generates an operation that has no single key.
@@ -237,13 +257,20 @@ impl OpGenerator {
         let Some(key) = key.filter(|_| !self.model.is_collection()) else {
             return;
         };
-        let last_values = match (operation.function, &operation.value) {
+        let value = match (operation.function, &operation.value) {
             (OpKind::Read, _) => read.cloned(),
             (OpKind::Cas, Some(Json::Array(values))) => values.last().cloned(),
             (_, value) => value.clone(),
         };
-        self.last_values
-            .insert(key, last_values.unwrap_or_default());
+        let value = value.unwrap_or_default();
+        let previous = self
+            .last_values
+            .insert(key, value.clone())
+            .unwrap_or_default();
+        if previous != value {
+            self.outdated_values.insert(key, previous);
+            self.latest_value = value;
+        }
     }
 
     fn pick_op_kind(&mut self) -> OpKind {
@@ -375,17 +402,27 @@ mod tests {
     }
 
     #[test]
-    fn cas_expects_the_last_observed_value() {
+    fn cas_mostly_expects_the_last_observed_value() {
         let mut generator = generator(Model::Register, None, (0, 0), (0, 1));
-        let write = Operation {
-            function: OpKind::Write,
-            key: Some("k3".into()),
-            value: Some(70.into()),
-        };
-        generator.record_ok(&write, None);
-        let mut all = std::iter::repeat_with(|| generator.generate());
-        let cas = all.find(|sample| sample.function == OpKind::Cas && sample.key == write.key);
-        assert_eq!(cas.expect("it is drawn").value.expect("two")[0], 70);
+        for value in [60, 70] {
+            let write = Operation {
+                function: OpKind::Write,
+                key: Some("k3".into()),
+                value: Some(value.into()),
+            };
+            generator.record_ok(&write, None);
+        }
+        for (key, right, wrong) in [("k3", json!(70), json!(60)), ("k4", json!(null), json!(70))] {
+            let all = std::iter::repeat_with(|| generator.generate());
+            let cas = all.filter(|it| it.function == OpKind::Cas && it.key == Some(key.into()));
+            let expected: Vec<_> = cas
+                .take(200)
+                .map(|it| it.value.expect("two")[0].take())
+                .collect();
+            let count = |value: &Json| expected.iter().filter(|it| *it == value).count();
+            assert!((30..70).contains(&count(&wrong)), "{expected:?}");
+            assert_eq!(count(&right) + count(&wrong), 200);
+        }
     }
 
     #[test]
