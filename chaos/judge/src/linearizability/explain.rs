@@ -366,7 +366,7 @@ pub(super) fn diagnose(
         let changed = key.at(until + 1)?;
         let changed = format!("operation {}, {}, changed it", until + 1, describe(changed));
         let Some(writer) = key.at(*from) else {
-            let lost = newer_write(key, stuck, *until).map_or_else(String::new, |write| {
+            let lost = newer_write(key, stuck, *until, 0).map_or_else(String::new, |write| {
                 format!(
                     "The acknowledged {} is lost, or the read is stale. ",
                     describe(write)
@@ -376,10 +376,13 @@ pub(super) fn diagnose(
                 "{lost}The state was {state} only initially; {changed}."
             ));
         };
-        let stale = newer_write(key, stuck, *until).map_or_else(String::new, |newer_write| {
-            let newer_write = describe(newer_write);
-            format!("This is a stale read: {newer_write} was acknowledged before it began. ")
-        });
+        // Of two concurrent writes, either may be the newer.
+        let written = writer.returned.unwrap_or(writer.called);
+        let stale =
+            newer_write(key, stuck, *until, written).map_or_else(String::new, |newer_write| {
+                let newer_write = describe(newer_write);
+                format!("This is a stale read: {newer_write} was acknowledged before it began. ")
+            });
         return Some(format!(
             "{stale}The state was last {state} after operation {from}, {}; {changed}.",
             describe(writer)
@@ -416,8 +419,13 @@ pub(super) fn diagnose(
 }
 
 /// Finds a write that replaced the value a register read returned, and that was acknowledged before the read began.
-/// `until` is the last prefix position at which the value was present.
-fn newer_write<'a>(key: &KeyHistory<'a>, read: &Operation, until: usize) -> Option<&'a Operation> {
+/// `until` is the last prefix position at which the value was present. The write is not called before `written`.
+fn newer_write<'a>(
+    key: &KeyHistory<'a>,
+    read: &Operation,
+    until: usize,
+    written: u64,
+) -> Option<&'a Operation> {
     let replaces = |call: &Call| matches!(call, Call::Write(_) | Call::Cas(..) | Call::Append(..));
     let is_register = !matches!(key.history.model, ModelKind::Log | ModelKind::Counter);
     if !is_register || !matches!(read.call, Call::Read(_)) {
@@ -426,7 +434,9 @@ fn newer_write<'a>(key: &KeyHistory<'a>, read: &Operation, until: usize) -> Opti
     let after = key.prefix[until..].iter();
     let mut after = after.map(|&index| key.operations[index as usize]);
     after.find(|one| {
-        replaces(&one.call) && one.returned.is_some_and(|returned| returned < read.called)
+        replaces(&one.call)
+            && one.called >= written
+            && one.returned.is_some_and(|returned| returned < read.called)
     })
 }
 

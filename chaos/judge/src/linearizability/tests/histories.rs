@@ -465,6 +465,11 @@ fn a_read_of_an_older_value_is_called_stale() {
     let phantom = sequential(&[writes[0], writes[1], ("read", "nil", "3")]);
     let open = "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :write 2\n2 :invoke :read nil\n2 :ok :read 2\n\
                 2 :invoke :read nil\n2 :ok :read 1\n";
+    // The `cas` may be at fault.
+    let race = "0 :invoke :write 1\n1 :invoke :cas [nil 2]\n0 :ok :write 1\n1 :ok :cas [nil 2]\n\
+                2 :invoke :read nil\n2 :ok :read 2\n";
+    let raced = check(race, CasRegister).violations[0].reason.clone();
+    assert!(!raced.expect("a reason").contains("stale"));
     for text in [&phantom, open] {
         assert!(!reason(text).contains("stale"), "{}", reason(text));
     }
