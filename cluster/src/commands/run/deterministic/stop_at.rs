@@ -59,12 +59,10 @@ pub(in crate::program::commands) fn run(
     // Without a verdict or a digest, the history must not pass for that of a run.
     let _ = std::fs::remove_file(dir.history());
     interrupt.check()?;
+    let supervisor = supervisor.map_err(start_failure)?;
     let mut summary =
         summary.ok_or_else(|| Failure::Cluster("the supervisor was killed".into()))?;
-    let Some((supervisor, stopped)) = supervisor
-        .map_err(start_failure)?
-        .zip(summary.stopped.take())
-    else {
+    let Some((supervisor, stopped)) = supervisor.zip(summary.stopped.take()) else {
         return Err(match summary.failure.or(failure) {
             Some(reason) => {
                 Failure::Cluster(reason.replace(inside::RUN_DIR, &dir.path().to_string_lossy()))
