@@ -174,7 +174,7 @@ impl Explorer {
                 new_finding: None,
             };
         }
-        self.record_violation(trial, result)
+        self.record_violation(trial, plan, result)
     }
 
     /// Records the times that [`super::measure_failover`] found in a trial, if its purpose was to measure them.
@@ -384,7 +384,7 @@ impl Explorer {
         has_evidence
     }
 
-    fn record_violation(&mut self, trial: &Trial, result: &RunResult) -> Recorded {
+    fn record_violation(&mut self, trial: &Trial, plan: &Plan, result: &RunResult) -> Recorded {
         let damages = result.damages();
         // The most specific violation names the finding. A server that exits, for example, also fails to settle.
         let named = |name: &str| damages.iter().find(|(check, _)| check.property == name);
@@ -423,7 +423,7 @@ impl Explorer {
             }
             finding.servers = trial.servers;
             finding.kinds.extend(kind.map(str::to_owned));
-            let added = self.add_finding(trial, finding, kind);
+            let added = self.add_finding(trial, plan, finding, kind);
             recorded.new_finding = recorded.new_finding.or(added.new_finding);
             recorded.keeps_run |= added.keeps_run;
         }
@@ -431,24 +431,53 @@ impl Explorer {
     }
 
     /// Adds a run to the finding that it shows. `kind` is the run's only fault kind.
-    fn add_finding(&mut self, trial: &Trial, new: Finding, kind: Option<&'static str>) -> Recorded {
+    fn add_finding(
+        &mut self,
+        trial: &Trial,
+        plan: &Plan,
+        new: Finding,
+        kind: Option<&'static str>,
+    ) -> Recorded {
         let origin = new.origin;
         let findings = &mut self.report.findings;
-        // A violation that also occurs without faults is not attributed to the fault kind.
+        let is_planned = |kind: &String| plan.faults.iter().any(|it| it.spec.kind.name == kind);
+        // A violation is attributed to its simplest known cause.
+        let explains_new = |finding: &Finding| match finding.origin {
+            Origin::NoFaults => finding.workload == trial.workload.as_str(),
+            Origin::SingleKind => origin == Origin::Search && finding.kinds.iter().any(is_planned),
+            _ => false,
+        };
         let known = findings.iter().position(|finding| {
             finding.signature == new.signature
-                && (finding.has_same_origin(&new)
-                    || (finding.origin == Origin::NoFaults
-                        && finding.workload == trial.workload.as_str()))
+                && (finding.has_same_origin(&new) || explains_new(finding))
         });
-        let index = known.unwrap_or_else(|| {
+        // Calibration may find that cause only after a screening has failed.
+        let explained = findings.iter().position(|finding| {
+            known.is_none()
+                && origin != Origin::Unclaimed
+                && finding.origin == Origin::Search
+                && finding.signature == new.signature
+        });
+        let known = known.or(explained);
+        let index = known.unwrap_or(findings.len());
+        let is_saved = index < MAX_SAVED_FINDINGS;
+        let run = format!("runs/{}", trial.name);
+        if known.is_none() {
             findings.push(new);
-            findings.len() - 1
-        });
+        } else if explained.is_some() {
+            let earlier = std::mem::replace(&mut findings[index], new);
+            findings[index].inherit(earlier);
+        }
         let finding = &mut findings[index];
         finding.occurrences += 1;
-        let keeps_run = index < MAX_SAVED_FINDINGS && finding.runs.len() < MAX_SAVED_PER_FINDING;
-        (finding.runs).extend(keeps_run.then(|| format!("runs/{}", trial.name)));
+        let keeps_run =
+            is_saved && (explained.is_some() || finding.runs.len() < MAX_SAVED_PER_FINDING);
+        if keeps_run {
+            // The example is from the first run.
+            finding
+                .runs
+                .insert(explained.map_or(finding.runs.len(), |_| 0), run);
+        }
         if let Some(kind) = kind.filter(|_| finding.origin == origin) {
             if !finding.kinds.iter().any(|known| known == kind) {
                 finding.kinds.push(kind.to_owned());

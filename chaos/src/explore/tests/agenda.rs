@@ -115,7 +115,7 @@ fn a_violated_screening_is_traced_to_its_kind() {
             false => holds(plan),
         }
     });
-    assert!(report.findings[0].runs[0].starts_with("runs/screening"));
+    assert!(report.findings[0].runs[1].starts_with("runs/screening"));
     assert_eq!(report.kinds["refuse"].status, KindStatus::LeftOut);
     assert!(report.untried_workloads.is_empty());
 }

@@ -445,3 +445,31 @@ fn a_mode_that_a_screening_does_not_serve_is_tried_without_faults() {
     assert_eq!(due, ["no-faults-groups", "only-pause"]);
     assert!(reasons(&explorer).contains("modes not tried: kafka with groups;"));
 }
+
+#[test]
+fn runs_that_one_fault_kind_explains_are_one_finding() {
+    let mut explorer = with_workloads("set", "");
+    let trials = explorer.single_trials();
+    let screening = explorer
+        .screenings(trials, Duration::from_secs(600))
+        .remove(0);
+    let searches = (1..).filter_map(|number| explorer.search(number));
+    let mut trials: Vec<_> = searches
+        .filter(|it| it.body.contains("kill:"))
+        .take(2)
+        .collect();
+    trials.splice(1..1, [screening, named(&explorer, "only-kill")]);
+    for trial in trials {
+        record(&mut explorer, &trial, |plan| {
+            result(plan, Outcome::Violated)
+        });
+    }
+    let [finding] = &explorer.report.findings[..] else {
+        panic!("{:?}", explorer.report.findings);
+    };
+    assert_eq!(
+        (finding.origin, finding.occurrences),
+        (Origin::SingleKind, 4)
+    );
+    assert_eq!(finding.runs[0], "runs/only-kill");
+}

@@ -226,6 +226,14 @@ impl Finding {
         self.origin == other.origin && self.is_at_other_size() == other.is_at_other_size()
     }
 
+    /// Takes over the runs of a finding that this one replaces.
+    pub(crate) fn inherit(&mut self, earlier: Finding) {
+        self.occurrences = earlier.occurrences;
+        self.found_after_us = earlier.found_after_us;
+        self.runs = earlier.runs;
+        self.simulation = earlier.simulation;
+    }
+
     /// The check, the damage and the circumstances on one line.
     pub fn headline(&self) -> String {
         let kinds = self.kinds.join(" or ");
