@@ -444,6 +444,8 @@ impl Explorer {
         // A violation is attributed to its simplest known cause.
         let explains_new = |finding: &Finding| match finding.origin {
             Origin::NoFaults => finding.workload == trial.workload.as_str(),
+            // The screening's kinds will be tried alone, and the culprit then joins the finding.
+            Origin::SingleKind if trial.purpose == Purpose::Screening => true,
             Origin::SingleKind => origin == Origin::Search && finding.kinds.iter().any(is_planned),
             _ => false,
         };

@@ -473,3 +473,24 @@ fn runs_that_one_fault_kind_explains_are_one_finding() {
     );
     assert_eq!(finding.runs[0], "runs/only-kill");
 }
+
+#[test]
+fn a_violation_without_the_known_cause_needs_its_own_plan() {
+    let mut explorer = with_workloads("set", "");
+    let loses = |plan: &Plan| result(plan, Outcome::Violated);
+    let alone = named(&explorer, "only-kill");
+    record(&mut explorer, &alone, loses);
+    let screening = Trial {
+        purpose: Purpose::Screening,
+        ..named(&explorer, "only-pause")
+    };
+    record(&mut explorer, &screening, loses);
+    assert_eq!(explorer.report.findings.len(), 1);
+
+    record_search(&mut explorer, 1, loses);
+    let report = &mut explorer.report;
+    report.findings[0].plan = Some("shrunk.yaml".to_owned());
+    report.findings[0].rate = Some([9, 10]);
+    report.share_plan(0, &[("lost".to_owned(), 9)].into());
+    assert_eq!(report.findings[1].plan, None);
+}

@@ -287,9 +287,12 @@ impl Exploration {
             return;
         };
         // An exit, an assertion or an anomaly is identified by more than its check, and a single fault kind is a cause
-        // of its own.
+        // of its own. Two findings of one check are separate only because their causes differ.
         let is_open = |other: &&mut Finding| {
-            other.plan.is_none() && other.origin == Origin::Search && other.signature == other.check
+            other.plan.is_none()
+                && other.origin == Origin::Search
+                && other.signature == other.check
+                && other.check != source.check
         };
         for other in self.findings.iter_mut().filter(is_open) {
             let failed = violations.get(&other.check).copied().unwrap_or(0);
