@@ -31,4 +31,5 @@ pub use kill::check_kills;
 pub use length::{extend_loads, further_length, load_end, min_writes, needed_length};
 pub use recover::CrashContext;
 pub use scratch::ScratchDir;
+pub(crate) use workload::postpone_kill;
 pub use workload::recording_plan;

@@ -9,7 +9,7 @@ use paxosctl_engine::plan::{
 };
 use paxosctl_engine::system::Claim;
 
-use super::length::{extend_loads, outlasting};
+use super::length::{extend_loads, load_end, outlasting};
 
 /// Length of the plan's prefix that is recorded.
 const MAX_DURATION: Duration = Duration::from_secs(5);
@@ -124,6 +124,21 @@ pub fn recording_plan(plan: Plan, servers: Option<u16>) -> Plan {
     recording
 }
 
+/// Postpones the default kill, which can meet the downtime of the default stop. Returns `false` for a user's faults.
+pub(crate) fn postpone_kill(plan: &mut Plan, delay: Duration) -> bool {
+    // A user's triggers are never recorded.
+    let is_default = plan.faults.iter().any(|fault| fault.when.is_some());
+    let is_postponed = is_default && extend_loads(plan, load_end(plan) + delay);
+    for fault in plan
+        .faults
+        .iter_mut()
+        .filter(|fault| is_postponed && fault.when.is_none())
+    {
+        fault.at += delay;
+    }
+    is_postponed
+}
+
 /// Length of the plan's prefix to run.
 fn recording_duration(plan: &Plan) -> Duration {
     if !plan.faults.is_empty() || !plan.random.is_empty() {
@@ -151,4 +166,19 @@ fn default_plan() -> Plan {
         }
     }
     plan
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_default_kill_is_postponed() {
+        let (mut plan, delay) = (default_plan(), Duration::from_secs(3));
+        assert!(postpone_kill(&mut plan, delay));
+        assert_eq!(plan.faults[1].at, Duration::from_millis(6500));
+        assert_eq!(load_end(&plan), Duration::from_secs(8));
+        plan.faults.remove(0);
+        assert!(!postpone_kill(&mut plan, delay));
+    }
 }

@@ -34,7 +34,7 @@ use super::service::Service;
 use crate::program::backend::external::{ExternalBackend, InitialData, SmokeCluster};
 use crate::program::clock::monotonic;
 use crate::program::crash::{
-    AckedState, RecordedRun, extend_loads, load_end, min_writes, needed_length,
+    AckedState, RecordedRun, extend_loads, load_end, min_writes, needed_length, postpone_kill,
 };
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
@@ -101,12 +101,16 @@ impl Recorder<'_> {
         let min_writes = min_writes(plan);
         let mut run = self.record_once(plan)?;
         for margin in MARGINS {
-            let Some((end, reason)) = self.extension(plan, &run, margin, min_writes)? else {
-                break;
+            let has_missed = self.has_missed_fault(plan, &run)?;
+            let extension = self.extension(plan, &run, margin, min_writes)?;
+            let extension = extension.filter(|(end, _)| extend_loads(plan, *end));
+            let reason = match extension {
+                _ if has_missed && postpone_kill(plan, margin) => {
+                    "the stop and the kill overlapped: postponing the kill"
+                }
+                Some((_, reason)) => reason,
+                None => break,
             };
-            if !extend_loads(plan, end) {
-                break;
-            }
             run = self.replace(run, plan, reason)?;
         }
         Ok(run)
@@ -120,6 +124,24 @@ impl Recorder<'_> {
         drop(run);
         self.start_over(plan, reason)?;
         self.record_once(plan)
+    }
+
+    /// Whether the saved run is inconclusive, and a timed fault had no effect.
+    fn has_missed_fault(&self, plan: &Plan, run: &Run) -> Result<bool, Failure> {
+        if run.truncated.is_some() {
+            return Ok(false);
+        }
+        let result = check_run::saved_run(self.dir, plan)?.result;
+        let is_timed = |id: &str| {
+            plan.faults
+                .iter()
+                .any(|it| it.id == id && it.when.is_none())
+        };
+        Ok(result.verdict == Verdict::Inconclusive
+            && result
+                .faults
+                .iter()
+                .any(|row| !row.bit && is_timed(&row.fault)))
     }
 
     /// The time until which the loads must last if the saved run is too short, and the reason.
