@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 use paxosctl_engine::checker;
 use paxosctl_engine::history::{Line, Phase};
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::{Outcome, Verdict};
+use paxosctl_engine::result::{Outcome, RunResult, Verdict};
 use paxosctl_engine::run::{self as run_loop, RunOutcome};
 use paxosctl_engine::system::Description;
 use paxosctl_hosts::remove_all;
@@ -101,11 +101,14 @@ impl Recorder<'_> {
         let min_writes = min_writes(plan);
         let mut run = self.record_once(plan)?;
         for margin in MARGINS {
-            let has_missed = self.has_missed_fault(plan, &run)?;
-            let extension = self.extension(plan, &run, margin, min_writes)?;
+            if run.truncated.is_some() {
+                break;
+            }
+            let result = check_run::saved_run(self.dir, plan)?.result;
+            let extension = self.extension(plan, &run, &result, margin, min_writes);
             let extension = extension.filter(|(end, _)| extend_loads(plan, *end));
             let reason = match extension {
-                _ if has_missed && postpone_kill(plan, margin) => {
+                _ if has_missed_fault(plan, &result) && postpone_kill(plan, margin) => {
                     "the stop and the kill overlapped: postponing the kill"
                 }
                 Some((_, reason)) => reason,
@@ -126,32 +129,15 @@ impl Recorder<'_> {
         self.record_once(plan)
     }
 
-    /// Whether the saved run is inconclusive, and a timed fault had no effect.
-    fn has_missed_fault(&self, plan: &Plan, run: &Run) -> Result<bool, Failure> {
-        if run.truncated.is_some() {
-            return Ok(false);
-        }
-        let result = check_run::saved_run(self.dir, plan)?.result;
-        let is_timed = |id: &str| {
-            plan.faults
-                .iter()
-                .any(|it| it.id == id && it.when.is_none())
-        };
-        Ok(result.verdict == Verdict::Inconclusive
-            && result
-                .faults
-                .iter()
-                .any(|row| !row.bit && is_timed(&row.fault)))
-    }
-
     /// The time until which the loads must last if the saved run is too short, and the reason.
     fn extension(
         &self,
         plan: &Plan,
         run: &Run,
+        result: &RunResult,
         margin: Duration,
         min_writes: usize,
-    ) -> Result<Option<(Duration, &'static str)>, Failure> {
+    ) -> Option<(Duration, &'static str)> {
         let may_lose = self.description.crash.may_lose;
         let acked = AckedState {
             recorded: &run.recorded,
@@ -159,17 +145,13 @@ impl Recorder<'_> {
             may_lose,
         };
         let needed = needed_length(load_end(plan), &acked.write_acks(), min_writes, may_lose);
-        if run.truncated.is_some() || (needed.is_none() && run.shortfall.is_none()) {
-            return Ok(None);
-        }
-        let result = check_run::saved_run(self.dir, plan)?.result;
         let traffic = result.check("traffic").map(|check| check.outcome);
         let shortfall = match result.verdict {
             Verdict::Inconclusive => {
                 (run.shortfall).filter(|_| traffic == Some(Outcome::Inconclusive))
             }
             Verdict::Pass => run.shortfall.filter(|found| found.refuses_writes),
-            _ => return Ok(None),
+            _ => return None,
         };
         let for_recovery = shortfall.map(|found| {
             (
@@ -178,7 +160,7 @@ impl Recorder<'_> {
             )
         });
         let reason = "too few writes were acknowledged in time: extending the load";
-        Ok(for_recovery.max(needed.map(|end| (end, reason))))
+        for_recovery.max(needed.map(|end| (end, reason)))
     }
 
     /// Replaces the saved run by the beginning of a new one.
@@ -269,4 +251,11 @@ impl Recorder<'_> {
             shortfall,
         })
     }
+}
+
+/// Whether the run is inconclusive, and a timed fault had no effect.
+fn has_missed_fault(plan: &Plan, result: &RunResult) -> bool {
+    let is_timed = |id: &str| (plan.faults.iter()).any(|it| it.id == id && it.when.is_none());
+    result.verdict == Verdict::Inconclusive
+        && (result.faults.iter()).any(|row| !row.bit && is_timed(&row.fault))
 }
