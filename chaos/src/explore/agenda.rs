@@ -10,6 +10,7 @@
 //! | 2 | screenings in place of the kinds and workloads that are left | none: a pass needs them |
 //! | 3 | a longer measurement of the failover time, and smaller clusters | calibration's share has room |
 //! | 4 | the strategies of the search | |
+//! | | progress notifications of watches | the search is near its end |
 //! | | unclaimed kinds, which cannot change the verdict | half of the time is over, and calibration's share has room |
 
 use std::collections::VecDeque;
@@ -17,6 +18,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::kinds::profile;
+use super::modes::Mode;
 use super::{Explorer, Trial};
 
 /// Calibration gets one part in this many of the time.
@@ -25,6 +27,9 @@ pub const CALIBRATION_ONE_IN: u32 = 5;
 const CHEAP_ONE_IN: u32 = 20;
 /// Saturating runs take most of the machine, so they cover at most one part in this many of the time.
 const SATURATED_ONE_IN: u32 = 2;
+/// The late trial starts when one part in this many of the time is left, or time for this many of its runs.
+const LATE_ONE_IN: u32 = 4;
+const LATE_RUNS: u32 = 12;
 /// The search ends after this many plans in a row that are too long for the remaining time.
 const MAX_UNFITTING: usize = 10;
 
@@ -36,6 +41,9 @@ pub struct Agenda {
     calibration: VecDeque<Trial>,
     /// The trials that screenings will replace, once the results of `calibration` are known.
     postponed: Vec<Trial>,
+    /// The trial of progress notifications, which waits until the search is near its end. A server that always reports
+    /// progress too early would otherwise end `--fail-fast` before any fault could show a bug.
+    late: Option<Trial>,
     job_time: Duration,
     optional: VecDeque<Trial>,
     unclaimed: VecDeque<Trial>,
@@ -54,7 +62,10 @@ impl Agenda {
     ) -> Agenda {
         let job_time = limit.saturating_mul(jobs as u32);
         let spent = Duration::from_micros(explorer.report.reach.calibration_us);
+        let mut trials = explorer.single_trials();
+        let late = trials.extract_if(.., |it| it.mode == Mode::Progress).next();
         let mut agenda = Agenda {
+            late,
             limit,
             allowance: (job_time / CALIBRATION_ONE_IN).saturating_sub(spent),
             calibration: VecDeque::new(),
@@ -65,7 +76,6 @@ impl Agenda {
             numbers: Some(Box::new(numbers)),
             next_saturation: Duration::ZERO,
         };
-        let trials = explorer.single_trials();
         explorer.require(&trials);
         let cheap = job_time / CHEAP_ONE_IN;
         let total: Duration = trials.iter().map(|it| explorer.expected_duration(it)).sum();
@@ -122,6 +132,13 @@ impl Agenda {
             return meanwhile.map_or(Poll::Pending, |trial| Poll::Ready(Some(trial)));
         }
         explorer.awaited.clear();
+        let reserve = self
+            .late
+            .iter()
+            .map(|it| explorer.expected_duration(it) * LATE_RUNS);
+        if elapsed + reserve.fold(self.limit / LATE_ONE_IN, Duration::max) >= self.limit {
+            self.postponed.extend(self.late.take());
+        }
         let screenings = explorer.screenings(std::mem::take(&mut self.postponed), self.job_time);
         let mut due = std::mem::take(&mut explorer.due);
         due.extend(screenings.into_iter().chain(explorer.take_deferred()));
@@ -130,11 +147,13 @@ impl Agenda {
         if elapsed >= self.limit / 2 {
             self.optional.append(&mut self.unclaimed);
         }
-        // A server that always reports progress too early would end `--fail-fast` before any fault could show a bug.
-        explorer.subject.requests_progress = elapsed >= self.limit / 4 * 3;
         let trial = required
             .or_else(|| self.affordable(explorer, fits))
             .or_else(|| self.search(explorer, elapsed, fits))
+            .or_else(|| {
+                let late = explorer.screenings(vec![self.late.take()?], self.job_time);
+                late.into_iter().find(|it| fits(explorer, it))
+            })
             // Time that the search cannot use is free.
             .or_else(|| pop_first(&mut self.optional, |it| fits(explorer, it)))
             .or_else(|| pop_first(&mut self.unclaimed, |it| fits(explorer, it)));

@@ -287,7 +287,7 @@ impl Explorer {
         let others = explorer.subject.workloads[1..].iter();
         explorer.report.untried_workloads = others.map(|it| it.as_str().to_owned()).collect();
         let modes = explorer.subject.modes().into_iter();
-        let modes = modes.map(|mode| (mode.label(Model::Stream), ModeStatus::Untried));
+        let modes = modes.map(|(workload, mode)| (mode.label(workload), ModeStatus::Untried));
         explorer.report.evidence.modes = modes.collect();
         explorer
     }

@@ -1,17 +1,27 @@
-//! The modes of a workload that a client need not support: transactions and consumer groups of `kafka`, and `cas`.
+//! The modes of a workload that a client need not support: transactions and consumer groups of `kafka`, progress
+//! notifications of `watch`, and `cas`.
 //!
 //! Calibration tries each without faults. A mode whose operation never succeeds there is left out of the search.
 
 use std::collections::BTreeSet;
+use std::iter::once;
 
 use super::{Attempt, Explorer, Purpose, Recorded, Subject, Trial};
 use crate::history::Line;
 use crate::report::exploration::evidence::ModeStatus;
+use crate::result::Outcome::NotJudged;
+use crate::result::RunResult;
 use crate::system::Claim;
 use crate::workload::{Model, OpKind, Outcome};
 
 /// A `cas` may fail on a correct system, so fewer failures than this say nothing about its support.
 const MIN_FAILED_CAS: usize = 10;
+
+const OPTIONAL: [(Model, Mode); 3] = [
+    (Model::Stream, Mode::Transactions),
+    (Model::Stream, Mode::Groups),
+    (Model::Watch, Mode::Progress),
+];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
@@ -19,6 +29,7 @@ pub(super) enum Mode {
     Plain,
     Transactions,
     Groups,
+    Progress,
 }
 
 impl Mode {
@@ -27,6 +38,7 @@ impl Mode {
             Mode::Plain => "plain",
             Mode::Transactions => "transactions",
             Mode::Groups => "groups",
+            Mode::Progress => "progress",
         }
     }
 
@@ -40,15 +52,17 @@ impl Mode {
 }
 
 impl Subject {
-    /// The modes of the `kafka` workload, beside the plain one, under which the claim must hold.
-    pub(super) fn modes(&self) -> Vec<Mode> {
-        let writes_loads = self.base.traffic.is_empty() && self.is_observable();
-        match Claim::for_plan(&self.base) {
-            _ if !writes_loads || !self.workloads.contains(&Model::Stream) => Vec::new(),
-            // Transactions need an idempotent producer.
-            Claim::AtLeastOnce => vec![Mode::Groups],
-            _ => vec![Mode::Transactions, Mode::Groups],
+    /// The optional modes under which the claim must hold, each with its workload.
+    pub(super) fn modes(&self) -> Vec<(Model, Mode)> {
+        if !self.base.traffic.is_empty() || !self.is_observable() {
+            return Vec::new();
         }
+        // Transactions need an idempotent producer.
+        let is_idempotent = Claim::for_plan(&self.base) != Claim::AtLeastOnce;
+        let applies = |(workload, mode): &(Model, Mode)| {
+            self.workloads.contains(workload) && (*mode != Mode::Transactions || is_idempotent)
+        };
+        OPTIONAL.into_iter().filter(applies).collect()
     }
 }
 
@@ -93,22 +107,38 @@ impl Explorer {
         }
     }
 
-    fn probed_operation(&self, trial: &Trial) -> Option<OpKind> {
-        let is_probe = (matches!(trial.purpose, Purpose::Baseline | Purpose::Variant)
+    /// Whether the trial is the first of its workload and mode.
+    fn is_probe(&self, trial: &Trial) -> bool {
+        (matches!(trial.purpose, Purpose::Baseline | Purpose::Variant)
             || self.screens_workload(trial))
             && trial.servers == self.sizes[0]
-            && self.subject.base.traffic.is_empty();
+            && self.subject.base.traffic.is_empty()
+    }
+
+    fn probed_operation(&self, trial: &Trial) -> Option<OpKind> {
         match trial.mode {
-            _ if !is_probe => None,
+            _ if !self.is_probe(trial) => None,
             Mode::Plain => (trial.workload == Model::Register).then_some(OpKind::Cas),
             Mode::Transactions => Some(OpKind::Txn),
             Mode::Groups => Some(OpKind::Poll),
+            Mode::Progress => None,
         }
     }
 
     /// Handles a trial whose mode was not served, after one longer attempt; `None` for any other trial.
-    pub(super) fn record_unserved(&mut self, trial: &Trial) -> Option<Recorded> {
-        let reason = self.unserved.remove(&trial.name)?;
+    pub(super) fn record_unserved(
+        &mut self,
+        trial: &Trial,
+        result: &RunResult,
+    ) -> Option<Recorded> {
+        // A client without notifications ignores the request, so its polls succeed.
+        let lacks_progress = trial.mode == Mode::Progress
+            && self.is_probe(trial)
+            && (result.check("watch-progress")).is_some_and(|it| it.outcome == NotJudged);
+        let reason = match lacks_progress {
+            true => "no progress notification arrived".to_owned(),
+            false => self.unserved.remove(&trial.name)?,
+        };
         if trial.purpose == Purpose::Screening {
             self.reject_screening(trial);
             return Some(Recorded::default());
@@ -142,9 +172,11 @@ impl Explorer {
 
     /// The modes of a workload that the search uses.
     pub(super) fn modes_of(&self, workload: Model) -> Vec<Mode> {
-        let modes = [Mode::Plain, Mode::Transactions, Mode::Groups].into_iter();
-        let is_used = |mode: &Mode| workload == Model::Stream && self.modes.contains(mode);
-        (modes.filter(|mode| *mode == Mode::Plain || is_used(mode))).collect()
+        let used = (OPTIONAL.into_iter())
+            .filter(|(model, mode)| *model == workload && self.modes.contains(mode));
+        once(Mode::Plain)
+            .chain(used.map(|(_, mode)| mode))
+            .collect()
     }
 
     /// The further entries of a run's main load, each with a leading comma.
@@ -156,6 +188,7 @@ impl Explorer {
             Mode::Plain => "",
             Mode::Transactions => ", mix: {send: 1, poll: 2, txn: 1}, aborts: 25%",
             Mode::Groups => ", consumers: subscribe",
+            Mode::Progress => ", progress: true",
         }
     }
 }

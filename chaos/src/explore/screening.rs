@@ -76,6 +76,9 @@ impl Explorer {
         let pace = self.timing.pace().1.min(affordable);
         let runs = (1..).zip(combined).map(|(number, group)| match &group[..] {
             [only] if only.single_kind().is_some() => only.clone(),
+            [only] if only.mode == Mode::Progress => {
+                self.screening("screening-progress".to_owned(), group, pace)
+            }
             _ => self.screening(format!("screening-{number}"), group, pace),
         });
         runs.collect()

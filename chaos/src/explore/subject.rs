@@ -14,8 +14,6 @@ use crate::workload::Model;
 pub struct Subject {
     /// Whether the runs are in virtual time.
     pub is_simulated: bool,
-    /// Whether watches may request progress notifications.
-    pub(super) requests_progress: bool,
     pub(super) base: Plan,
     /// The `random` blocks of the user's plan, which no run uses.
     random: Vec<RandomFaults>,
@@ -61,7 +59,6 @@ impl Subject {
         }
         Subject {
             is_simulated: false,
-            requests_progress: false,
             base,
             random: Vec::new(),
             system: Some(system),
@@ -88,7 +85,6 @@ impl Subject {
         }
         Subject {
             is_simulated: false,
-            requests_progress: false,
             random,
             system: None,
             workloads: vec![base.workload],

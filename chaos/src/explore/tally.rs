@@ -89,7 +89,7 @@ impl Explorer {
         let mut accused = result.violations().flat_map(|violation| &violation.servers);
         if result.violated().all(|name| name == "nodes-alive")
             && !accused.any(|node| servers.contains(node))
-            && let Some(recorded) = self.record_unserved(trial)
+            && let Some(recorded) = self.record_unserved(trial, result)
         {
             return recorded;
         }
@@ -430,16 +430,9 @@ impl Explorer {
         recorded
     }
 
-    /// Adds a run to the finding that it shows. `kind` is the run's only fault kind.
-    fn add_finding(
-        &mut self,
-        trial: &Trial,
-        plan: &Plan,
-        new: Finding,
-        kind: Option<&'static str>,
-    ) -> Recorded {
+    /// The index of the finding that already covers `new`.
+    fn known_finding(&self, trial: &Trial, plan: &Plan, new: &Finding) -> Option<usize> {
         let origin = new.origin;
-        let findings = &mut self.report.findings;
         let is_planned = |kind: &String| plan.faults.iter().any(|it| it.spec.kind.name == kind);
         // A violation is attributed to its simplest known cause.
         let explains_new = |finding: &Finding| match finding.origin {
@@ -449,10 +442,22 @@ impl Explorer {
             Origin::SingleKind => origin == Origin::Search && finding.kinds.iter().any(is_planned),
             _ => false,
         };
-        let known = findings.iter().position(|finding| {
+        self.report.findings.iter().position(|finding| {
             finding.signature == new.signature
-                && (finding.has_same_origin(&new) || explains_new(finding))
-        });
+                && (finding.has_same_origin(new) || explains_new(finding))
+        })
+    }
+
+    /// Adds a run to the finding that it shows. `kind` is the run's only fault kind.
+    fn add_finding(
+        &mut self,
+        trial: &Trial,
+        plan: &Plan,
+        new: Finding,
+        kind: Option<&'static str>,
+    ) -> Recorded {
+        let (origin, known) = (new.origin, self.known_finding(trial, plan, &new));
+        let findings = &mut self.report.findings;
         // Calibration may find that cause only after a screening has failed.
         let explained = findings.iter().position(|finding| {
             known.is_none()

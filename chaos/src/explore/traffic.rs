@@ -47,18 +47,18 @@ fn write_operation(workload: Model) -> Option<&'static str> {
     }
 }
 
-impl Subject {
-    /// The rate and options of a load that only polls, and so keeps its streams busy while writes block.
-    fn watchers(&self, intensity: Intensity, rng: &mut ChaCha8Rng) -> (f64, String) {
-        let (rate, options) = match (intensity, rng.random_bool(0.5)) {
-            // Slow consumers of many watches fill the server's buffers.
-            (Intensity::Heavy, true) => (4.0, ", watches: 48"),
-            _ if self.requests_progress => (40.0, ", progress: true"),
-            _ => (40.0, ""),
-        };
-        (rate, format!(", mix: {{poll: 1}}{options}"))
-    }
+/// The rate and options of a load that only polls, and so keeps its streams busy while writes block. `options` select
+/// the mode.
+fn watchers(intensity: Intensity, options: &str, rng: &mut ChaCha8Rng) -> (f64, String) {
+    let (rate, watches) = match (intensity, rng.random_bool(0.5)) {
+        // Slow consumers of many watches fill the server's buffers.
+        (Intensity::Heavy, true) => (4.0, ", watches: 48"),
+        _ => (40.0, ""),
+    };
+    (rate, format!(", mix: {{poll: 1}}{watches}{options}"))
+}
 
+impl Subject {
     /// The `traffic` section for `length` seconds; empty if the user's plan has loads. `options` are
     /// further entries of the main load.
     pub(super) fn traffic(
@@ -91,7 +91,7 @@ impl Subject {
         let keys = self.keys(workload, servers, rng);
         text += &item(sessions[0], rate, &format!("{keys}{options}"));
         if workload == Model::Watch {
-            let (rate, options) = self.watchers(intensity, rng);
+            let (rate, options) = watchers(intensity, options, rng);
             return text + &item(sessions[1], rate, &options);
         }
         let Some(write) = write_operation(workload) else {
@@ -168,7 +168,7 @@ impl Subject {
             load(length, sessions, rate, &format!("{keys}{mix}"))
         );
         if workload == Model::Watch {
-            let (rate, options) = self.watchers(Intensity::Heavy, rng);
+            let (rate, options) = watchers(Intensity::Heavy, options, rng);
             text += &load(length, readers, rate, &options);
         } else if write.is_some() {
             let rate = if matches!(workload, Model::Set | Model::Log) {

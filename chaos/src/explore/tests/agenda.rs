@@ -4,6 +4,7 @@ use std::task::Poll;
 
 use super::*;
 use crate::explore::Agenda;
+use crate::report::exploration::evidence::ModeStatus;
 
 const LIMIT: Duration = Duration::from_secs(600);
 
@@ -205,4 +206,31 @@ fn watches_request_progress_only_late_in_the_search() {
     let mut started = started.into_iter();
     let first = started.find(|(_, trial)| trial.body.contains("progress: true"));
     assert!(first.expect("a run requests progress").0 >= LIMIT / 4 * 3);
+}
+
+#[test]
+fn a_search_with_few_runs_tries_progress_and_reports_a_client_without_it() {
+    for (outcome, status) in [
+        (Outcome::Holds, ModeStatus::Used),
+        (Outcome::NotJudged, ModeStatus::LeftOut),
+    ] {
+        let mut explorer = calibrated(built_in("etcd"), 1);
+        let mut agenda = Agenda::new(&mut explorer, LIMIT, 1, 1..=2);
+        while let Poll::Ready(Some(trial)) = agenda.next(&mut explorer, Duration::ZERO, 0, |_| true)
+        {
+            let plan = plan_of(&explorer, &trial);
+            let mut result = holds(&plan);
+            if trial.body.contains("progress: true") {
+                let mut check = result.checks[0].clone();
+                (check.property, check.outcome) = ("watch-progress".to_owned(), outcome);
+                result.checks.push(check);
+            }
+            let recorded = explorer.record(&trial, &plan, &result, trial.length, false);
+            explorer.due.extend(recorded.retry);
+        }
+        assert_eq!(
+            explorer.report.evidence.modes["watch with progress"],
+            status
+        );
+    }
 }

@@ -161,7 +161,7 @@ fn a_pass_needs_each_workload() {
         "{reasons}"
     );
     // Each further run takes a workload that has had no faults yet.
-    record_search(&mut explorer, 6, |plan| result(plan, Outcome::Holds));
+    record_search(&mut explorer, 7, |plan| result(plan, Outcome::Holds));
     assert_eq!(explorer.report.verdict(), Verdict::Pass);
 }
 
