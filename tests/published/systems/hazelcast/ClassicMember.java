@@ -7,6 +7,7 @@ import java.io.IOException;
 final class ClassicMember {
     public static void main(String[] args) throws IOException {
         Config config = new FileSystemXmlConfig(args[0]);
-        CounterService.serve(Hazelcast.newHazelcastInstance(config).getAtomicLong("total"));
+        var counter = Hazelcast.newHazelcastInstance(config).getAtomicLong("total");
+        CounterService.serve(counter::get, counter::addAndGet);
     }
 }

@@ -1,4 +1,3 @@
-import com.hazelcast.core.IAtomicLong;
 import com.sun.net.httpserver.HttpExchange;
 import com.sun.net.httpserver.HttpServer;
 import java.io.IOException;
@@ -6,17 +5,18 @@ import java.net.InetSocketAddress;
 import java.nio.charset.StandardCharsets;
 import java.util.concurrent.Executors;
 import java.util.function.LongSupplier;
+import java.util.function.LongUnaryOperator;
 
 /** Exposes an IAtomicLong on port 8080, as {@code /value} and {@code /add?DELTA}. */
 final class CounterService {
     private CounterService() {}
 
-    static void serve(IAtomicLong counter) throws IOException {
+    static void serve(LongSupplier get, LongUnaryOperator add) throws IOException {
         HttpServer server = HttpServer.create(new InetSocketAddress(8080), 512);
-        server.createContext("/value", request -> respond(request, counter::get));
+        server.createContext("/value", request -> respond(request, get));
         server.createContext("/add", request -> {
             long delta = Long.parseLong(request.getRequestURI().getQuery());
-            respond(request, () -> counter.addAndGet(delta));
+            respond(request, () -> add.applyAsLong(delta));
         });
         server.setExecutor(Executors.newCachedThreadPool());
         server.start();

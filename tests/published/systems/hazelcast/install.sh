@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 maven_jars "com.hazelcast:hazelcast:$1"
 case $1 in
-3.12*) main=CpMember ;;
+3.12* | [45].*) main=CpMember ;;
 *) main=ClassicMember ;;
 esac
 java_classes "$2/CounterService.java" "$2/$main.java"
