@@ -92,22 +92,17 @@ impl Explorer {
     /// Adds the faults of a run that centres on one action.
     pub(super) fn action_run(&self, schedule: &mut Schedule, actions: &[SafeAction]) {
         let weighted = actions.iter().map(|action| {
-            let coverage = self.report.reach.actions.get(&action.name);
-            let is_new = coverage.is_none_or(|it| it.injected == 0);
-            // A crash does most harm to an action that rearranges files.
-            let seen = self.action_events.get(&action.name);
+            let is_running = (self.running.iter()).any(|it| it.actions == [&*action.name]);
             let has_files =
-                seen.is_some_and(|it| it.without(&self.vocabulary).has_file_operations());
-            (
-                action,
-                if is_new {
-                    12
-                } else if has_files && !action.removes {
-                    4
-                } else {
-                    1
-                },
-            )
+                |seen: &Vocabulary| seen.without(&self.vocabulary).has_file_operations();
+            let weight = match self.action_events.get(&action.name) {
+                // Each action first gets a run of its own, which shows its events.
+                None if !is_running => 100,
+                // A crash does most harm to an action that rearranges files.
+                Some(seen) if has_files(seen) && !action.removes => 4,
+                _ => 1,
+            };
+            (action, weight)
         });
         let action = schedule.pick(&weighted.collect::<Vec<_>>());
         if self.subject.spares_majority() {

@@ -30,6 +30,8 @@ const SATURATED_ONE_IN: u32 = 2;
 /// The late trial starts when one part in this many of the time is left, or time for this many of its runs.
 const LATE_ONE_IN: u32 = 4;
 const LATE_RUNS: u32 = 12;
+/// Earlier runs leave time for this many runs of the late trial: its screening has faults, and may be repeated.
+const LATE_RESERVE: u32 = 8;
 /// The search ends after this many plans in a row that are too long for the remaining time.
 const MAX_UNFITTING: usize = 10;
 
@@ -104,16 +106,16 @@ impl Agenda {
         agenda
     }
 
-    /// The next trial, or `None` at the end. It is pending while it depends on the `running` trials. `fits` says whether
+    /// The next trial, or `None` at the end. It is pending while it depends on the `running` trials. `admits` says whether
     /// a run of some duration may still start.
     pub fn next(
         &mut self,
         explorer: &mut Explorer,
         elapsed: Duration,
         running: usize,
-        fits: impl Fn(Duration) -> bool,
+        admits: impl Fn(Duration) -> bool,
     ) -> Poll<Option<Trial>> {
-        let fits = |explorer: &Explorer, trial: &Trial| fits(explorer.expected_duration(trial));
+        let fits = |explorer: &Explorer, trial: &Trial| admits(explorer.expected_duration(trial));
         // Runs may have taken longer than expected, or have been repeated.
         let spent = Duration::from_micros(explorer.report.reach.calibration_us);
         let unspent = (self.job_time / CALIBRATION_ONE_IN).saturating_sub(spent);
@@ -132,11 +134,7 @@ impl Agenda {
             return meanwhile.map_or(Poll::Pending, |trial| Poll::Ready(Some(trial)));
         }
         explorer.awaited.clear();
-        let reserve = self
-            .late
-            .iter()
-            .map(|it| explorer.expected_duration(it) * LATE_RUNS);
-        if elapsed + reserve.fold(self.limit / LATE_ONE_IN, Duration::max) >= self.limit {
+        if self.numbers.is_none() || self.is_near_end(explorer, elapsed) {
             self.postponed.extend(self.late.take());
         }
         let screenings = explorer.screenings(std::mem::take(&mut self.postponed), self.job_time);
@@ -147,20 +145,34 @@ impl Agenda {
         if elapsed >= self.limit / 2 {
             self.optional.append(&mut self.unclaimed);
         }
+        let reserve = self.late_duration(explorer) * LATE_RESERVE;
+        let leaves_reserve = |explorer: &Explorer, trial: &Trial| {
+            admits(explorer.expected_duration(trial) + reserve)
+        };
         let trial = required
-            .or_else(|| self.affordable(explorer, fits))
-            .or_else(|| self.search(explorer, elapsed, fits))
-            .or_else(|| {
-                let late = explorer.screenings(vec![self.late.take()?], self.job_time);
-                late.into_iter().find(|it| fits(explorer, it))
-            })
-            // Time that the search cannot use is free.
+            .or_else(|| self.affordable(explorer, leaves_reserve))
+            .or_else(|| self.search(explorer, elapsed, leaves_reserve));
+        if trial.is_none() && self.late.is_some() {
+            // The search has just ended, so the late trial is due.
+            return self.next(explorer, elapsed, running, admits);
+        }
+        // Time that the search cannot use is free.
+        let trial = trial
             .or_else(|| pop_first(&mut self.optional, |it| fits(explorer, it)))
             .or_else(|| pop_first(&mut self.unclaimed, |it| fits(explorer, it)));
         match trial {
             None if running > 0 => Poll::Pending,
             trial => Poll::Ready(trial),
         }
+    }
+
+    fn late_duration(&self, explorer: &Explorer) -> Duration {
+        (self.late.as_ref()).map_or(Duration::ZERO, |it| explorer.expected_duration(it))
+    }
+
+    fn is_near_end(&self, explorer: &Explorer, elapsed: Duration) -> bool {
+        let needed = self.late_duration(explorer) * LATE_RUNS;
+        elapsed + needed.max(self.limit / LATE_ONE_IN) >= self.limit
     }
 
     /// The first optional trial for which calibration's share has room.
@@ -179,7 +191,7 @@ impl Agenda {
 
     fn search(
         &mut self,
-        explorer: &Explorer,
+        explorer: &mut Explorer,
         elapsed: Duration,
         fits: impl Fn(&Explorer, &Trial) -> bool,
     ) -> Option<Trial> {
@@ -192,6 +204,7 @@ impl Agenda {
         if trial.saturated.is_some() {
             self.next_saturation = elapsed + trial.length * SATURATED_ONE_IN;
         }
+        explorer.running.push(trial.clone());
         Some(trial)
     }
 }

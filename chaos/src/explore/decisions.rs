@@ -96,6 +96,11 @@ impl Explorer {
         });
         let open: Vec<_> = workloads
             .filter(|(workload, mode)| !self.faulted.contains(&mode.label(*workload)))
+            .filter(|open| {
+                self.running
+                    .iter()
+                    .all(|it| (it.workload, it.mode) != *open)
+            })
             .collect();
         let index = number.checked_rem(open.len() as u64)?;
         Some(open[index as usize])

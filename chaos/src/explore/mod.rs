@@ -81,6 +81,9 @@ pub struct Explorer {
     /// The labels of the workloads that have run with an effective fault, and of those that got a simpler trial.
     faulted: BTreeSet<String>,
     simplified: BTreeSet<String>,
+    /// The runs of the search that are in progress.
+    running: Vec<Trial>,
+    screening_count: u32,
     timing: Timing,
     /// The time that each recent run took beyond its traffic.
     overheads: VecDeque<Duration>,
@@ -260,6 +263,8 @@ impl Explorer {
             unserved: BTreeMap::new(),
             faulted: BTreeSet::new(),
             simplified: BTreeSet::new(),
+            running: Vec::new(),
+            screening_count: 0,
             overheads: VecDeque::new(),
             timing: Timing {
                 own_settle: subject.base.settle,

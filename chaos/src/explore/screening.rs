@@ -74,17 +74,16 @@ impl Explorer {
         let affordable = left.as_secs_f64() / (combined.len() as f64 * PACES_PER_SCREENING);
         let affordable = affordable.max(Timing::MIN_PACE.as_secs_f64());
         let pace = self.timing.pace().1.min(affordable);
-        let runs = (1..).zip(combined).map(|(number, group)| match &group[..] {
+        let runs = combined.into_iter().map(|group| match &group[..] {
             [only] if only.single_kind().is_some() => only.clone(),
-            [only] if only.mode == Mode::Progress => {
-                self.screening("screening-progress".to_owned(), group, pace)
-            }
-            _ => self.screening(format!("screening-{number}"), group, pace),
+            _ => self.screening(group, pace),
         });
         runs.collect()
     }
 
-    fn screening(&mut self, name: String, replaced: Vec<Trial>, pace: f64) -> Trial {
+    fn screening(&mut self, replaced: Vec<Trial>, pace: f64) -> Trial {
+        self.screening_count += 1;
+        let name = format!("screening-{}", self.screening_count);
         let mut kinds: Vec<_> = replaced.iter().filter_map(Trial::single_kind).collect();
         if kinds.is_empty() {
             kinds = vec![&KILL, &PARTITION];

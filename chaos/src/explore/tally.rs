@@ -258,6 +258,7 @@ impl Explorer {
     pub(super) fn note_tried(&mut self, trial: &Trial, result: Option<&RunResult>) {
         self.probes.note(trial, result);
         self.awaited.remove(&trial.first_name);
+        self.running.retain(|it| it.name != trial.first_name);
         if trial.purpose == Purpose::Screening {
             return;
         }
