@@ -8,7 +8,7 @@
 //! | `triggers` | 4 | `dense` or `scenarios`, plus crashes and partitions at events: a kind of output line, or a file operation |
 //! | `elections` | 6 | under link latency, each new leader is cut off or crashes within a few round trips of its election. Variants replay figure 8 of the Raft paper, or let two candidates ask a restarted voter for the same term |
 //! | `quorums` | 6 | a minority is always absent, and is replaced every few failover times, so that consecutive quorums share as few servers as possible. Those servers crash, have torn writes or get late duplicates. In some runs, the quorum changes at an event, such as a step of a snapshot |
-//! | `orders` | 9 | the generated orders of `orders.rs`, back to back |
+//! | `orders` | 12 | the generated orders of `orders.rs`, back to back |
 //! | `crashes` | 4 | under a saturating load, a crash as soon as the previous one is recovered from |
 //! | `actions` | 7 | one operator action or membership change, repeated, mostly with a crash while it runs |
 //! | `variation` | 12 | with a plan as the starting point: its faults, plus random ones |
@@ -19,6 +19,7 @@
 //! which a crash does harm. Some also have operator actions at random times, or a saturating load.
 
 use std::collections::BTreeSet;
+use std::iter::repeat_n;
 use std::time::Duration;
 
 use rand::RngExt;
@@ -55,6 +56,8 @@ const SLOW_PACES: f64 = 10.0;
 const SATURATED_LENGTH: (f64, f64) = (20.0, 40.0);
 /// The share of the other strategies' runs that also get operator actions.
 const ACTION_SHARE: f64 = 0.15;
+/// The fractional parts of its multiples are spread most evenly.
+const GOLDEN_RATIO: f64 = 0.618_033_988_749_895;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Strategy {
@@ -84,6 +87,13 @@ impl Strategy {
             Strategy::Actions | Strategy::Sequential => 0.15,
             _ => 0.0,
         }
+    }
+
+    fn overlaps_faults(self) -> bool {
+        !matches!(
+            self,
+            Strategy::Actions | Strategy::Sequential | Strategy::Destructive
+        )
     }
 
     fn name(self) -> &'static str {
@@ -123,7 +133,7 @@ impl Explorer {
         let servers = self.draw_size(&mut rng);
         let mut schedule = self.schedule(rng, pace, servers);
         let actions = self.safe_actions(&schedule);
-        let strategy = self.draw_strategy(&mut schedule, !actions.is_empty())?;
+        let strategy = self.draw_strategy(number, &schedule, !actions.is_empty())?;
         let saturates = schedule.chance(strategy.saturated_share());
         let workloads = self.subject.workloads.iter().copied();
         let workloads = workloads.filter(|model| self.workloads.contains(model));
@@ -131,6 +141,10 @@ impl Explorer {
             .map(|model| match model {
                 // Among so many writes, only these workloads reveal a single lost one.
                 Model::Set | Model::Log if saturates => (model, weight(model) * 3),
+                // These have readers that outlast an absence.
+                Model::Set | Model::Log | Model::Register if strategy == Strategy::Orders => {
+                    (model, weight(model) * 3)
+                }
                 _ => (model, weight(model)),
             })
             .collect();
@@ -212,6 +226,10 @@ impl Explorer {
                 schedule.destructive();
             }
         }
+        // The strategy may have drawn only kinds that the system does not claim to survive.
+        if schedule.is_empty() && strategy.overlaps_faults() {
+            schedule.dense(0.5, 1.0);
+        }
         let is_timed = matches!(
             strategy,
             Strategy::Dense
@@ -279,7 +297,13 @@ impl Explorer {
         kinds.map(|kind| kind.name).collect()
     }
 
-    fn draw_strategy(&self, schedule: &mut Schedule, has_actions: bool) -> Option<Strategy> {
+    /// Consecutive numbers follow a low-discrepancy sequence, so that even a short search gives each strategy its share.
+    fn draw_strategy(
+        &self,
+        number: u64,
+        schedule: &Schedule,
+        has_actions: bool,
+    ) -> Option<Strategy> {
         let is_used = |(kind, _): &(&FaultKind, u32)| schedule.kinds.contains(kind.name);
         let has_crashes = [&KILL, &POWER_OFF]
             .iter()
@@ -305,7 +329,7 @@ impl Explorer {
                 6,
                 may_overlap && schedule.servers.len() > 2,
             ),
-            (Strategy::Orders, 9, may_overlap && schedule.has_orders()),
+            (Strategy::Orders, 12, may_overlap && schedule.has_orders()),
             (Strategy::Crashes, 4, may_overlap && has_crashes),
             (Strategy::Actions, 7, has_actions),
             (Strategy::Variation, 12, may_overlap && has_own_faults),
@@ -313,9 +337,11 @@ impl Explorer {
             (Strategy::Destructive, 3, has_destructive),
         ];
         strategies.retain(|(_, _, applies)| *applies);
-        let strategies = strategies.iter().map(|(one, weight, _)| (*one, *weight));
-        let strategies: Vec<(Strategy, u32)> = strategies.collect();
-        (!strategies.is_empty()).then(|| schedule.pick(&strategies))
+        let slots = (strategies.iter()).flat_map(|(one, weight, _)| repeat_n(*one, *weight));
+        let slots: Vec<Strategy> = slots.collect();
+        let offset: f64 = self.rng("strategies").random();
+        let position = (offset + number as f64 * GOLDEN_RATIO).fract();
+        slots.get((position * slots.len() as f64) as usize).copied()
     }
 
     pub(super) fn schedule(

@@ -25,7 +25,7 @@ pub(super) enum Intensity {
     Moderate,
     /// Enough writes for snapshots and log compaction.
     Heavy,
-    /// A moderate rate, with more sessions that outlast a server's absence.
+    /// A low rate, with more sessions that outlast a server's absence.
     Patient,
     /// As many writes as the system accepts, up to this number.
     Saturating(u64),
@@ -81,7 +81,15 @@ impl Subject {
             Intensity::Moderate | Intensity::Patient => log_uniform(rng, 50.0, 120.0),
             Intensity::Heavy => log_uniform(rng, 150.0, 350.0),
         };
-        let rate = rate.min(MAX_WRITES / length).max(2.0).round();
+        // A slow system has long runs, and long windows for stale reads.
+        let scale = (10.0 / length).min(1.0);
+        // An order of faults needs only a few operations between its steps, and lighter runs leave room for more jobs.
+        let share = if intensity == Intensity::Patient {
+            scale
+        } else {
+            1.0
+        };
+        let rate = (rate * share).min(MAX_WRITES / length).max(2.0).round();
         let item = |clients: u16, rate: f64, more: &str| load(length, clients, rate, more);
         let sessions = self.sessions(workload).map(|each| each * servers.min(5));
         let mut text = "traffic:\n".to_owned();
@@ -101,29 +109,27 @@ impl Subject {
             Model::Set | Model::Log => log_uniform(rng, 15.0, 50.0).min(3000.0 / rate),
             _ => log_uniform(rng, 40.0, 120.0),
         };
-        // A slow system has long runs, and long windows for stale reads.
-        let scale = (10.0 / length).min(1.0);
-        let read_rate = (read_rate * scale).max(2.0).round();
+        let read_rate = (read_rate * scale * share).max(2.0).round();
         text += &item(sessions[1], read_rate, &format!("{keys}, mix: {{read: 1}}"));
-        if sessions[2] > 0 && intensity != Intensity::Sparse {
-            // A read is only seen to be stale if its key was written during the absence.
-            let (sessions, keys) = match (intensity, workload) {
-                (Intensity::Patient, Model::Register) => {
-                    (sessions[2] * self.spare_sessions(2), ", keys: 3")
-                }
-                (Intensity::Patient, _) => (sessions[2] * self.spare_sessions(2), &*keys),
-                _ => (sessions[2], &*keys),
-            };
-            let rate = (f64::from(sessions) / BLOCKED_SECONDS * scale)
-                .max(2.0)
-                .round();
-            text += &item(
-                sessions,
-                rate,
-                &format!("{keys}, mix: {{read: 1, {write}: 2}}"),
-            );
+        if sessions[2] == 0 || intensity == Intensity::Sparse {
+            return text;
         }
-        text
+        // A read is only seen to be stale if its key was written during the absence.
+        let keys = match (intensity, workload) {
+            (Intensity::Patient, Model::Register) => ", keys: 3",
+            _ => &keys,
+        };
+        let slow = |sessions: u16, mix: &str| {
+            let rate = (f64::from(sessions) / BLOCKED_SECONDS * scale).max(2.0);
+            item(sessions, rate.round(), &format!("{keys}, mix: {{{mix}}}"))
+        };
+        match (intensity, self.spare_sessions(2)) {
+            (Intensity::Patient, factor @ 2..) => {
+                text + &slow(sessions[2] * factor, "read: 1")
+                    + &slow(sessions[2], &format!("{write}: 1"))
+            }
+            _ => text + &slow(sessions[2], &format!("read: 1, {write}: 2")),
+        }
     }
 
     /// Whether a run of this workload can have a saturating load. The throughput of a lock is bound by its hold time.

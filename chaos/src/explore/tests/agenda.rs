@@ -1,10 +1,12 @@
 //! Tests of whole explorations in simulated time.
 
+use std::collections::BTreeSet;
 use std::task::Poll;
 
 use super::*;
 use crate::explore::Agenda;
 use crate::report::exploration::evidence::ModeStatus;
+use crate::workload::Model;
 
 const LIMIT: Duration = Duration::from_secs(600);
 
@@ -232,5 +234,44 @@ fn a_search_with_few_runs_tries_progress_and_reports_a_client_without_it() {
             explorer.report.evidence.modes["watch with progress"],
             status
         );
+    }
+}
+
+#[test]
+fn a_short_search_uses_every_strategy() {
+    for seed in 0..10 {
+        let explorer = calibrated(built_in("etcd"), seed);
+        let trials = (1..=34).filter_map(|number| explorer.search(number));
+        let strategies: BTreeSet<String> = trials.map(|trial| trial.describe()).collect();
+        assert_eq!(strategies.len(), 9, "seed {seed}: {strategies:?}");
+    }
+}
+
+#[test]
+fn concurrent_runs_do_not_all_take_the_workload_that_has_had_no_faults() {
+    let mut explorer = calibrated(built_in("etcd"), 1);
+    explorer.workloads = vec![Model::Set, Model::Mutex];
+    explorer.faulted = ["set".to_owned()].into();
+    let mut agenda = Agenda::new(&mut explorer, LIMIT, 8, 1..);
+    let mut workloads = Vec::new();
+    while workloads.len() < 8 {
+        let Poll::Ready(Some(trial)) = agenda.next(&mut explorer, Duration::ZERO, 0, |_| true)
+        else {
+            panic!("the search has ended");
+        };
+        workloads.extend(trial.is_search().then_some(trial.workload));
+    }
+    assert_eq!(workloads[0], Model::Mutex);
+    assert!(workloads.contains(&Model::Set));
+}
+
+#[test]
+fn long_runs_leave_time_for_the_trial_of_progress() {
+    for failover in 1..=12 {
+        let mut subject = built_in("etcd");
+        subject.workloads = vec![Model::Watch];
+        let (report, _) = explore(subject, [failover, 1], 1, holds);
+        let status = report.evidence.modes["watch with progress"];
+        assert_eq!(status, ModeStatus::Used, "failover in {failover} s");
     }
 }

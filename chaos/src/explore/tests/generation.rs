@@ -123,11 +123,13 @@ fn only_safe_actions_run_and_the_others_are_reported() {
 #[test]
 fn crashes_aim_at_the_events_of_their_action() {
     let mut explorer = calibrated(described(3, ACTIONS), 1);
-    let mut trials = trials_of(&explorer, "actions", 100).into_iter();
-    let defrag = trials.find(|it| it.actions == ["defrag"]).expect("a run");
-    let mut vocabulary = Vocabulary::default();
-    vocabulary.add_file_operations("renames", "./db.tmp", 2);
-    explorer.learn(&defrag, vocabulary);
+    for trial in trials_of(&explorer, "actions", 200) {
+        let mut vocabulary = Vocabulary::default();
+        if trial.actions == ["defrag"] {
+            vocabulary.add_file_operations("renames", "./db.tmp", 2);
+        }
+        explorer.learn(&trial, vocabulary);
+    }
     let trials = (1..=200).filter_map(|number| explorer.search(number));
     let aimed: Vec<Trial> = trials.filter(|it| it.body.contains("db.tmp")).collect();
     assert!(aimed.len() > 2);
@@ -160,4 +162,15 @@ fn stalls_never_accompany_a_fault_that_destroys_data() {
     let trials = trials_of(&calibrated(subject, 1), "destructive", 200);
     assert!(trials.len() > 5);
     assert!(trials.iter().all(|trial| !trial.body.contains("stalls")));
+}
+
+#[test]
+fn every_plan_of_the_search_has_a_fault() {
+    for servers in [1, 3] {
+        let explorer = calibrated(described(servers, "survives: [kill, pause]"), 1);
+        for trial in (1..=200).filter_map(|number| explorer.search(number)) {
+            let faults = plan_of(&explorer, &trial).faults;
+            assert!(!faults.is_empty(), "{}: {}", trial.name, trial.describe());
+        }
+    }
 }
