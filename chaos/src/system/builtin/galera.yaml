@@ -46,6 +46,10 @@ clients: {speaks: mariadb}
 # After losing its quorum, a cluster must be bootstrapped manually.
 survives: {spare: majority}
 
+do:
+  # The server leaves flow control and falls behind, as during a backup.
+  backup-lock: {run: "mariadb --no-defaults -h {ip} -u root -e 'flush tables with read lock; do sleep(1)'", safe: any}
+
 workloads: [rw-register, list-append, register, bank, long-fork]
 # Galera's manual warns of lost updates and stale reads. Committed data is durable.
 claims: {rw-register: read-committed, list-append: read-committed, register: durable}

@@ -97,6 +97,9 @@ leader: {run: "java KafkaProbe leader {brokers:9092} {key}"}
 # A plan overrides the driver's settings with `system: {use: kafka, env: {KAFKA_PRODUCER: "acks=1", KAFKA_CONSUMER: "…"}}`.
 clients: {run: "java -Dlog4j2.simplelogLevel=WARN KafkaClient {brokers:9092} {workload}"}
 
+do:
+  transfer-leaders: {run: "java -Dlog4j2.simplelogLevel=ERROR KafkaProbe transfer {brokers:9092} {i}", safe: leader}
+
 workloads: [kafka, log, set]
 claims: durable
 # Brokers do not sync before they acknowledge, unless `log.flush.interval.messages` is 1.

@@ -36,6 +36,10 @@ clients:
     python3 {bundled:mongodb_client.py} serve {servers:27017} --own {server:27017}
     --workload {workload} --concurrency {concurrency}
 
+do:
+  step-down: {run: "python3 {bundled:mongodb_client.py} stepdown {ip}:27017", safe: leader}
+  compact: {run: "python3 {bundled:mongodb_client.py} compact {ip}:27017", safe: follower}
+
 workloads: [register, set, log, counter, list-append]
 # These hold with the default settings. A plan with weaker settings states its own claim.
 claims:

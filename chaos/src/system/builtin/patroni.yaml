@@ -62,6 +62,12 @@ clients: {speaks: postgres, talk_to: leader}
 leader: {speaks: postgres}
 position: {speaks: postgres}
 
+do:
+  # patronictl exits with 0 even if the switchover fails.
+  switchover: {run: "sh -c 'patronictl -c {dir}/patroni.yml switchover --force | grep Successfully'", safe: leader}
+  checkpoint: {run: "paxosctl operate postgres checkpoint {ip}:5432", safe: leader}
+  vacuum: {run: "paxosctl operate postgres vacuum {ip}:5432", safe: leader}
+
 workloads: [set, register, log, queue, counter, list-append, rw-register, mutex, bank, long-fork, unique-ids]
 # Transactions run at read committed unless a plan sets `isolation`, and are checked against that level.
 claims:

@@ -40,6 +40,14 @@ leader:
     sh -c 'erl_call -sname rabbit@{name} -c paxosctl -r -timeout 2 -a "ra_leaderboard lookup_leader [$1]" | grep -o "s[0-9][0-9]*"'
     {ip} "'%2F_paxosctl-queue'"
 
+do:
+  # Transfers the queue's leadership to the target.
+  take-leadership:
+    run: >
+      sh -c 'erl_call -sname rabbit@{name} -c paxosctl -r -timeout 10 -a "ra transfer_leadership [$0, $0]" | grep -x ok'
+      "{'%2F_paxosctl-queue', rabbit@{name}}"
+    safe: follower
+
 workloads: [queue]
 # A message whose acknowledgement was lost is delivered again.
 claims: at-least-once

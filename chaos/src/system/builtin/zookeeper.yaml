@@ -37,6 +37,12 @@ clients: {speaks: zookeeper, talk_to: own}
 leader: {speaks: zookeeper}
 position: {speaks: zookeeper}
 
+do:
+  # Deletes all but the last three snapshots, and the logs before them.
+  purge:
+    run: java -Dorg.slf4j.simpleLogger.defaultLogLevel=error org.apache.zookeeper.server.PurgeTxnLog {dir} -n 3
+    safe: any
+
 workloads: [register, set, log, queue, counter, mutex, unique-ids]
 # A session may expire while its client relies on a lock, so locks need fencing tokens.
 claims: {register: sequential, set: sequential, log: sequential, queue: durable, counter: durable, mutex: fenced}

@@ -3,18 +3,22 @@ import java.net.InetSocketAddress;
 import java.net.Socket;
 import java.util.*;
 import java.util.concurrent.*;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.NewPartitionReassignment;
+import org.apache.kafka.common.ElectionType;
 import org.apache.kafka.common.TopicPartition;
 
 /**
- * The set-up step and the leader probe of the built-in Kafka. It is compiled together with KafkaClient.
+ * The set-up step, the leader probe and the action of the built-in Kafka. It is compiled with KafkaClient.
  *
  * <pre>
  * setup BROKERS        creates the topics, and exits with 0 once all their replicas are in sync
  * leader BROKERS KEY   prints the leader of the key's partition, and again whenever it changes
+ * transfer BROKERS ID  moves the leadership of a broker's partitions to other replicas
  * </pre>
  *
- * Both ask every broker for its metadata. Kafka's admin client asks just one, which may be partitioned from the
- * controllers, and does not reveal the leader epoch by which answers can be compared.
+ * The first two ask every broker for its metadata. Kafka's admin client asks just one, which may be partitioned from
+ * the controllers, and does not reveal the leader epoch by which answers can be compared.
  */
 public final class KafkaProbe {
     private static final int TIMEOUT_MS = 1000;
@@ -27,7 +31,8 @@ public final class KafkaProbe {
         switch (args.length == 0 ? "" : args[0] + "/" + args.length) {
             case "setup/2" -> setup(args[1].split(","));
             case "leader/3" -> followLeader(args[1].split(","), args[2]);
-            default -> KafkaClient.exit("usage: KafkaProbe setup BROKERS | KafkaProbe leader BROKERS KEY");
+            case "transfer/3" -> transferLeaders(args[1], Integer.parseInt(args[2]));
+            default -> KafkaClient.exit("usage: KafkaProbe setup BROKERS | leader BROKERS KEY | transfer BROKERS ID");
         }
     }
 
@@ -79,6 +84,32 @@ public final class KafkaProbe {
             }
         }
         threads.shutdown();
+    }
+
+    /** Makes the broker the last replica of each partition that it leads, and elects the preferred leaders. */
+    static void transferLeaders(String brokers, int id) throws InterruptedException {
+        try (Admin admin = Admin.create(Map.of(
+                "bootstrap.servers", brokers, "request.timeout.ms", 3000, "default.api.timeout.ms", 6000))) {
+            Map<TopicPartition, Optional<NewPartitionReassignment>> moves = new HashMap<>();
+            for (var topic : admin.describeTopics(admin.listTopics().names().get()).allTopicNames().get().values()) {
+                for (var one : topic.partitions()) {
+                    if (one.leader() != null && one.leader().id() == id) {
+                        List<Integer> replicas = one.replicas().stream()
+                            .map(node -> node.id()).sorted(Comparator.comparing(other -> other == id)).toList();
+                        moves.put(new TopicPartition(topic.name(), one.partition()),
+                            Optional.of(new NewPartitionReassignment(replicas)));
+                    }
+                }
+            }
+            if (moves.isEmpty()) {
+                KafkaClient.exit("broker " + id + " leads no partition");
+            }
+            admin.alterPartitionReassignments(moves).all().get();
+            admin.electLeaders(ElectionType.PREFERRED, moves.keySet()).all().get();
+            System.out.println("moved " + moves.size() + " leaders");
+        } catch (ExecutionException error) {
+            KafkaClient.exit(error.getCause().toString());
+        }
     }
 
     /** Sends a Metadata request of version 7, which also creates missing topics. */

@@ -452,11 +452,23 @@ def leader(args: argparse.Namespace) -> None:
         time.sleep(POLL_INTERVAL)
 
 
+def stepdown(args: argparse.Namespace) -> None:
+    """Make the primary hand over to a secondary that has caught up."""
+    admin = connect(args.addresses, directConnection=True, timeoutMS=10_000).admin
+    admin.command("replSetStepDown", 3, secondaryCatchUpPeriodSecs=2)
+
+
+def compact(args: argparse.Namespace) -> None:
+    """Rewrite the client's collection on a secondary."""
+    server = connect(args.addresses, directConnection=True, timeoutMS=20_000)
+    server[DATABASE].command("compact", COLLECTION)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description="A paxosctl client for MongoDB.")
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
     parsers = {}
-    for command in (serve, ready, initiate, shard, leader):
+    for command in (serve, ready, initiate, shard, leader, stepdown, compact):
         parsers[command] = sub = commands.add_parser(command.__name__, help=command.__doc__)
         sub.add_argument("addresses", help="HOST:PORT, or several separated by commas")
         sub.set_defaults(command=command)
