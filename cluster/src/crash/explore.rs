@@ -225,6 +225,9 @@ pub fn explore_crash_states(
     if !context.acked.may_lose.is_zero() {
         // Most of a recording may lie within the window.
         items = alternate(items, can_show_loss);
+        let idle = (recorded.ready + super::load_end(context.acked.plan))
+            .saturating_add(context.acked.may_lose);
+        items = alternate(items, |item| item.before() > idle);
     }
     // Start the budget only now, because enumeration takes time too.
     let begun = Instant::now();

@@ -1,8 +1,12 @@
 //! Decides how long a recording lasts.
+//!
+//! With `may_lose`, the plan's last load is the *idle tail*: single writes, each after a longer idle period than that.
+//! It exposes a store that syncs only when further writes arrive.
 
 use std::time::Duration;
 
-use paxosctl_engine::plan::{Plan, TrafficAction};
+use paxosctl_engine::plan::{Arrivals, Plan, Traffic, TrafficAction};
+use paxosctl_engine::workload::OpMix;
 
 /// The longest `may_lose` that a recording outlasts, and the limit of further recordings.
 const MAX_LENGTH: Duration = Duration::from_secs(300);
@@ -21,19 +25,81 @@ const GROWTH: f64 = 3.0;
 const MIN_GROWTH: f64 = 1.5;
 /// Operations of a load that is extended beyond [`MAX_THIN_LENGTH`]. Each is checked again for every crash state.
 const MAX_OPERATIONS: f64 = 20_000.0;
+/// The time by which an idle period exceeds `may_lose`.
+const IDLE_MARGIN: Duration = Duration::from_millis(500);
+/// The idle tail has several periods if each is at most this long, because one may happen to follow a sync.
+const SHORT_IDLE: Duration = Duration::from_secs(15);
+const IDLE_PERIODS: u32 = 2;
 
-/// The time at which the plan's last load ends.
+/// The length of each idle period; `None` if the plan's recording has no idle tail.
+fn idle_period(plan: &Plan) -> Option<Duration> {
+    let may_lose = plan.system.description()?.crash.may_lose;
+    is_testable(may_lose).then(|| may_lose + IDLE_MARGIN)
+}
+
+fn is_testable(may_lose: Duration) -> bool {
+    !may_lose.is_zero() && may_lose <= MAX_LENGTH
+}
+
+/// The traffic before the idle tail.
+fn main_loads(plan: &Plan) -> &[Traffic] {
+    match (idle_period(plan), plan.traffic.split_last()) {
+        (Some(_), Some((_, others))) => others,
+        _ => &plan.traffic,
+    }
+}
+
+/// Appends the idle tail, if the system has a window of data loss.
+pub(super) fn add_idle_tail(plan: &mut Plan) {
+    let last = plan.traffic.iter().max_by_key(|traffic| traffic.ends());
+    let (Some(period), Some(last)) = (idle_period(plan), last) else {
+        return;
+    };
+    let TrafficAction::Load { mut load, .. } = last.what.clone() else {
+        return;
+    };
+    let periods = if period <= SHORT_IDLE {
+        IDLE_PERIODS
+    } else {
+        1
+    };
+    (load.clients, load.arrivals, load.burst) = (1, Arrivals::Steady, None);
+    load.rate = Some(period.as_secs_f64().recip());
+    load.lasts = period * (periods - 1) + IDLE_MARGIN;
+    let work = load.work.get_or_insert_with(|| OpMix {
+        keys: 1,
+        zipf: None,
+        mix: plan.workload.functions().iter().map(|f| (*f, 1)).collect(),
+    });
+    let write = work.mix.iter().find(|(kind, _)| !kind.is_read_only());
+    work.mix = Vec::from_iter(write.or(work.mix.first()).copied());
+    let is_taken = |new: &String| {
+        (plan.traffic.iter())
+            .any(|it| matches!(&it.what, TrafficAction::Load { name, .. } if name == new))
+    };
+    let mut names = (1..).map(|number| format!("load{number}"));
+    let name = names.find(|name| !is_taken(name)).expect("endless");
+    plan.traffic.push(Traffic {
+        at: last.ends() + period,
+        line: last.line,
+        what: TrafficAction::Load { name, load },
+    });
+}
+
+/// The time at which the last load before the idle tail ends.
 pub fn load_end(plan: &Plan) -> Duration {
-    let ends = plan.traffic.iter().map(|traffic| traffic.ends());
+    let ends = main_loads(plan).iter().map(|traffic| traffic.ends());
     ends.max().unwrap_or_default()
 }
 
-/// Makes the loads that end last go on until `end`. Returns whether that changed any.
+/// Makes the loads that end last go on until `end`, and postpones the idle tail. Returns whether that changed any.
 pub fn extend_loads(plan: &mut Plan, end: Duration) -> bool {
     let last = load_end(plan);
     let mut is_changed = false;
     for traffic in plan.traffic.iter_mut().filter(|_| last < end) {
-        if let TrafficAction::Load { load, .. } = &mut traffic.what
+        if traffic.at > last {
+            traffic.at += end - last;
+        } else if let TrafficAction::Load { load, .. } = &mut traffic.what
             && traffic.at + load.lasts == last
         {
             load.lasts = end - traffic.at;
@@ -49,13 +115,12 @@ pub fn extend_loads(plan: &mut Plan, end: Duration) -> bool {
 
 /// The length at which a recording outlasts `may_lose`. `None` if there is no window, or it is too long.
 pub(super) fn outlasting(may_lose: Duration, first_write: Duration) -> Option<Duration> {
-    let is_feasible = !may_lose.is_zero() && may_lose <= MAX_LENGTH;
-    is_feasible.then(|| first_write + may_lose + (may_lose / 4).clamp(MIN_TAIL, MAX_TAIL))
+    is_testable(may_lose).then(|| first_write + may_lose + (may_lose / 4).clamp(MIN_TAIL, MAX_TAIL))
 }
 
 /// The number of acknowledged writes that a recording of this plan needs.
 pub fn min_writes(plan: &Plan) -> usize {
-    let planned = plan.traffic.iter().map(|traffic| match &traffic.what {
+    let planned = main_loads(plan).iter().map(|traffic| match &traffic.what {
         TrafficAction::Load { load, .. } => {
             (load.rate).map_or(f64::INFINITY, |rate| rate * load.lasts.as_secs_f64())
         }
@@ -107,12 +172,21 @@ mod tests {
 
     #[test]
     fn a_recording_outlasts_a_window_of_up_to_five_minutes() {
-        for (may_lose, length) in [("0s", 5), ("2s", 5), ("60s", 75), ("5m", 315), ("1h", 5)] {
+        for (may_lose, length, idle_seconds) in [
+            ("0s", 5, None),
+            ("2s", 5, Some(2)),
+            ("60s", 75, Some(60)),
+            ("5m", 315, Some(300)),
+            ("1h", 5, None),
+        ] {
             let text = format!(
                 "version: 1\nsystem: {{use: sqlite, crash: {{may_lose: {may_lose}}}}}\ncluster: {{servers: 1}}\n"
             );
             let plan = paxosctl_engine::plan::parse(Path::new("a.yaml"), &text).expect("a plan");
-            assert_eq!(load_end(&recording_plan(plan, None)), seconds(length));
+            let plan = recording_plan(plan, None);
+            assert_eq!(load_end(&plan), seconds(length));
+            let idle = plan.traffic.get(1).map(|tail| tail.at - seconds(length));
+            assert_eq!(idle.map(|it| it.as_secs()), idle_seconds);
         }
     }
 

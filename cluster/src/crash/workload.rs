@@ -9,7 +9,7 @@ use paxosctl_engine::plan::{
 };
 use paxosctl_engine::system::Claim;
 
-use super::length::{extend_loads, load_end, outlasting};
+use super::length::{add_idle_tail, extend_loads, load_end, outlasting};
 
 /// Length of the plan's prefix that is recorded.
 const MAX_DURATION: Duration = Duration::from_secs(5);
@@ -118,6 +118,7 @@ pub fn recording_plan(plan: Plan, servers: Option<u16>) -> Plan {
         settle: (plan.settle.max(SETTLE_TIMEOUT)).max(ready_within.unwrap_or_default()),
         ..plan
     };
+    add_idle_tail(&mut recording);
     if let Some(end) = outlasting(may_lose, Duration::ZERO) {
         extend_loads(&mut recording, end);
     }

@@ -2,7 +2,8 @@
 //!
 //! - Of the plan's faults, only those that stop, kill or restart processes are kept, and operator actions. If there are
 //!   none, paxosctl stops one server gracefully and later kills all servers.
-//! - The load is extended to outlast `may_lose`. It is recorded again for longer, up to three times, if writes do not
+//! - The load is extended to outlast `may_lose`, and idle periods of that length follow it.
+//! - The load is recorded again for longer, up to three times, if writes do not
 //!   resume after the last restart, or too few are acknowledged: 50, or a third of a smaller load's operations. None of
 //!   this counts against `--for`.
 //! - If every crash state passes and time remains, a recording of up to three times the length follows, within `--for`
