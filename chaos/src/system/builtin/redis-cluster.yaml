@@ -53,7 +53,8 @@ digest: {run: "paxosctl operate redis digest {ip}:6379", optional: true}
 
 do:
   # On a replica: swaps roles with its master.
-  failover: "redis-cli -h {ip} cluster failover"
+  # redis-cli exits with 0 after an error reply, and has `-e` only since 6.2.
+  failover: "sh -c 'reply=$(redis-cli -h {ip} cluster failover); echo $reply; test \"$reply\" = OK'"
   rewrite-aof: {run: "paxosctl operate redis rewrite-aof {ip}:6379", safe: any}
   migrate-slot: {run: "paxosctl operate redis migrate-slot {ip}:6379 {servers:6379}", safe: any, retry: true}
 

@@ -45,7 +45,8 @@ position: {speaks: redis}
 digest: {run: "paxosctl operate redis digest {ip}:6379", optional: true}
 
 do:
-  failover: "redis-cli -h {ip} -p 26379 sentinel failover main"
+  # redis-cli exits with 0 after an error reply, and has `-e` only since 6.2.
+  failover: "sh -c 'reply=$(redis-cli -h {ip} -p 26379 sentinel failover main); echo $reply; test \"$reply\" = OK'"
   rewrite-aof: {run: "paxosctl operate redis rewrite-aof {ip}:6379", safe: any}
 
 workloads: [set, register, log, queue, counter, mutex, bank, long-fork, unique-ids]
