@@ -10,13 +10,13 @@ use rand::seq::IndexedRandom;
 use super::schedule::{Action, Schedule};
 use super::vocabulary::Vocabulary;
 use super::{Explorer, Trial};
-use crate::fault::FaultEffect;
 use crate::fault::search::millis;
 use crate::fault::step::STEP;
-use crate::plan::Plan;
+use crate::fault::{FaultEffect, HealPolicy};
 use crate::plan::emit::quoted;
+use crate::plan::{Fault, Plan};
 use crate::report::exploration::reach::ActionCoverage;
-use crate::result::RunResult;
+use crate::result::{FaultRow, RunResult};
 use crate::system::{Group, OperatorAction, SafeTarget};
 
 /// The smallest group from which a server is removed.
@@ -52,13 +52,24 @@ impl Explorer {
     }
 
     pub(super) fn count_actions(&mut self, plan: &Plan, result: &RunResult) {
+        let crashes = (plan.faults.iter())
+            .filter(|it| it.spec.effect().heal_policy() == HealPolicy::StartsAgain);
+        let crashes: Vec<&FaultRow> = crashes.flat_map(|it| injections(it, result)).collect();
+        let meets_crash = |row: &FaultRow| {
+            let running = row.fired_at_us..=row.healed_at_us.unwrap_or(u64::MAX);
+            crashes.iter().any(|crash| {
+                running.contains(&crash.fired_at_us)
+                    && crash.resolved.iter().any(|it| row.resolved.contains(it))
+            })
+        };
         for fault in &plan.faults {
             if let FaultEffect::Step(name) = fault.spec.effect()
                 && let Some(coverage) = self.report.reach.actions.get_mut(&name)
             {
-                for row in result.faults.iter().filter(|row| row.fault == fault.id) {
-                    coverage.injected += u64::from(!row.never_fired());
+                for row in injections(fault, result) {
+                    coverage.injected += 1;
                     coverage.effective += u64::from(row.bit);
+                    coverage.interrupted += u64::from(row.bit && meets_crash(row));
                 }
             }
         }
@@ -98,6 +109,7 @@ impl Explorer {
             let weight = match self.action_events.get(&action.name) {
                 // Each action first gets a run of its own, which shows its events.
                 None if !is_running => 100,
+                _ if !is_running && self.is_undecided_after(&action.name) => 100,
                 // A crash does most harm to an action that rearranges files.
                 Some(seen) if has_files(seen) && !action.removes => 4,
                 _ => 1,
@@ -132,6 +144,10 @@ impl Explorer {
             events.merge(vocabulary.without(&self.vocabulary));
         }
     }
+}
+
+fn injections<'a>(fault: &Fault, result: &'a RunResult) -> impl Iterator<Item = &'a FaultRow> {
+    (result.faults.iter()).filter(|row| row.fault == fault.id && !row.never_fired())
 }
 
 /// The targets on which an action is safe. `is_whole` says that `groups` are the whole cluster, and it has a leader probe.

@@ -3,14 +3,15 @@
 //! A check is applicable to a workload if some run of that workload decided it or left it inconclusive. It must then be
 //! decided in a run in which a fault took effect. It must also be decided under each essential fault kind in the default
 //! workload, and under any kind that left it inconclusive when injected alone: a system that is unreadable after every
-//! restart still decides its checks in the runs that only pause it.
+//! restart still decides its checks in the runs that only pause it. Likewise, `converged` must be decided after each
+//! operator action.
 
 use std::collections::BTreeSet;
 
 use super::kinds::is_destructive;
 use super::modes::Mode;
 use super::{Explorer, Purpose, Trial};
-use crate::fault::FaultKind;
+use crate::fault::{FaultEffect, FaultKind};
 use crate::plan::Plan;
 use crate::report::exploration::evidence::Decision;
 use crate::result::{Outcome, RunResult};
@@ -40,6 +41,13 @@ impl Explorer {
         }
         let took_effect = |id: &str| result.faults.iter().any(|row| row.fault == id && row.bit);
         let faults = plan.faults.iter().filter(|fault| took_effect(&fault.id));
+        let actions = faults
+            .clone()
+            .filter_map(|fault| match fault.spec.effect() {
+                FaultEffect::Step(name) => Some(name),
+                _ => None,
+            });
+        let actions: BTreeSet<String> = actions.collect();
         let kinds: BTreeSet<&str> = faults.map(|fault| fault.spec.kind.name).collect();
         let has_faults = !kinds.is_empty();
         self.faulted.extend(has_faults.then(|| trial.label()));
@@ -64,6 +72,12 @@ impl Explorer {
                 reason: is_open.then(|| check.evidence.clone()),
             };
             evidence.add_decision(decision(None));
+            for action in actions.iter().filter(|_| check.property == "converged") {
+                evidence.add_decision(Decision {
+                    workload: None,
+                    ..decision(Some(action))
+                });
+            }
             for kind in &kinds {
                 let is_tracked = evidence.decisions.iter().any(|known| {
                     (&known.workload, known.kind.as_deref(), &known.check)
@@ -82,6 +96,13 @@ impl Explorer {
         let workload = self.workload_key(trial);
         let mut decisions = self.report.evidence.decisions.iter();
         decisions.any(|it| it.is_open() && it.workload == workload && it.kind.as_deref() == kind)
+    }
+
+    /// Whether every run with this action has left a check undecided.
+    pub(super) fn is_undecided_after(&self, action: &str) -> bool {
+        let mut decisions = self.report.evidence.decisions.iter();
+        decisions
+            .any(|it| it.is_open() && it.workload.is_none() && it.kind.as_deref() == Some(action))
     }
 
     fn workload_key(&self, trial: &Trial) -> Option<String> {

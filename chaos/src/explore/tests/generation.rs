@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::explore::reached;
+use crate::fault::FaultEffect;
 use crate::history::micros;
 use crate::result::InconclusiveCause;
 use crate::schedule::{self, ClusterView, injection_rng};
@@ -173,4 +174,35 @@ fn every_plan_of_the_search_has_a_fault() {
             assert!(!faults.is_empty(), "{}: {}", trial.name, trial.describe());
         }
     }
+}
+
+#[test]
+fn a_digest_that_always_fails_after_an_action_prevents_a_pass() {
+    let mut explorer = calibrated(described(3, ACTIONS), 1);
+    record_search(&mut explorer, 100, |plan| {
+        let defrag = FaultEffect::Step("defrag".to_owned());
+        let outcome = match plan.faults.iter().any(|it| it.spec.effect() == defrag) {
+            true => Outcome::Inconclusive,
+            false => Outcome::Holds,
+        };
+        checked(plan, "converged", outcome, "")
+    });
+    let reasons = explorer.report.evidence.undecided_checks().concat();
+    assert!(
+        reasons.starts_with("no run with `defrag` decided `converged`"),
+        "{reasons}"
+    );
+}
+
+#[test]
+fn an_action_that_was_only_ever_interrupted_is_reported() {
+    let mut explorer = calibrated(described(3, ACTIONS), 1);
+    let mut trials = trials_of(&explorer, "actions", 200).into_iter();
+    let trial = trials.find(|it| it.actions == ["defrag"] && it.body.contains("kill: "));
+    // All faults of this result coincide on s1.
+    record(&mut explorer, &trial.expect("a run"), |plan| {
+        result(plan, Outcome::Holds)
+    });
+    let (_, never) = explorer.report.reach.lines().pop().expect("a line");
+    assert!(never.contains("defrag (failed or met a crash"), "{never}");
 }

@@ -23,9 +23,9 @@ pub(crate) struct Evidence {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Decision {
-    /// The workload with its mode; `None` for the chat.
+    /// The workload with its mode; `None` for the chat, and for an operator action.
     pub workload: Option<String>,
-    /// The fault kind to which the counts are restricted.
+    /// The fault kind or operator action to which the counts are restricted.
     pub kind: Option<String>,
     pub check: String,
     pub decided: u64,

@@ -32,6 +32,8 @@ pub(crate) struct ActionCoverage {
     pub safe: bool,
     pub injected: u64,
     pub effective: u64,
+    /// The effective ones whose server crashed meanwhile. They do not show that the command works.
+    pub interrupted: u64,
 }
 
 impl Reach {
@@ -58,6 +60,7 @@ impl Reach {
             sum.safe |= action.safe;
             sum.injected += action.injected;
             sum.effective += action.effective;
+            sum.interrupted += action.interrupted;
         }
     }
 
@@ -89,8 +92,12 @@ impl Reach {
         for (name, action) in &self.actions {
             match (action.safe, action.effective, action.injected) {
                 (false, ..) => never.push(format!("{name} (not declared `safe`)")),
-                (_, _, 0) => never.push(format!("{name} (not drawn)")),
+                (_, _, 0) => never.push(format!("{name} (in no finished run)")),
                 (_, 0, all) => never.push(format!("{name} (failed in {})", count(all, "attempt"))),
+                (_, effective, all) if effective == action.interrupted => never.push(format!(
+                    "{name} (failed or met a crash in {})",
+                    count(all, "attempt")
+                )),
                 (_, effective, all) => run.push(format!("{name} ({effective} of {all})")),
             }
         }

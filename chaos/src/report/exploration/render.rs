@@ -179,10 +179,15 @@ impl Exploration {
             row(tone, [name.clone(), status.to_owned(), injected, effective])
         });
         let checks = self.checks.iter().map(|(name, check)| {
-            let mut decisions = self.evidence.decisions.iter();
-            let is_open = decisions.any(|it| it.check == *name && it.is_open());
+            let decisions = self.evidence.decisions.iter();
+            let open = decisions.filter(|it| it.check == *name && it.is_open());
+            let undecided = open.map(|it| it.undecided).max();
             let (tone, outcome) = match check.violated {
-                0 if is_open => (Tone::Doubt, "undecided under some faults".to_owned()),
+                0 if undecided == Some(0) => (
+                    Tone::Doubt,
+                    "untested under faults in some workload".to_owned(),
+                ),
+                0 if undecided.is_some() => (Tone::Doubt, "undecided under some faults".to_owned()),
                 0 => (Tone::Good, "holds".to_owned()),
                 runs => (Tone::Bad, format!("VIOLATED in {}", count(runs, "run"))),
             };
