@@ -84,6 +84,8 @@ pub struct Explorer {
     /// The runs of the search that are in progress.
     running: Vec<Trial>,
     screening_count: u32,
+    /// The traffic without faults that a run needs for a progress notification to arrive.
+    notification_wait: Duration,
     timing: Timing,
     /// The time that each recent run took beyond its traffic.
     overheads: VecDeque<Duration>,
@@ -265,6 +267,7 @@ impl Explorer {
             simplified: BTreeSet::new(),
             running: Vec::new(),
             screening_count: 0,
+            notification_wait: Duration::ZERO,
             overheads: VecDeque::new(),
             timing: Timing {
                 own_settle: subject.base.settle,

@@ -16,6 +16,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use super::modes::Mode;
 use super::{Attempt, Explorer, Purpose, Trial};
 use crate::fault::search::millis;
 use crate::history::micros;
@@ -133,6 +134,11 @@ impl Explorer {
                 None
             }
             Purpose::Alone(kind) => return self.repeat_alone(trial, Some(kind), symptom, probe),
+            // The search may have ended by now. The screening failed, so notifications may be infrequent.
+            Purpose::Variant if trial.mode == Mode::Progress => {
+                self.notification_wait = trial.length;
+                return self.simpler_trial(trial);
+            }
             Purpose::Screening if symptom.is_none() => return self.simpler_trial(trial),
             Purpose::Screening => return self.repeat_alone(trial, None, symptom, probe),
             Purpose::Search(_) if trial.attempt == Attempt::First => {

@@ -16,6 +16,7 @@ use crate::fault::kill::KILL;
 use crate::fault::partition::PARTITION;
 use crate::fault::{FaultKind, HealPolicy};
 use crate::plan::Plan;
+use crate::report::exploration::evidence::ModeStatus;
 use crate::result::RunResult;
 use crate::workload::Model;
 
@@ -123,6 +124,15 @@ impl Explorer {
     pub(super) fn reject_screening(&mut self, trial: &Trial) {
         self.unserved.remove(&trial.name);
         (self.due).extend(self.replaced.remove(&trial.first_name).unwrap_or_default());
+    }
+
+    /// Reports the workload and the mode of a finding as tried, although their own trial may never run.
+    pub(super) fn note_violated_screening(&mut self, trial: &Trial) {
+        let label = trial.label();
+        (self.report.untried_workloads).retain(|workload| *workload != label);
+        if let Some(status) = self.report.evidence.modes.get_mut(&label) {
+            *status = ModeStatus::Used;
+        }
     }
 
     /// Takes a screening with evidence and without a violation as the result of the trials that it replaces.

@@ -393,6 +393,10 @@ impl Explorer {
             own_faults,
             seed,
         } = layout;
+        let length = match mode {
+            Mode::Progress => length + self.notification_wait.as_secs_f64(),
+            _ => length,
+        };
         let servers = schedule.servers.len() as u16;
         let duration = Duration::from_millis((length * 1000.0).ceil() as u64);
         let mut rng = self.rng(&format!("{name} traffic"));

@@ -102,6 +102,7 @@ impl Explorer {
                     (self.report.evidence).clear_suspicion(Some(&trial.first_name));
                     return Recorded::default();
                 }
+                self.note_violated_screening(trial);
             }
         }
         self.count_decisions(trial, plan, result);

@@ -238,6 +238,27 @@ fn a_search_with_few_runs_tries_progress_and_reports_a_client_without_it() {
 }
 
 #[test]
+fn infrequent_notifications_are_checked_under_faults() {
+    let mut explorer = calibrated(built_in("etcd"), 1);
+    let mut agenda = Agenda::new(&mut explorer, LIMIT, 1, 1..=2);
+    while let Poll::Ready(Some(trial)) = agenda.next(&mut explorer, Duration::ZERO, 0, |_| true) {
+        let plan = plan_of(&explorer, &trial);
+        let mut result = holds(&plan);
+        if trial.body.contains("progress: true") {
+            let outcome = match trial.purpose {
+                Purpose::Screening => Outcome::NotJudged,
+                _ => Outcome::Holds,
+            };
+            (result.checks).push(CheckResult::new("watch-progress", outcome, String::new()));
+        }
+        let recorded = explorer.record(&trial, &plan, &result, trial.length, false);
+        explorer.due.extend(recorded.retry);
+    }
+    let mut decisions = explorer.report.evidence.decisions.iter();
+    assert!(decisions.any(|it| it.check == "watch-progress" && !it.is_open()));
+}
+
+#[test]
 fn a_short_search_uses_every_strategy() {
     for seed in 0..10 {
         let explorer = calibrated(built_in("etcd"), seed);
