@@ -144,5 +144,7 @@ fn is_description(file: &Path) -> bool {
     let text = std::fs::read(file).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let has = |key: &str| text.lines().any(|line| line.starts_with(key));
-    (has("servers:") || has("only:") || has("roles:")) && !has("cluster:")
+    // The text decides too, so that a description with errors is reported as one.
+    ((has("servers:") || has("only:") || has("roles:")) && !has("cluster:"))
+        || (plan::describes_system(file) && !plan::is_compose(file))
 }
