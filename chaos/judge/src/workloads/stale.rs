@@ -106,7 +106,7 @@ fn check_reads(context: &Context, tally: &ElementTally, findings: &mut OpFinding
 fn stale_violation(context: &Context, element: &Element, others: &str, read: u32) -> Violation {
     let value = context.format_value(element.value);
     let message = format!(
-        "element {value}{others} had been acknowledged{}, but a read that began later missed it: {}",
+        "element {value} had been acknowledged{}, but a read that began later missed it{others}: {}",
         context.format_time(element.acked_us),
         context.describe_op_at(read)
     );

@@ -151,7 +151,7 @@ pub(super) fn mention_divergence(context: &Context, checks: &mut [CheckResult]) 
     };
     let stale = checks.iter_mut().filter(|check| is_stale(check));
     for violation in stale.filter_map(|check| check.violations.first_mut()) {
-        violation.message += note;
+        violation.message = violation.message.trim_end_matches('.').to_owned() + note;
     }
 }
 

@@ -167,14 +167,21 @@ pub(in crate::program::commands) fn minimize_run(
             count(others as usize, "run")
         ),
     };
+    let (summary, reason) = match found.runs {
+        0 => ("no run finished".to_owned(), "no run finished".to_owned()),
+        _ => (
+            format!("did not repeat in {runs}"),
+            format!("the {check} violation did not reproduce in {runs}"),
+        ),
+    };
     let mut minimized = Minimized {
         path: None,
         rate: found.rate,
         violations: BTreeMap::new(),
         runs: found.runs,
-        summary: format!("did not repeat in {runs}"),
+        summary,
         text: format!(
-            "\nnot shrunk: the {check} violation did not reproduce in {runs}\n{others}the saved run remains the evidence: {}\n",
+            "\nnot shrunk: {reason}\n{others}the saved run remains the evidence: {}\n",
             dir.path().display()
         ),
     };
