@@ -2,6 +2,7 @@
 //! correct version and the chat's own WAL.
 
 mod causes;
+mod idle;
 mod lag;
 mod queues;
 

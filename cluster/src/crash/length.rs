@@ -1,11 +1,11 @@
 //! Decides how long a recording lasts.
 //!
-//! With `may_lose`, the plan's last load is the *idle tail*: single writes, each after a longer idle period than that.
-//! It exposes a store that syncs only when further writes arrive.
+//! With `may_lose`, the plan's last load is the *idle tail*: bursts of writes, with longer idle periods between them.
+//! It exposes a store that syncs only when further writes arrive, after some number of them or some time.
 
 use std::time::Duration;
 
-use paxosctl_engine::plan::{Arrivals, Plan, Traffic, TrafficAction};
+use paxosctl_engine::plan::{Arrivals, Burst, Plan, Traffic, TrafficAction};
 use paxosctl_engine::workload::OpMix;
 
 /// The longest `may_lose` that a recording outlasts, and the limit of further recordings.
@@ -26,7 +26,9 @@ const MIN_GROWTH: f64 = 1.5;
 /// Operations of a load that is extended beyond [`MAX_THIN_LENGTH`]. Each is checked again for every crash state.
 const MAX_OPERATIONS: f64 = 20_000.0;
 /// The time by which an idle period exceeds `may_lose`.
-const IDLE_MARGIN: Duration = Duration::from_millis(500);
+const IDLE_MARGIN: Duration = Duration::from_millis(900);
+/// The writes of a burst: a prime, so that two bursts seldom both complete a batch.
+const BURST_WRITES: u32 = 7;
 /// The idle tail has several periods if each is at most this long, because one may happen to follow a sync.
 const SHORT_IDLE: Duration = Duration::from_secs(15);
 const IDLE_PERIODS: u32 = 2;
@@ -63,9 +65,12 @@ pub(super) fn add_idle_tail(plan: &mut Plan) {
     } else {
         1
     };
-    (load.clients, load.arrivals, load.burst) = (1, Arrivals::Steady, None);
-    load.rate = Some(period.as_secs_f64().recip());
-    load.lasts = period * (periods - 1) + IDLE_MARGIN;
+    (load.clients, load.arrivals, load.rate) = (1, Arrivals::Steady, None);
+    load.burst = Some(Burst {
+        of: BURST_WRITES,
+        every_ms: period.as_millis() as u64,
+    });
+    load.lasts = period * (periods + 1) + IDLE_MARGIN / 2;
     let work = load.work.get_or_insert_with(|| OpMix {
         keys: 1,
         zipf: None,
@@ -80,10 +85,15 @@ pub(super) fn add_idle_tail(plan: &mut Plan) {
     let mut names = (1..).map(|number| format!("load{number}"));
     let name = names.find(|name| !is_taken(name)).expect("endless");
     plan.traffic.push(Traffic {
-        at: last.ends() + period,
+        at: tail_start(last.ends(), period),
         line: last.line,
         what: TrafficAction::Load { name, load },
     });
+}
+
+/// A load's first burst comes one period after its start.
+fn tail_start(load_end: Duration, period: Duration) -> Duration {
+    load_end.saturating_sub(period)
 }
 
 /// The time at which the last load before the idle tail ends.
@@ -96,9 +106,10 @@ pub fn load_end(plan: &Plan) -> Duration {
 pub fn extend_loads(plan: &mut Plan, end: Duration) -> bool {
     let last = load_end(plan);
     let mut is_changed = false;
-    for traffic in plan.traffic.iter_mut().filter(|_| last < end) {
-        if traffic.at > last {
-            traffic.at += end - last;
+    let (tail, period) = (main_loads(plan).len(), idle_period(plan));
+    for (index, traffic) in plan.traffic.iter_mut().enumerate().filter(|_| last < end) {
+        if let Some(period) = period.filter(|_| index == tail) {
+            traffic.at = tail_start(end, period);
         } else if let TrafficAction::Load { load, .. } = &mut traffic.what
             && traffic.at + load.lasts == last
         {
@@ -174,9 +185,9 @@ mod tests {
     fn a_recording_outlasts_a_window_of_up_to_five_minutes() {
         for (may_lose, length, idle_seconds) in [
             ("0s", 5, None),
-            ("2s", 5, Some(2)),
-            ("60s", 75, Some(60)),
-            ("5m", 315, Some(300)),
+            ("2s", 5, Some(6)),
+            ("60s", 75, Some(61)),
+            ("5m", 315, Some(301)),
             ("1h", 5, None),
         ] {
             let text = format!(
@@ -185,7 +196,10 @@ mod tests {
             let plan = paxosctl_engine::plan::parse(Path::new("a.yaml"), &text).expect("a plan");
             let plan = recording_plan(plan, None);
             assert_eq!(load_end(&plan), seconds(length));
-            let idle = plan.traffic.get(1).map(|tail| tail.at - seconds(length));
+            let idle = plan
+                .traffic
+                .get(1)
+                .map(|tail| tail.ends() - seconds(length));
             assert_eq!(idle.map(|it| it.as_secs()), idle_seconds);
         }
     }
