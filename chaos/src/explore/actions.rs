@@ -51,7 +51,8 @@ impl Explorer {
         }
     }
 
-    pub(super) fn count_actions(&mut self, plan: &Plan, result: &RunResult) {
+    /// Adds a run's actions to the coverage. Returns the number of those that a crash interrupted.
+    pub(super) fn count_actions(&mut self, plan: &Plan, result: &RunResult) -> u64 {
         let crashes = (plan.faults.iter())
             .filter(|it| it.spec.effect().heal_policy() == HealPolicy::StartsAgain);
         let crashes: Vec<&FaultRow> = crashes.flat_map(|it| injections(it, result)).collect();
@@ -62,6 +63,7 @@ impl Explorer {
                     && crash.resolved.iter().any(|it| row.resolved.contains(it))
             })
         };
+        let mut all_interrupted = 0;
         for fault in &plan.faults {
             if let FaultEffect::Step(name) = fault.spec.effect()
                 && let Some(coverage) = self.report.reach.actions.get_mut(&name)
@@ -69,10 +71,13 @@ impl Explorer {
                 for row in injections(fault, result) {
                     coverage.injected += 1;
                     coverage.effective += u64::from(row.bit);
-                    coverage.interrupted += u64::from(row.bit && meets_crash(row));
+                    let interrupted = u64::from(row.bit && meets_crash(row));
+                    coverage.interrupted += interrupted;
+                    all_interrupted += interrupted;
                 }
             }
         }
+        all_interrupted
     }
 
     /// The actions that have a target in the schedule's cluster.

@@ -298,7 +298,7 @@ impl Explorer {
     /// Adds a run to the coverage. Returns whether a check of its data had enough to examine.
     fn count(&mut self, trial: &Trial, plan: &Plan, result: &RunResult, took: Duration) -> bool {
         let is_claimed = self.is_claimed(trial);
-        self.count_actions(plan, result);
+        let interrupted = self.count_actions(plan, result);
         if is_claimed {
             let min_hold = Duration::from_secs_f64(self.timing.pace().0);
             (self.report.reach).add_orders(super::reached::orders(plan, result, min_hold));
@@ -322,6 +322,10 @@ impl Explorer {
                 report.triggers.armed += 1;
                 report.triggers.fired += u64::from(!fired.is_empty());
             }
+        }
+        if interrupted > 0 {
+            // Only the crash is known to have had an effect.
+            report.kind_mut(crate::fault::step::STEP.name).effective -= interrupted;
         }
         let mut has_evidence = false;
         for check in &result.checks {

@@ -205,4 +205,5 @@ fn an_action_that_was_only_ever_interrupted_is_reported() {
     });
     let (_, never) = explorer.report.reach.lines().pop().expect("a line");
     assert!(never.contains("defrag (failed or met a crash"), "{never}");
+    assert_eq!(explorer.report.kinds["do"].effective, 0);
 }
