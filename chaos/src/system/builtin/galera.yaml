@@ -7,6 +7,7 @@ about: MariaDB as a cluster in which every server takes writes
 needs:
   mariadbd: "sudo apt-get install -y mariadb-server galera-4"
   mariadb-install-db: "sudo apt-get install -y mariadb-server galera-4"
+  mariadb: "sudo apt-get install -y mariadb-server galera-4"
   rsync: "sudo apt-get install -y rsync"
 
 servers:
