@@ -63,7 +63,11 @@ const INTERCEPTED_WITH: &[(Sysno, u32, u32)] = &[
 ];
 
 /// Listed only so that the filter ends early.
-const FREQUENT: &[Sysno] = &[futex, read, write, epoll_pwait, epoll_wait];
+const FREQUENT: &[Sysno] = &[futex, read, write, epoll_wait];
+
+/// The size of the event buffer in Go's `netpoll`.
+const GO_EPOLL_EVENTS: u32 = 128;
+const SIGNAL_SET_BYTES: u32 = 8;
 
 const AUDIT_ARCH_X86_64: u32 = 0xc000_003e;
 
@@ -101,6 +105,19 @@ pub fn install() -> nix::Result<()> {
             ]);
         }
     }
+    // Go's scheduler polls its network like this between goroutines, and never in a loop without other calls.
+    // The C libraries differ in passing the size of a signal set.
+    code.extend([
+        skip_unless(epoll_pwait as u32, 8),
+        load(ARGUMENTS + 8 * 2),
+        skip_unless(GO_EPOLL_EVENTS, 5),
+        load(ARGUMENTS + 8 * 3),
+        skip_unless(0, 3),
+        load(ARGUMENTS + 8 * 5),
+        instruction(BPF_JMP | BPF_JEQ, SIGNAL_SET_BYTES, 1, 0),
+        allow,
+        intercept,
+    ]);
     for (calls, action) in [(FREQUENT, intercept), (NATIVE, allow), (OPTIONAL, refuse)] {
         code.extend(
             calls

@@ -8,7 +8,7 @@
 use std::ffi::OsStr;
 use std::io;
 use std::net::Ipv4Addr;
-use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::thread;
@@ -98,28 +98,47 @@ pub fn spawn_device(device: impl FnOnce() + Send + 'static) {
 
 /// Sleeps briefly in real time, unnoticed by the supervisor.
 pub fn yield_to_devices() {
-    poll_unnoticed(&mut [], 20_000);
+    let _ = poll_unnoticed(&mut [], 20_000);
 }
 
 /// Whether a descriptor is readable, unnoticed by the supervisor.
 pub fn is_readable(fd: BorrowedFd) -> bool {
+    input_events(fd).is_ok_and(|events| events & libc::POLLIN != 0)
+}
+
+/// Whether a read would block, unnoticed by the supervisor. This also works in subjects, and outside a simulation.
+pub fn would_block(fd: BorrowedFd) -> bool {
+    input_events(fd) == Ok(0)
+}
+
+/// Reads a non-blocking descriptor that is mostly empty. In a simulation, an empty one costs no intercepted call.
+///
+/// # Errors
+/// Those of `read`.
+pub fn try_read(file: impl AsFd, buffer: &mut [u8]) -> io::Result<usize> {
+    match is_simulated() && would_block(file.as_fd()) {
+        true => Err(io::ErrorKind::WouldBlock.into()),
+        false => Ok(nix::unistd::read(file, buffer)?),
+    }
+}
+
+fn input_events(fd: BorrowedFd) -> nix::Result<i16> {
     let mut polled = [libc::pollfd {
         fd: fd.as_raw_fd(),
         events: libc::POLLIN,
         revents: 0,
     }];
-    poll_unnoticed(&mut polled, 0);
-    polled[0].revents & libc::POLLIN != 0
+    poll_unnoticed(&mut polled, 0).map(|_| polled[0].revents)
 }
 
-fn poll_unnoticed(fds: &mut [libc::pollfd], nanos: i32) {
+fn poll_unnoticed(fds: &mut [libc::pollfd], nanos: i32) -> nix::Result<libc::c_long> {
     let mut timeout = libc::timespec {
         tv_sec: 0,
         tv_nsec: nanos.into(),
     };
     // Without a signal mask Linux ignores its size, by which the filter recognizes this call.
     // SAFETY: both pointers are valid for the call.
-    unsafe {
+    Errno::result(unsafe {
         libc::syscall(
             libc::SYS_ppoll,
             fds.as_mut_ptr(),
@@ -128,7 +147,7 @@ fn poll_unnoticed(fds: &mut [libc::pollfd], nanos: i32) {
             0_usize,
             page::MARK,
         )
-    };
+    })
 }
 
 /// The subject's thread on whose behalf a device works.

@@ -4,7 +4,6 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 
 use bytes::{Bytes, BytesMut};
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -289,9 +288,8 @@ impl BufferedStream {
 
 /// Whether a read would not block: data has arrived, or the peer has closed.
 pub fn is_readable(file: BorrowedFd) -> bool {
-    let mut files = [PollFd::new(file, PollFlags::POLLIN)];
-    // If `poll` fails, let the read report the error.
-    poll(&mut files, PollTimeout::ZERO).map_or(true, |ready| ready > 0)
+    // If the poll fails, let the read report the error.
+    !paxosctl_sim::guest::would_block(file)
 }
 
 /// Mock servers that send a canned response, for tests.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, SocketAddrV4, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
@@ -295,15 +295,16 @@ impl Host {
         let mut ended = Vec::new();
         loop {
             let mut bytes = [0; ProgramExit::BYTES];
-            match self.exits.read_exact(&mut bytes) {
-                Ok(()) => {
+            // Each record is written atomically.
+            match guest::try_read(&self.exits, &mut bytes) {
+                Ok(ProgramExit::BYTES) => {
                     let end = ProgramExit::from_bytes(bytes);
                     let pid = self.programs.remove(&end.pid);
                     ended.extend(pid.map(|pid| (pid, end.to_string())));
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return ended,
                 // The whole host was killed.
-                Err(_) => {
+                _ => {
                     self.has_ended = true;
                     let all = std::mem::take(&mut self.programs).into_values();
                     ended.extend(all.map(|pid| (pid, "signal 9".to_owned())));

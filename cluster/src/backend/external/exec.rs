@@ -1,6 +1,5 @@
 //! Runs a one-shot command in a host, with a timeout, and captures its output.
 
-use std::io::Read;
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
@@ -8,6 +7,7 @@ use nix::fcntl::OFlag;
 use nix::unistd::{Pid, pipe2};
 use paxosctl_engine::under_test::ExitStatus;
 use paxosctl_hosts::{HostError, Program};
+use paxosctl_sim::guest;
 use paxosctl_text::message;
 
 use super::sandbox::Sandbox;
@@ -185,7 +185,7 @@ impl Exec {
     }
 
     fn read(&mut self) {
-        self.unscanned += read_tail(&mut self.output, &mut self.printed);
+        self.unscanned += read_tail(&self.output, &mut self.printed);
         if let Some((pipe, tail)) = &mut self.errors {
             read_tail(pipe, tail);
         }
@@ -205,13 +205,13 @@ fn pipe() -> Result<(OwnedFd, OwnedFd), HostError> {
 }
 
 /// Returns the number of bytes read.
-fn read_tail(pipe: &mut std::fs::File, tail: &mut Vec<u8>) -> usize {
+fn read_tail(pipe: &std::fs::File, tail: &mut Vec<u8>) -> usize {
     let mut total = 0;
     let mut chunk = [0; CHUNK_BYTES];
     let until = monotonic() + READ_BUDGET;
     // Bounded, so that a program that never stops printing cannot stall the run.
     while monotonic() < until {
-        match pipe.read(&mut chunk) {
+        match guest::try_read(pipe, &mut chunk) {
             Ok(0) | Err(_) => break,
             Ok(count) => {
                 tail.extend_from_slice(&chunk[..count]);

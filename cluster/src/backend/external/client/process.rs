@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{ErrorKind, Read, Write};
+use std::io::{ErrorKind, Write};
 use std::time::Duration;
 
 use nix::unistd::Pid;
 use paxosctl_engine::workload::{Operation, Outcome};
+use paxosctl_sim::guest;
 
 use super::OP_TIMEOUT;
 use super::session::SessionTracker;
@@ -78,7 +79,7 @@ impl ClientProcess {
         let mut chunk = [0; CHUNK_BYTES];
         // Bounded, so that a program that never stops printing cannot stall the run.
         for _ in 0..MAX_CHUNKS {
-            match self.output.read(&mut chunk) {
+            match guest::try_read(&self.output, &mut chunk) {
                 Ok(0) => {
                     self.reader.end(lines);
                     return false;
