@@ -1,6 +1,6 @@
 //! Decides how long a recording lasts.
 //!
-//! With `may_lose`, the plan's last load is the *idle tail*: bursts of writes, with longer idle periods between them.
+//! With `may_lose`, the plan's last loads are the *idle tail*: bursts of writes, with longer idle periods between them.
 //! It exposes a store that syncs only when further writes arrive, after some number of them or some time.
 
 use std::time::Duration;
@@ -27,11 +27,17 @@ const MIN_GROWTH: f64 = 1.5;
 const MAX_OPERATIONS: f64 = 20_000.0;
 /// The time by which an idle period exceeds `may_lose`.
 const IDLE_MARGIN: Duration = Duration::from_millis(900);
-/// The writes of a burst: a prime, so that two bursts seldom both complete a batch.
-const BURST_WRITES: u32 = 7;
-/// The idle tail has several periods if each is at most this long, because one may happen to follow a sync.
+/// The writes of each burst of the idle tail, and whether they are concurrent.
+///
+/// Concurrent writes arrive closest together, but their unknown order can hide a lost update. A single write cannot
+/// complete a batch if the previous burst did. The last burst provides the crash points after the last idle period.
+const BURSTS: [(u32, bool); 4] = [(32, true), (7, false), (1, false), (7, false)];
+/// With longer idle periods, the first burst is left out.
 const SHORT_IDLE: Duration = Duration::from_secs(15);
-const IDLE_PERIODS: u32 = 2;
+
+fn bursts(period: Duration) -> &'static [(u32, bool)] {
+    &BURSTS[usize::from(period > SHORT_IDLE)..]
+}
 
 /// The length of each idle period; `None` if the plan's recording has no idle tail.
 fn idle_period(plan: &Plan) -> Option<Duration> {
@@ -45,10 +51,8 @@ fn is_testable(may_lose: Duration) -> bool {
 
 /// The traffic before the idle tail.
 fn main_loads(plan: &Plan) -> &[Traffic] {
-    match (idle_period(plan), plan.traffic.split_last()) {
-        (Some(_), Some((_, others))) => others,
-        _ => &plan.traffic,
-    }
+    let tail = idle_period(plan).map_or(0, |period| bursts(period).len());
+    &plan.traffic[..plan.traffic.len().saturating_sub(tail)]
 }
 
 /// Appends the idle tail, if the system has a window of data loss.
@@ -60,17 +64,9 @@ pub(super) fn add_idle_tail(plan: &mut Plan) {
     let TrafficAction::Load { mut load, .. } = last.what.clone() else {
         return;
     };
-    let periods = if period <= SHORT_IDLE {
-        IDLE_PERIODS
-    } else {
-        1
-    };
-    (load.clients, load.arrivals, load.rate) = (1, Arrivals::Steady, None);
-    load.burst = Some(Burst {
-        of: BURST_WRITES,
-        every_ms: period.as_millis() as u64,
-    });
-    load.lasts = period * (periods + 1) + IDLE_MARGIN / 2;
+    let (end, line, clients) = (last.ends(), last.line, load.clients);
+    (load.arrivals, load.rate) = (Arrivals::Steady, None);
+    load.lasts = period + IDLE_MARGIN / 2;
     let work = load.work.get_or_insert_with(|| OpMix {
         keys: 1,
         zipf: None,
@@ -78,22 +74,34 @@ pub(super) fn add_idle_tail(plan: &mut Plan) {
     });
     let write = work.mix.iter().find(|(kind, _)| !kind.is_read_only());
     work.mix = Vec::from_iter(write.or(work.mix.first()).copied());
+    for (index, &(of, is_concurrent)) in bursts(period).iter().enumerate() {
+        let mut load = load.clone();
+        load.clients = if is_concurrent { clients } else { 1 };
+        load.burst = Some(Burst {
+            of,
+            every_ms: period.as_millis() as u64,
+        });
+        let name = unused_name(plan);
+        plan.traffic.push(Traffic {
+            at: tail_start(end, period, index),
+            line,
+            what: TrafficAction::Load { name, load },
+        });
+    }
+}
+
+fn unused_name(plan: &Plan) -> String {
     let is_taken = |new: &String| {
         (plan.traffic.iter())
             .any(|it| matches!(&it.what, TrafficAction::Load { name, .. } if name == new))
     };
     let mut names = (1..).map(|number| format!("load{number}"));
-    let name = names.find(|name| !is_taken(name)).expect("endless");
-    plan.traffic.push(Traffic {
-        at: tail_start(last.ends(), period),
-        line: last.line,
-        what: TrafficAction::Load { name, load },
-    });
+    names.find(|name| !is_taken(name)).expect("endless")
 }
 
-/// A load's first burst comes one period after its start.
-fn tail_start(load_end: Duration, period: Duration) -> Duration {
-    load_end.saturating_sub(period)
+/// The start of the load for the burst with this index, which comes one period later.
+fn tail_start(load_end: Duration, period: Duration, index: usize) -> Duration {
+    load_end.saturating_sub(period) + period * index as u32
 }
 
 /// The time at which the last load before the idle tail ends.
@@ -108,8 +116,8 @@ pub fn extend_loads(plan: &mut Plan, end: Duration) -> bool {
     let mut is_changed = false;
     let (tail, period) = (main_loads(plan).len(), idle_period(plan));
     for (index, traffic) in plan.traffic.iter_mut().enumerate().filter(|_| last < end) {
-        if let Some(period) = period.filter(|_| index == tail) {
-            traffic.at = tail_start(end, period);
+        if let Some(period) = period.filter(|_| index >= tail) {
+            traffic.at = tail_start(end, period, index - tail);
         } else if let TrafficAction::Load { load, .. } = &mut traffic.what
             && traffic.at + load.lasts == last
         {
@@ -185,9 +193,9 @@ mod tests {
     fn a_recording_outlasts_a_window_of_up_to_five_minutes() {
         for (may_lose, length, idle_seconds) in [
             ("0s", 5, None),
-            ("2s", 5, Some(6)),
-            ("60s", 75, Some(61)),
-            ("5m", 315, Some(301)),
+            ("2s", 5, Some(9)),
+            ("60s", 75, Some(122)),
+            ("5m", 315, Some(602)),
             ("1h", 5, None),
         ] {
             let text = format!(
@@ -196,11 +204,24 @@ mod tests {
             let plan = paxosctl_engine::plan::parse(Path::new("a.yaml"), &text).expect("a plan");
             let plan = recording_plan(plan, None);
             assert_eq!(load_end(&plan), seconds(length));
-            let idle = plan
-                .traffic
-                .get(1)
+            let idle = plan.traffic[1..]
+                .last()
                 .map(|tail| tail.ends() - seconds(length));
             assert_eq!(idle.map(|it| it.as_secs()), idle_seconds);
+        }
+    }
+
+    #[test]
+    fn some_idle_period_follows_an_incomplete_batch() {
+        for period in [seconds(2), seconds(60)] {
+            let (_, before_idle) = bursts(period).split_last().expect("bursts");
+            for (batch, mut written) in (2..40).flat_map(|n| (0..n).map(move |k| (n, k))) {
+                let is_exposed = before_idle.iter().any(|(writes, _)| {
+                    written += writes;
+                    written % batch != 0
+                });
+                assert!(is_exposed, "batches of {batch}");
+            }
         }
     }
 
