@@ -31,7 +31,9 @@ impl Confirmation {
             ("replayable", replay.to_owned()),
             (
                 "in real time",
-                real_time.unwrap_or_else(|| "not tried".to_owned()),
+                real_time.unwrap_or_else(|| {
+                    "not tried; that takes a minimized plan without `monotonic_clock`".to_owned()
+                }),
             ),
         ]
     }

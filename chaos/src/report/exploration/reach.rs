@@ -98,6 +98,11 @@ impl Reach {
                     "{name} (failed or met a crash in {})",
                     count(all, "attempt")
                 )),
+                (_, effective, all) if action.interrupted > 0 => run.push(format!(
+                    "{name} ({} of {all}; {} more met a crash)",
+                    effective.saturating_sub(action.interrupted),
+                    action.interrupted
+                )),
                 (_, effective, all) => run.push(format!("{name} ({effective} of {all})")),
             }
         }
