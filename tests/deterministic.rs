@@ -4,12 +4,15 @@
 use std::arch::x86_64::{_rdrand64_step, _rdtsc};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::os::fd::AsRawFd;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 use std::{env, fs, thread};
 
 use nix::libc;
+use nix::sys::socket::ControlMessageOwned::Ipv4PacketInfo;
+use nix::sys::socket::{MsgFlags, recvmsg, setsockopt, sockopt};
 use serde_json::Value as Json;
 
 use crate::harness::{Need, ROLE_FLAG, require};
@@ -52,6 +55,9 @@ fn leaking_server() {
         9
     );
 
+    receive_packet_info();
+    poll_until_woken();
+
     // A port is free as soon as it is closed.
     drop(TcpListener::bind("0.0.0.0:7001").expect("a port"));
     let listener = TcpListener::bind("0.0.0.0:7001").expect("the same port");
@@ -83,6 +89,37 @@ fn leaking_server() {
         .expect("a port")
         .incoming()
         .for_each(drop);
+}
+
+fn receive_packet_info() {
+    let socket = UdpSocket::bind("0.0.0.0:7001").expect("a port");
+    setsockopt(&socket, sockopt::Ipv4PacketInfo, &true).expect("an option");
+    socket.send_to(b"", "127.0.0.1:7001").expect("a datagram");
+    let mut space = nix::cmsg_space!(libc::in_pktinfo);
+    let received = recvmsg::<()>(
+        socket.as_raw_fd(),
+        &mut [],
+        Some(&mut space),
+        MsgFlags::empty(),
+    );
+    let Some(Ipv4PacketInfo(info)) = received.expect("a datagram").cmsgs().expect("room").next()
+    else {
+        panic!("no ancillary data");
+    };
+    assert_eq!(info.ipi_addr.s_addr.to_ne_bytes(), [127, 0, 0, 1]);
+}
+
+/// Busy-waits with the arguments of Go's poll, which is not intercepted.
+fn poll_until_woken() {
+    let sleeper = thread::spawn(|| thread::sleep(Duration::from_millis(5)));
+    let mut events = [libc::epoll_event { events: 0, u64: 0 }; 128];
+    // SAFETY: the buffer has room for 128 events.
+    unsafe {
+        let epoll = libc::epoll_create1(0);
+        while !sleeper.is_finished() {
+            libc::epoll_pwait(epoll, events.as_mut_ptr(), 128, 0, std::ptr::null());
+        }
+    }
 }
 
 /// Exits a second after it has become ready, and makes the system call `CALL` before.

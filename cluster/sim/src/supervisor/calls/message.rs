@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use nix::errno::Errno;
 use syscalls::Sysno::*;
 
+use super::ancillary::ControlMessage;
 use super::{Answer, Call, Outcome};
 use crate::supervisor::tracee::{Span, Tid};
 
@@ -17,6 +18,8 @@ pub struct Message {
     pub name: Span,
     /// The address of the `struct msghdr`.
     header: Option<u64>,
+    /// The buffer for ancillary data.
+    control: Span,
 }
 
 impl Call {
@@ -111,13 +114,15 @@ impl Message {
             count @ ..=1024 => tid.read_all::<Span>(address, count as usize),
             _ => Err(too_long),
         };
+        let mut control = [0; 2];
         let (spans, name, header) = match call.name {
             readv | preadv2 | writev | pwritev | pwritev2 => {
                 (vector(buffer, count, Errno::EINVAL)?, [0; 2], None)
             }
             sendto | recvfrom => (vec![[buffer, count]], [name, length], None),
             sendmsg | recvmsg | sendmmsg | recvmmsg => {
-                let [name, length, address, count] = tid.read::<[u64; 4]>(buffer)?;
+                let [name, length, address, count, rest @ ..] = tid.read::<[u64; 6]>(buffer)?;
+                control = rest;
                 (
                     vector(address, count, Errno::EMSGSIZE)?,
                     [name, if call.writes() { length } else { buffer + 8 }],
@@ -131,6 +136,7 @@ impl Message {
             spans,
             name,
             header,
+            control,
         })
     }
 
@@ -171,5 +177,42 @@ impl Message {
             )?;
         }
         Ok(Outcome::Return(count as u64))
+    }
+
+    /// Stores as much ancillary data as fits, after [`Message::fill`].
+    pub fn attach(&self, messages: &[ControlMessage]) -> nix::Result<()> {
+        const HEADER: usize = size_of::<libc::cmsghdr>();
+        let Some(header) = self.header.filter(|_| !messages.is_empty()) else {
+            return Ok(());
+        };
+        let flags_at = header + offset_of!(libc::msghdr, msg_flags) as u64;
+        let (mut bytes, mut flags) = (Vec::new(), self.tid.read::<i32>(flags_at)?);
+        let room = if self.control[0] == 0 {
+            0
+        } else {
+            self.control[1] as usize
+        };
+        for ControlMessage { level, kind, data } in messages {
+            let length = (HEADER + data.len()).min(room - bytes.len());
+            if length < HEADER + data.len() {
+                flags |= libc::MSG_CTRUNC;
+            }
+            if let Some(kept) = length.checked_sub(HEADER) {
+                bytes.extend(
+                    [
+                        &length.to_ne_bytes()[..],
+                        &level.to_ne_bytes(),
+                        &kind.to_ne_bytes(),
+                        &data[..kept],
+                    ]
+                    .concat(),
+                );
+                bytes.resize(bytes.len().next_multiple_of(8).min(room), 0);
+            }
+        }
+        self.tid.write_all(self.control[0], &bytes)?;
+        self.tid.write(flags_at, flags)?;
+        let length_at = header + offset_of!(libc::msghdr, msg_controllen) as u64;
+        self.tid.write(length_at, bytes.len() as u64)
     }
 }

@@ -3,6 +3,7 @@
 //! No call may block in the kernel. A handler that cannot complete its call describes the wait in [`Pending`], and runs
 //! again after each wake-up.
 
+mod ancillary;
 mod files;
 mod futex;
 mod hypercall;

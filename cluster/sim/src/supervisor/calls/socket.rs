@@ -10,6 +10,7 @@ use syscalls::Sysno;
 use super::message::Message;
 use super::{Answer, Call, Outcome, SUCCESS};
 use crate::supervisor::descriptors::{Handle, Object};
+use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::Machine;
 use crate::supervisor::net::{Socket, SocketId};
 
@@ -65,6 +66,7 @@ impl Machine {
     fn renew_beacon(&mut self, call: &Call, object: Object, handle: &Handle) -> nix::Result<()> {
         let closes_on_exec =
             self.execute(call, Sysno::fcntl, &[call.args[0], libc::F_GETFD as u64])?;
+        let interests = epoll_interests(call);
         let fd = self.open_object(call, handle.flags() as u64, |_| object)?;
         self.objects.disown(handle);
         self.processes[call.process].descriptors.forget(..);
@@ -73,6 +75,12 @@ impl Machine {
             Sysno::dup3,
             &[fd, call.args[0], closes_on_exec * libc::O_CLOEXEC as u64],
         )?;
+        for (epoll, event) in interests {
+            call.tid.write_all(SCRATCH, &event)?;
+            let add = libc::EPOLL_CTL_ADD as u64;
+            // This fails for a second descriptor of the same set.
+            let _ = self.execute(call, Sysno::epoll_ctl, &[epoll, add, call.args[0], SCRATCH]);
+        }
         self.execute(call, Sysno::close, &[fd]).map(drop)
     }
 
@@ -222,12 +230,16 @@ impl Machine {
         if message.len() == 0 && matches!(call.name, Sysno::read | Sysno::readv) {
             return SUCCESS;
         }
-        let (data, from) = match self.network.receive(id, message.len(), peeks) {
+        let (data, envelope) = match self.network.receive(id, message.len(), peeks) {
             Err(Errno::EAGAIN) => return self.await_handle(call, handle, POLLIN),
             Err(_) if done > 0 => return call.transferred(done),
             received => received?,
         };
         message.fill(&data)?;
+        if let Some(envelope) = &envelope {
+            message.attach(&self.ancillary_data(call, id, envelope))?;
+        }
+        let from = envelope.map(|envelope| envelope.from);
         call.write_address(message.name, from, self.network.sockets[id].is_v6)?;
         if call.has_message_flag(libc::MSG_WAITALL)
             && from.is_none()
@@ -249,4 +261,28 @@ impl Machine {
             },
         )
     }
+}
+
+/// The caller's epoll sets that watch the call's descriptor, each with its `struct epoll_event`.
+fn epoll_interests(call: &Call) -> Vec<(u64, Vec<u8>)> {
+    let event = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        ["tfd:", fd, "events:", events, "data:", data, ..] if fd.parse() == Ok(call.int(0)) => {
+            let events = u32::from_str_radix(events, 16).ok()?.to_ne_bytes();
+            Some(
+                [
+                    &events[..],
+                    &u64::from_str_radix(data, 16).ok()?.to_ne_bytes(),
+                ]
+                .concat(),
+            )
+        }
+        _ => None,
+    };
+    let entries = std::fs::read_dir(format!("/proc/{}/fdinfo", call.tid.0));
+    let interests = entries.into_iter().flatten().filter_map(|entry| {
+        let fd = entry.ok()?.file_name().to_str()?.parse().ok()?;
+        let info = call.tid.proc_file(&format!("fdinfo/{fd}"));
+        Some((fd, info.lines().find_map(event)?))
+    });
+    interests.collect()
 }

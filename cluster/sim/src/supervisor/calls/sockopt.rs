@@ -72,6 +72,13 @@ impl Machine {
             (SOL_SOCKET, libc::SO_ATTACH_FILTER | libc::SO_ATTACH_REUSEPORT_CBPF) => {
                 return self.unmodelled(call, "setsockopt with a BPF program", Errno::ENOPROTOOPT);
             }
+            (SOL_SOCKET, libc::SO_TIMESTAMPING) => {
+                return self.unmodelled(call, "SO_TIMESTAMPING", Errno::ENOPROTOOPT);
+            }
+            (libc::IPPROTO_IP, libc::IP_RECVORIGDSTADDR)
+            | (libc::IPPROTO_IPV6, libc::IPV6_RECVORIGDSTADDR) => {
+                return self.unmodelled(call, "IP_RECVORIGDSTADDR", Errno::ENOPROTOOPT);
+            }
             // Optional features, as of a kernel that lacks them.
             (SOL_SOCKET, libc::SO_ZEROCOPY)
             | (IPPROTO_TCP, libc::TCP_ULP | libc::TCP_INQ)

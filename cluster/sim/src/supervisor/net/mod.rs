@@ -19,7 +19,7 @@ use super::clock::{MICROSECOND, Nanos};
 use super::machine::{NodeId, Table};
 use packet::{ACK, Body, FIN, Packet, RST, SYN};
 use socket::Role;
-pub use socket::Socket;
+pub use socket::{Envelope, Socket};
 use tcp::{Connection, Phase};
 
 pub type SocketId = usize;
@@ -273,7 +273,12 @@ impl Network {
                     if let Role::Datagram(queue) = &mut self.sockets[id].role
                         && queue.len() < MAX_QUEUED_DATAGRAMS
                     {
-                        queue.push_back((packet.from, data.clone()));
+                        let envelope = Envelope {
+                            from: packet.from,
+                            to: packet.to.ip(),
+                            arrived: self.now,
+                        };
+                        queue.push_back((envelope, data.clone()));
                         self.note_arrival(id);
                     }
                 }

@@ -28,7 +28,7 @@ pub struct Options {
 }
 
 impl Options {
-    fn is_on(&self, level: i32, name: i32) -> bool {
+    pub fn is_on(&self, level: i32, name: i32) -> bool {
         self.values
             .get(&(level, name))
             .is_some_and(|value| value.iter().any(|&byte| byte != 0))
@@ -50,7 +50,15 @@ pub(super) enum Role {
         queue: VecDeque<SocketId>,
     },
     Stream(Box<Connection>),
-    Datagram(VecDeque<(SocketAddr, Vec<u8>)>),
+    Datagram(VecDeque<(Envelope, Vec<u8>)>),
+}
+
+/// The addresses of a received datagram, and the virtual time of its arrival.
+#[derive(Clone, Copy)]
+pub struct Envelope {
+    pub from: SocketAddr,
+    pub to: IpAddr,
+    pub arrived: Nanos,
 }
 
 pub struct Socket {
@@ -447,7 +455,7 @@ impl Network {
         id: SocketId,
         limit: usize,
         peeks: bool,
-    ) -> nix::Result<(Vec<u8>, Option<SocketAddr>)> {
+    ) -> nix::Result<(Vec<u8>, Option<Envelope>)> {
         let socket = &mut self.sockets[id];
         let is_at_end = match &mut socket.role {
             Role::Stream(connection)
@@ -465,7 +473,7 @@ impl Network {
             } else {
                 queue.pop_front()
             } {
-                Some((from, data)) => return Ok((data, Some(from))),
+                Some((envelope, data)) => return Ok((data, Some(envelope))),
                 None => false,
             },
             Role::Unconnected | Role::Listener { .. } => return Err(Errno::ENOTCONN),
