@@ -113,7 +113,14 @@ fn only_safe_actions_run_and_the_others_are_reported() {
             assert_eq!(line.contains("remove"), line.contains("for: "), "{line}");
         }
     }
-    record_search(&mut explorer, 60, |plan| result(plan, Outcome::Holds));
+    record_search(&mut explorer, 60, |plan| {
+        // One fault after the other, so that no crash interrupts an action.
+        let mut result = result(plan, Outcome::Holds);
+        for (row, at_us) in result.faults.iter_mut().zip(1_000_000..) {
+            (row.fired_at_us, row.healed_at_us) = (at_us, Some(at_us));
+        }
+        result
+    });
     let never = (
         "actions never run",
         "promote (not declared `safe`)".to_owned(),
