@@ -29,15 +29,10 @@ const MAX_OPERATIONS: f64 = 20_000.0;
 const IDLE_MARGIN: Duration = Duration::from_millis(900);
 /// The writes of each burst of the idle tail, and whether they are concurrent.
 ///
-/// Concurrent writes arrive closest together, but their unknown order can hide a lost update. A single write cannot
-/// complete a batch if the previous burst did. The last burst provides the crash points after the last idle period.
-const BURSTS: [(u32, bool); 4] = [(32, true), (7, false), (1, false), (7, false)];
-/// With longer idle periods, the first burst is left out.
-const SHORT_IDLE: Duration = Duration::from_secs(15);
-
-fn bursts(period: Duration) -> &'static [(u32, bool)] {
-    &BURSTS[usize::from(period > SHORT_IDLE)..]
-}
+/// Concurrent writes arrive closest together, but their unknown order can hide a lost update. Of two writes, only the
+/// first finds that much time has passed. A single write cannot complete a batch if the previous burst did. The last
+/// burst provides the crash points after the last idle period.
+const BURSTS: [(u32, bool); 4] = [(32, true), (2, false), (1, false), (7, false)];
 
 /// The length of each idle period; `None` if the plan's recording has no idle tail.
 fn idle_period(plan: &Plan) -> Option<Duration> {
@@ -51,7 +46,7 @@ fn is_testable(may_lose: Duration) -> bool {
 
 /// The traffic before the idle tail.
 fn main_loads(plan: &Plan) -> &[Traffic] {
-    let tail = idle_period(plan).map_or(0, |period| bursts(period).len());
+    let tail = idle_period(plan).map_or(0, |_| BURSTS.len());
     &plan.traffic[..plan.traffic.len().saturating_sub(tail)]
 }
 
@@ -74,7 +69,7 @@ pub(super) fn add_idle_tail(plan: &mut Plan) {
     });
     let write = work.mix.iter().find(|(kind, _)| !kind.is_read_only());
     work.mix = Vec::from_iter(write.or(work.mix.first()).copied());
-    for (index, &(of, is_concurrent)) in bursts(period).iter().enumerate() {
+    for (index, &(of, is_concurrent)) in BURSTS.iter().enumerate() {
         let mut load = load.clone();
         load.clients = if is_concurrent { clients } else { 1 };
         load.burst = Some(Burst {
@@ -194,8 +189,8 @@ mod tests {
         for (may_lose, length, idle_seconds) in [
             ("0s", 5, None),
             ("2s", 5, Some(9)),
-            ("60s", 75, Some(122)),
-            ("5m", 315, Some(602)),
+            ("60s", 75, Some(183)),
+            ("5m", 315, Some(903)),
             ("1h", 5, None),
         ] {
             let text = format!(
@@ -213,12 +208,15 @@ mod tests {
 
     #[test]
     fn some_idle_period_follows_an_incomplete_batch() {
-        for period in [seconds(2), seconds(60)] {
-            let (_, before_idle) = bursts(period).split_last().expect("bursts");
-            for (batch, mut written) in (2..40).flat_map(|n| (0..n).map(move |k| (n, k))) {
-                let is_exposed = before_idle.iter().any(|(writes, _)| {
-                    written += writes;
-                    written % batch != 0
+        let (_, before_idle) = BURSTS.split_last().expect("bursts");
+        for syncs_after_idle in [false, true] {
+            for (batch, mut pending) in (2..40).flat_map(|n| (0..n).map(move |k| (n, k))) {
+                let is_exposed = before_idle.iter().enumerate().any(|(index, (writes, _))| {
+                    pending = match syncs_after_idle && index > 0 {
+                        true => writes - 1,
+                        false => pending + writes,
+                    };
+                    pending % batch != 0
                 });
                 assert!(is_exposed, "batches of {batch}");
             }
