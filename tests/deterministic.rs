@@ -248,14 +248,17 @@ fn only_the_seed_and_the_programs_decide_a_run() {
         "holds"
     );
 
-    simulate(&workdir, "other", &["plan.yaml", "--seed", "8"]);
-    let schedule = |run| {
+    let schedule = |run: &str| {
         read(&workdir, run, "nodes/s1/output.log")
             .lines()
             .filter(|line| line.len() == 1)
             .collect::<String>()
     };
-    assert_ne!(schedule("first"), schedule("other"));
+    // Seeds that seldom preempt can share a schedule this short.
+    assert!((8..24).map(|seed| seed.to_string()).any(|seed| {
+        simulate(&workdir, &seed, &["plan.yaml", "--seed", &seed]);
+        schedule(&seed) != schedule("first")
+    }));
 
     workdir.write_script("start.sh", "#!/bin/sh\necho changed\nexec \"$@\"\n");
     let changed = simulate(&workdir, "changed", &["first"]);
@@ -436,4 +439,30 @@ fn a_replay_stops_for_a_debugger_until_down() {
 
     workdir.write_script("start.sh", "#!/bin/sh\necho changed\nexec \"$@\"\n");
     assert!(stop_at("1s").expect_code(3).stderr.contains("diverged"));
+}
+
+#[apply(role!)]
+fn slow_http_server() {
+    for mut stream in TcpListener::bind("0.0.0.0:7000")
+        .expect("a port")
+        .incoming()
+        .flatten()
+    {
+        thread::spawn(move || {
+            let _ = stream.read(&mut [0; 1000]);
+            thread::sleep(Duration::from_secs(3));
+            let _ = stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n");
+        });
+    }
+}
+
+#[apply(slow!)]
+fn a_slow_response_to_an_http_probe_counts() {
+    require(&[Need::Hosts]);
+    let workdir = Workdir::new();
+    write_plan(&workdir, "slow_http_server", 0);
+    let plan = read(&workdir, "", "plan.yaml").replace("tcp: 7000", "http: {port: 7000, path: /}");
+    workdir.write_file("plan.yaml", &plan.replace("settle: 2s", "settle: 20s"));
+    let result = simulate(&workdir, "run", &["plan.yaml"]);
+    assert_eq!(outcome(&result, "settled"), "holds");
 }

@@ -222,6 +222,14 @@ pub fn stop_after(delay: Duration) {
     let _ = hypercall(request::STOP_AFTER, [nanos(delay), 0, 0]);
 }
 
+/// Advances virtual time by a microsecond, if this is a simulation. The harness's own work takes no time, so the
+/// timestamps of a history would otherwise lose the order of its steps.
+pub fn tick() {
+    if is_simulated() {
+        let _ = hypercall(request::TICK, [0; 3]);
+    }
+}
+
 /// Leaves room to add the current time.
 fn nanos(duration: Duration) -> u64 {
     duration.as_nanos().min(i64::MAX as u128 / 2) as u64

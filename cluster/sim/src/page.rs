@@ -20,6 +20,7 @@ pub mod request {
     pub const SET_MONOTONIC_RATE: u64 = 5;
     pub const ALLOW_STALLS: u64 = 6;
     pub const STOP_AFTER: u64 = 7;
+    pub const TICK: u64 = 8;
 }
 
 /// All times are in nanoseconds.

@@ -153,6 +153,15 @@ impl Machine {
                 };
                 process.map(table).unwrap_or_default()
             }
+            "net/sockstat" | "net/sockstat6" => {
+                let suffix = name.trim_start_matches("net/sockstat");
+                let [tcp, udp] = [true, false].map(|is_tcp| {
+                    process.map_or(0, |it| {
+                        self.network.sockets_in_use(it.node, is_tcp, suffix == "6")
+                    })
+                });
+                format!("TCP{suffix}: inuse {tcp}\nUDP{suffix}: inuse {udp}\n")
+            }
             "net/dev" => real()
                 .lines()
                 .take(2)

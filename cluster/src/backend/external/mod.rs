@@ -297,12 +297,6 @@ impl ExternalBackend {
                 self.mark_ready(index);
             }
         }
-        let unready = self
-            .servers
-            .iter()
-            .zip(&ready)
-            .filter(|(_, is_ready)| !**is_ready);
-        self.circumstances.unready = unready.map(|(server, _)| server.name.clone()).collect();
         if !ready.contains(&false) && !self.sidecars.iter().any(|it| it.is_recovering()) {
             self.inbox.push(Observation::Settled);
         } else {
@@ -391,6 +385,7 @@ impl Backend for ExternalBackend {
 
     fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
         self.note_fault();
+        paxosctl_sim::guest::tick();
         let changes = self.execute(action)?;
         let clock_gaps = self.survey_changed_clocks(&changes);
         Ok(Effect {
@@ -451,6 +446,9 @@ impl Backend for ExternalBackend {
                 self.settling = Some(again.collect());
             }
             Op::ReadLogs => {
+                let probes = self.settling.iter().flatten().zip(&self.servers);
+                let unready = probes.filter(|(probe, _)| !probe.has_passed());
+                self.circumstances.unready = unready.map(|(_, it)| it.name.clone()).collect();
                 self.count_hits();
                 self.survey_initial_skews();
                 self.save_file_operations();

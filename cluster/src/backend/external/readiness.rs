@@ -19,7 +19,7 @@ use crate::program::clock::monotonic;
 
 /// Timeout of a probe command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout of an HTTP probe.
+/// Timeout of the first HTTP probe. It doubles whenever it expires, up to [`COMMAND_TIMEOUT`].
 const HTTP_TIMEOUT: Duration = Duration::from_millis(500);
 /// Connect timeout. It is short because connecting blocks the run loop.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(50);
@@ -48,6 +48,8 @@ pub struct Prober {
     begun: Option<Duration>,
     probed_at: Duration,
     retry_at: Duration,
+    /// The number of HTTP probes that have timed out.
+    http_timeouts: u32,
     /// Whether the last probe could not start, because the image lacks its program.
     lacks_program: bool,
     listens_since: Option<Duration>,
@@ -146,6 +148,10 @@ impl Prober {
         true
     }
 
+    pub fn has_passed(&self) -> bool {
+        self.open.is_empty()
+    }
+
     /// Whether the server keeps refusing the login or the certificate of a built-in probe.
     pub fn is_refused(&self) -> bool {
         self.refused_since
@@ -173,7 +179,8 @@ impl Prober {
                         .map_err(|error| format!("port {port}: {error}"))
                 }
                 ReadinessProbe::Http(http) => {
-                    let begun = get(http, server, map)?;
+                    let timeout = HTTP_TIMEOUT * 2_u32.saturating_pow(self.http_timeouts);
+                    let begun = get(http, server, map, timeout.min(COMMAND_TIMEOUT))?;
                     let begun =
                         begun.map_err(|error| format!("http port {}: {error}", http.port))?;
                     self.pending = Some(PendingProbe::Http(begun));
@@ -281,6 +288,7 @@ impl Prober {
             self.pending = Some(PendingProbe::Http(probe));
             return Ok(false);
         }
+        self.http_timeouts += u32::from(monotonic() >= probe.deadline);
         if probe.response.is_empty() {
             return Err(format!("http port {}: no response", http.port));
         }
@@ -342,6 +350,7 @@ fn get(
     http: &HttpProbe,
     server: &mut Server,
     map: &NodeMap,
+    timeout: Duration,
 ) -> Result<io::Result<PendingHttpProbe>, String> {
     let to = address(server, map, http.port)?;
     let begin = |mut stream: TcpStream| {
@@ -352,7 +361,7 @@ fn get(
         Ok(PendingHttpProbe {
             stream,
             response: Vec::new(),
-            deadline: monotonic() + HTTP_TIMEOUT,
+            deadline: monotonic() + timeout,
         })
     };
     Ok(connect(server, map, http.port)?.and_then(begin))

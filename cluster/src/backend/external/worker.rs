@@ -161,6 +161,9 @@ impl Worker {
         inbox: &mut Vec<Observation>,
     ) {
         let at_us = micros(crate::program::clock::monotonic().saturating_sub(since));
+        if !returned.is_empty() {
+            paxosctl_sim::guest::tick();
+        }
         for returned in returned.into_iter().map(|one| normalize(one, self.model)) {
             self.source.complete(&returned);
             if returned.outcome == Outcome::Unknown {

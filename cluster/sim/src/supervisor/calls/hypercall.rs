@@ -11,7 +11,7 @@ use super::stat::SyncHook;
 use super::{Answer, Call, Outcome, SUCCESS, Wake};
 use crate::page::request;
 use crate::supervisor::beacon::Readiness;
-use crate::supervisor::clock::{Clock, ClockKind};
+use crate::supervisor::clock::{Clock, ClockKind, MICROSECOND};
 use crate::supervisor::descriptors::{Descriptor, Handle, Object};
 use crate::supervisor::machine::{Machine, NodeId, State};
 
@@ -62,6 +62,7 @@ impl Machine {
                 self.reschedule_deadlines();
             }
             request::ALLOW_STALLS => self.allow_stalls(address, second as i64),
+            request::TICK => self.now += MICROSECOND,
             request::STOP_AFTER => self.stop_at = Some(self.now + first as i64),
             request::ON_SYNC => {
                 let (path, attribute) =

@@ -564,4 +564,15 @@ impl Network {
         }
         text
     }
+
+    /// The number of a node's bound sockets of one kind that a program has open.
+    pub fn sockets_in_use(&self, node: NodeId, is_tcp: bool, is_v6: bool) -> usize {
+        let sockets = self.hosts[node]
+            .bound
+            .iter()
+            .map(|&(_, id)| &self.sockets[id]);
+        sockets
+            .filter(|it| !it.is_orphan && it.is_tcp() == is_tcp && it.is_v6 == is_v6)
+            .count()
+    }
 }
