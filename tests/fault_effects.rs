@@ -52,7 +52,7 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn a_client_that_is_killed_while_paused_runs_again() {
     require(&[Need::Hosts]);
     let plan = "cluster: {servers: 1, clients: [ann]}
@@ -99,7 +99,7 @@ fn a_server_that_is_paused_and_killed_by_hand_runs_again() {
     assert!(cells.any(|cell| cell == "up"), "{}", outputs[3].stdout);
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn faults_of_a_server_and_of_its_processes_overlap() {
     require(&[Need::Hosts]);
     let mut system = description();
@@ -131,7 +131,7 @@ fn a_torn_write_kills_before_the_server_sees_an_error() {
     );
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn a_disk_fault_ends_all_processes_of_a_server_as_one() {
     require(&[Need::Disks]);
     let mut system = description();
@@ -163,7 +163,7 @@ fn a_late_report_of_a_disk_fault_does_not_concern_the_next_process() {
     assert_eq!(result["replicas"][0]["state"], "up");
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn a_slow_shutdown_does_not_count_against_settle() {
     require(&[Need::Hosts]);
     let mut system = description();
@@ -176,7 +176,7 @@ expect: {converged_within: 3s}";
     run(&system, plan, &[0, 4]);
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn a_server_may_exit_when_a_full_disk_refuses_to_allocate() {
     require(&[Need::Disks, Need::Program("fallocate")]);
     let mut system = description();
@@ -237,7 +237,7 @@ fn while_s3_starts(line: &str, fault: &str) -> Value {
     run(&system, &format!("{THREE_SERVERS}{faults}"), &[0, 4])["faults"][1].take()
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn a_link_fault_counts_while_a_server_catches_up() {
     for fault in ["bandwidth: {link: s1 -> s3, to: 10kB/s}", "isolate: s3"] {
         let row = while_s3_starts("\"$1\" \"$2\" catch_up;", fault);
@@ -245,7 +245,7 @@ fn a_link_fault_counts_while_a_server_catches_up() {
     }
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn a_link_fault_does_not_count_before_a_server_uses_the_network() {
     let row = while_s3_starts("sleep 3;", "isolate: s3");
     assert_eq!(row["bit"], false, "{row}");
@@ -301,7 +301,7 @@ fn prints_ignores_colour_codes_and_takes_roles() {
     }
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn a_text_that_was_never_printed_gets_a_hint() {
     let cases = [
         ("{s1: checkpoint of s2}", "printed by s2"),
@@ -339,4 +339,13 @@ fn targets_that_cannot_work_are_refused_with_the_reason() {
             output.stderr
         );
     }
+}
+
+#[apply(simulated!)]
+fn a_partition_counts_if_a_kill_follows_at_once() {
+    require(&[Need::Hosts]);
+    let faults = "faults:
+  - {at: 500ms, for: 500ms, partition: \"s1 | rest\"}
+  - {at: 500ms, kill: s1, restart_after: 500ms}";
+    run(&description(), &format!("{THREE_SERVERS}{faults}"), &[0]);
 }

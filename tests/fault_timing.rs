@@ -5,7 +5,7 @@ mod triggers;
 use serde_json::Value as Json;
 
 use crate::harness::{Need, require};
-use crate::support::{Workdir, wait_for_exit};
+use crate::support::{Workdir, virtual_time, wait_for_exit};
 
 /// Each server prints a line before it serves, and does so half a second later after a restart.
 const PLAN: &str = r#"
@@ -31,12 +31,13 @@ fn run(prefix: &str, plan: &str) -> Json {
     let workdir = Workdir::new();
     workdir.write_file("plan.yaml", plan);
     workdir.write_file("set.py", include_str!("support/set.py"));
-    let command = format!("{prefix} paxosctl run plan.yaml --report json");
+    let options = virtual_time::options(&["run"]).join(" ");
+    let command = format!("{prefix} paxosctl run plan.yaml --report json {options}");
     let output = wait_for_exit(workdir.shell(&command).spawn().expect("it starts"));
     serde_json::from_str(&output.stdout).expect(&output.stderr)
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn output_trigger_fires_after_a_restart() {
     let result = run("", PLAN);
     let fault = &result["faults"][1];
@@ -85,7 +86,7 @@ faults:
     assert_eq!(result["traffic"]["acked"], 3, "{result}");
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn a_plan_can_expect_a_server_that_never_comes_back() {
     let rest = "\
 traffic: [{at: 0s, for: 1500ms, load: {clients: 1, rate: 20/s, mix: {add: 1}}}]

@@ -220,7 +220,7 @@ fn a_correct_broker_passes() {
     assert_violated("none", &[]);
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn each_planted_bug_violates_its_check() {
     assert_violated("lost", &["lost"]);
     assert_violated("commits-aborted", &["aborted-read"]);

@@ -17,9 +17,12 @@ use serde_json::{Value, json};
 
 use crate::harness::{Need, require};
 use crate::support::Workdir;
+use crate::support::virtual_time::in_virtual_time;
 
-/// Plans that run at a time. They mostly wait.
-const JOBS: usize = 4;
+/// Plans that run at a time.
+const JOBS: usize = 2;
+/// The other plans run in virtual time. It is odd, so that both orders of healing and both systems are sampled.
+const REAL_TIME_ONE_IN: usize = 3;
 
 const LOAD: &str = "{clients: 6, rate: 60/s, keys: 3, mix: {read: 1, write: 2}}";
 
@@ -165,13 +168,20 @@ fn final_readers(history: &str) -> BTreeSet<String> {
 fn assert_no_false_alarm(cases: Vec<Case>) {
     require(&[Need::Disks]);
     let total = cases.len();
-    let (queue, results) = (Mutex::new(cases.into_iter()), Mutex::new(Vec::new()));
+    let (queue, results) = (
+        Mutex::new(cases.into_iter().enumerate()),
+        Mutex::new(Vec::new()),
+    );
     let next = || queue.lock().expect("not poisoned").next();
     thread::scope(|scope| {
         for _ in 0..JOBS {
             scope.spawn(|| {
-                while let Some(case) = next() {
-                    let result = case.run().inspect_err(|failure| eprintln!("{failure}"));
+                while let Some((index, case)) = next() {
+                    let result = match index % REAL_TIME_ONE_IN {
+                        0 => case.run(),
+                        _ => in_virtual_time(|| case.run()),
+                    };
+                    let result = result.inspect_err(|failure| eprintln!("{failure}"));
                     results.lock().expect("not poisoned").push(result);
                 }
             });

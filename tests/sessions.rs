@@ -22,7 +22,7 @@ faults: [{when: {acked: 40}, kill: s1, restart_after: 100ms}]
 settle: 2s
 "#;
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn lost_writes_violate_only_sessions_that_outlive_the_connection() {
     require(&[Need::Hosts, Need::Python]);
     let workdir = Workdir::new();

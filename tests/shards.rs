@@ -108,7 +108,7 @@ fn each_key_is_read_from_the_servers_of_its_shard() {
     assert_eq!(check(&result, "agreement")["evidence"], "20 final reads");
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn a_loss_on_one_key_is_found_and_each_key_has_a_leader() {
     let faults =
         r#"{at: 500ms, for: 100ms, pause: leader}, {at: 900ms, for: 100ms, pause: "leader(k3)"}"#;

@@ -66,7 +66,7 @@ fn final_reads_wait_for_a_server_that_lags() {
     assert!(seconds.parse::<f64>().expect(log) <= 60.0, "{log}");
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn final_reads_wait_for_a_client_that_starts_slowly() {
     let delay = "sh -c 'sleep 7; exec \"$0\" \"$@\"'";
     let program = env!("CARGO_BIN_EXE_paxosctl");
@@ -79,7 +79,7 @@ fn final_reads_wait_for_a_client_that_starts_slowly() {
     );
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn prepare_is_reported_and_does_not_count_against_within() {
     let servers = ", prepare: \"sh -c 'echo formatting; sleep 8'\", within: 7s";
     let output = run("memory_store", servers, "{speaks: lines}");

@@ -32,7 +32,7 @@ fn a_lagging_final_read_is_repeated_and_crash_refuses_the_workload() {
     assert!(refusal.expect_code(2).stderr.contains("resumes no watch"));
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn a_missing_deletion_is_explained_in_the_run_and_in_its_export() {
     let workdir = with_plan("drops-deletions");
     let run = workdir.run(&["run", "plan.yaml", "--out", "run"]);

@@ -41,7 +41,7 @@ fn cut_peer_port_spares_clients_and_excuses_the_outage() {
     assert_ne!(result["errors"], Value::Array(Vec::new()), "{result}");
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn wrong_port_is_inconclusive_and_names_the_right_ones() {
     require(&[Need::Hosts]);
     let result = run("isolate: {node: s1, port: 2380}", "", 4);
@@ -52,7 +52,7 @@ fn wrong_port_is_inconclusive_and_names_the_right_ones() {
     );
 }
 
-#[apply(slow!)]
+#[apply(simulated!)]
 fn other_random_faults_do_not_hide_a_wrong_port() {
     require(&[Need::Hosts]);
     let random = "random: {pick: [pause, delay], weights: {pause: 4}, every: 100ms, lasts: 20ms, spare: none, port: 2380}";

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `#[apply(fast!)]` | in both tiers |
 //! | `#[apply(slow!)]` | in the full tier: with `--include-ignored` or `--ignored` |
+//! | `#[apply(simulated!)]` | in the full tier, with its plans in virtual time |
 //! | `#[apply(alone!)]` | in the full tier, with no other test in progress |
 //! | `#[apply(role!)]` | never as a test; `PROGRAM --role NAME` calls it in a child process |
 
@@ -79,6 +80,12 @@ macro_rules! fast {
 
 macro_rules! slow {
     ($($function:tt)*) => { register!(Slow $($function)*); };
+}
+
+macro_rules! simulated {
+    ($(#[$meta:meta])* fn $name:ident() $body:block) => {
+        slow!($(#[$meta])* fn $name() { $crate::support::virtual_time::in_virtual_time(|| $body) });
+    };
 }
 
 macro_rules! alone {

@@ -11,6 +11,7 @@ pub mod registry;
 pub mod short_plan;
 pub mod stub_cluster;
 pub mod synthetic_run;
+pub mod virtual_time;
 pub mod webdriver;
 
 use std::ffi::OsString;
@@ -171,7 +172,8 @@ impl Workdir {
     /// Runs paxosctl to completion.
     #[track_caller]
     pub fn run(&self, arguments: &[&str]) -> Output {
-        let child = self.command(arguments).spawn().expect("paxosctl starts");
+        let arguments = [arguments, virtual_time::options(arguments)].concat();
+        let child = self.command(&arguments).spawn().expect("paxosctl starts");
         wait_for_exit(child)
     }
 
