@@ -543,14 +543,7 @@ impl Network {
         };
         let nobody = Socket::new(node, is_v6, is_tcp).local;
         let mut text = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n".to_owned();
-        let sockets = self.hosts[node]
-            .bound
-            .iter()
-            .map(|&(_, id)| &self.sockets[id]);
-        for (index, socket) in sockets
-            .filter(|socket| socket.is_tcp() == is_tcp && socket.is_v6 == is_v6)
-            .enumerate()
-        {
+        for (index, socket) in self.bound_sockets(node, is_tcp, is_v6).enumerate() {
             let (local, peer, (unread, unsent)) = (
                 hex(socket.local),
                 hex(socket.peer.unwrap_or(nobody)),
@@ -567,12 +560,20 @@ impl Network {
 
     /// The number of a node's bound sockets of one kind that a program has open.
     pub fn sockets_in_use(&self, node: NodeId, is_tcp: bool, is_v6: bool) -> usize {
-        let sockets = self.hosts[node]
+        let sockets = self.bound_sockets(node, is_tcp, is_v6);
+        sockets.filter(|socket| !socket.is_orphan).count()
+    }
+
+    fn bound_sockets(
+        &self,
+        node: NodeId,
+        is_tcp: bool,
+        is_v6: bool,
+    ) -> impl Iterator<Item = &Socket> {
+        self.hosts[node]
             .bound
             .iter()
-            .map(|&(_, id)| &self.sockets[id]);
-        sockets
-            .filter(|it| !it.is_orphan && it.is_tcp() == is_tcp && it.is_v6 == is_v6)
-            .count()
+            .map(|&(_, id)| &self.sockets[id])
+            .filter(move |socket| socket.is_tcp() == is_tcp && socket.is_v6 == is_v6)
     }
 }
