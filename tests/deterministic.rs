@@ -64,7 +64,8 @@ fn leaking_server() {
     let (is_done, started, sent) = (AtomicBool::new(false), Instant::now(), vec![7; 5 << 20]);
     thread::scope(|scope| {
         for name in ["a", "b", "c"] {
-            scope.spawn(move || (0..20).for_each(|_| println!("{name}")));
+            // Enough calls that every seed preempts each thread many times.
+            scope.spawn(move || (0..1000).for_each(|_| println!("{name}")));
         }
         scope.spawn(|| {
             TcpStream::connect("127.0.0.1:7001").and_then(|mut stream| stream.write_all(&sent))
@@ -248,17 +249,14 @@ fn only_the_seed_and_the_programs_decide_a_run() {
         "holds"
     );
 
-    let schedule = |run: &str| {
+    simulate(&workdir, "other", &["plan.yaml", "--seed", "8"]);
+    let schedule = |run| {
         read(&workdir, run, "nodes/s1/output.log")
             .lines()
             .filter(|line| line.len() == 1)
             .collect::<String>()
     };
-    // Seeds that seldom preempt can share a schedule this short.
-    assert!((8..24).map(|seed| seed.to_string()).any(|seed| {
-        simulate(&workdir, &seed, &["plan.yaml", "--seed", &seed]);
-        schedule(&seed) != schedule("first")
-    }));
+    assert_ne!(schedule("first"), schedule("other"));
 
     workdir.write_script("start.sh", "#!/bin/sh\necho changed\nexec \"$@\"\n");
     let changed = simulate(&workdir, "changed", &["first"]);

@@ -237,7 +237,7 @@ fn while_s3_starts(line: &str, fault: &str) -> Value {
     run(&system, &format!("{THREE_SERVERS}{faults}"), &[0, 4])["faults"][1].take()
 }
 
-#[apply(simulated!)]
+#[apply(slow!)]
 fn a_link_fault_counts_while_a_server_catches_up() {
     for fault in ["bandwidth: {link: s1 -> s3, to: 10kB/s}", "isolate: s3"] {
         let row = while_s3_starts("\"$1\" \"$2\" catch_up;", fault);
