@@ -416,7 +416,7 @@ fn unsupported_features_are_rejected_with_alternatives() {
             "name servers or clients",
         ),
         (
-            "zookeeper",
+            "{name: kv, servers: {start: ./kv, ready: {tcp: 7}}, clients: {run: ./client}}",
             "faults+{at: 2s, do: {promote: s1}}",
             "8:19",
             "add it to the system description",
