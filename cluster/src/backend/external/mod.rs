@@ -16,6 +16,7 @@ mod final_reads;
 mod graceful_stop;
 mod health;
 mod hooks;
+mod http_probe;
 mod image;
 mod leader;
 mod link_hits;

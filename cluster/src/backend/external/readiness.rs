@@ -1,26 +1,25 @@
 //! Readiness probes: TCP, HTTP, log output or a command, as the description says.
 
 use std::collections::VecDeque;
-use std::io::{self, ErrorKind, Read, Write};
+use std::io;
 use std::net::{SocketAddrV4, TcpStream};
 use std::time::Duration;
 
-use paxosctl_engine::system::{Command, HttpProbe, ReadinessProbe};
+use paxosctl_engine::system::{Command, ReadinessProbe};
 
 use super::diagnose::ListenAddrs;
 use super::exec::Exec;
 use super::health::HealthGate;
+use super::http_probe::HttpRequests;
 use super::node_map::{ALL_SERVERS, NodeMap, OWN_SERVER};
 use super::server::Server;
 use super::start::StartError;
 use super::start::probe_interval;
-use crate::program::clients::login::{is_refusal, mask_output};
+use crate::program::clients::login::is_refusal;
 use crate::program::clock::monotonic;
 
 /// Timeout of a probe command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout of the first HTTP probe. It doubles whenever it expires, up to [`COMMAND_TIMEOUT`].
-const HTTP_TIMEOUT: Duration = Duration::from_millis(500);
 /// Connect timeout. It is short because connecting blocks the run loop.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(50);
 /// The pause after a failed probe is this multiple of the probe's duration, to limit the load on a starting server.
@@ -31,8 +30,6 @@ const MAX_PAUSE: Duration = Duration::from_millis(500);
 const OTHER_PORT_GRACE: Duration = Duration::from_secs(3);
 /// Time for which a refused login is retried: a new account may not have reached a replica yet.
 const REFUSAL_GRACE: Duration = Duration::from_secs(2);
-/// Maximum number of bytes read from an HTTP response.
-const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 
 /// Runs a server's readiness probes in order, retrying each until it has passed once.
 #[derive(Debug, Default)]
@@ -48,8 +45,6 @@ pub struct Prober {
     begun: Option<Duration>,
     probed_at: Duration,
     retry_at: Duration,
-    /// The number of HTTP probes that have timed out.
-    http_timeouts: u32,
     /// Whether the last probe could not start, because the image lacks its program.
     lacks_program: bool,
     listens_since: Option<Duration>,
@@ -62,16 +57,7 @@ pub struct Prober {
 #[derive(Debug)]
 enum PendingProbe {
     Command(Exec),
-    Http(PendingHttpProbe),
-}
-
-/// An HTTP response being received.
-#[derive(Debug)]
-struct PendingHttpProbe {
-    stream: TcpStream,
-    response: Vec<u8>,
-    /// At this time the data so far counts as the response, even if the connection stays open.
-    deadline: Duration,
+    Http(HttpRequests),
 }
 
 impl Prober {
@@ -171,20 +157,15 @@ impl Prober {
                 let has_passed = self.poll_command(exec, server);
                 self.apply_gate(has_passed, ready, server, map)
             }
-            Some(PendingProbe::Http(probe)) => self.poll_http(probe, ready),
+            Some(PendingProbe::Http(requests)) => self.poll_http(requests, ready, server, map),
             None => match ready {
                 ReadinessProbe::Tcp(port) => {
                     let made = connect(server, map, *port)?;
                     made.map(|_| true)
                         .map_err(|error| format!("port {port}: {error}"))
                 }
-                ReadinessProbe::Http(http) => {
-                    let timeout = HTTP_TIMEOUT * 2_u32.saturating_pow(self.http_timeouts);
-                    let begun = get(http, server, map, timeout.min(COMMAND_TIMEOUT))?;
-                    let begun =
-                        begun.map_err(|error| format!("http port {}: {error}", http.port))?;
-                    self.pending = Some(PendingProbe::Http(begun));
-                    Ok(false)
+                ReadinessProbe::Http(_) => {
+                    self.poll_http(HttpRequests::default(), ready, server, map)
                 }
                 ReadinessProbe::Listens => self.listens(server, map),
                 ReadinessProbe::Prints(text) => match server.printed_at(text).is_some() {
@@ -278,64 +259,26 @@ impl Prober {
 
     fn poll_http(
         &mut self,
-        mut probe: PendingHttpProbe,
+        mut requests: HttpRequests,
         ready: &ReadinessProbe,
+        server: &mut Server,
+        map: &NodeMap,
     ) -> Result<bool, String> {
         let ReadinessProbe::Http(http) = ready else {
             return Ok(false);
         };
-        if !probe.is_over() {
-            self.pending = Some(PendingProbe::Http(probe));
-            return Ok(false);
+        let to = address(server, map, http.port)?;
+        match requests.poll(http, to, || {
+            server.sandbox.host.connect(to, CONNECT_TIMEOUT)
+        }) {
+            Ok(true) => return Ok(true),
+            Ok(false) => {}
+            Err(reason) if requests.is_empty() => return Err(reason),
+            Err(reason) => self.last = reason,
         }
-        self.http_timeouts += u32::from(monotonic() >= probe.deadline);
-        if probe.response.is_empty() {
-            return Err(format!("http port {}: no response", http.port));
-        }
-        let text = String::from_utf8_lossy(&probe.response);
-        let status = text.split(' ').nth(1).unwrap_or_default().to_owned();
-        if !status.starts_with('2') {
-            let status = paxosctl_text::message(&mask_output(&status));
-            return Err(format!("http {} returned status {status}", http.path));
-        }
-        match &http.contains {
-            Some(wanted) if !text.contains(wanted) => Err(format!(
-                "the response of http {} does not contain `{wanted}`",
-                http.path
-            )),
-            _ => Ok(true),
-        }
+        self.pending = Some(PendingProbe::Http(requests));
+        Ok(false)
     }
-}
-
-impl PendingHttpProbe {
-    /// Reads the available data. Returns whether the response is complete or timed out.
-    fn is_over(&mut self) -> bool {
-        let left = MAX_RESPONSE_BYTES.saturating_sub(self.response.len() as u64);
-        let read = (&mut self.stream)
-            .take(left)
-            .read_to_end(&mut self.response);
-        match read {
-            Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                has_whole_body(&self.response) || monotonic() >= self.deadline
-            }
-            _ => true,
-        }
-    }
-}
-
-/// Whether an HTTP response is complete by its own framing. Small servers often ignore `Connection: close`.
-fn has_whole_body(response: &[u8]) -> bool {
-    let Some(end) = memchr::memmem::find(response, b"\r\n\r\n") else {
-        return false;
-    };
-    let head = String::from_utf8_lossy(&response[..end]).to_ascii_lowercase();
-    let header = |name: &str| head.lines().find_map(|line| line.strip_prefix(name));
-    if header("transfer-encoding:").is_some() {
-        return response.ends_with(b"\r\n0\r\n\r\n");
-    }
-    let length = header("content-length:").and_then(|length| length.trim().parse().ok());
-    length.is_some_and(|length| response[end + 4..].len() >= length)
 }
 
 /// The pause after a failed probe that `took` this long, when the server has been probed for `waited`.
@@ -343,28 +286,6 @@ fn retry_pause(waited: Duration, took: Duration) -> Duration {
     probe_interval(waited)
         .max(took * PAUSE_FACTOR)
         .min(MAX_PAUSE)
-}
-
-/// Sends an HTTP GET.
-fn get(
-    http: &HttpProbe,
-    server: &mut Server,
-    map: &NodeMap,
-    timeout: Duration,
-) -> Result<io::Result<PendingHttpProbe>, String> {
-    let to = address(server, map, http.port)?;
-    let begin = |mut stream: TcpStream| {
-        let path = &http.path;
-        let request = format!("GET {path} HTTP/1.1\r\nHost: {to}\r\nConnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes())?;
-        stream.set_nonblocking(true)?;
-        Ok(PendingHttpProbe {
-            stream,
-            response: Vec::new(),
-            deadline: monotonic() + timeout,
-        })
-    };
-    Ok(connect(server, map, http.port)?.and_then(begin))
 }
 
 fn connect(server: &mut Server, map: &NodeMap, port: u16) -> Result<io::Result<TcpStream>, String> {
@@ -417,30 +338,6 @@ mod tests {
         let after = |ms| retry_pause(Duration::from_secs(9), Duration::from_millis(ms));
         assert_eq!(after(50), Duration::from_millis(200));
         assert_eq!(after(4000), Duration::from_millis(500));
-    }
-
-    #[test]
-    fn a_framed_http_response_ends_the_probe_while_the_connection_is_open() {
-        for (first, last) in [
-            ("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\no", "k"),
-            ("HTTP/1.1 200 OK\r\ncontent-length:0\r\n", "\r\n"),
-            (
-                "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n",
-                "0\r\n\r\n",
-            ),
-        ] {
-            let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-            let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-            stream.set_nonblocking(true).unwrap();
-            let mut probe = PendingHttpProbe {
-                stream,
-                response: first.into(),
-                deadline: Duration::MAX,
-            };
-            assert!(!probe.is_over(), "{first}");
-            probe.response.extend(last.bytes());
-            assert!(probe.is_over(), "{first}");
-        }
     }
 
     #[test]

@@ -1,0 +1,168 @@
+//! The requests of an HTTP readiness probe.
+//!
+//! A server may be slow, or may never answer a request that came too early. Requests are therefore hedged: an unanswered
+//! one stays open while another is sent, and any success counts.
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::{SocketAddrV4, TcpStream};
+use std::time::Duration;
+
+use paxosctl_engine::system::HttpProbe;
+
+use crate::program::clients::login::mask_output;
+use crate::program::clock::monotonic;
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The wait for a response before a further request. A shorter one would build up a queue in a single-threaded server.
+const HEDGE_DELAY: Duration = Duration::from_millis(2500);
+/// From this age of a request on, the data so far is judged even if the connection stays open.
+const PATIENCE: Duration = Duration::from_millis(500);
+/// Maximum number of bytes read from an HTTP response.
+const MAX_RESPONSE_BYTES: u64 = 1 << 20;
+
+#[derive(Debug, Default)]
+pub(super) struct HttpRequests {
+    open: Vec<Request>,
+    last_sent: Duration,
+}
+
+#[derive(Debug)]
+struct Request {
+    stream: TcpStream,
+    response: Vec<u8>,
+    sent: Duration,
+}
+
+impl HttpRequests {
+    pub fn is_empty(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    /// Reads the responses, and sends a request if one is due. Returns whether one succeeded.
+    ///
+    /// # Errors
+    /// The latest request failed or is late. Those that are still open may yet succeed.
+    pub fn poll(
+        &mut self,
+        http: &HttpProbe,
+        to: SocketAddrV4,
+        connect: impl FnOnce() -> io::Result<TcpStream>,
+    ) -> Result<bool, String> {
+        let (now, mut outcome) = (monotonic(), Ok(false));
+        let is_first = self.is_empty();
+        self.open.retain_mut(|request| {
+            let is_over = request.is_over();
+            let is_late = request.sent == self.last_sent && now >= request.sent + PATIENCE;
+            let has_begun = !request.response.is_empty() && now >= request.sent + PATIENCE;
+            if outcome != Ok(true) && (is_over || is_late || has_begun) {
+                outcome = judge(&request.response, http).map(|()| true);
+            }
+            !is_over
+        });
+        let delay = match self.open.last() {
+            Some(last) if last.sent == self.last_sent && last.response.is_empty() => HEDGE_DELAY,
+            _ => PATIENCE,
+        };
+        if is_first || (outcome != Ok(true) && now >= self.last_sent + delay) {
+            self.last_sent = now;
+            let request = connect().and_then(|stream| Request::send(stream, &http.path, to, now));
+            self.open
+                .push(request.map_err(|error| format!("http port {}: {error}", http.port))?);
+        }
+        outcome
+    }
+}
+
+impl Request {
+    fn send(
+        mut stream: TcpStream,
+        path: &str,
+        to: SocketAddrV4,
+        now: Duration,
+    ) -> io::Result<Request> {
+        let request = format!("GET {path} HTTP/1.1\r\nHost: {to}\r\nConnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes())?;
+        stream.set_nonblocking(true)?;
+        Ok(Request {
+            stream,
+            response: Vec::new(),
+            sent: now,
+        })
+    }
+
+    /// Reads the available data. Returns whether the response is complete or timed out.
+    fn is_over(&mut self) -> bool {
+        let left = MAX_RESPONSE_BYTES.saturating_sub(self.response.len() as u64);
+        match (&mut self.stream)
+            .take(left)
+            .read_to_end(&mut self.response)
+        {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                has_whole_body(&self.response) || monotonic() >= self.sent + TIMEOUT
+            }
+            _ => true,
+        }
+    }
+}
+
+fn judge(response: &[u8], http: &HttpProbe) -> Result<(), String> {
+    if response.is_empty() {
+        return Err(format!("http port {}: no response", http.port));
+    }
+    let text = String::from_utf8_lossy(response);
+    let status = text.split(' ').nth(1).unwrap_or_default();
+    if !status.starts_with('2') {
+        let status = paxosctl_text::message(&mask_output(status));
+        return Err(format!("http {} returned status {status}", http.path));
+    }
+    match &http.contains {
+        Some(wanted) if !text.contains(wanted) => Err(format!(
+            "the response of http {} does not contain `{wanted}`",
+            http.path
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Whether an HTTP response is complete by its own framing. Small servers often ignore `Connection: close`.
+fn has_whole_body(response: &[u8]) -> bool {
+    let Some(end) = memchr::memmem::find(response, b"\r\n\r\n") else {
+        return false;
+    };
+    let head = String::from_utf8_lossy(&response[..end]).to_ascii_lowercase();
+    let header = |name: &str| head.lines().find_map(|line| line.strip_prefix(name));
+    if header("transfer-encoding:").is_some() {
+        return response.ends_with(b"\r\n0\r\n\r\n");
+    }
+    let length = header("content-length:").and_then(|length| length.trim().parse().ok());
+    length.is_some_and(|length| response[end + 4..].len() >= length)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_framed_http_response_ends_the_probe_while_the_connection_is_open() {
+        for (first, last) in [
+            ("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\no", "k"),
+            ("HTTP/1.1 200 OK\r\ncontent-length:0\r\n", "\r\n"),
+            (
+                "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n",
+                "0\r\n\r\n",
+            ),
+        ] {
+            let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+            let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+            stream.set_nonblocking(true).unwrap();
+            let mut probe = Request {
+                stream,
+                response: first.into(),
+                sent: monotonic(),
+            };
+            assert!(!probe.is_over(), "{first}");
+            probe.response.extend(last.bytes());
+            assert!(probe.is_over(), "{first}");
+        }
+    }
+}
