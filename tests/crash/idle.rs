@@ -1,4 +1,4 @@
-//! `paxosctl crash` holds an idle store to its `may_lose`.
+//! `paxosctl crash` holds a store to its `may_lose`, also while it is idle.
 
 use std::fs::{self, File};
 use std::io::stdin;
@@ -65,5 +65,51 @@ faults: [{{at: 1s, kill: s1, restart_after: 100ms}}]
         output.stdout.contains("lost acknowledged writes"),
         "{}",
         output.stdout
+    );
+}
+
+/// A set that keeps new elements in memory for up to 300 ms.
+const BUFFERING_STORE: &str = r#"
+import json, os, sys, threading, time
+log = open("log", "a")
+os.fsync(os.open(".", os.O_RDONLY))
+elements = {int(line[1:]) for line in open("log") if line[0] == "+" and line[1:-1].isdigit() and line[-1] == "\n"}
+def flush():
+    while True:
+        time.sleep(0.3)
+        log.flush()
+        os.fsync(log)
+threading.Thread(target=flush, daemon=True).start()
+print('{"type": "ready"}', flush=True)
+for request in map(json.loads, sys.stdin):
+    response = {"id": request["id"], "type": "ok"}
+    if request["f"] == "add":
+        elements.add(request["value"])
+        log.write(f"!\n+{request['value']}\n")
+    else:
+        response["value"] = list(elements)
+    print(json.dumps(response), flush=True)
+"#;
+
+#[apply(slow!)]
+fn the_window_covers_a_kill_that_is_not_claimed() {
+    require(&[Need::Disks, Need::Python]);
+    let workdir = Workdir::new();
+    workdir.write_file("store.py", BUFFERING_STORE);
+    let description = "version: 1
+servers: {start: \"paxosctl serve {ip}:7000 python3 -S {here}/store.py\", ready: {tcp: 7000}}
+clients: {speaks: lines}
+workloads: [set]
+crash: {may_lose: 3s}
+survives: [network, pause]
+";
+    workdir.write_file("store.yaml", description);
+    let output = workdir.run(&["crash", "store.yaml", "--seed=1", "--for=3s", super::JOBS]);
+    // The time may be too short for a pass. Otherwise the recording would fail, and nearly every state.
+    assert!(
+        matches!(output.code(), 0 | 4),
+        "{}{}",
+        output.stdout,
+        output.stderr
     );
 }

@@ -3,6 +3,8 @@
 use paxosctl_judge::OrderBy;
 use serde::{Deserialize, Serialize};
 
+use super::Description;
+use crate::fault::kill::KILL;
 use crate::fault::{FaultGroup, FaultKind, KINDS};
 
 /// The faults that a system claims to survive, as its description states them.
@@ -13,6 +15,13 @@ pub struct Survives {
     pub faults: Option<Vec<String>>,
     /// Whether the claim holds only while a majority of the servers stays healthy.
     pub spare_majority: bool,
+}
+
+impl Description {
+    /// Whether `may_lose` also applies to a kill, as for a store that buffers writes in its own memory.
+    pub fn may_lose_in_kill(&self) -> bool {
+        !self.crash.may_lose.is_zero() && !self.survives.claims(&KILL, true)
+    }
 }
 
 impl Survives {

@@ -249,6 +249,11 @@ impl<'a> RecoveryTester<'a> {
             // Only another id can show that the last was forgotten.
             write(trial)?;
         }
+        if self.context.description.may_lose_in_kill() {
+            for (_, response) in after.iter_mut().filter(|(_, it)| it.outcome == Outcome::Ok) {
+                (response.outcome, response.value) = (Outcome::Unknown, None);
+            }
+        }
         self.read_and_check(trial, before, &after).map(drop)
     }
 

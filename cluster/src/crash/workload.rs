@@ -33,7 +33,8 @@ faults:
 /// The plan for recording a system's disks: the given plan's settings, workload and load, on `servers` servers or the
 /// minimum number.
 ///
-/// Only process faults and operator steps are kept. If there are none, servers are stopped once and killed once.
+/// Only process faults and operator steps are kept. If there are none, servers are stopped once and killed once. Only
+/// the steps remain for a system that may lose writes when its process ends.
 pub fn recording_plan(plan: Plan, servers: Option<u16>) -> Plan {
     let description = plan.system.description();
     let min_servers = description.map_or(1, |description| match description.server_count() {
@@ -92,6 +93,13 @@ pub fn recording_plan(plan: Plan, servers: Option<u16>) -> Plan {
         for fault in &mut faults {
             fault.at = fault.at.mul_f64(duration.div_duration_f64(MAX_DURATION));
         }
+    }
+    if plan
+        .system
+        .description()
+        .is_some_and(|system| system.may_lose_in_kill())
+    {
+        faults.retain(|fault| matches!(fault.spec.effect(), FaultEffect::Step(_)));
     }
     for fault in &mut faults {
         // No node may be down when the recording ends.
