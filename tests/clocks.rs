@@ -90,8 +90,8 @@ system:
   clients: {speaks: lines}
   workloads: [set]
 cluster: {servers: 1, clocks: {s1: -2h}}
-traffic: [{at: 0s, for: 2s, load: {clients: 1, rate: 50/s, mix: {add: 1}}}]
-faults: [{at: 500ms, for: 500ms, clock: {node: s1, jump: +5h}}]
+traffic: [{at: 0s, for: 8s, load: {clients: 1, rate: 20/s, mix: {add: 1}}}]
+faults: [{when: {acked: 3}, for: 3s, clock: {node: s1, jump: +5h}}]
 "#;
 
 #[apply(slow!)]

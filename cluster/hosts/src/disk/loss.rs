@@ -63,6 +63,8 @@ impl FileSystem {
                 lost.old_bytes += taken.old_bytes;
             }
         }
+        // The order of inode numbers depends on the backing file system.
+        lost.files.sort();
         for change in &loss.dir_changes {
             if let Some(undo) = self.undo.remove(change) {
                 lost.names += u64::from(unless_changed(self.undo_metadata(undo))?.is_some());
