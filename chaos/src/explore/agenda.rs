@@ -195,7 +195,10 @@ impl Agenda {
         elapsed: Duration,
         fits: impl Fn(&Explorer, &Trial) -> bool,
     ) -> Option<Trial> {
-        let may_saturate = elapsed >= self.next_saturation;
+        // A simulated run can take far longer than its traffic.
+        let is_saturated = explorer.subject.is_simulated
+            && explorer.running.iter().any(|it| it.saturated.is_some());
+        let may_saturate = elapsed >= self.next_saturation && !is_saturated;
         let mut numbers = self.numbers.take()?;
         let trial = (numbers.by_ref().take(MAX_UNFITTING))
             .filter_map(|number| explorer.search_with(number, may_saturate))

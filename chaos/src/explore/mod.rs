@@ -89,6 +89,8 @@ pub struct Explorer {
     timing: Timing,
     /// The time that each recent run took beyond its traffic.
     overheads: VecDeque<Duration>,
+    /// The most real time that a simulated run without a saturating load took.
+    longest_run: Duration,
     vocabulary: Vocabulary,
     /// The events of the runs with each operator action.
     action_events: BTreeMap<String, Vocabulary>,
@@ -269,6 +271,7 @@ impl Explorer {
             screening_count: 0,
             notification_wait: Duration::ZERO,
             overheads: VecDeque::new(),
+            longest_run: Duration::ZERO,
             timing: Timing {
                 own_settle: subject.base.settle,
                 after_crash: failover,

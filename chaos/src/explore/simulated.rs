@@ -1,21 +1,66 @@
-//! The additions to a search under the deterministic supervisor: stalled threads, crashes between file operations, and
-//! monotonic clocks that drift.
+//! The additions to a search under the deterministic supervisor: stalled threads, crashes between file operations,
+//! monotonic clocks that drift, and runs that the simulation leaves undecided.
+
+use std::time::Duration;
 
 use rand::RngExt;
 
-use super::Explorer;
 use super::schedule::Schedule;
 use super::vocabulary::Vocabulary;
+use super::{Explorer, Trial};
 use crate::fault::monotonic_clock::MONOTONIC_CLOCK;
 use crate::fault::pause::PAUSE;
 use crate::fault::search::{log_uniform, millis};
+use crate::report::exploration::evidence::UndecidedRun;
+use crate::result::{InconclusiveCause, RunResult, Verdict};
 
 /// Shares of the runs.
 const STALL_SHARE: f64 = 0.4;
 const DRIFT_SHARE: f64 = 0.4;
 pub(super) const CRASH_POINT_SHARE: f64 = 0.3;
 
+/// A run seems stuck if it takes this many times as long as any that finished.
+const STUCK_FACTOR: u32 = 3;
+
 impl Explorer {
+    /// Keeps the search from passing after a run that the simulation could not decide: its violation was withdrawn, or
+    /// it was cancelled while it seemed stuck. Returns whether the report now refers to this run.
+    pub(super) fn note_undecided_run(
+        &mut self,
+        trial: &Trial,
+        result: &RunResult,
+        took: Duration,
+    ) -> bool {
+        if !self.subject.is_simulated
+            || !self.is_claimed(trial)
+            || self.report.evidence.undecided_run.is_some()
+        {
+            return false;
+        }
+        let withdrawn =
+            (result.checks.iter()).find(|check| check.cause == Some(InconclusiveCause::Unmodelled));
+        let mut reason = withdrawn.map(|check| format!("{}: {}", check.property, check.evidence));
+        match result.verdict {
+            // A saturating load is always slow to simulate.
+            _ if trial.saturated.is_some() => {}
+            Verdict::Interrupted
+                if !self.longest_run.is_zero() && took > self.longest_run * STUCK_FACTOR =>
+            {
+                reason = Some(format!(
+                    "cancelled after {} s, far longer than other runs took; a server may be livelocked. Run its plan, or allow more time with --for",
+                    took.as_secs()
+                ));
+            }
+            Verdict::Interrupted => {}
+            _ => self.longest_run = self.longest_run.max(took),
+        }
+        self.report.evidence.undecided_run = reason.map(|reason| UndecidedRun {
+            run: trial.name.clone(),
+            reason,
+        });
+        self.report.evidence.undecided_run.is_some()
+    }
+
     /// The `stalls` line of a plan. A stall is a pause of one thread, so it needs that claim.
     pub(super) fn stalls(&self, trial_name: &str, pace: f64) -> Option<String> {
         let mut rng = self.rng(&format!("{trial_name} stalls"));

@@ -60,6 +60,19 @@ impl Explorer {
         took: Duration,
         is_overloaded: bool,
     ) -> Recorded {
+        let mut recorded = self.tally(trial, plan, result, took, is_overloaded);
+        recorded.keeps_run |= self.note_undecided_run(trial, result, took);
+        recorded
+    }
+
+    fn tally(
+        &mut self,
+        trial: &Trial,
+        plan: &Plan,
+        result: &RunResult,
+        took: Duration,
+        is_overloaded: bool,
+    ) -> Recorded {
         if result.verdict == Verdict::CouldNotRun {
             if let Some(recorded) = self.repeat_failed_start(trial, is_overloaded) {
                 return recorded;

@@ -6,6 +6,7 @@ use std::task::Poll;
 use super::*;
 use crate::explore::Agenda;
 use crate::report::exploration::evidence::ModeStatus;
+use crate::result::InconclusiveCause;
 use crate::workload::Model;
 
 const LIMIT: Duration = Duration::from_secs(600);
@@ -294,5 +295,44 @@ fn long_runs_leave_time_for_the_trial_of_progress() {
         let (report, _) = explore(subject, [failover, 1], 1, holds);
         let status = report.evidence.modes["watch with progress"];
         assert_eq!(status, ModeStatus::Used, "failover in {failover} s");
+    }
+}
+
+#[test]
+fn one_violation_that_the_simulation_withdrew_prevents_a_pass() {
+    for (cause, verdict) in [
+        (None, Verdict::Pass),
+        (Some(InconclusiveCause::Unmodelled), Verdict::Inconclusive),
+    ] {
+        let mut subject = described(3, "");
+        subject.is_simulated = true;
+        let (report, _) = explore(subject, [1, 3], 4, |plan| {
+            let mut result = holds(plan);
+            if plan.name == "run-7" {
+                (result.checks[0].outcome, result.checks[0].cause) = (Outcome::Inconclusive, cause);
+            }
+            result
+        });
+        assert_eq!(report.verdict(), verdict, "{:?}", report.reasons());
+    }
+}
+
+#[test]
+fn a_cancelled_simulation_is_reported_if_it_seemed_stuck() {
+    for (factor, is_stuck) in [(1, false), (10, true)] {
+        let mut subject = described(3, "");
+        subject.is_simulated = true;
+        let mut explorer = calibrated(subject, 1);
+        let trial = alone(&explorer, "kill");
+        record(&mut explorer, &trial, holds);
+        let plan = plan_of(&explorer, &trial);
+        let mut result = holds(&plan);
+        result.set_verdict(Verdict::Interrupted);
+        let recorded = explorer.record(&trial, &plan, &result, trial.length * factor, false);
+        assert_eq!(recorded.keeps_run, is_stuck);
+        assert_eq!(
+            explorer.report.reasons().concat().contains("livelocked"),
+            is_stuck
+        );
     }
 }

@@ -17,6 +17,16 @@ pub(crate) struct Evidence {
     pub modes: BTreeMap<String, ModeStatus>,
     /// The claimed fault kinds whose calibration run was postponed, and has not taken place.
     pub untried_kinds: BTreeSet<String>,
+    /// The first run of its kind. A repetition in the simulation cannot decide it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub undecided_run: Option<UndecidedRun>,
+}
+
+/// A run under claimed faults that may show a violation, but met a limit of the simulation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UndecidedRun {
+    pub run: String,
+    pub reason: String,
 }
 
 /// The outcomes of one applicable check in the runs in which a claimed fault took effect.
@@ -127,6 +137,7 @@ impl Evidence {
     }
 
     pub fn merge(&mut self, other: Evidence) {
+        self.undecided_run = self.undecided_run.take().or(other.undecided_run);
         (self.untried_kinds).retain(|kind| other.untried_kinds.contains(kind));
         for decision in other.decisions {
             self.add_decision(decision);

@@ -361,6 +361,8 @@ impl Exploration {
             );
             gaps.extend(self.evidence.undecided_checks());
         }
+        let undecided_run = self.evidence.undecided_run.iter();
+        gaps.extend(undecided_run.map(|it| format!("runs/{}: {}", it.run, it.reason)));
         gaps.extend(self.evidence.suspicions.iter().map(Suspicion::describe));
         for finding in self.findings.iter().filter(|it| it.is_at_other_size()) {
             gaps.push(format!(

@@ -12,9 +12,10 @@ mod session;
 mod storage;
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use paxosctl_engine::explore::{Explorer, Subject};
+use paxosctl_engine::history::micros;
 use paxosctl_engine::plan;
 use paxosctl_engine::result::Verdict;
 use paxosctl_engine::run::{image_options, shell_quote};
@@ -75,7 +76,9 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
         done = session.minimize(args.shrink_for.unwrap_or(default));
     }
     if done.is_ok() && args.sim {
+        let begun = Instant::now();
         done = session.confirm();
+        session.explorer.report_mut().duration_us += micros(begun.elapsed());
     }
     let report = session.finish();
     let shown = report::save(&report, &dir).and(report::show(&report, &args.reports));
