@@ -439,28 +439,96 @@ fn a_replay_stops_for_a_debugger_until_down() {
     assert!(stop_at("1s").expect_code(3).stderr.contains("diverged"));
 }
 
+/// Answers one request at a time, after `CALL` seconds. With 0, it never answers every other request.
 #[apply(role!)]
 fn slow_http_server() {
-    for mut stream in TcpListener::bind("0.0.0.0:7000")
-        .expect("a port")
-        .incoming()
-        .flatten()
-    {
-        thread::spawn(move || {
-            let _ = stream.read(&mut [0; 1000]);
-            thread::sleep(Duration::from_secs(3));
-            let _ = stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n");
-        });
+    let seconds = env::var("CALL")
+        .expect("seconds")
+        .parse()
+        .expect("a number");
+    let (listener, mut ignored) = (
+        TcpListener::bind("0.0.0.0:7000").expect("a port"),
+        Vec::new(),
+    );
+    for (index, mut stream) in listener.incoming().flatten().enumerate() {
+        if seconds == 0 && index % 2 == 0 {
+            ignored.push(stream);
+            continue;
+        }
+        let _ = stream.read(&mut [0; 1000]);
+        thread::sleep(Duration::from_secs(seconds));
+        let _ = stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n");
     }
 }
 
 #[apply(slow!)]
-fn a_slow_response_to_an_http_probe_counts() {
+fn an_http_probe_outlasts_slow_and_ignored_requests() {
     require(&[Need::Hosts]);
-    let workdir = Workdir::new();
-    write_plan(&workdir, "slow_http_server", 0);
-    let plan = read(&workdir, "", "plan.yaml").replace("tcp: 7000", "http: {port: 7000, path: /}");
-    workdir.write_file("plan.yaml", &plan.replace("settle: 2s", "settle: 20s"));
-    let result = simulate(&workdir, "run", &["plan.yaml"]);
-    assert_eq!(outcome(&result, "settled"), "holds");
+    for seconds in [0, 2, 4] {
+        let workdir = Workdir::new();
+        write_plan(&workdir, "slow_http_server", seconds);
+        let plan =
+            read(&workdir, "", "plan.yaml").replace("tcp: 7000", "http: {port: 7000, path: /}");
+        workdir.write_file("plan.yaml", &plan.replace("settle: 2s", "settle: 6s"));
+        let result = simulate(&workdir, "run", &["plan.yaml"]);
+        assert_eq!(outcome(&result, "settled"), "holds", "{seconds}");
+    }
+}
+
+/// After a restart, it works through `CALL` steps and yields after each. With no steps, it hangs instead.
+#[apply(role!)]
+fn yielding_server() {
+    if fs::create_dir("started").is_err() {
+        match env::var("CALL").expect("steps").parse().expect("a number") {
+            0 => thread::sleep(Duration::from_secs(3600)),
+            steps => (0..steps).for_each(|_: u32| thread::yield_now()),
+        }
+    }
+    let listener = TcpListener::bind("0.0.0.0:7000").expect("a port");
+    listener.incoming().for_each(drop);
+}
+
+#[apply(slow!)]
+fn throttling_does_not_violate_a_time_limit() {
+    require(&[Need::Hosts]);
+    for (steps, settled) in [(100, "holds"), (100_000, "inconclusive"), (0, "violated")] {
+        let workdir = Workdir::new();
+        write_plan(&workdir, "yielding_server", steps);
+        let plan = read(&workdir, "", "plan.yaml");
+        workdir.write_file(
+            "plan.yaml",
+            &plan.replace("faults: [", "faults: [{at: 1s, restart: s1}, "),
+        );
+        let result = simulate(&workdir, "run", &["plan.yaml"]);
+        assert_eq!(outcome(&result, "settled"), settled, "{result:#}");
+    }
+}
+
+#[apply(slow!)]
+fn a_replay_compares_paths_and_modes_even_if_the_server_did_not_start() {
+    require(&[Need::Hosts]);
+    for change in [
+        "mkdir N; rmdir N",
+        "ln -s N link",
+        "touch file; chmod 60N file",
+    ] {
+        let workdir = Workdir::new();
+        write_plan(&workdir, "unused", 0);
+        for (number, out, input, differs) in [
+            ("1", "first", "plan.yaml", false),
+            ("1", "same", "first", false),
+            ("2", "other", "first", true),
+        ] {
+            workdir.write_script(
+                "start.sh",
+                &format!("#!/bin/sh\n{}\n", change.replace('N', number)),
+            );
+            let result = simulate(&workdir, out, &[input]);
+            assert_eq!(
+                result["simulation"]["replay"]["diverged_after_us"].is_u64(),
+                differs,
+                "{result:#}"
+            );
+        }
+    }
 }

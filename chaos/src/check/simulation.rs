@@ -1,14 +1,18 @@
 //! Keeps the limits of the deterministic supervisor from becoming a verdict on the system.
 //!
 //! A call that is not modelled fails, and nobody can tell what a program concludes from that. Every violation of such a
-//! run is therefore withdrawn. A replay that diverged did not test the saved execution, so it cannot pass.
+//! run is therefore withdrawn. A loop that works between its polls looks like busy-waiting, so throttling excuses a missed
+//! time limit as starvation does. A replay that diverged did not test the saved execution, so it cannot pass.
+
+use std::time::Duration;
 
 use super::ack_latency::PROPERTIES as ACK_LATENCY;
-use super::starvation::{STABLE_LATENCY, withdraw};
+use super::starvation::{EXPLAINED_BY_LAG, STABLE_LATENCY, STARVED_SHARE, TIMED, withdraw};
 use super::verdict::decide_verdict;
 use crate::history::RunRecord;
 use crate::plan::Plan;
 use crate::result::{CheckResult, InconclusiveCause, Outcome, RunResult, Simulation};
+use crate::system::Claim;
 
 impl RunResult {
     /// Adds the supervisor's findings, and recomputes the verdict.
@@ -26,17 +30,27 @@ impl RunResult {
                 "a simulation does not measure latency".to_owned(),
             );
         }
-        if let Some(calls) = simulation.unmodelled_calls() {
-            for check in self
-                .checks
-                .iter_mut()
-                .filter(|check| check.outcome == Outcome::Violated)
+        let duration = Duration::from_micros(record.end_us);
+        for check in self
+            .checks
+            .iter_mut()
+            .filter(|check| check.outcome == Outcome::Violated)
+        {
+            let limit = time_limit(&check.property, plan, duration);
+            let throttling = simulation.throttling.as_ref().filter(|it| {
+                limit.is_some_and(|limit| {
+                    Duration::from_micros(it.delay_us) >= limit.mul_f64(STARVED_SHARE)
+                })
+            });
+            if let Some(cause) = simulation
+                .unmodelled_calls()
+                .or(throttling.map(ToString::to_string))
             {
                 let summary = check
                     .damage
                     .as_ref()
                     .map_or("the check failed", |damage| &damage.summary);
-                let reason = format!("{summary}, but {calls}; repeat the run without --sim");
+                let reason = format!("{summary}, but {cause}; repeat the run without --sim");
                 withdraw(check, Outcome::Inconclusive, reason);
                 check.cause = Some(InconclusiveCause::Unmodelled);
             }
@@ -50,5 +64,19 @@ impl RunResult {
         }
         self.simulation = Some(simulation);
         decide_verdict(self, record, plan);
+    }
+}
+
+/// The time within which a check must hold, if waiting could undo its violation and the plan does not expect one.
+fn time_limit(check: &str, plan: &Plan, run: Duration) -> Option<Duration> {
+    let (expect, may_lag) = (&plan.expect, Claim::allows_lag(plan));
+    let settle = expect.converged_within.unwrap_or(plan.settle);
+    match check {
+        _ if expect.accepts(check) => None,
+        "settled" | "convergence" | "converged" => Some(settle),
+        _ if may_lag && EXPLAINED_BY_LAG.contains(&check) => Some(settle),
+        "recovered" => expect.recovered_within,
+        "unavailable" => expect.unavailable_max,
+        _ => (TIMED.contains(&check) || (may_lag && check == "sees")).then_some(run),
     }
 }

@@ -13,16 +13,16 @@ use crate::record::{Circumstances, CpuWait};
 use crate::result::{CheckResult, InconclusiveCause, MachineDelays, Outcome, RunResult};
 
 /// The share of a period that must be lost to excuse a missed limit. Reports show the delay from this share on.
-const STARVED_SHARE: f64 = 0.1;
+pub(super) const STARVED_SHARE: f64 = 0.1;
 /// The same for a check that does not tell by how much its limit was missed.
 const SEVERELY_STARVED_SHARE: f64 = 0.25;
 /// Requests queue up behind a delay, so latency grows by this multiple of the lost share.
 const QUEUEING_FACTOR: f64 = 2.0;
 
 /// Checks that a lagging replica can violate, unless the claim forbids lag.
-const EXPLAINED_BY_LAG: [&str; 3] = ["lost", "agreement", "reordered"];
+pub(super) const EXPLAINED_BY_LAG: [&str; 3] = ["lost", "agreement", "reordered"];
 /// Other checks of the plan's time limits.
-const TIMED: [&str; 5] = [
+pub(super) const TIMED: [&str; 5] = [
     "acked",
     "seen-by",
     "learned",

@@ -29,7 +29,7 @@ pub use model::{
 pub(crate) use reason::EXAMPLE;
 pub use reason::Reason;
 pub use signature::FailureSignature;
-pub use simulation::{Replay, Simulation, SimulationGap};
+pub use simulation::{Replay, Simulation, SimulationGap, Throttling};
 pub use titles::check_title;
 pub(crate) use titles::titled;
 pub use traffic::{ClientRow, ErrorRow, Latency, MessageCounts, Stable, TrafficSummary};

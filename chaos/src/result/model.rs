@@ -186,7 +186,7 @@ pub enum InconclusiveCause {
     FinalReads,
     /// A time limit was missed, but the run's processes waited for a processor for long enough to explain that.
     Starved,
-    /// The check failed in a simulation, but a program used a system call that is not modelled.
+    /// The check failed in a simulation, but a program used a system call that is not modelled, or was throttled.
     Unmodelled,
 }
 

@@ -5,6 +5,9 @@ use std::fmt;
 use paxosctl_text::{count, time};
 use serde::{Deserialize, Serialize};
 
+/// Reports mention throttling from this delay on.
+const NOTABLE_THROTTLING_US: u64 = 1_000_000;
+
 /// The execution of a run whose `world` is `deterministic`. Its times count from the start of the first process.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -15,6 +18,9 @@ pub struct Simulation {
     /// The number of times that a thread was stalled.
     #[serde(default)]
     pub stalls: u64,
+    /// The thread that was throttled for longest.
+    #[serde(default)]
+    pub throttling: Option<Throttling>,
     pub gaps: Vec<SimulationGap>,
     /// Present if the run repeated a saved one.
     pub replay: Option<Replay>,
@@ -30,6 +36,14 @@ pub struct SimulationGap {
     pub call: Option<String>,
     pub first_us: u64,
     pub times: u64,
+}
+
+/// The virtual time that one thread lost because it seemed to busy-wait.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Throttling {
+    pub node: String,
+    pub delay_us: u64,
 }
 
 /// The comparison with the saved run.
@@ -56,6 +70,9 @@ impl Simulation {
             replay.map(ToString::to_string),
             self.unmodelled_calls(),
             preemption.map(ToString::to_string),
+            (self.throttling.as_ref())
+                .filter(|it| it.delay_us >= NOTABLE_THROTTLING_US)
+                .map(ToString::to_string),
             (self.stalls > 0)
                 .then(|| format!("threads were stalled {}", count(self.stalls, "time"))),
             times,
@@ -91,6 +108,17 @@ impl fmt::Display for SimulationGap {
                 "`{program}` on {node} ran for long without a system call and was preempted by force {times}, so the run may not replay"
             ),
         }
+    }
+}
+
+impl fmt::Display for Throttling {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "a thread on {} seemed to busy-wait, and was throttled for {}",
+            self.node,
+            time(self.delay_us)
+        )
     }
 }
 

@@ -21,7 +21,7 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::time::Duration;
 
-pub use summary::{CHECKPOINT_INTERVAL, Gap, GapKind, StoppedProcess, Summary};
+pub use summary::{CHECKPOINT_INTERVAL, Gap, GapKind, StoppedProcess, Summary, Throttling};
 
 /// An empty tmpfs inside a simulation. Its inode numbers and directory order repeat, unlike those of a real disk.
 pub const PRIVATE_DIR: &str = "/dev/shm";

@@ -17,7 +17,7 @@ pub struct Summary {
     pub virtual_us: u64,
     /// Intercepted system calls of subjects.
     pub calls: u64,
-    /// A hash of each such call with its time, thread and code address, and of the data written.
+    /// A hash of each such call with its time, thread and code address, of the data written, and of the paths changed.
     pub digest: u64,
     /// The low bits of the digest after each interval.
     pub checkpoints: Vec<u32>,
@@ -27,6 +27,9 @@ pub struct Summary {
     /// The number of times that a thread was stalled.
     #[serde(default)]
     pub stalls: u64,
+    /// The thread that was throttled for longest.
+    #[serde(default)]
+    pub throttling: Option<Throttling>,
     /// The subjects, if the simulation ended at [`crate::guest::stop_after`]. They exist until the supervisor exits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<Vec<StoppedProcess>>,
@@ -39,6 +42,14 @@ pub struct StoppedProcess {
     pub program: String,
     /// In the supervisor's PID namespace.
     pub pid: u32,
+}
+
+/// The virtual time that a thread lost because it seemed to busy-wait. It may have been working between its polls.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Throttling {
+    /// The hostname.
+    pub node: String,
+    pub delay_us: u64,
 }
 
 /// A point at which the simulation departed from Linux or from determinism.

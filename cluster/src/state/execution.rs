@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::{fs, io};
 
-use paxosctl_engine::result::{Replay, Simulation, SimulationGap};
+use paxosctl_engine::result::{Replay, Simulation, SimulationGap, Throttling};
 use paxosctl_engine::run::shell_quote;
 use paxosctl_sim::{CHECKPOINT_INTERVAL, GapKind, Summary};
 use serde::{Deserialize, Serialize};
@@ -129,6 +129,10 @@ impl Execution {
             digest: format!("{:016x}", self.summary.digest),
             calls: self.summary.calls,
             stalls: self.summary.stalls,
+            throttling: self.summary.throttling.map(|it| Throttling {
+                node: it.node,
+                delay_us: it.delay_us,
+            }),
             gaps: gaps.collect(),
             replay: self.replay,
         }

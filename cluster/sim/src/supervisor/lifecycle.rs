@@ -59,6 +59,8 @@ impl Machine {
             alarm: None,
             may_have_signal: true,
             polls: 0,
+            idle_fd: None,
+            throttled: 0,
             spins: 0,
         });
         self.processes[process].threads.push(id);

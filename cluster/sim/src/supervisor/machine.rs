@@ -69,8 +69,12 @@ pub struct Thread {
     pub may_have_signal: bool,
     /// Consecutive calls that only looked for work.
     pub polls: i64,
+    /// The lowest descriptor that had no input since the thread last blocked. A sweep over several counts as one poll.
+    pub idle_fd: Option<u64>,
     /// Consecutive preemptions without a system call.
     pub spins: u32,
+    /// The total time for which it was parked because it seemed to busy-wait.
+    pub throttled: Nanos,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::io::{self, BufReader, BufWriter, Write};
 
 use super::clock::{MICROSECOND, Nanos, SECOND};
 use super::tracee::Tid;
-use crate::{CHECKPOINT_INTERVAL, Gap, GapKind, Summary};
+use crate::{CHECKPOINT_INTERVAL, Gap, GapKind, Summary, Throttling};
 
 const MAX_GAPS: usize = 100;
 /// About a day of virtual time.
@@ -28,7 +28,7 @@ impl Recorder {
         }
     }
 
-    fn mix(&mut self, word: u64) {
+    pub fn mix(&mut self, word: u64) {
         // Each step is a bijection, so a difference in one word never cancels.
         let product = (self.summary.digest ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         self.summary.digest = product ^ (product >> 32);
@@ -59,6 +59,20 @@ impl Recorder {
             now,
             format_args!("  stalled for {} µs", duration / MICROSECOND),
         );
+    }
+
+    /// Records the total delay of one thread so far.
+    pub fn throttling(&mut self, node: &str, total: Nanos) {
+        let (longest, delay_us) = (&mut self.summary.throttling, (total / MICROSECOND) as u64);
+        if longest
+            .as_ref()
+            .is_none_or(|longest| longest.delay_us < delay_us)
+        {
+            *longest = Some(Throttling {
+                node: node.into(),
+                delay_us,
+            });
+        }
     }
 
     pub fn trace(&mut self, now: Nanos, line: Arguments) {

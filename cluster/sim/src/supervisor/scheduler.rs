@@ -120,7 +120,15 @@ impl Machine {
         self.enqueue(id);
     }
 
-    fn park(&mut self, id: ThreadId, duration: Nanos) {
+    /// Parks a thread that seems to busy-wait.
+    fn throttle(&mut self, id: ThreadId, duration: Nanos) {
+        let thread = &mut self.threads[id];
+        let process = &self.processes[thread.process];
+        if !process.is_harness {
+            thread.throttled += duration;
+            self.recorder
+                .throttling(&self.nodes[process.node].name, thread.throttled);
+        }
         self.suspend(id, State::Parked, Some(self.now + duration));
     }
 
@@ -255,7 +263,7 @@ impl Machine {
                 self.now,
                 format_args!("thread {id} spins at {:#x}", tid.registers().rip),
             );
-            self.park(id, MILLISECOND << spins.min(8));
+            self.throttle(id, MILLISECOND << spins.min(8));
         }
         Ok(stop)
     }
@@ -278,7 +286,7 @@ impl Machine {
             );
         }
         (thread.pending, thread.spins) = (Some(Pending::new(call, frame)), 0);
-        if call.polls() {
+        if call.polls(thread.idle_fd) {
             self.count_poll(id);
         } else if call.writes() && !call.is_harness {
             thread.polls = 0;
@@ -292,7 +300,7 @@ impl Machine {
         self.threads[id].polls += 1;
         let excess = self.threads[id].polls - BUSY_POLLS;
         if excess > 0 {
-            self.park(id, (excess * CALL_TIME).min(MILLISECOND));
+            self.throttle(id, (excess * CALL_TIME).min(MILLISECOND));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Validates the arguments of `run`, and loads its plans.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 
@@ -114,13 +114,14 @@ fn first_runs(args: &RunArgs) -> Result<Vec<PlannedRun>, Failure> {
     };
     let mut firsts = Vec::new();
     let mut problems = PlanProblems::default();
+    let open = |path: &Path| RunDir::open(path).or_else(|_| RunDir::open_with_result(path));
     let (saved, paths): (Vec<_>, Vec<_>) = args
         .plans
         .iter()
         .cloned()
-        .partition(|path| args.sim && RunDir::open(path).is_ok() && path.is_dir());
+        .partition(|path| args.sim && open(path).is_ok() && path.is_dir());
     for path in saved {
-        firsts.push(replay(args, &RunDir::open(&path)?)?);
+        firsts.push(replay(args, &open(&path)?)?);
     }
     for (_, loaded) in load_plans(&paths) {
         match loaded {

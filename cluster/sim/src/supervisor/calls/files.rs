@@ -26,6 +26,15 @@ const RELATIVE_PROC_FILES: [&str; 5] = ["stat", "statm", "status", "maps", "moun
 const MAX_LOCK_CHAIN: usize = 10;
 
 impl Machine {
+    /// Adds the paths in these arguments to the digest, and leaves the call to the kernel.
+    pub(super) fn change_paths(&mut self, call: &Call, arguments: &[usize]) -> Answer {
+        for &index in arguments.iter().filter(|_| !call.is_harness) {
+            self.recorder
+                .data(self.now, &call.tid.read_string(call.args[index])?);
+        }
+        Ok(Outcome::Native)
+    }
+
     pub(super) fn open(&mut self, call: &Call) -> Answer {
         let path_index = usize::from(call.name == Sysno::openat);
         let (path, flags) = (

@@ -48,9 +48,13 @@ impl Machine {
                 message.fill(&self.random_bytes(call.process, message.len().min(MAX_RANDOM)))
             }
             Descriptor::Plain(identity) if call.writes() && !call.is_harness => {
-                self.digest_write(call)?;
+                self.digest_write(call, true)?;
                 let now = self.read_clock(call.process, ClockKind::Wall);
                 self.nodes[call.node].files.touch(identity, now);
+                Ok(Outcome::Native)
+            }
+            Descriptor::Plain(_) if call.reads() => {
+                self.threads[call.thread].polls = 0;
                 Ok(Outcome::Native)
             }
             Descriptor::Kernel(handle) if call.writes() => self.write_to_kernel(call, &handle),
@@ -66,10 +70,23 @@ impl Machine {
         }
     }
 
-    fn digest_write(&mut self, call: &Call) -> nix::Result<()> {
+    fn digest_write(&mut self, call: &Call, is_file: bool) -> nix::Result<()> {
         if !call.is_harness && call.wake.is_none() && call.name != Sysno::sendfile {
-            self.recorder
-                .data(self.now, &Message::of(call)?.data(MAX_TRANSFER)?);
+            let mut rest = Message::of(call)?;
+            while rest.len() > 0 {
+                self.recorder.data(self.now, &rest.data(MAX_TRANSFER)?);
+                rest = rest.skip(MAX_TRANSFER);
+                // A pipe or socket takes only a part, and is offered the rest again.
+                if !is_file {
+                    break;
+                }
+            }
+            if matches!(
+                call.name,
+                Sysno::pwrite64 | Sysno::pwritev | Sysno::pwritev2
+            ) {
+                self.recorder.mix(call.args[3]);
+            }
         }
         Ok(())
     }
@@ -81,6 +98,10 @@ impl Machine {
             bytes => call.transferred(bytes),
         };
         if !call.may_block(handle) {
+            if events == POLLIN && !call.is_harness {
+                let idle = &mut self.threads[call.thread].idle_fd;
+                *idle = Some(idle.unwrap_or(u64::MAX).min(call.args[0]));
+            }
             return given_up;
         }
         let timeout = match events {
@@ -140,7 +161,7 @@ impl Machine {
 
     /// The caller writes what fits, with any ancillary data. The supervisor writes the rest as room appears.
     fn write_to_kernel(&mut self, call: &Call, handle: &Rc<Handle>) -> Answer {
-        self.digest_write(call)?;
+        self.digest_write(call, false)?;
         let (message, done) = (Message::of(call)?, self.pending(call).progress);
         let (total, is_whole) = (
             message.len(),
@@ -191,6 +212,7 @@ impl Machine {
 
     pub(super) fn close(&mut self, call: &Call) -> Answer {
         self.has_closed = true;
+        self.threads[call.thread].idle_fd = None;
         let [first, second] =
             [0, 1].map(|index| (call.args[index] as u32).min(i32::MAX as u32) as i32);
         self.processes[call.process]

@@ -161,6 +161,20 @@ impl Message {
         self.tid.gather(&self.spans, &mut data).map(|()| data)
     }
 
+    /// Whether the ancillary data to be sent has a message of this level.
+    pub fn has_control(&self, level: i32) -> nix::Result<bool> {
+        const HEADER: u64 = size_of::<libc::cmsghdr>() as u64;
+        let ([address, total], mut offset) = (self.control, 0);
+        while offset + HEADER <= total {
+            let [length, _, found, _] = self.tid.read::<[u32; 4]>(address + offset)?;
+            if found as i32 == level {
+                return Ok(true);
+            }
+            offset += u64::from(length).max(HEADER).next_multiple_of(8);
+        }
+        Ok(false)
+    }
+
     /// Stores as much of `data` as fits, and returns that length.
     pub fn fill(&self, data: &[u8]) -> Answer {
         let count = data.len().min(self.len());

@@ -88,7 +88,10 @@ impl Call {
     }
 
     /// Whether a thread that busy-waits is likely to repeat this call.
-    pub fn polls(&self) -> bool {
+    pub fn polls(&self, idle_fd: Option<u64>) -> bool {
+        if self.reads() || matches!(self.name, accept | accept4) {
+            return idle_fd == Some(self.args[0]);
+        }
         matches!(
             self.name,
             poll | ppoll
@@ -253,6 +256,7 @@ impl Machine {
             .chain(pending.retry_after.map(|after| self.now + after))
             .min();
         self.threads[id].polls = 0;
+        self.threads[id].idle_fd = None;
         self.suspend(id, State::Blocked, until.filter(|&at| at < Nanos::MAX / 2));
     }
 
@@ -291,10 +295,12 @@ impl Machine {
             mmap => self.map_code(call),
             readlink | readlinkat => self.readlink(call),
             mknod | mknodat => self.mknod(call),
-            creat | mkdir | mkdirat | rmdir | link | linkat | symlink | symlinkat | unlink
-            | unlinkat | rename | renameat | renameat2 | truncate | ftruncate | fallocate => {
-                Ok(Outcome::Native)
-            }
+            creat | mkdir | rmdir | unlink | truncate => self.change_paths(call, &[0]),
+            mkdirat | unlinkat => self.change_paths(call, &[1]),
+            link | symlink | rename => self.change_paths(call, &[0, 1]),
+            symlinkat => self.change_paths(call, &[0, 2]),
+            linkat | renameat | renameat2 => self.change_paths(call, &[1, 3]),
+            ftruncate | fallocate => Ok(Outcome::Native),
             fsync | fdatasync | msync | sync | syncfs => self.sync(call),
             flock | fcntl => self.lock(call),
             stat | lstat | fstat | newfstatat => self.stat(call),

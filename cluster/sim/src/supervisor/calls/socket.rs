@@ -127,6 +127,11 @@ impl Machine {
             _ if call.has_message_flag(libc::MSG_MORE) && !socket.is_tcp() => {
                 return self.unmodelled(call, "MSG_MORE on UDP", Errno::EOPNOTSUPP);
             }
+            Sysno::sendmsg | Sysno::sendmmsg
+                if !socket.is_tcp() && Message::of(call)?.has_control(libc::SOL_UDP)? =>
+            {
+                return self.unmodelled(call, "UDP_SEGMENT", Errno::EIO);
+            }
             _ if call.has_message_flag(libc::MSG_FASTOPEN) => return Err(Errno::EOPNOTSUPP),
             _ if call.has_message_flag(libc::MSG_ERRQUEUE) => return Err(Errno::EAGAIN),
             _ if call.writes() => return self.send(call, id, handle),
@@ -236,6 +241,9 @@ impl Machine {
             received => received?,
         };
         message.fill(&data)?;
+        if !peeks && !data.is_empty() {
+            self.threads[call.thread].polls = 0;
+        }
         if let Some(envelope) = &envelope {
             message.attach(&self.ancillary_data(call, id, envelope))?;
         }

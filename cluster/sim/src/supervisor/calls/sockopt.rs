@@ -79,6 +79,9 @@ impl Machine {
             | (libc::IPPROTO_IPV6, libc::IPV6_RECVORIGDSTADDR) => {
                 return self.unmodelled(call, "IP_RECVORIGDSTADDR", Errno::ENOPROTOOPT);
             }
+            (libc::IPPROTO_UDP, libc::UDP_CORK) => {
+                return self.unmodelled(call, "UDP_CORK", Errno::ENOPROTOOPT);
+            }
             // Optional features, as of a kernel that lacks them.
             (SOL_SOCKET, libc::SO_ZEROCOPY)
             | (IPPROTO_TCP, libc::TCP_ULP | libc::TCP_INQ)

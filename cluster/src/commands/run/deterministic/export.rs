@@ -7,7 +7,7 @@ use std::path::Path;
 
 use nix::unistd::{Whence, lseek};
 
-/// Returns a checksum of the names and contents. Sockets, FIFOs and devices are left out.
+/// Returns a checksum of the names, modes and contents. Sockets, FIFOs and devices are left out.
 pub(super) fn copy_contents(from: &Path, to: &Path) -> io::Result<u32> {
     let mut total = 0_u32;
     for entry in fs::read_dir(from)? {
@@ -24,11 +24,12 @@ pub(super) fn copy_contents(from: &Path, to: &Path) -> io::Result<u32> {
             copy.set_permissions(Permissions::from_mode(mode))?;
             copy.set_len(found.len())?;
             sum = copy_data(&File::open(&from)?, &copy)?;
+            sum = crc32c::crc32c_append(sum, &found.len().to_le_bytes());
         } else if found.is_symlink() {
             symlink(fs::read_link(&from)?, &to)?;
         }
         total = total.wrapping_add(crc32c::crc32c_append(
-            sum,
+            sum ^ mode,
             entry.file_name().as_encoded_bytes(),
         ));
     }
