@@ -1,7 +1,8 @@
 //! The requests of an HTTP readiness probe.
 //!
 //! A server may be slow, or may never answer a request that came too early. Requests are therefore hedged: an unanswered
-//! one stays open while another is sent, and any success counts.
+//! one stays open while another is sent, and any success counts. Each hedge also occupies a single-threaded server, so
+//! all probers of a server share its requests, and the delay adapts to its latency.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddrV4, TcpStream};
@@ -13,7 +14,7 @@ use crate::program::clients::login::mask_output;
 use crate::program::clock::monotonic;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The wait for a response before a further request. A shorter one would build up a queue in a single-threaded server.
+/// The wait for a response before a further request, unless twice the last latency is longer.
 const HEDGE_DELAY: Duration = Duration::from_millis(2500);
 /// From this age of a request on, the data so far is judged even if the connection stays open.
 const PATIENCE: Duration = Duration::from_millis(500);
@@ -24,6 +25,11 @@ const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 pub(super) struct HttpRequests {
     open: Vec<Request>,
     last_sent: Duration,
+    /// Of the last successful request.
+    latency: Duration,
+    /// Whether the probe has passed for the first time, but traffic would still queue up behind its hedges.
+    is_draining: bool,
+    passes: u64,
 }
 
 #[derive(Debug)]
@@ -38,7 +44,16 @@ impl HttpRequests {
         self.open.is_empty()
     }
 
-    /// Reads the responses, and sends a request if one is due. Returns whether one succeeded.
+    /// The number of times that the probe has passed.
+    pub fn passes(&self) -> u64 {
+        self.passes
+    }
+
+    pub fn cancel(&mut self) {
+        (self.open, self.is_draining) = (Vec::new(), false);
+    }
+
+    /// Reads the responses, and sends a request if one is due.
     ///
     /// # Errors
     /// The latest request failed or is late. Those that are still open may yet succeed.
@@ -47,23 +62,37 @@ impl HttpRequests {
         http: &HttpProbe,
         to: SocketAddrV4,
         connect: impl FnOnce() -> io::Result<TcpStream>,
-    ) -> Result<bool, String> {
-        let (now, mut outcome) = (monotonic(), Ok(false));
+    ) -> Result<(), String> {
+        let (now, mut outcome, mut success) = (monotonic(), Ok(()), None);
         let is_first = self.is_empty();
         self.open.retain_mut(|request| {
             let is_over = request.is_over();
-            let is_late = request.sent == self.last_sent && now >= request.sent + PATIENCE;
-            let has_begun = !request.response.is_empty() && now >= request.sent + PATIENCE;
-            if outcome != Ok(true) && (is_over || is_late || has_begun) {
-                outcome = judge(&request.response, http).map(|()| true);
+            let has_news = request.sent == self.last_sent || !request.response.is_empty();
+            if is_over || (has_news && now >= request.sent + PATIENCE) {
+                match judge(&request.response, http) {
+                    Ok(()) => success = Some(request.sent),
+                    failure => outcome = failure,
+                }
             }
             !is_over
         });
+        if let Some(sent) = success {
+            self.latency = now - sent;
+            self.open
+                .retain(|request| self.passes == 0 && request.sent > sent);
+        }
+        if success.is_some() || self.is_draining {
+            self.is_draining = !self.is_empty();
+            self.passes += u64::from(self.is_empty());
+            return Ok(());
+        }
         let delay = match self.open.last() {
-            Some(last) if last.sent == self.last_sent && last.response.is_empty() => HEDGE_DELAY,
+            Some(last) if last.sent == self.last_sent && last.response.is_empty() => {
+                HEDGE_DELAY.max(2 * self.latency)
+            }
             _ => PATIENCE,
         };
-        if is_first || (outcome != Ok(true) && now >= self.last_sent + delay) {
+        if is_first || now >= self.last_sent + delay {
             self.last_sent = now;
             let request = connect().and_then(|stream| Request::send(stream, &http.path, to, now));
             self.open

@@ -10,7 +10,6 @@ use paxosctl_engine::system::{Command, ReadinessProbe};
 use super::diagnose::ListenAddrs;
 use super::exec::Exec;
 use super::health::HealthGate;
-use super::http_probe::HttpRequests;
 use super::node_map::{ALL_SERVERS, NodeMap, OWN_SERVER};
 use super::server::Server;
 use super::start::StartError;
@@ -57,7 +56,8 @@ pub struct Prober {
 #[derive(Debug)]
 enum PendingProbe {
     Command(Exec),
-    Http(HttpRequests),
+    /// With the number of times that the server's probe had passed before.
+    Http(u64),
 }
 
 impl Prober {
@@ -157,7 +157,7 @@ impl Prober {
                 let has_passed = self.poll_command(exec, server);
                 self.apply_gate(has_passed, ready, server, map)
             }
-            Some(PendingProbe::Http(requests)) => self.poll_http(requests, ready, server, map),
+            Some(PendingProbe::Http(passes)) => self.poll_http(passes, ready, server, map),
             None => match ready {
                 ReadinessProbe::Tcp(port) => {
                     let made = connect(server, map, *port)?;
@@ -165,7 +165,7 @@ impl Prober {
                         .map_err(|error| format!("port {port}: {error}"))
                 }
                 ReadinessProbe::Http(_) => {
-                    self.poll_http(HttpRequests::default(), ready, server, map)
+                    self.poll_http(server.http_requests.passes(), ready, server, map)
                 }
                 ReadinessProbe::Listens => self.listens(server, map),
                 ReadinessProbe::Prints(text) => match server.printed_at(text).is_some() {
@@ -259,7 +259,7 @@ impl Prober {
 
     fn poll_http(
         &mut self,
-        mut requests: HttpRequests,
+        passes: u64,
         ready: &ReadinessProbe,
         server: &mut Server,
         map: &NodeMap,
@@ -268,16 +268,16 @@ impl Prober {
             return Ok(false);
         };
         let to = address(server, map, http.port)?;
-        match requests.poll(http, to, || {
-            server.sandbox.host.connect(to, CONNECT_TIMEOUT)
-        }) {
-            Ok(true) => return Ok(true),
-            Ok(false) => {}
-            Err(reason) if requests.is_empty() => return Err(reason),
-            Err(reason) => self.last = reason,
+        let (requests, host) = (&mut server.http_requests, &mut server.sandbox.host);
+        if requests.passes() == passes {
+            match requests.poll(http, to, || host.connect(to, CONNECT_TIMEOUT)) {
+                Ok(()) => {}
+                Err(reason) if requests.is_empty() => return Err(reason),
+                Err(reason) => self.last = reason,
+            }
         }
-        self.pending = Some(PendingProbe::Http(requests));
-        Ok(false)
+        self.pending = (requests.passes() == passes).then_some(PendingProbe::Http(passes));
+        Ok(self.pending.is_none())
     }
 }
 

@@ -22,6 +22,7 @@ use super::clocks::ServerClock;
 use super::container;
 use super::exec::Exec;
 use super::hooks::Hooks;
+use super::http_probe::HttpRequests;
 use super::node_map::{NodeMap, ProcessShare};
 use super::sandbox::Sandbox;
 use super::start::{LAST_LINES, StartError};
@@ -56,6 +57,7 @@ pub struct Server {
     preparing: Option<Exec>,
     /// Number of starts on the current data.
     pub starts: u64,
+    pub(super) http_requests: HttpRequests,
     /// Whether its directory holds the data of an earlier run.
     pub has_earlier_data: bool,
     /// Whether it was seen with a TCP or UDP socket since its last start.
@@ -133,6 +135,7 @@ impl Server {
             prepared: 0,
             preparing: None,
             starts: 0,
+            http_requests: HttpRequests::default(),
             has_earlier_data: false,
             has_used_network: false,
             started_at: Duration::ZERO,
@@ -285,6 +288,7 @@ impl Server {
 
     /// Writes the server's files and starts all its processes, or only the named one.
     pub fn launch(&mut self, map: &NodeMap, only: Option<&str>) -> Result<Vec<Pid>, StartError> {
+        self.http_requests.cancel();
         if self.starts == 0 {
             self.write_files(&self.spec.files_once, map)?;
         } else if self.started_at.is_zero() {
