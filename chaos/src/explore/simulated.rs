@@ -19,10 +19,21 @@ const STALL_SHARE: f64 = 0.4;
 const DRIFT_SHARE: f64 = 0.4;
 pub(super) const CRASH_POINT_SHARE: f64 = 0.3;
 
-/// A run seems stuck if it takes this many times as long as any that finished.
+/// A run is given up if it takes this many times as long as any that finished.
 const STUCK_FACTOR: u32 = 3;
 
 impl Explorer {
+    /// The real time after which a simulated run seems stuck.
+    pub fn stuck_after(&self) -> Duration {
+        self.longest_run * STUCK_FACTOR
+    }
+
+    /// Whether the search waits for this run at its time limit. A run of an unclaimed kind cannot change the verdict, and
+    /// often waits in vain for a recovery. A saturating load can take many minutes to simulate.
+    pub fn awaits(&self, trial: &Trial) -> bool {
+        self.is_claimed(trial) && !(self.subject.is_simulated && trial.saturated.is_some())
+    }
+
     /// Keeps the search from passing after a run that the simulation could not decide: its violation was withdrawn, or
     /// it was cancelled while it seemed stuck. Returns whether the report now refers to this run.
     pub(super) fn note_undecided_run(
@@ -41,13 +52,18 @@ impl Explorer {
             (result.checks.iter()).find(|check| check.cause == Some(InconclusiveCause::Unmodelled));
         let mut reason = withdrawn.map(|check| format!("{}: {}", check.property, check.evidence));
         match result.verdict {
-            // A saturating load is always slow to simulate.
+            Verdict::Interrupted if trial.saturated.is_some() => {
+                self.report.add_note(format!(
+                    "{} had a saturating load, and was cancelled without a verdict",
+                    trial.name
+                ));
+            }
             _ if trial.saturated.is_some() => {}
             Verdict::Interrupted
-                if !self.longest_run.is_zero() && took > self.longest_run * STUCK_FACTOR =>
+                if !self.longest_run.is_zero() && took > self.longest_run * (STUCK_FACTOR - 1) =>
             {
                 reason = Some(format!(
-                    "cancelled after {} s, far longer than other runs took; a server may be livelocked. Run its plan, or allow more time with --for",
+                    "cancelled after {} s, far longer than other runs took; a server may be livelocked. Run its plan without --sim, or allow more time with --for",
                     took.as_secs()
                 ));
             }

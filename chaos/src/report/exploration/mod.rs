@@ -343,7 +343,7 @@ impl Exploration {
         } else if effective < MIN_EFFECTIVE_FAULTS || effective * MIN_USEFUL_ONE_IN < injected {
             let injected = count(injected, "fault");
             gaps.push(format!(
-                "too few faults took effect: {effective} of {injected}"
+                "too few faults took effect: {effective} of {injected}; a pass needs {MIN_EFFECTIVE_FAULTS}, and one in {MIN_USEFUL_ONE_IN}"
             ));
         }
         gaps.extend(self.untested_kinds());

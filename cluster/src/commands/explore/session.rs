@@ -189,19 +189,19 @@ impl<'a> Session<'a> {
     ) -> Result<(), Failure> {
         let (sender, finished) = mpsc::channel();
         let mut retries = VecDeque::from(first);
-        // A run of an unclaimed kind cannot change the verdict, and often waits in vain for a recovery.
-        let (cancellation, unclaimed) = (Interrupt::default(), Interrupt::default());
+        let (cancellation, dispensable) = (Interrupt::default(), Interrupt::default());
         let (mut running, mut is_exhausted, mut outcome) = (0, false, Ok(()));
-        let mut is_exclusive = false;
+        let (mut is_exclusive, mut last_start) = (false, Instant::now());
         thread::scope(|scope| {
             loop {
                 let is_over = self.is_over() || outcome.is_err();
-                // The real duration of a simulated run is hard to predict.
-                if is_over || (self.args.sim && self.budget.is_spent()) {
+                // Nothing bounds the real duration of a simulated run.
+                let is_stuck = self.args.sim && last_start.elapsed() > self.explorer.stuck_after();
+                if is_over || (is_stuck && self.budget.is_spent()) {
                     cancellation.cancel();
                 }
                 if is_over || self.budget.is_spent() {
-                    unclaimed.cancel();
+                    dispensable.cancel();
                 }
                 is_exclusive &= running > 0;
                 self.drop_unfitting(&mut retries);
@@ -232,9 +232,9 @@ impl<'a> Session<'a> {
                     };
                     let dir = self.storage.work_dir(trial.name());
                     let learns = self.explorer.report().runs.search < LEARNING_RUNS;
-                    let interrupt = match self.explorer.is_claimed(&trial) {
+                    let interrupt = match self.explorer.awaits(&trial) {
                         true => &cancellation,
-                        false => &unclaimed,
+                        false => &dispensable,
                     };
                     let (sender, mode) = (sender.clone(), self.mode());
                     // Nodes die with the thread that spawned them, so each run has a thread for its whole duration.
@@ -245,6 +245,7 @@ impl<'a> Session<'a> {
                     });
                     self.capacity.note_start();
                     running += 1;
+                    last_start = Instant::now();
                     continue;
                 }
                 if !has_work && running == 0 {
