@@ -464,24 +464,28 @@ fn slow_http_server() {
 #[apply(slow!)]
 fn an_http_probe_outlasts_slow_and_ignored_requests() {
     require(&[Need::Hosts]);
-    for seconds in [0, 2, 4] {
+    for seconds in [0, 2, 4, 6] {
         let workdir = Workdir::new();
         write_plan(&workdir, "slow_http_server", seconds);
         let plan =
             read(&workdir, "", "plan.yaml").replace("tcp: 7000", "http: {port: 7000, path: /}");
-        workdir.write_file("plan.yaml", &plan.replace("settle: 2s", "settle: 6s"));
+        let plan = plan.replace("faults: [", "faults: [{at: 0s, restart: s1}, ");
+        workdir.write_file("plan.yaml", &plan.replace("settle: 2s", "settle: 7s"));
         let result = simulate(&workdir, "run", &["plan.yaml"]);
         assert_eq!(outcome(&result, "settled"), "holds", "{seconds}");
     }
 }
 
-/// After a restart, it works through `CALL` steps and yields after each. With no steps, it hangs instead.
+/// After a restart, it works through `CALL` steps, each in a thread that yields often. With no steps, it hangs instead.
 #[apply(role!)]
 fn yielding_server() {
     if fs::create_dir("started").is_err() {
         match env::var("CALL").expect("steps").parse().expect("a number") {
             0 => thread::sleep(Duration::from_secs(3600)),
-            steps => (0..steps).for_each(|_: u32| thread::yield_now()),
+            steps => (0..steps).for_each(|_: u32| {
+                let step = thread::spawn(|| (0..300).for_each(|_| thread::yield_now()));
+                step.join().expect("a step");
+            }),
         }
     }
     let listener = TcpListener::bind("0.0.0.0:7000").expect("a port");
@@ -491,13 +495,13 @@ fn yielding_server() {
 #[apply(slow!)]
 fn throttling_does_not_violate_a_time_limit() {
     require(&[Need::Hosts]);
-    for (steps, settled) in [(100, "holds"), (100_000, "inconclusive"), (0, "violated")] {
+    for (steps, settled) in [(1, "holds"), (1000, "inconclusive"), (0, "violated")] {
         let workdir = Workdir::new();
         write_plan(&workdir, "yielding_server", steps);
         let plan = read(&workdir, "", "plan.yaml");
         workdir.write_file(
             "plan.yaml",
-            &plan.replace("faults: [", "faults: [{at: 1s, restart: s1}, "),
+            &plan.replace("faults: [", "faults: [{at: 0s, restart: s1}, "),
         );
         let result = simulate(&workdir, "run", &["plan.yaml"]);
         assert_eq!(outcome(&result, "settled"), settled, "{result:#}");

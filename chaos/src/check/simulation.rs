@@ -14,6 +14,9 @@ use crate::plan::Plan;
 use crate::result::{CheckResult, InconclusiveCause, Outcome, RunResult, Simulation};
 use crate::system::Claim;
 
+/// A program may exit if some of its own work takes this long.
+const ASSUMED_DEADLINE: Duration = Duration::from_secs(1);
+
 impl RunResult {
     /// Adds the supervisor's findings, and recomputes the verdict.
     pub fn add_simulation(&mut self, simulation: Simulation, record: &RunRecord, plan: &Plan) {
@@ -67,7 +70,7 @@ impl RunResult {
     }
 }
 
-/// The time within which a check must hold, if waiting could undo its violation and the plan does not expect one.
+/// The time within which a check must hold, if slowness could explain its violation and the plan does not expect one.
 fn time_limit(check: &str, plan: &Plan, run: Duration) -> Option<Duration> {
     let (expect, may_lag) = (&plan.expect, Claim::allows_lag(plan));
     let settle = expect.converged_within.unwrap_or(plan.settle);
@@ -75,6 +78,7 @@ fn time_limit(check: &str, plan: &Plan, run: Duration) -> Option<Duration> {
         _ if expect.accepts(check) => None,
         "settled" | "convergence" | "converged" => Some(settle),
         _ if may_lag && EXPLAINED_BY_LAG.contains(&check) => Some(settle),
+        "nodes-alive" => Some(ASSUMED_DEADLINE),
         "recovered" => expect.recovered_within,
         "unavailable" => expect.unavailable_max,
         _ => (TIMED.contains(&check) || (may_lag && check == "sees")).then_some(run),

@@ -18,7 +18,7 @@ pub struct Simulation {
     /// The number of times that a thread was stalled.
     #[serde(default)]
     pub stalls: u64,
-    /// The thread that was throttled for longest.
+    /// The node that was throttled for longest.
     #[serde(default)]
     pub throttling: Option<Throttling>,
     pub gaps: Vec<SimulationGap>,
@@ -38,7 +38,7 @@ pub struct SimulationGap {
     pub times: u64,
 }
 
-/// The virtual time that one thread lost because it seemed to busy-wait.
+/// The virtual time that a node's threads lost because they seemed to busy-wait.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Throttling {
@@ -115,7 +115,7 @@ impl fmt::Display for Throttling {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "a thread on {} seemed to busy-wait, and was throttled for {}",
+            "threads on {} seemed to busy-wait, and were throttled for {} in total",
             self.node,
             time(self.delay_us)
         )

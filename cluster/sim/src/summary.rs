@@ -27,7 +27,7 @@ pub struct Summary {
     /// The number of times that a thread was stalled.
     #[serde(default)]
     pub stalls: u64,
-    /// The thread that was throttled for longest.
+    /// The node that was throttled for longest.
     #[serde(default)]
     pub throttling: Option<Throttling>,
     /// The subjects, if the simulation ended at [`crate::guest::stop_after`]. They exist until the supervisor exits.
@@ -44,7 +44,7 @@ pub struct StoppedProcess {
     pub pid: u32,
 }
 
-/// The virtual time that a thread lost because it seemed to busy-wait. It may have been working between its polls.
+/// The virtual time that a node's threads lost because they seemed to busy-wait. They may have been working.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Throttling {
     /// The hostname.

@@ -60,7 +60,7 @@ impl Machine {
             may_have_signal: true,
             polls: 0,
             idle_fd: None,
-            throttled: 0,
+
             spins: 0,
         });
         self.processes[process].threads.push(id);

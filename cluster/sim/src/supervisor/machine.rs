@@ -73,8 +73,6 @@ pub struct Thread {
     pub idle_fd: Option<u64>,
     /// Consecutive preemptions without a system call.
     pub spins: u32,
-    /// The total time for which it was parked because it seemed to busy-wait.
-    pub throttled: Nanos,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,5 +1,6 @@
 //! Collects the [`Summary`]: the digest of the execution, the checksums of programs, and the gaps.
 
+use std::collections::BTreeMap;
 use std::fmt::Arguments;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Write};
@@ -17,6 +18,7 @@ const TRANSIENT_DIRS: [&str; 4] = ["/run/", "/dev/", "/proc/", "/sys/"];
 
 pub struct Recorder {
     summary: Summary,
+    throttled: BTreeMap<String, Nanos>,
     trace: Option<BufWriter<File>>,
 }
 
@@ -24,6 +26,7 @@ impl Recorder {
     pub fn new(trace: Option<File>) -> Recorder {
         Recorder {
             summary: Summary::default(),
+            throttled: BTreeMap::new(),
             trace: trace.map(BufWriter::new),
         }
     }
@@ -61,18 +64,8 @@ impl Recorder {
         );
     }
 
-    /// Records the total delay of one thread so far.
-    pub fn throttling(&mut self, node: &str, total: Nanos) {
-        let (longest, delay_us) = (&mut self.summary.throttling, (total / MICROSECOND) as u64);
-        if longest
-            .as_ref()
-            .is_none_or(|longest| longest.delay_us < delay_us)
-        {
-            *longest = Some(Throttling {
-                node: node.into(),
-                delay_us,
-            });
-        }
+    pub fn throttling(&mut self, node: &str, duration: Nanos) {
+        *self.throttled.entry(node.to_owned()).or_default() += duration;
     }
 
     pub fn trace(&mut self, now: Nanos, line: Arguments) {
@@ -121,7 +114,12 @@ impl Recorder {
     }
 
     pub fn finish(self, now: Nanos, exit_code: Result<i32, String>) -> Summary {
+        let longest = self.throttled.into_iter().max_by_key(|(_, delay)| *delay);
         Summary {
+            throttling: longest.map(|(node, delay)| Throttling {
+                node,
+                delay_us: (delay / MICROSECOND) as u64,
+            }),
             virtual_us: (now / MICROSECOND) as u64,
             exit_code: *exit_code.as_ref().unwrap_or(&0),
             failure: exit_code.err(),

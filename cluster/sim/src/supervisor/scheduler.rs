@@ -122,12 +122,10 @@ impl Machine {
 
     /// Parks a thread that seems to busy-wait.
     fn throttle(&mut self, id: ThreadId, duration: Nanos) {
-        let thread = &mut self.threads[id];
-        let process = &self.processes[thread.process];
+        let process = &self.processes[self.threads[id].process];
         if !process.is_harness {
-            thread.throttled += duration;
             self.recorder
-                .throttling(&self.nodes[process.node].name, thread.throttled);
+                .throttling(&self.nodes[process.node].name, duration);
         }
         self.suspend(id, State::Parked, Some(self.now + duration));
     }
