@@ -365,7 +365,7 @@ impl ProcessMonitor for ExternalBackend {
             .flat_map(|worker| worker.client.blocked_fds());
         let mut fds: Vec<PollFd> = hosts.chain(client_fds).map(read).collect();
         fds.extend(full.map(|fd: BorrowedFd| PollFd::new(fd, PollFlags::POLLOUT)));
-        let timeout = PollTimeout::try_from(timeout.as_micros().div_ceil(1000) as u32);
+        let timeout = PollTimeout::try_from(timeout.as_nanos().div_ceil(1_000_000) as u32);
         // A spurious wakeup is harmless.
         let _ = poll(&mut fds, timeout.unwrap_or(PollTimeout::ZERO));
         drop(fds);

@@ -53,7 +53,7 @@ impl Machine {
                 self.nodes[call.node].files.touch(identity, now);
                 Ok(Outcome::Native)
             }
-            Descriptor::Plain(_) if call.reads() => {
+            Descriptor::Plain(_) if call.reads() && !call.is_harness => {
                 self.threads[call.thread].polls = 0;
                 Ok(Outcome::Native)
             }

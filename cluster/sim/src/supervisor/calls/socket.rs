@@ -241,7 +241,7 @@ impl Machine {
             received => received?,
         };
         message.fill(&data)?;
-        if !peeks && !data.is_empty() {
+        if !peeks && !data.is_empty() && !call.is_harness {
             self.threads[call.thread].polls = 0;
         }
         if let Some(envelope) = &envelope {
