@@ -4,7 +4,7 @@
 //! system may just be slow. Such a run is repeated with traffic that goes on for the whole `settle` limit, and with the
 //! expectation that acknowledgements resume. Repetitions are long, so they get only a small share of the search,
 //! unless the evidence is strong: the final reads failed, no write has ever been acknowledged after a restart, or
-//! several runs were silent for most of their time.
+//! several runs were silent for most of their time. Saturating runs are rare, so one such run is enough.
 //!
 //! In the search, a later restart often clears such a failure. A calibration run of a single fault kind has no such
 //! restart, so its silence is repeated regardless of that share: first with a little more traffic, which clears most
@@ -55,6 +55,8 @@ pub(super) struct RecoveryProbes {
     /// The runs that acknowledged nothing after a heal in their first half, and the repetitions that they forced.
     mostly_silent: u32,
     forced: u32,
+    /// Whether a saturating run was mostly silent.
+    has_silent_saturation: bool,
     /// Repetitions of calibration runs, which wait so that they do not delay the search.
     deferred: VecDeque<Trial>,
 }
@@ -211,11 +213,14 @@ impl Explorer {
         probe: &Trial,
     ) -> Option<Trial> {
         let is_unreadable = symptom == Symptom::FinalReadsIncomplete;
-        if is_unreadable && self.probes.unreadable == 0 {
+        let is_mostly_silent = is_silent_before(result, trial.length / 2);
+        let is_first_saturated =
+            is_mostly_silent && trial.saturated.is_some() && !self.probes.has_silent_saturation;
+        self.probes.has_silent_saturation |= is_first_saturated;
+        if is_first_saturated || (is_unreadable && self.probes.unreadable == 0) {
             self.suspect(trial, symptom, Some(probe));
         }
         let (probes, length) = (&mut self.probes, probe.length);
-        let is_mostly_silent = is_silent_before(result, trial.length / 2);
         probes.mostly_silent += u32::from(is_mostly_silent);
         let is_forced = is_mostly_silent
             && probes.mostly_silent >= SILENT_RUNS.saturating_pow(probes.forced + 1);
@@ -225,7 +230,7 @@ impl Explorer {
             true => probes.unreadable <= MAX_UNREADABLE,
             false => !probes.is_running && (!is_optional || probes.budget >= length),
         };
-        if !is_due {
+        if !is_due && !is_first_saturated {
             return None;
         }
         probes.forced += u32::from(is_forced);

@@ -214,3 +214,22 @@ fn an_action_that_was_only_ever_interrupted_is_reported() {
     assert!(never.contains("defrag (failed or met a crash"), "{never}");
     assert_eq!(explorer.report.kinds["do"].effective, 0);
 }
+
+#[test]
+fn one_silent_saturating_run_is_a_suspicion_until_its_repetition_passes() {
+    let mut explorer = calibrated(described(3, ""), 1);
+    let trial = trials_of(&explorer, "crashes", 60).remove(0);
+    let plan = plan_of(&explorer, &trial);
+    let mut silent = result(&plan, Outcome::Holds);
+    silent
+        .faults
+        .iter_mut()
+        .for_each(|row| row.recovery_us = None);
+    let recorded = explorer.record(&trial, &plan, &silent, trial.length, false);
+    assert_eq!(explorer.report.evidence.suspicions.len(), 1);
+    let repetition = recorded.retry.expect("a repetition");
+    record(&mut explorer, &repetition, |plan| {
+        result(plan, Outcome::Holds)
+    });
+    assert!(explorer.report.evidence.suspicions.is_empty());
+}
