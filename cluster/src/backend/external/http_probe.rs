@@ -30,6 +30,9 @@ pub(super) struct HttpRequests {
     /// Whether the probe has passed for the first time, but traffic would still queue up behind its hedges.
     is_draining: bool,
     passes: u64,
+    last_fault: Duration,
+    /// Responses to earlier requests do not count.
+    valid_from: Duration,
 }
 
 #[derive(Debug)]
@@ -51,6 +54,17 @@ impl HttpRequests {
 
     pub fn cancel(&mut self) {
         (self.open, self.is_draining) = (Vec::new(), false);
+    }
+
+    pub fn note_fault(&mut self) {
+        self.last_fault = monotonic();
+    }
+
+    /// From now on, only a new response to a request that was sent after the last fault or heal counts.
+    pub fn begin_settling(&mut self) {
+        self.valid_from = self.last_fault;
+        self.open
+            .retain_mut(|request| !request.is_over() && request.response.is_empty());
     }
 
     /// Reads the responses, and sends a request if one is due.
@@ -78,15 +92,16 @@ impl HttpRequests {
         });
         if let Some(sent) = success {
             self.latency = now - sent;
-            self.open
-                .retain(|request| self.passes == 0 && request.sent > sent);
+            // The server is still busy with later hedges, which the next prober can use.
+            self.open.retain(|request| request.sent > sent);
         }
-        if success.is_some() || self.is_draining {
-            self.is_draining = !self.is_empty();
-            self.passes += u64::from(self.is_empty());
+        if success.is_some_and(|sent| sent >= self.valid_from) || self.is_draining {
+            self.is_draining = self.passes == 0 && !self.is_empty();
+            self.passes += u64::from(!self.is_draining);
             return Ok(());
         }
         let delay = match self.open.last() {
+            _ if self.last_sent < self.valid_from => Duration::ZERO,
             Some(last) if last.sent == self.last_sent && last.response.is_empty() => {
                 HEDGE_DELAY.max(2 * self.latency)
             }

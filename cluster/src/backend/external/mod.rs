@@ -196,6 +196,7 @@ impl ExternalBackend {
 
     fn note_fault(&mut self) {
         self.refusals.note_fault();
+        (self.servers.iter_mut()).for_each(|server| server.http_requests.note_fault());
         self.map.creations.note_fault(monotonic());
     }
 
@@ -437,6 +438,7 @@ impl Backend for ExternalBackend {
             }
             Op::Settle => {
                 self.allow_stalls(None);
+                (self.servers.iter_mut()).for_each(|server| server.http_requests.begin_settling());
                 let servers = self.servers.iter();
                 let again = servers.map(|server| match &self.operations.absent {
                     absent if absent.is_empty() => Prober::new(server),
