@@ -218,7 +218,8 @@ fn runs_that_are_mostly_silent_force_a_repetition() {
             true
         })
     });
-    assert_eq!(repeated.collect::<Vec<_>>(), [3, 9]);
+    // The tenth is the first run with a saturating load.
+    assert_eq!(repeated.collect::<Vec<_>>(), [3, 9, 10]);
 }
 
 #[test]
