@@ -40,6 +40,7 @@ struct Request {
     stream: TcpStream,
     response: Vec<u8>,
     sent: Duration,
+    deadline: Duration,
 }
 
 impl HttpRequests {
@@ -79,8 +80,14 @@ impl HttpRequests {
     ) -> Result<(), String> {
         let (now, mut outcome, mut success) = (monotonic(), Ok(()), None);
         let is_first = self.is_empty();
+        let mut has_answered = false;
         self.open.retain_mut(|request| {
+            // A single-threaded server begins a request only when it has answered the earlier ones.
+            if has_answered {
+                request.deadline = now + TIMEOUT;
+            }
             let is_over = request.is_over();
+            has_answered |= is_over && !request.response.is_empty();
             let has_news = request.sent == self.last_sent || !request.response.is_empty();
             if is_over || (has_news && now >= request.sent + PATIENCE) {
                 match judge(&request.response, http) {
@@ -131,6 +138,7 @@ impl Request {
             stream,
             response: Vec::new(),
             sent: now,
+            deadline: now + TIMEOUT,
         })
     }
 
@@ -142,7 +150,7 @@ impl Request {
             .read_to_end(&mut self.response)
         {
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                has_whole_body(&self.response) || monotonic() >= self.sent + TIMEOUT
+                has_whole_body(&self.response) || monotonic() >= self.deadline
             }
             _ => true,
         }
@@ -202,7 +210,8 @@ mod tests {
             let mut probe = Request {
                 stream,
                 response: first.into(),
-                sent: monotonic(),
+                sent: Duration::ZERO,
+                deadline: Duration::MAX,
             };
             assert!(!probe.is_over(), "{first}");
             probe.response.extend(last.bytes());
