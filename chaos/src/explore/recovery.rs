@@ -4,7 +4,7 @@
 //! system may just be slow. Such a run is repeated with traffic that goes on for the whole `settle` limit, and with the
 //! expectation that acknowledgements resume. Repetitions are long, so they get only a small share of the search,
 //! unless the evidence is strong: the final reads failed, no write has ever been acknowledged after a restart, or
-//! several runs were silent for most of their time. Saturating runs are rare, so one such run is enough.
+//! several runs were silent for most of their time. Saturating runs are rare, so one that ends in silence is enough.
 //!
 //! In the search, a later restart often clears such a failure. A calibration run of a single fault kind has no such
 //! restart, so its silence is repeated regardless of that share: first with a little more traffic, which clears most
@@ -41,6 +41,8 @@ const MIN_EXTENSION: Duration = Duration::from_secs(10);
 const LOSS_MARGIN: f64 = 1.25;
 const MIN_USABLE_SHARE: f64 = 1.0 / 3.0;
 
+pub(super) const UNREPEATED: &str = "some runs ended before writes resumed, and were not repeated; a longer search repeats more of them";
+
 /// Chooses the suspicious runs that are repeated.
 #[derive(Debug, Default)]
 pub(super) struct RecoveryProbes {
@@ -55,7 +57,7 @@ pub(super) struct RecoveryProbes {
     /// The runs that acknowledged nothing after a heal in their first half, and the repetitions that they forced.
     mostly_silent: u32,
     forced: u32,
-    /// Whether a saturating run was mostly silent.
+    /// Whether the writes of a saturating run have stopped.
     has_silent_saturation: bool,
     /// Repetitions of calibration runs, which wait so that they do not delay the search.
     deferred: VecDeque<Trial>,
@@ -214,8 +216,7 @@ impl Explorer {
     ) -> Option<Trial> {
         let is_unreadable = symptom == Symptom::FinalReadsIncomplete;
         let is_mostly_silent = is_silent_before(result, trial.length / 2);
-        let is_first_saturated =
-            is_mostly_silent && trial.saturated.is_some() && !self.probes.has_silent_saturation;
+        let is_first_saturated = trial.saturated.is_some() && !self.probes.has_silent_saturation;
         self.probes.has_silent_saturation |= is_first_saturated;
         if is_first_saturated || (is_unreadable && self.probes.unreadable == 0) {
             self.suspect(trial, symptom, Some(probe));
@@ -231,6 +232,9 @@ impl Explorer {
             false => !probes.is_running && (!is_optional || probes.budget >= length),
         };
         if !is_due && !is_first_saturated {
+            if !is_unreadable {
+                self.report.add_note(UNREPEATED.to_owned());
+            }
             return None;
         }
         probes.forced += u32::from(is_forced);

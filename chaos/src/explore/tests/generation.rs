@@ -221,10 +221,8 @@ fn one_silent_saturating_run_is_a_suspicion_until_its_repetition_passes() {
     let trial = trials_of(&explorer, "crashes", 60).remove(0);
     let plan = plan_of(&explorer, &trial);
     let mut silent = result(&plan, Outcome::Holds);
-    silent
-        .faults
-        .iter_mut()
-        .for_each(|row| row.recovery_us = None);
+    silent.faults[0].recovery_us = None;
+    silent.faults[0].healed_at_us = Some(micros(trial.length * 11 / 20));
     let recorded = explorer.record(&trial, &plan, &silent, trial.length, false);
     assert_eq!(explorer.report.evidence.suspicions.len(), 1);
     let repetition = recorded.retry.expect("a repetition");

@@ -189,7 +189,9 @@ fn a_run_that_acknowledges_nothing_after_a_heal_is_repeated_with_more_traffic() 
     // Once a write was acknowledged after a restart, the search must earn the time.
     let mut explorer = calibrated(described(3, ""), 1);
     let first_repeated = (1..200).find(|number| {
-        let trial = explorer.search(*number).expect("kinds are left");
+        let trial = explorer
+            .search_with(*number, false)
+            .expect("kinds are left");
         let plan = plan_of(&explorer, &trial);
         let mut result = result(&plan, Outcome::Holds);
         result.faults[0].recovery_us = None;
@@ -199,6 +201,8 @@ fn a_run_that_acknowledges_nothing_after_a_heal_is_repeated_with_more_traffic() 
         recorded.retry.is_some()
     });
     assert!(first_repeated > Some(30), "{first_repeated:?}");
+    let note = crate::explore::recovery::UNREPEATED.to_owned();
+    assert!(explorer.report.notes.contains(&note));
 }
 
 #[test]
