@@ -195,6 +195,35 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_queued_request_times_out_only_if_the_previous_one_is_unanswered() {
+        for (previous, still_open) in [
+            ("HTTP/1.1 503 Busy\r\nContent-Length: 0\r\n\r\n", 1),
+            ("", 0),
+        ] {
+            let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+            let port = listener.local_addr().unwrap().port();
+            let to = SocketAddrV4::new(std::net::Ipv4Addr::LOCALHOST, port);
+            let overdue = |response: &str| Request {
+                response: response.into(),
+                deadline: Duration::ZERO,
+                ..Request::send(TcpStream::connect(to).unwrap(), "/", to, Duration::ZERO).unwrap()
+            };
+            let mut requests = HttpRequests {
+                open: vec![overdue(previous), overdue("")],
+                ..HttpRequests::default()
+            };
+            let http = HttpProbe {
+                port,
+                path: "/".to_owned(),
+                contains: None,
+            };
+            let refused = || Err(ErrorKind::ConnectionRefused.into());
+            assert!(requests.poll(&http, to, refused).is_err());
+            assert_eq!(requests.open.len(), still_open);
+        }
+    }
+
+    #[test]
     fn a_framed_http_response_ends_the_probe_while_the_connection_is_open() {
         for (first, last) in [
             ("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\no", "k"),
