@@ -16,6 +16,7 @@ use paxosctl_engine::system::Description;
 
 use crate::harness::{Kind, Need, Test, Tests, require, skip, unavailable};
 use crate::plans::plans_in;
+use crate::support::virtual_time::in_virtual_time;
 use crate::support::{Workdir, wait_for_exit};
 
 /// Systems that CI installs.
@@ -46,6 +47,9 @@ const MANUAL: [&str; 4] = [
     "redis/sentinel-",
 ];
 
+/// Plans that occasionally meet real bugs of Debian's versions in real time (docs/systems.md).
+const SIMULATED: [&str; 2] = ["nats/leader-kill.yaml", "zookeeper/leader-kill.yaml"];
+
 inventory::submit!(Tests(|| {
     let mut tests = Vec::new();
     for system in REQUIRED.into_iter().chain(OPTIONAL) {
@@ -68,7 +72,11 @@ fn assert_run_passes(path: &Path, is_required: bool) {
     if let Some(program) = missing_local_program(path) {
         skip(&format!("{program} beside the plan"));
     }
-    let output = Workdir::new().run(&["run", path.to_str().expect("a UTF-8 path")]);
+    let (workdir, plan) = (Workdir::new(), path.to_str().expect("a UTF-8 path"));
+    let output = match SIMULATED.iter().any(|name| path.ends_with(name)) {
+        true => in_virtual_time(|| workdir.run(&["run", plan, "--seed", "1"])),
+        false => workdir.run(&["run", plan]),
+    };
     let mut errors = output.stderr.lines();
     if let Some(missing) = errors.find(|line| line.contains("not installed:")) {
         output.expect_code(3);
