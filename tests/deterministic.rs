@@ -1,6 +1,8 @@
 //! `run --sim` on unmodified programs: replay, its verification, and the limits of the supervisor.
 #![cfg(target_arch = "x86_64")]
 
+mod introspection;
+
 use std::arch::x86_64::{_rdrand64_step, _rdtsc};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{Read, Write};

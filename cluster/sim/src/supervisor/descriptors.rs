@@ -194,6 +194,12 @@ impl Objects {
         }
     }
 
+    /// The inode number of each object that a program has open.
+    pub fn inodes(&self) -> BTreeMap<Object, u64> {
+        let pairs = self.by_inode.iter();
+        pairs.map(|(&inode, &object)| (object, inode)).collect()
+    }
+
     /// Detaches a descriptor from its object, which has a new one.
     pub fn disown(&mut self, handle: &Handle) {
         let _ = fstat(&handle.fd).map(|stat| self.by_inode.remove(&stat.st_ino));

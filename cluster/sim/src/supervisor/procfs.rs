@@ -1,10 +1,12 @@
 //! The view of `/proc` and `/sys`: a fixed machine, without the counters that depend on real time or on other work.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use super::calls::Call;
 use super::clock::{ClockKind, MILLISECOND, SECOND, UPTIME};
-use super::machine::{Machine, Process};
+use super::descriptors::Object;
+use super::machine::{Machine, NodeId, Process};
 
 /// The machine that programs see.
 pub const CORES: u64 = 2;
@@ -42,7 +44,14 @@ impl Machine {
             let process = self
                 .find_thread(call, pid)
                 .map(|id| &self.processes[self.threads[id].process]);
-            return self.process_view(process, of_thread.map_or(name, |(_, name)| name), real);
+            return match of_thread.map_or(name, |(_, name)| name) {
+                name @ ("net/tcp" | "net/tcp6" | "net/udp" | "net/udp6") => {
+                    let node = process.map_or(call.node, |process| process.node);
+                    View::Text(self.ip_sockets(call, node, name))
+                }
+                "net/unix" => View::Text(self.unix_listeners(call, &real())),
+                name => self.process_view(process, name, real),
+            };
         }
         let uptime = self.read_clock(call.process, ClockKind::Monotonic);
         View::Text(match path {
@@ -99,6 +108,38 @@ impl Machine {
         })
     }
 
+    fn ip_sockets(&mut self, call: &Call, node: NodeId, name: &str) -> String {
+        let (inodes, files) = (self.objects.inodes(), &mut self.nodes[call.node].files);
+        let inode = |id| {
+            let real = inodes.get(&Object::Socket(id));
+            real.map_or(0, |&real| files.socket_inode(real))
+        };
+        (self.network).socket_table(node, name.contains("tcp"), name.ends_with('6'), inode)
+    }
+
+    /// Other Unix sockets are left out: they have no stable order, and most stand in for emulated objects.
+    fn unix_listeners(&mut self, call: &Call, real: &str) -> String {
+        const ACCEPTS: &str = "00010000";
+        let listeners =
+            real.lines().filter_map(
+                |line| match &line.split_whitespace().collect::<Vec<_>>()[..] {
+                    [_, _, _, ACCEPTS, kind, _, inode, path @ ..] => {
+                        Some((path.join(" "), (*kind, inode.parse().ok()?)))
+                    }
+                    _ => None,
+                },
+            );
+        let mut text = format!("{}\n", real.lines().next().unwrap_or_default());
+        for (path, (kind, inode)) in listeners.collect::<BTreeMap<_, _>>() {
+            let inode = self.nodes[call.node].files.socket_inode(inode);
+            let _ = writeln!(
+                text,
+                "0000000000000000: 00000002 00000000 {ACCEPTS} {kind} 01 {inode} {path}"
+            );
+        }
+        text
+    }
+
     /// `process` is `None` for a zombie.
     fn process_view(
         &self,
@@ -143,16 +184,6 @@ impl Machine {
                     (2, "0:1".into()),
                 ]
             }),
-            "net/tcp" | "net/tcp6" | "net/udp" | "net/udp6" => {
-                let table = |process: &Process| {
-                    self.network.socket_table(
-                        process.node,
-                        name.contains("tcp"),
-                        name.ends_with('6'),
-                    )
-                };
-                process.map(table).unwrap_or_default()
-            }
             "net/sockstat" | "net/sockstat6" => {
                 let suffix = name.trim_start_matches("net/sockstat");
                 let [tcp, udp] = [true, false].map(|is_tcp| {

@@ -17,6 +17,10 @@ use crate::supervisor::net::{Socket, SocketId};
 impl Machine {
     pub(super) fn socket(&mut self, call: &Call) -> Answer {
         let is_v6 = match call.int(0) {
+            // The kernel knows no emulated socket. `ss` falls back to `/proc/net`.
+            libc::AF_NETLINK if call.int(2) == libc::NETLINK_SOCK_DIAG => {
+                return Err(Errno::EPROTONOSUPPORT);
+            }
             libc::AF_UNIX | libc::AF_NETLINK | libc::AF_ALG => return Ok(Outcome::Native),
             family @ (libc::AF_INET | libc::AF_INET6) => family == libc::AF_INET6,
             _ => return Err(Errno::EAFNOSUPPORT),

@@ -1,6 +1,7 @@
 //! File metadata, without the timestamps and numbers that differ between runs.
 
 use std::collections::BTreeMap;
+use std::os::unix::net::UnixDatagram;
 
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::time::{ClockId, clock_gettime};
@@ -13,6 +14,8 @@ use crate::supervisor::machine::{Machine, ROOT};
 
 /// Only procfs has this block size.
 const PROC_BLOCK: i64 = 1024;
+/// Above the numbers of ordinary files, but within the `int` that `netstat` reads.
+const FIRST_TRANSIENT_INODE: u64 = 1 << 30;
 /// Every file system appears to have this size, and to be nine tenths empty.
 const DISK_BYTES: u64 = 100 << 30;
 
@@ -30,6 +33,7 @@ pub struct FileTable {
     started: [i64; 2],
     /// The device of memfds, whose inode numbers the whole machine shares.
     memory_device: u64,
+    socket_device: u64,
     devices: BTreeMap<u64, u64>,
     inodes: BTreeMap<[u64; 2], u64>,
     /// The virtual modification time, and the size at the last `stat`.
@@ -54,8 +58,10 @@ fn real_time() -> [i64; 2] {
 impl FileTable {
     pub fn new(started: [i64; 2]) -> FileTable {
         let memory = memfd_create(c"", MFdFlags::empty()).and_then(nix::sys::stat::fstat);
+        let socket = UnixDatagram::unbound().and_then(|it| Ok(nix::sys::stat::fstat(it)?));
         FileTable {
             started,
+            socket_device: socket.map_or(0, |stat| stat.st_dev),
             memory_device: memory.map_or(0, |stat| stat.st_dev),
             ..FileTable::default()
         }
@@ -67,6 +73,16 @@ impl FileTable {
 
     pub fn touch(&mut self, identity: [u64; 2], now: Nanos) {
         self.changes.insert(identity, (now, None));
+    }
+
+    /// The number by which `stat`, `/proc/PID/fd` and `/proc/net` all show a socket.
+    pub fn socket_inode(&mut self, real: u64) -> u64 {
+        self.renumber([self.socket_device, real])
+    }
+
+    fn renumber(&mut self, identity: [u64; 2]) -> u64 {
+        let next = FIRST_TRANSIENT_INODE + self.inodes.len() as u64;
+        *self.inodes.entry(identity).or_insert(next)
     }
 
     /// A time that the kernel stamped during the simulation becomes that of the last intercepted write, or of the
@@ -91,10 +107,9 @@ impl FileTable {
         }
         // The harness compares these numbers with those that its devices see.
         if !is_harness {
-            let (next_device, next_inode) =
-                (self.devices.len() as u64 + 1, self.inodes.len() as u64 + 1);
+            let next_device = self.devices.len() as u64 + 1;
             let inode = if is_transient {
-                *self.inodes.entry(file.identity).or_insert(next_inode) + (1 << 31)
+                self.renumber(file.identity)
             } else {
                 inode
             };
@@ -190,10 +205,12 @@ impl Machine {
         else {
             return Ok(Outcome::Return(length));
         };
-        let inodes = &mut self.nodes[call.node].files.inodes;
-        let next = inodes.len() as u64 + 1;
-        let mut text =
-            format!("{kind}:[{}]", inodes.entry([0, inode]).or_insert(next)).into_bytes();
+        let files = &mut self.nodes[call.node].files;
+        let inode = match kind {
+            "socket" => files.socket_inode(inode),
+            _ => files.renumber([0, inode]),
+        };
+        let mut text = format!("{kind}:[{inode}]").into_bytes();
         text.truncate(call.int(buffer + 1) as usize);
         call.tid
             .write_all(call.args[buffer], &vec![0_u8; target.len()])?;

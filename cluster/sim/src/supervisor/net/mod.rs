@@ -5,6 +5,7 @@
 
 mod packet;
 mod socket;
+mod table;
 mod tcp;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

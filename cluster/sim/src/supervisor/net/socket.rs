@@ -3,7 +3,6 @@
 //! Addresses are canonical, so an IPv6 socket holds IPv4 addresses unmapped.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::Range;
 
@@ -525,55 +524,5 @@ impl Network {
                 .into_iter()
                 .for_each(|child| self.close(child));
         }
-    }
-
-    /// The text of `/proc/net/tcp` and its siblings.
-    pub fn socket_table(&self, node: NodeId, is_tcp: bool, is_v6: bool) -> String {
-        let hex = |address: SocketAddr| {
-            let octets = match address.ip() {
-                IpAddr::V4(ip) if is_v6 => ip.to_ipv6_mapped().octets().to_vec(),
-                IpAddr::V4(ip) => ip.octets().to_vec(),
-                IpAddr::V6(ip) => ip.octets().to_vec(),
-            };
-            let digits = octets
-                .chunks(4)
-                .flat_map(|word| word.iter().rev())
-                .map(|byte| format!("{byte:02X}"));
-            format!("{}:{:04X}", digits.collect::<String>(), address.port())
-        };
-        let nobody = Socket::new(node, is_v6, is_tcp).local;
-        let mut text = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n".to_owned();
-        for (index, socket) in self.bound_sockets(node, is_tcp, is_v6).enumerate() {
-            let (local, peer, (unread, unsent)) = (
-                hex(socket.local),
-                hex(socket.peer.unwrap_or(nobody)),
-                socket.queued(),
-            );
-            let _ = writeln!(
-                text,
-                "{index:4}: {local} {peer} {:02X} {unsent:08X}:{unread:08X} 00:00000000 00000000 0 0 0",
-                socket.state()
-            );
-        }
-        text
-    }
-
-    /// The number of a node's bound sockets of one kind that a program has open.
-    pub fn sockets_in_use(&self, node: NodeId, is_tcp: bool, is_v6: bool) -> usize {
-        let sockets = self.bound_sockets(node, is_tcp, is_v6);
-        sockets.filter(|socket| !socket.is_orphan).count()
-    }
-
-    fn bound_sockets(
-        &self,
-        node: NodeId,
-        is_tcp: bool,
-        is_v6: bool,
-    ) -> impl Iterator<Item = &Socket> {
-        self.hosts[node]
-            .bound
-            .iter()
-            .map(|&(_, id)| &self.sockets[id])
-            .filter(move |socket| socket.is_tcp() == is_tcp && socket.is_v6 == is_v6)
     }
 }

@@ -1,0 +1,16 @@
+//! What tools that inspect a node see under the supervisor.
+
+use super::{assert_replays, read, ticking_plan};
+use crate::harness::{Need, require};
+
+/// Start scripts and readiness probes often wait for a port in this way.
+#[apply(slow!)]
+fn ss_lists_a_listener_with_its_process() {
+    require(&[Need::Hosts, Need::Program("ss")]);
+    let workdir = ticking_plan("{at: 2s, for: 1ms, pause: s1}", "");
+    let script = "#!/bin/sh\n(sleep 1; ss -nltp | grep \"pid=$$,\") &\nexec \"$@\"\n";
+    workdir.write_script("start.sh", script);
+    assert_replays(&workdir, "plan.yaml");
+    let output = read(&workdir, "first", "nodes/s1/output.log");
+    assert!(output.contains("0.0.0.0:7000"), "{output}");
+}
