@@ -158,6 +158,24 @@ impl Explorer {
             .or_else(|| self.probes.deferred.pop_front())
     }
 
+    /// Suspects a cancelled saturating run whose writes had stopped by then.
+    pub(super) fn review_cancelled(&mut self, trial: &Trial, result: &RunResult) {
+        let length = trial.length.min(Duration::from_micros(result.duration_us));
+        if trial.saturated.is_some()
+            && !self.probes.has_silent_saturation
+            && !may_fall_silent(trial, result)
+            && is_silent_before(result, length.saturating_sub(self.usual_silence()))
+        {
+            self.probes.has_silent_saturation = true;
+            let probe = with_traffic_until_settled(trial, 1.0);
+            self.suspect(trial, Symptom::WritesStopped, Some(&probe));
+        }
+    }
+
+    fn usual_silence(&self) -> Duration {
+        Duration::from_secs_f64(self.timing.pace().1 * USUAL_PACES) + self.timing.restart
+    }
+
     fn symptom(&mut self, trial: &Trial, result: &RunResult) -> Option<Symptom> {
         // The final reads have already waited for `settle`, so their failure is no matter of slowness.
         let is_unreadable = is_unreadable(result);
@@ -165,13 +183,10 @@ impl Explorer {
             let name = &trial.name;
             (self.report).add_note(format!("the final reads of {name} were incomplete"));
         }
-        // The chat's clients retry until the end, and its checks require their acknowledgements.
-        // A lock may stay taken for good after an indeterminate acquisition.
-        if result.is_chat() || trial.workload == Model::Mutex {
+        if may_fall_silent(trial, result) {
             return None;
         }
-        let usual = Duration::from_secs_f64(self.timing.pace().1 * USUAL_PACES);
-        let latest = trial.length.saturating_sub(usual + self.timing.restart);
+        let latest = trial.length.saturating_sub(self.usual_silence());
         let recovered = result.check("recovered");
         let has_recovered = recovered.is_some_and(|check| check.outcome == Outcome::Holds);
         let stall_us = result.write_stall.map(|it| it.to_us - it.from_us);
@@ -257,6 +272,12 @@ impl Explorer {
             self.report.evidence.suspicions.push(suspicion);
         }
     }
+}
+
+/// The chat's clients retry until the end, and its checks require their acknowledgements. A lock may stay taken for good
+/// after an indeterminate acquisition.
+fn may_fall_silent(trial: &Trial, result: &RunResult) -> bool {
+    result.is_chat() || trial.workload == Model::Mutex
 }
 
 /// Whether the final reads were incomplete.

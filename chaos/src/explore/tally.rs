@@ -85,6 +85,7 @@ impl Explorer {
         }
         let is_violated = result.violated().next().is_some();
         if result.verdict == Verdict::Interrupted && !is_violated {
+            self.review_cancelled(trial, result);
             return Recorded::default();
         }
         self.note_tried(trial, Some(result));

@@ -231,3 +231,18 @@ fn one_silent_saturating_run_is_a_suspicion_until_its_repetition_passes() {
     });
     assert!(explorer.report.evidence.suspicions.is_empty());
 }
+
+#[test]
+fn a_cancelled_saturating_run_is_a_suspicion_if_it_had_long_been_silent() {
+    for (cancelled_s, suspicions) in [(3, 0), (60, 1)] {
+        let mut explorer = calibrated(described(3, ""), 1);
+        let trial = trials_of(&explorer, "crashes", 60).remove(0);
+        let plan = plan_of(&explorer, &trial);
+        let mut silent = result(&plan, Outcome::Holds);
+        silent.faults[0].recovery_us = None;
+        silent.duration_us = cancelled_s * 1_000_000;
+        silent.set_verdict(Verdict::Interrupted);
+        explorer.record(&trial, &plan, &silent, trial.length, false);
+        assert_eq!(explorer.report.evidence.suspicions.len(), suspicions);
+    }
+}
