@@ -1,6 +1,7 @@
 //! `run --sim` on unmodified programs: replay, its verification, and the limits of the supervisor.
 #![cfg(target_arch = "x86_64")]
 
+mod http_probes;
 mod introspection;
 
 use std::arch::x86_64::{_rdrand64_step, _rdtsc};
@@ -439,88 +440,6 @@ fn a_replay_stops_for_a_debugger_until_down() {
 
     workdir.write_script("start.sh", "#!/bin/sh\necho changed\nexec \"$@\"\n");
     assert!(stop_at("1s").expect_code(3).stderr.contains("diverged"));
-}
-
-/// Answers one request at a time, after `CALL` seconds. With 0, it never answers every other request.
-#[apply(role!)]
-fn slow_http_server() {
-    let seconds = env::var("CALL")
-        .expect("seconds")
-        .parse()
-        .expect("a number");
-    let (listener, mut ignored) = (
-        TcpListener::bind("0.0.0.0:7000").expect("a port"),
-        Vec::new(),
-    );
-    for (index, mut stream) in listener.incoming().flatten().enumerate() {
-        if seconds == 0 && index % 2 == 0 {
-            ignored.push(stream);
-            continue;
-        }
-        let _ = stream.read(&mut [0; 1000]);
-        thread::sleep(Duration::from_secs(seconds));
-        let _ = stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n");
-    }
-}
-
-#[apply(slow!)]
-fn an_http_probe_outlasts_slow_and_ignored_requests() {
-    require(&[Need::Hosts]);
-    for seconds in [0, 2, 4, 6] {
-        let workdir = Workdir::new();
-        write_plan(&workdir, "slow_http_server", seconds);
-        let plan =
-            read(&workdir, "", "plan.yaml").replace("tcp: 7000", "http: {port: 7000, path: /}");
-        let plan = plan.replace("faults: [", "faults: [{at: 0s, restart: s1}, ");
-        workdir.write_file("plan.yaml", &plan.replace("settle: 2s", "settle: 10s"));
-        let result = simulate(&workdir, "run", &["plan.yaml"]);
-        assert_eq!(outcome(&result, "settled"), "holds", "{seconds}");
-    }
-}
-
-/// Is healthy until it is paused, and takes 5 s to say so.
-#[apply(role!)]
-fn expiring_http_server() {
-    static STATUS: AtomicI32 = AtomicI32::new(200);
-    thread::spawn(|| {
-        let mut last = Instant::now();
-        while std::mem::replace(&mut last, Instant::now())
-            .elapsed()
-            .as_secs()
-            == 0
-        {
-            thread::sleep(Duration::from_millis(100));
-        }
-        STATUS.store(503, Ordering::SeqCst);
-    });
-    for mut stream in TcpListener::bind("0.0.0.0:7000")
-        .expect("a port")
-        .incoming()
-        .flatten()
-    {
-        thread::spawn(move || {
-            let _ = stream.read(&mut [0; 1000]);
-            thread::sleep(Duration::from_millis(100));
-            let status = STATUS.load(Ordering::SeqCst);
-            thread::sleep(Duration::from_secs(5));
-            let _ = write!(stream, "HTTP/1.1 {status} \r\n\r\n");
-        });
-    }
-}
-
-#[apply(slow!)]
-fn a_request_from_before_the_last_heal_does_not_settle_a_server() {
-    require(&[Need::Hosts]);
-    let workdir = Workdir::new();
-    write_plan(&workdir, "expiring_http_server", 0);
-    let faults = "faults: [{at: 0s, restart: s1}, {when: {prints: {s1: began}, and: 1s}, for: 2s, pause: s1}, ";
-    workdir.write_script("start.sh", "#!/bin/sh\necho began\nexec \"$@\"\n");
-    let plan = read(&workdir, "", "plan.yaml")
-        .replace("tcp: 7000", "http: {port: 7000, path: /}")
-        .replace("faults: [", faults);
-    workdir.write_file("plan.yaml", &plan.replace("settle: 2s", "settle: 10s"));
-    let result = simulate(&workdir, "run", &["plan.yaml"]);
-    assert_eq!(outcome(&result, "settled"), "violated", "{result:#}");
 }
 
 /// After a restart, it works through `CALL` steps, each in a thread that yields often. With no steps, it hangs instead.

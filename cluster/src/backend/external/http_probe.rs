@@ -2,10 +2,11 @@
 //!
 //! A server may be slow, or may never answer a request that came too early. Requests are therefore hedged: an unanswered
 //! one stays open while another is sent, and any success counts. Each hedge also occupies a single-threaded server, so
-//! all probers of a server share its requests, and the delay adapts to its latency.
+//! all probers of a server share its requests, and the delay adapts to its latency and grows while it is silent.
+//! Such a server answers its oldest request first, so an overdue request is only half-closed, and its response counts.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{SocketAddrV4, TcpStream};
+use std::net::{Shutdown, SocketAddrV4, TcpStream};
 use std::time::Duration;
 
 use paxosctl_engine::system::HttpProbe;
@@ -18,6 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const HEDGE_DELAY: Duration = Duration::from_millis(2500);
 /// From this age of a request on, the data so far is judged even if the connection stays open.
 const PATIENCE: Duration = Duration::from_millis(500);
+/// Only this many of the oldest requests are kept when they are overdue.
+const MAX_OVERDUE: usize = 16;
 /// Maximum number of bytes read from an HTTP response.
 const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 
@@ -33,6 +36,8 @@ pub(super) struct HttpRequests {
     last_fault: Duration,
     /// Responses to earlier requests do not count.
     valid_from: Duration,
+    /// The time limit is near from here on, so a backoff could miss a server that ignored the earlier requests.
+    backoff_ends: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -44,8 +49,9 @@ struct Request {
 }
 
 impl HttpRequests {
-    pub fn is_empty(&self) -> bool {
-        self.open.is_empty()
+    /// Whether no response is awaited any longer.
+    pub fn is_idle(&self) -> bool {
+        self.open.iter().all(Request::is_overdue)
     }
 
     /// The number of times that the probe has passed.
@@ -62,7 +68,8 @@ impl HttpRequests {
     }
 
     /// From now on, only a new response to a request that was sent after the last fault or heal counts.
-    pub fn begin_settling(&mut self) {
+    pub fn begin_settling(&mut self, limit: Duration) {
+        self.backoff_ends = Some(monotonic() + limit.saturating_sub(TIMEOUT));
         self.valid_from = self.last_fault;
         self.open
             .retain_mut(|request| !request.is_over() && request.response.is_empty());
@@ -79,8 +86,8 @@ impl HttpRequests {
         connect: impl FnOnce() -> io::Result<TcpStream>,
     ) -> Result<(), String> {
         let (now, mut outcome, mut success) = (monotonic(), Ok(()), None);
-        let is_first = self.is_empty();
-        let mut has_answered = false;
+        let is_first = self.is_idle();
+        let (mut has_answered, mut overdue) = (false, 0);
         self.open.retain_mut(|request| {
             // A single-threaded server begins a request only when it has answered the earlier ones.
             if has_answered {
@@ -95,22 +102,28 @@ impl HttpRequests {
                     failure => outcome = failure,
                 }
             }
+            if !is_over && request.is_overdue() {
+                // This releases a server that waits for us to close.
+                let _ = request.stream.shutdown(Shutdown::Write);
+                overdue += 1;
+                return overdue <= MAX_OVERDUE;
+            }
             !is_over
         });
         if let Some(sent) = success {
-            self.latency = now - sent;
+            self.latency = (now - sent).min(TIMEOUT);
             // The server is still busy with later hedges, which the next prober can use.
             self.open.retain(|request| request.sent > sent);
         }
         if success.is_some_and(|sent| sent >= self.valid_from) || self.is_draining {
-            self.is_draining = self.passes == 0 && !self.is_empty();
+            self.is_draining = self.passes == 0 && !self.is_idle();
             self.passes += u64::from(!self.is_draining);
             return Ok(());
         }
         let delay = match self.open.last() {
             _ if self.last_sent < self.valid_from => Duration::ZERO,
             Some(last) if last.sent == self.last_sent && last.response.is_empty() => {
-                HEDGE_DELAY.max(2 * self.latency)
+                HEDGE_DELAY.max(2 * self.latency).max(self.backoff(now))
             }
             _ => PATIENCE,
         };
@@ -121,6 +134,15 @@ impl HttpRequests {
                 .push(request.map_err(|error| format!("http port {}: {error}", http.port))?);
         }
         outcome
+    }
+
+    fn backoff(&self, now: Duration) -> Duration {
+        match self.open.first() {
+            Some(oldest) if self.backoff_ends.is_none_or(|end| now < end) => {
+                (now - oldest.sent) / 2
+            }
+            _ => Duration::ZERO,
+        }
     }
 }
 
@@ -142,7 +164,11 @@ impl Request {
         })
     }
 
-    /// Reads the available data. Returns whether the response is complete or timed out.
+    fn is_overdue(&self) -> bool {
+        monotonic() >= self.deadline
+    }
+
+    /// Reads the available data. Returns whether the response is complete, or began and timed out.
     fn is_over(&mut self) -> bool {
         let left = MAX_RESPONSE_BYTES.saturating_sub(self.response.len() as u64);
         match (&mut self.stream)
@@ -150,7 +176,7 @@ impl Request {
             .read_to_end(&mut self.response)
         {
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                has_whole_body(&self.response) || monotonic() >= self.deadline
+                has_whole_body(&self.response) || (!self.response.is_empty() && self.is_overdue())
             }
             _ => true,
         }
@@ -196,9 +222,9 @@ mod tests {
 
     #[test]
     fn a_queued_request_times_out_only_if_the_previous_one_is_unanswered() {
-        for (previous, still_open) in [
-            ("HTTP/1.1 503 Busy\r\nContent-Length: 0\r\n\r\n", 1),
-            ("", 0),
+        for (previous, is_idle) in [
+            ("HTTP/1.1 503 Busy\r\nContent-Length: 0\r\n\r\n", false),
+            ("", true),
         ] {
             let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
             let port = listener.local_addr().unwrap().port();
@@ -219,7 +245,7 @@ mod tests {
             };
             let refused = || Err(ErrorKind::ConnectionRefused.into());
             assert!(requests.poll(&http, to, refused).is_err());
-            assert_eq!(requests.open.len(), still_open);
+            assert_eq!(requests.is_idle(), is_idle);
         }
     }
 

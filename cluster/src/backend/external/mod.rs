@@ -132,6 +132,7 @@ pub struct ExternalBackend {
     restarting: BTreeMap<usize, Prober>,
     /// One readiness probe per server, while waiting for the system to settle.
     settling: Option<Vec<Prober>>,
+    settle_limit: Duration,
     operations: operator::Operations,
     numbers: IdCounters,
     background: BackgroundTraffic,
@@ -438,7 +439,9 @@ impl Backend for ExternalBackend {
             }
             Op::Settle => {
                 self.allow_stalls(None);
-                (self.servers.iter_mut()).for_each(|server| server.http_requests.begin_settling());
+                for server in &mut self.servers {
+                    server.http_requests.begin_settling(self.settle_limit);
+                }
                 let servers = self.servers.iter();
                 let again = servers.map(|server| match &self.operations.absent {
                     absent if absent.is_empty() => Prober::new(server),

@@ -272,7 +272,7 @@ impl Prober {
         if requests.passes() == passes {
             match requests.poll(http, to, || host.connect(to, CONNECT_TIMEOUT)) {
                 Ok(()) => {}
-                Err(reason) if requests.is_empty() => return Err(reason),
+                Err(reason) if requests.is_idle() => return Err(reason),
                 Err(reason) => self.last = reason,
             }
         }

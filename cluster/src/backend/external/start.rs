@@ -232,6 +232,9 @@ impl ExternalBackend {
             circumstances: Default::default(),
             cpu: Default::default(),
             workload: plan.workload,
+            settle_limit: plan
+                .settle
+                .min(plan.expect.converged_within.unwrap_or(plan.settle)),
             loads: crate::program::backend::common::load::count(plan),
             map,
             network,
