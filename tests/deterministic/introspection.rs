@@ -14,3 +14,16 @@ fn ss_lists_a_listener_with_its_process() {
     let output = read(&workdir, "first", "nodes/s1/output.log");
     assert!(output.contains("0.0.0.0:7000"), "{output}");
 }
+
+#[apply(slow!)]
+fn the_link_count_of_proc_hides_the_machines_processes() {
+    require(&[Need::Hosts]);
+    let workdir = ticking_plan("{at: 2s, for: 1ms, pause: s1}", "");
+    workdir.write_script(
+        "start.sh",
+        "#!/bin/sh\nstat -c 'links: %h.' /proc\nexec \"$@\"\n",
+    );
+    assert_replays(&workdir, "plan.yaml");
+    let output = read(&workdir, "first", "nodes/s1/output.log");
+    assert!(output.contains("links: 1."), "{output}");
+}

@@ -51,6 +51,13 @@ struct Metadata {
     modified: [i64; 2],
 }
 
+impl Metadata {
+    /// The link count of `/proc` includes the processes of the whole machine.
+    fn is_proc_root(&self) -> bool {
+        self.block == PROC_BLOCK && self.identity[1] == 1
+    }
+}
+
 fn real_time() -> [i64; 2] {
     clock_gettime(ClockId::CLOCK_REALTIME).map_or([0; 2], |time| [time.tv_sec(), time.tv_nsec()])
 }
@@ -138,6 +145,9 @@ impl Machine {
             block: stat.st_blksize,
             modified: [stat.st_mtime, stat.st_mtime_nsec],
         };
+        if file.is_proc_root() {
+            stat.st_nlink = 1;
+        }
         let file = self.normalize(call, file);
         [stat.st_dev, stat.st_ino] = file.identity;
         [stat.st_atime, stat.st_atime_nsec] = file.modified;
@@ -159,16 +169,17 @@ impl Machine {
             stat.stx_size as i64,
             stat.stx_blksize.into(),
         );
-        let file = self.normalize(
-            call,
-            Metadata {
-                identity,
-                mode,
-                size,
-                block,
-                modified,
-            },
-        );
+        let file = Metadata {
+            identity,
+            mode,
+            size,
+            block,
+            modified,
+        };
+        if file.is_proc_root() {
+            stat.stx_nlink = 1;
+        }
+        let file = self.normalize(call, file);
         let [device, inode] = file.identity;
         (stat.stx_dev_major, stat.stx_dev_minor) = (libc::major(device), libc::minor(device));
         (stat.stx_ino, stat.stx_mnt_id) = (inode, device);
