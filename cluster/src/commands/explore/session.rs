@@ -33,6 +33,8 @@ use crate::program::process::cpu_wait;
 
 /// Interval at which progress is updated and further runs may start.
 const TICK: Duration = Duration::from_millis(100);
+/// A cancelled simulation may be livelocked, so its repetition gets only this many times as long.
+const REPETITION_FACTOR: u32 = 10;
 /// The search waits for this many attempts to measure the failover time.
 const FAILOVER_ATTEMPTS: usize = 2;
 /// The search ends after this many runs in a row that could not be started.
@@ -269,8 +271,45 @@ impl<'a> Session<'a> {
         outcome
     }
 
+    /// A cancelled simulation cannot be replayed. One with a violation is therefore repeated in full if the verdict depends
+    /// on it, and otherwise dropped.
+    fn complete(&mut self, run: Finished) -> Option<Finished> {
+        let is_partial = run.checked.as_ref().is_ok_and(|CheckedRun { result, .. }| {
+            result.verdict == Verdict::Interrupted && result.violated().next().is_some()
+        });
+        if !self.args.sim || !is_partial || self.interrupt.is_set() {
+            return Some(run);
+        }
+        storage::remove(&run.dir);
+        let has_finding = self.explorer.report().violations().next().is_some();
+        if has_finding || !self.explorer.is_claimed(&run.trial) {
+            return None;
+        }
+        let name = run.trial.name();
+        (self.progress).event(&format!(
+            "{name} had a violation when it was cancelled; repeating it in full"
+        ));
+        let deadline = Instant::now() + run.took * REPETITION_FACTOR;
+        let (mode, cancellation) = (self.mode(), Interrupt::default());
+        let repeated = thread::scope(|scope| {
+            let repeat = || execute(run.trial, run.plan, mode, run.dir, false, &cancellation);
+            let repetition = scope.spawn(repeat);
+            while !repetition.is_finished() {
+                if self.interrupt.is_set() || Instant::now() > deadline {
+                    cancellation.cancel();
+                }
+                thread::sleep(TICK);
+            }
+            repetition.join()
+        });
+        Some(repeated.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    }
+
     /// Records a run, and keeps or removes its directory. Returns a trial that must be repeated.
     fn record(&mut self, run: Finished) -> Result<Option<Trial>, Failure> {
+        let Some(run) = self.complete(run) else {
+            return Ok(None);
+        };
         let (trial, plan) = (&run.trial, &run.plan);
         let checked = match run.checked.inspect_err(|_| storage::remove(&run.dir)) {
             Err(Failure::Interrupted { .. }) => return Ok(None),

@@ -31,7 +31,6 @@ use crate::program::backend::external;
 use crate::program::commands::check_run::{self, CheckedRun};
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
-use crate::program::process::trial::is_trial;
 use crate::program::progress::{RunProgress, Update};
 use crate::program::state::{Execution, RunDir, RunLocation};
 pub use inside::serve_simulation;
@@ -222,9 +221,7 @@ impl DeterministicRun<'_> {
             }
             if self.interrupt.is_set() {
                 drop(input.take());
-                if is_trial()
-                    || stopped_at.get_or_insert_with(Instant::now).elapsed() > STOP_TIMEOUT
-                {
+                if stopped_at.get_or_insert_with(Instant::now).elapsed() > STOP_TIMEOUT {
                     let _ = kill(Pid::from_raw(child.id() as i32), Signal::SIGKILL);
                 }
             }
