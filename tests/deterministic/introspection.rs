@@ -7,7 +7,7 @@ use crate::harness::{Need, require};
 #[apply(slow!)]
 fn ss_lists_a_listener_with_its_process() {
     require(&[Need::Hosts, Need::Program("ss")]);
-    let workdir = ticking_plan("{at: 2s, for: 1ms, pause: s1}", "");
+    let workdir = ticking_plan("{at: 0s, for: 1ms, pause: s1}", "");
     let script = "#!/bin/sh\n(sleep 1; ss -nltp | grep \"pid=$$,\") &\nexec \"$@\"\n";
     workdir.write_script("start.sh", script);
     assert_replays(&workdir, "plan.yaml");
@@ -18,7 +18,7 @@ fn ss_lists_a_listener_with_its_process() {
 #[apply(slow!)]
 fn the_link_count_of_proc_hides_the_machines_processes() {
     require(&[Need::Hosts]);
-    let workdir = ticking_plan("{at: 2s, for: 1ms, pause: s1}", "");
+    let workdir = ticking_plan("{at: 0s, for: 1ms, pause: s1}", "");
     workdir.write_script(
         "start.sh",
         "#!/bin/sh\nstat -c 'links: %h.' /proc\nexec \"$@\"\n",
