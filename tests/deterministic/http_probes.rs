@@ -10,6 +10,16 @@ use super::{outcome, read, simulate, write_plan};
 use crate::harness::{Need, require};
 use crate::support::Workdir;
 
+/// Simulates the written plan with an HTTP probe, a restart and further `faults`.
+fn probe_after_restart(workdir: &Workdir, faults: &str, settle: &str) -> serde_json::Value {
+    let faults = format!("faults: [{{at: 0s, restart: s1}}, {faults}");
+    let plan = read(workdir, "", "plan.yaml")
+        .replace("tcp: 7000", "http: {port: 7000, path: /}")
+        .replace("faults: [", &faults);
+    workdir.write_file("plan.yaml", &plan.replace("settle: 2s", settle));
+    simulate(workdir, "run", &["plan.yaml"])
+}
+
 /// Answers one request at a time, after `CALL` seconds. With 0, it never answers every other request.
 #[apply(role!)]
 fn slow_http_server() {
@@ -38,11 +48,7 @@ fn an_http_probe_outlasts_slow_and_ignored_requests() {
     for seconds in [0, 2, 4, 6] {
         let workdir = Workdir::new();
         write_plan(&workdir, "slow_http_server", seconds);
-        let plan =
-            read(&workdir, "", "plan.yaml").replace("tcp: 7000", "http: {port: 7000, path: /}");
-        let plan = plan.replace("faults: [", "faults: [{at: 0s, restart: s1}, ");
-        workdir.write_file("plan.yaml", &plan.replace("settle: 2s", "settle: 10s"));
-        let result = simulate(&workdir, "run", &["plan.yaml"]);
+        let result = probe_after_restart(&workdir, "", "settle: 10s");
         assert_eq!(outcome(&result, "settled"), "holds", "{seconds}");
     }
 }
@@ -82,13 +88,9 @@ fn a_request_from_before_the_last_heal_does_not_settle_a_server() {
     require(&[Need::Hosts]);
     let workdir = Workdir::new();
     write_plan(&workdir, "expiring_http_server", 0);
-    let faults = "faults: [{at: 0s, restart: s1}, {when: {prints: {s1: began}, and: 1s}, for: 2s, pause: s1}, ";
+    let pause = "{when: {prints: {s1: began}, and: 1s}, for: 2s, pause: s1}, ";
     workdir.write_script("start.sh", "#!/bin/sh\necho began\nexec \"$@\"\n");
-    let plan = read(&workdir, "", "plan.yaml")
-        .replace("tcp: 7000", "http: {port: 7000, path: /}")
-        .replace("faults: [", faults);
-    workdir.write_file("plan.yaml", &plan.replace("settle: 2s", "settle: 10s"));
-    let result = simulate(&workdir, "run", &["plan.yaml"]);
+    let result = probe_after_restart(&workdir, pause, "settle: 10s");
     assert_eq!(outcome(&result, "settled"), "violated", "{result:#}");
 }
 
@@ -122,11 +124,7 @@ fn an_http_probe_neither_swamps_nor_misses_a_recovering_server() {
     for (seconds, settle) in [(0, "settle: 28s"), (6, "settle: 50s")] {
         let workdir = Workdir::new();
         write_plan(&workdir, "recovering_http_server", seconds);
-        let plan = read(&workdir, "", "plan.yaml")
-            .replace("tcp: 7000", "http: {port: 7000, path: /}")
-            .replace("faults: [", "faults: [{at: 0s, restart: s1}, ");
-        workdir.write_file("plan.yaml", &plan.replace("settle: 2s", settle));
-        let result = simulate(&workdir, "run", &["plan.yaml"]);
+        let result = probe_after_restart(&workdir, "", settle);
         assert_eq!(outcome(&result, "settled"), "holds", "{seconds}");
     }
 }

@@ -1,4 +1,4 @@
-//! What tools that inspect a node see under the supervisor.
+//! Introspection of sockets and `/proc` under the supervisor.
 
 use super::{assert_replays, read, ticking_plan};
 use crate::harness::{Need, require};

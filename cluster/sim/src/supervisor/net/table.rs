@@ -27,7 +27,7 @@ impl Network {
                 .map(|byte| format!("{byte:02X}"));
             format!("{}:{:04X}", digits.collect::<String>(), address.port())
         };
-        let nobody = Socket::new(node, is_v6, is_tcp).local;
+        let unspecified = Socket::new(node, is_v6, is_tcp).local;
         let remote = if is_v6 { "remote" } else { "rem" };
         let mut text = format!(
             "  sl  local_address {remote}_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n"
@@ -35,7 +35,7 @@ impl Network {
         for (index, (id, socket)) in self.bound_sockets(node, is_tcp, is_v6).enumerate() {
             let (local, peer, (unread, unsent)) = (
                 hex(socket.local),
-                hex(socket.peer.unwrap_or(nobody)),
+                hex(socket.peer.unwrap_or(unspecified)),
                 socket.queued(),
             );
             let _ = writeln!(
