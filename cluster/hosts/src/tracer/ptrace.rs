@@ -69,6 +69,7 @@ impl Thread {
     ///
     /// # Errors
     /// The process exited.
+    #[cfg_attr(not(target_arch = "x86_64"), allow(dead_code))]
     pub fn run_to_syscall(self) -> nix::Result<()> {
         let mut signal = 0;
         loop {
