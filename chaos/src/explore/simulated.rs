@@ -54,7 +54,7 @@ impl Explorer {
         match result.verdict {
             Verdict::Interrupted if trial.saturated.is_some() => {
                 self.report.add_note(format!(
-                    "{} had a saturating load, and was cancelled without a verdict",
+                    "{} had a saturating load, and was cancelled before its end",
                     trial.name
                 ));
             }

@@ -298,6 +298,7 @@ impl<'a> Session<'a> {
                 if self.interrupt.is_set() || Instant::now() > deadline {
                     cancellation.cancel();
                 }
+                (self.progress).update(self.explorer.report(), self.budget.elapsed(), 1);
                 thread::sleep(TICK);
             }
             repetition.join()
