@@ -1,6 +1,7 @@
 //! `run --sim` on unmodified programs: replay, its verification, and the limits of the supervisor.
 #![cfg(target_arch = "x86_64")]
 
+mod cancellation;
 mod http_probes;
 mod introspection;
 

@@ -1,0 +1,55 @@
+//! A search whose time limit cancels a simulated run.
+
+use std::hint::black_box;
+use std::net::TcpListener;
+use std::os::unix::fs::FileExt;
+use std::time::Duration;
+use std::{env, fs, thread};
+
+use serde_json::{Value as Json, json};
+
+use super::{read, write_plan};
+use crate::harness::{Need, require};
+use crate::support::{Workdir, assert_no_processes, spawn_until_stderr, wait_for_exit};
+
+/// Violates an assertion at once. While the file `SLOW` holds 1, it then computes so much that a run outlasts the search.
+/// Its system calls are the same either way.
+#[apply(role!)]
+fn computing_server() {
+    let switch = fs::File::open(env::var("SLOW").expect("a path")).expect("a file");
+    let assertion = json!({"antithesis_assert": {"id": "sorted", "display_type": "Always", "hit": true, "condition": false}});
+    let output = env::var("ANTITHESIS_SDK_LOCAL_OUTPUT").expect("a path");
+    fs::write(output, format!("{assertion}\n")).expect("an assertion");
+    let _listener = TcpListener::bind("0.0.0.0:7000").expect("a port");
+    thread::sleep(Duration::from_millis(500));
+    loop {
+        let mut byte = [0];
+        switch.read_exact_at(&mut byte, 0).expect("a byte");
+        if byte == *b"1" {
+            black_box((0..1_000_000_u64).map(black_box).sum::<u64>());
+        }
+        thread::sleep(Duration::from_millis(1));
+    }
+}
+
+#[apply(slow!)]
+fn a_cancelled_run_with_a_violation_is_repeated_in_full() {
+    require(&[Need::Disks]);
+    let workdir = Workdir::new();
+    write_plan(&workdir, "computing_server", 0);
+    let plan = read(&workdir, "", "plan.yaml").replace("env: {", "env: {SLOW: \"{here}/slow\", ");
+    workdir.write_file("plan.yaml", &plan);
+    let switch = fs::File::options()
+        .write(true)
+        .open(workdir.write_file("slow", "1"))
+        .expect("a file");
+    let command = "explore --sim plan.yaml --for 10s --fail-fast --no-shrink --report=json";
+    let arguments: Vec<_> = command.split(' ').collect();
+    let (search, _) = spawn_until_stderr(&workdir, &arguments, "repeating it in full", 1);
+    switch.write_all_at(b"0", 0).expect("a write");
+    let output = wait_for_exit(search);
+    let report: Json = serde_json::from_str(&output.expect_code(1).stdout).expect("a report");
+    let replays = &report["findings"][0]["simulation"]["replays"];
+    assert_eq!(replays, true, "{report:#}");
+    assert_no_processes(&workdir);
+}
