@@ -3,6 +3,7 @@
 
 mod release_819984cc;
 mod round_trip;
+mod simulation;
 
 use std::fs;
 use std::io::Write;
