@@ -15,6 +15,8 @@ const INITIAL_WINDOW: u64 = 10 * MSS as u64;
 const INITIAL_RTO: Nanos = SECOND;
 const MIN_RTO: Nanos = 200 * MILLISECOND;
 const MAX_RTO: Nanos = 120 * SECOND;
+/// `tcp_syn_linear_timeouts`, since Linux 6.5: further retransmissions of a SYN, before the backoff begins.
+const SYN_LINEAR_TIMEOUTS: u32 = 4;
 /// `tcp_syn_retries` and `tcp_retries2`.
 const SYN_RETRIES: u32 = 6;
 const DATA_RETRIES: u32 = 15;
@@ -257,7 +259,15 @@ impl Connection {
         let base = self
             .round_trip
             .map_or(INITIAL_RTO, |time| time + time.max(MIN_RTO));
-        (base << self.backoff.min(10)).min(MAX_RTO)
+        let backoff = self.backoff.saturating_sub(self.linear_timeouts());
+        (base << backoff.min(10)).min(MAX_RTO)
+    }
+
+    fn linear_timeouts(&self) -> u32 {
+        match self.phase {
+            Phase::SynSent => SYN_LINEAR_TIMEOUTS,
+            _ => 0,
+        }
     }
 
     pub fn receive(&mut self, now: Nanos, segment: Segment) {
@@ -384,7 +394,7 @@ impl Connection {
                     >= if self.was_established() {
                         DATA_RETRIES
                     } else {
-                        SYN_RETRIES
+                        SYN_RETRIES + self.linear_timeouts()
                     }
             }
             (None, None) => self.unanswered >= self.settings.keepalive_probes,
@@ -416,6 +426,16 @@ mod tests {
         let client = Connection::open(0, u32::MAX - 1000, settings, None);
         let server = Connection::open(0, 5, settings, client.output.first());
         [client, server]
+    }
+
+    #[test]
+    fn a_syn_is_retransmitted_each_second_before_the_backoff() {
+        let [mut client, _] = pair(Settings::default());
+        client.flush(0);
+        let timeouts =
+            std::iter::from_fn(|| client.next_timeout().inspect(|&at| client.expire(at)));
+        let seconds: Vec<_> = timeouts.map(|at| at / SECOND).collect();
+        assert_eq!(seconds, [1, 2, 3, 4, 5, 7, 11, 19, 35, 67, 131]);
     }
 
     #[test]
@@ -469,7 +489,7 @@ mod tests {
             ..default
         };
         for (settings, sent, seconds) in [
-            (default, None, 127),
+            (default, None, 131),
             (default, Some(1), 924),
             (keepalive, Some(0), 24),
             (impatient, Some(1), 5),
