@@ -1,4 +1,4 @@
-//! A search whose time limit cancels a simulated run.
+//! Simulated runs that a time limit or Ctrl-C cuts short.
 
 use std::hint::black_box;
 use std::net::TcpListener;
@@ -6,9 +6,11 @@ use std::os::unix::fs::FileExt;
 use std::time::Duration;
 use std::{env, fs, thread};
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::{Value as Json, json};
 
-use super::{read, write_plan};
+use super::{read, simulate, write_plan};
 use crate::harness::{Need, require};
 use crate::support::{Workdir, assert_no_processes, spawn_until_stderr, wait_for_exit};
 
@@ -32,9 +34,8 @@ fn computing_server() {
     }
 }
 
-#[apply(slow!)]
-fn a_cancelled_run_with_a_violation_is_repeated_in_full() {
-    require(&[Need::Disks]);
+/// Writes the plan of a slow server, and returns its file `SLOW` too.
+fn computing_plan() -> (Workdir, fs::File) {
     let workdir = Workdir::new();
     write_plan(&workdir, "computing_server", 0);
     let plan = read(&workdir, "", "plan.yaml").replace("env: {", "env: {SLOW: \"{here}/slow\", ");
@@ -43,6 +44,27 @@ fn a_cancelled_run_with_a_violation_is_repeated_in_full() {
         .write(true)
         .open(workdir.write_file("slow", "1"))
         .expect("a file");
+    (workdir, switch)
+}
+
+#[apply(slow!)]
+fn an_interrupted_run_is_repeated_without_a_comparison() {
+    require(&[Need::Disks]);
+    let (workdir, switch) = computing_plan();
+    let arguments = ["run", "--sim", "plan.yaml", "--out", "first"];
+    let (run, _) = spawn_until_stderr(&workdir, &arguments, "f1", 1);
+    kill(Pid::from_raw(run.id() as i32), Signal::SIGINT).expect("a process");
+    wait_for_exit(run).expect_code(130);
+    switch.write_all_at(b"0", 0).expect("a write");
+    let result = simulate(&workdir, "second", &["first"]);
+    assert_eq!(result["verdict"], "violated", "{result:#}");
+    assert!(result["simulation"]["replay"].is_null(), "{result:#}");
+}
+
+#[apply(slow!)]
+fn a_cancelled_run_with_a_violation_is_repeated_in_full() {
+    require(&[Need::Disks]);
+    let (workdir, switch) = computing_plan();
     let command = "explore --sim plan.yaml --for 10s --fail-fast --no-shrink --report=json";
     let arguments: Vec<_> = command.split(' ').collect();
     let (search, _) = spawn_until_stderr(&workdir, &arguments, "repeating it in full", 1);

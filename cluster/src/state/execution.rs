@@ -23,6 +23,9 @@ pub struct Execution {
     history: String,
     pub summary: Summary,
     pub replay: Option<Replay>,
+    /// An interruption comes in real time, so no replay can match it.
+    #[serde(default)]
+    pub was_interrupted: bool,
 }
 
 fn path(dir: &RunDir) -> PathBuf {
@@ -39,6 +42,7 @@ impl Execution {
             history,
             summary,
             replay: None,
+            was_interrupted: false,
         }
     }
 

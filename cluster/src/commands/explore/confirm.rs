@@ -35,8 +35,7 @@ impl Session<'_> {
             let Some(run) = finding.runs.first().filter(|_| !self.interrupt.is_set()) else {
                 continue;
             };
-            self.progress.event(&format!("replaying {run}"));
-            let replays = self.replays(&RunDir::open(&self.dir.join(run))?)?;
+            let replays = self.replays(run)?;
             let mut real_time = None;
             if let Some(plan) = &finding.plan {
                 self.progress.event(&format!("running {plan} in real time"));
@@ -49,7 +48,14 @@ impl Session<'_> {
         Ok(())
     }
 
-    fn replays(&mut self, first: &RunDir) -> Result<Option<bool>, Failure> {
+    fn replays(&mut self, run: &str) -> Result<Option<bool>, Failure> {
+        let first = &RunDir::open(&self.dir.join(run))?;
+        if Execution::load(first)?.is_some_and(|execution| execution.was_interrupted) {
+            self.progress
+                .event(&format!("{run} was cancelled, so it cannot be replayed"));
+            return Ok(None);
+        }
+        self.progress.event(&format!("replaying {run}"));
         let (plan, dir) = (saved_plan(first)?, self.storage.work_dir("replay"));
         unattended::run(&plan, ExecutionMode::Simulation, &dir, self.interrupt)?;
         let is_same =

@@ -105,6 +105,14 @@ impl DeterministicRun<'_> {
         for lint in paxosctl_engine::plan::lints(plan) {
             display.message(&format!("warning: {}; {}", lint.message, lint.help));
         }
+        if self
+            .original
+            .is_some_and(|original| original.was_interrupted)
+        {
+            display.message(
+                "warning: the saved run was interrupted, so this run is not compared with it",
+            );
+        }
         let (mut recorded, mut summary) =
             (Err("the simulation ended unexpectedly".to_owned()), None);
         let job = self.job(None);
@@ -120,9 +128,10 @@ impl DeterministicRun<'_> {
             ..Summary::default()
         };
         let mut execution = Execution::new(&dir, seed, job.epoch, summary.unwrap_or_else(killed));
+        execution.was_interrupted = self.interrupt.is_set();
         execution.replay = self
             .original
-            .filter(|_| !self.interrupt.is_set())
+            .filter(|original| !original.was_interrupted && !execution.was_interrupted)
             .map(|original| execution.compare(original));
         execution.save(&dir)?;
         if let Some(failure) = &execution.summary.failure {
