@@ -52,7 +52,7 @@ fn an_interrupted_run_is_repeated_without_a_comparison() {
     require(&[Need::Disks]);
     let (workdir, switch) = computing_plan();
     let arguments = ["run", "--sim", "plan.yaml", "--out", "first"];
-    let (run, _) = spawn_until_stderr(&workdir, &arguments, "f1", 1);
+    let (run, _) = spawn_until_stderr(&workdir, &arguments, "clock", 1);
     kill(Pid::from_raw(run.id() as i32), Signal::SIGINT).expect("a process");
     wait_for_exit(run).expect_code(130);
     switch.write_all_at(b"0", 0).expect("a write");
