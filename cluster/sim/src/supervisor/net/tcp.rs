@@ -89,6 +89,9 @@ pub struct Connection {
     round_trip: Option<Nanos>,
     retransmit_at: Option<Nanos>,
     backoff: u32,
+    /// Whether the next timeout is a tail loss probe (RFC 8985), which starts no backoff. Linux delays the probe of a lone
+    /// packet by a whole timeout. With more in flight it probes at once, which shifts no timeout and is not modelled.
+    probes_tail: bool,
     /// Retransmissions and probes since the peer was last heard.
     unanswered: u32,
     stalled_since: Nanos,
@@ -239,6 +242,7 @@ impl Connection {
                 .min(self.acknowledged + self.peer_window.min(self.congestion_window));
             while self.sent < limit {
                 let to = limit.min(self.sent + MAX_SEGMENT);
+                self.probes_tail = self.sent == self.acknowledged && to - self.sent <= MSS as u64;
                 self.transmit(self.sent, to);
                 self.timed.get_or_insert((to, now));
                 self.sent = to;
@@ -402,6 +406,10 @@ impl Connection {
         if gives_up {
             return self.close(Some(Errno::ETIMEDOUT));
         }
+        if std::mem::take(&mut self.probes_tail) && self.acknowledged < self.sent {
+            self.retransmit_at = Some(now + self.timeout());
+            return self.retransmit();
+        }
         self.unanswered += 1;
         if self.retransmit_at.is_some() {
             self.backoff += 1;
@@ -422,6 +430,11 @@ mod tests {
 
     use super::*;
 
+    /// The times at which the timer of an unanswered connection expires.
+    fn timeouts(end: &mut Connection) -> impl Iterator<Item = Nanos> {
+        std::iter::from_fn(|| end.next_timeout().inspect(|&at| end.expire(at)))
+    }
+
     fn pair(settings: Settings) -> [Connection; 2] {
         let client = Connection::open(0, u32::MAX - 1000, settings, None);
         let server = Connection::open(0, 5, settings, client.output.first());
@@ -432,10 +445,26 @@ mod tests {
     fn a_syn_is_retransmitted_each_second_before_the_backoff() {
         let [mut client, _] = pair(Settings::default());
         client.flush(0);
-        let timeouts =
-            std::iter::from_fn(|| client.next_timeout().inspect(|&at| client.expire(at)));
-        let seconds: Vec<_> = timeouts.map(|at| at / SECOND).collect();
+        let seconds: Vec<_> = timeouts(&mut client).map(|at| at / SECOND).collect();
         assert_eq!(seconds, [1, 2, 3, 4, 5, 7, 11, 19, 35, 67, 131]);
+    }
+
+    #[test]
+    fn a_lone_packet_is_probed_before_the_backoff() {
+        for (bytes, expected) in [
+            (1, [200, 400, 800, 1600]),
+            (2 * MSS, [200, 600, 1400, 3000]),
+        ] {
+            let [mut client, mut server] = pair(Settings::default());
+            client.receive(0, server.output.remove(0));
+            client.outgoing.resize(bytes, 0);
+            client.flush(0);
+            let times: Vec<_> = timeouts(&mut client)
+                .take(4)
+                .map(|at| at / MILLISECOND)
+                .collect();
+            assert_eq!(times, expected);
+        }
     }
 
     #[test]
@@ -500,9 +529,7 @@ mod tests {
                 client.outgoing.resize(bytes, 0);
             }
             client.flush(0);
-            let last =
-                std::iter::from_fn(|| client.next_timeout().inspect(|&at| client.expire(at)))
-                    .last();
+            let last = timeouts(&mut client).last();
             assert_eq!(
                 (last.map(|at| at / SECOND), client.error),
                 (Some(seconds), Some(Errno::ETIMEDOUT))
