@@ -67,6 +67,11 @@ fn assert_has_every_field(old: &Value, current: &Value, path: &str) {
     }
 }
 
+fn json_report(workdir: &Workdir, arguments: &[&str], code: i32) -> Value {
+    let output = workdir.run(&[arguments, &["--report", "json"]].concat());
+    serde_json::from_str(&output.expect_code(code).stdout).expect("JSON")
+}
+
 /// The name and outcome of every check.
 fn checks(result: &Value) -> Vec<(&Value, &Value)> {
     let checks = result["checks"].as_array().expect("checks").iter();
@@ -302,10 +307,7 @@ fn shards_are_merged_as_before() {
 #[apply(fast!)]
 fn an_exploration_is_reported_and_merged_as_before() {
     let workdir = unpack_release("7cc3b322");
-    let json = |arguments: &[&str], code: i32| -> Value {
-        let output = workdir.run(&[arguments, &["--report", "json"]].concat());
-        serde_json::from_str(&output.expect_code(code).stdout).expect("JSON")
-    };
+    let json = |arguments: &[&str], code| json_report(&workdir, arguments, code);
     for shard in ["night/1", "night/2"] {
         let saved = fs::read_to_string(workdir.path().join(shard).join("exploration.json"));
         let saved: Value = serde_json::from_str(&saved.expect("a report")).expect("JSON");

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use super::{assert_has_every_field, checks, relocate, unpack_release};
+use super::{assert_has_every_field, checks, json_report, relocate, unpack_release};
 use crate::harness::{Need, require};
 use crate::support::{Workdir, assert_no_processes};
 
@@ -28,11 +28,6 @@ const RUNS: [(&str, i32); 11] = [
 
 fn read(workdir: &Workdir, file: &str) -> String {
     fs::read_to_string(workdir.path().join(file)).expect(file)
-}
-
-fn json_report(workdir: &Workdir, arguments: &[&str], code: i32) -> Value {
-    let output = workdir.run(&[arguments, &["--report", "json"]].concat());
-    serde_json::from_str(&output.expect_code(code).stdout).expect("JSON")
 }
 
 /// Checks a run from its plan and history alone.

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{assert_has_every_field, checks, unpack_release};
+use super::{assert_has_every_field, checks, json_report, unpack_release};
 
 #[apply(fast!)]
 fn simulations_are_reported_and_checked_as_before() {
@@ -17,8 +17,7 @@ fn simulations_are_reported_and_checked_as_before() {
     ] {
         let saved = fs::read(workdir.path().join(dir).join(file)).expect("a stored file");
         let saved: Value = serde_json::from_slice(&saved).expect("JSON");
-        let output = workdir.run(&[command, dir, "--report", "json"]);
-        let current: Value = serde_json::from_str(&output.expect_code(code).stdout).expect("JSON");
+        let current = json_report(&workdir, &[command, dir], code);
         assert_has_every_field(&saved, &current, dir);
         assert_eq!(current["verdict"], saved["verdict"], "{command} {dir}");
         if file == "result.json" {
