@@ -11,18 +11,18 @@
 //! | `#[apply(alone!)]` | in the full tier, with no other test in progress |
 //! | `#[apply(role!)]` | never as a test; `PROGRAM --role NAME` calls it in a child process |
 
+mod costs;
+mod pool;
 mod prerequisites;
-mod slots;
 
 use std::panic::resume_unwind;
 use std::process::ExitCode;
-use std::sync::{Arc, OnceLock, RwLock};
+use std::sync::{Arc, OnceLock};
 use std::thread;
-use std::time::Instant;
 
 use libtest_mimic::{Arguments, Completion, Trial};
+use pool::Pool;
 pub use prerequisites::{Need, find_program, require, skip, unavailable};
-use slots::Slots;
 
 /// First argument of a child process that runs a role.
 pub const ROLE_FLAG: &str = "--role";
@@ -35,6 +35,19 @@ pub enum Kind {
     Paced,
     Slow,
     Fast,
+}
+
+/// The total weight of the tests that share one core.
+const CORE_WEIGHT: usize = 6;
+
+impl Kind {
+    fn weight(self) -> usize {
+        match self {
+            Kind::Alone => usize::MAX,
+            Kind::Paced => 2,
+            Kind::Slow | Kind::Fast => 3,
+        }
+    }
 }
 
 pub struct Test {
@@ -106,9 +119,6 @@ struct Skipped(String);
 
 static FULL_TIER: OnceLock<bool> = OnceLock::new();
 
-/// Every test holds it, and a test of [`Kind::Alone`] exclusively.
-static MACHINE: RwLock<()> = RwLock::new(());
-
 pub fn is_full_tier() -> bool {
     FULL_TIER.get().copied().unwrap_or_default()
 }
@@ -127,20 +137,14 @@ pub fn main() -> ExitCode {
     // Long tests start first, so that no core idles at the end.
     tests.sort_by(|a, b| (a.kind, &a.name).cmp(&(b.kind, &b.name)));
 
-    // Unless the user sets a limit, the slots bound concurrency and the thread pool does not.
+    // Unless the user sets a limit, the pool bounds concurrency and the number of threads does not.
     arguments.test_threads.get_or_insert(tests.len());
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    // Most tests of the full tier wait for a plan in real time, and one per core would leave the cores idle.
-    let slots = cores + if is_full_tier() { cores / 2 } else { 0 };
-    let (general, paced) = (Slots::new(slots), Slots::new(slots));
-    let trials = tests.into_iter().map(|test| {
-        let slots = match test.kind {
-            Kind::Paced => &paced,
-            Kind::Alone | Kind::Slow | Kind::Fast => &general,
-        };
-        trial(test, Arc::clone(slots))
-    });
-    libtest_mimic::run(&arguments, trials.collect()).exit_code()
+    let pool = Pool::new(cores * CORE_WEIGHT);
+    let trials = tests.into_iter().map(|test| trial(test, Arc::clone(&pool)));
+    let conclusion = libtest_mimic::run(&arguments, trials.collect());
+    costs::print_highest();
+    conclusion.exit_code()
 }
 
 fn run_role(name: &str) {
@@ -150,24 +154,17 @@ fn run_role(name: &str) {
     matching[0].1();
 }
 
-fn trial(test: Test, slots: Arc<Slots>) -> Trial {
+fn trial(test: Test, pool: Arc<Pool>) -> Trial {
     let Test { name, kind, body } = test;
     if kind != Kind::Fast && !is_full_tier() {
         // The ignored flag would print no reason.
         return Trial::ignorable_test(name, || Ok(Completion::ignored_with("needs the full tier")));
     }
     let trial = Trial::ignorable_test(name.clone(), move || {
-        let _slot = slots.acquire();
-        // A failed test poisons the lock, which is held all the same.
-        let _exclusive = (kind == Kind::Alone).then(|| MACHINE.write());
-        let _shared = (kind != Kind::Alone).then(|| MACHINE.read());
-        let started = Instant::now();
+        let _permit = pool.acquire(kind.weight());
         // A named thread puts the test's name into panic messages.
         let runner = thread::Builder::new().name(name.clone());
-        let result = runner.spawn(body).expect("a thread").join();
-        if std::env::var_os("TEST_TIMES").is_some() {
-            eprintln!("{:6.1} s  {name}", started.elapsed().as_secs_f64());
-        }
+        let result = costs::measure(name, || runner.spawn(body).expect("a thread").join());
         match result.map_err(|payload| payload.downcast::<Skipped>()) {
             Ok(()) => Ok(Completion::Completed),
             Err(Ok(skipped)) => Ok(Completion::ignored_with(skipped.0)),
