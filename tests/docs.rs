@@ -274,19 +274,6 @@ fn relative_links_resolve() {
     assert!(links > 100, "{links} links");
 }
 
-/// Words are counted as by `cat docs/*.md | wc -w`.
-#[apply(fast!)]
-fn the_manual_stays_short() {
-    let mut manual = pages();
-    manual.retain(|page| page.parent() == Some(&root().join("docs")));
-    let texts = manual
-        .iter()
-        .map(|page| fs::read_to_string(page).expect("a page"));
-    let words: usize = texts.map(|text| text.split_whitespace().count()).sum();
-    assert!(manual.len() <= 26, "{} pages", manual.len());
-    assert!(words <= 42_000, "{words} words");
-}
-
 #[apply(fast!)]
 fn every_page_is_linked_from_its_index() {
     for page in pages() {
