@@ -108,7 +108,8 @@ impl ModelStore {
     /// The operations that read the store's whole contents.
     fn final_reads(&self, model: Model) -> Vec<Operation> {
         let keys = self.keys.keys();
-        let keys = keys.map(|key| serde_json::from_str::<Json>(key).expect("it was JSON"));
+        let keys =
+            keys.map(|key| serde_json::from_slice::<Json>(key.as_bytes()).expect("it was JSON"));
         match model {
             Model::Register => keys
                 .map(|key| op_without_value(OpKind::Read, Some(key)))

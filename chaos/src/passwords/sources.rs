@@ -100,7 +100,7 @@ impl Sources {
                 // `used` repeats other settings in YAML, the keys of `waits_for` are nodes, and `key` is the path of a TLS key.
                 ("about" | "used" | "waits_for", _) | ("key", Some(_)) => {}
                 (_, Some(json)) if is_setting(key) => {
-                    self.visit(&serde_json::from_str(json).unwrap_or_default());
+                    self.visit(&serde_json::from_slice(json.as_bytes()).unwrap_or_default());
                 }
                 (_, Some(text)) if is_secret_variable(key, text) => {
                     self.add(text);

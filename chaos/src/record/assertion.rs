@@ -49,7 +49,7 @@ impl AssertionRecord {
 
     fn parse(node: &str, line: &[u8]) -> Option<AssertionRecord> {
         let line = String::from_utf8_lossy(line);
-        if let Ok(line) = serde_json::from_str(&line) {
+        if let Ok(line) = serde_json::from_slice(line.as_bytes()) {
             return AssertionRecord::from_json(node, &line);
         }
         // Details are arbitrary values, and concurrent writers may share a line. Neither must hide a violation.

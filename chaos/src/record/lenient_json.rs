@@ -21,7 +21,9 @@ pub(super) fn parse_object(text: &str) -> Option<Json> {
         depth += usize::from(matches!(first, '{' | '['));
         if depth <= MAX_DEPTH {
             match first {
-                _ if is_delimiter(first) || serde_json::from_str::<Json>(token).is_ok() => {
+                _ if is_delimiter(first)
+                    || serde_json::from_slice::<Json>(token.as_bytes()).is_ok() =>
+                {
                     repaired += token;
                 }
                 '"' => repaired += &without_surrogates(token),
@@ -34,7 +36,7 @@ pub(super) fn parse_object(text: &str) -> Option<Json> {
             }
             depth = depth.checked_sub(1)?;
             if depth == 0 {
-                return serde_json::from_str(&repaired).ok();
+                return serde_json::from_slice(repaired.as_bytes()).ok();
             }
         }
     }

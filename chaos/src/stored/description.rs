@@ -49,7 +49,8 @@ pub(super) fn read_setting<T: DeserializeOwned + Default>(
     let Some(json) = env.get(&format!("{PREFIX}{name}")) else {
         return Ok(T::default());
     };
-    serde_json::from_str(json).map_err(|error| format!("invalid setting `{name}`: {error}"))
+    serde_json::from_slice(json.as_bytes())
+        .map_err(|error| format!("invalid setting `{name}`: {error}"))
 }
 
 /// Writes a setting, or removes it if it has its default value.
@@ -75,8 +76,12 @@ fn option_fields(options: &NodeOptions) -> Map<String, Json> {
 
 /// Each setting of a stored `env` by its name, parsed as JSON.
 fn settings(env: &Env) -> impl Iterator<Item = (&str, serde_json::Result<Json>)> {
-    (env.iter())
-        .filter_map(|(key, json)| Some((key.strip_prefix(PREFIX)?, serde_json::from_str(json))))
+    (env.iter()).filter_map(|(key, json)| {
+        Some((
+            key.strip_prefix(PREFIX)?,
+            serde_json::from_slice(json.as_bytes()),
+        ))
+    })
 }
 
 fn try_decode_options(env: &Env) -> Result<NodeOptions, String> {

@@ -65,9 +65,9 @@ fn with_json(prefix: &str, record: &impl Serialize) -> String {
 pub fn decode_record(hits: &LinkHits) -> Option<Record> {
     let after = |prefix| hits.rule.strip_prefix(prefix);
     let fact = if let Some(json) = after(ASSERTION) {
-        Fact::Assertion(serde_json::from_str(json).ok()?)
+        Fact::Assertion(serde_json::from_slice(json.as_bytes()).ok()?)
     } else if let Some(json) = after(UNREAD_ASSERTIONS) {
-        Fact::UnreadAssertions(serde_json::from_str(json).ok()?)
+        Fact::UnreadAssertions(serde_json::from_slice(json.as_bytes()).ok()?)
     } else if let Some(server) = after(CLOCK_NOT_COVERED).or(after(CLOCK_PARTLY_COVERED)) {
         let gaps = hits.links.iter().map(|(gap, _)| gap.clone());
         let misses_server = after(CLOCK_NOT_COVERED).is_some();

@@ -94,9 +94,8 @@ impl TryFrom<StoredTrigger> for Trigger {
             StoredTrigger::Prints {
                 server: CONDITION,
                 text,
-            } => {
-                serde_json::from_str(&text).map_err(|error| format!("invalid trigger: {error}"))?
-            }
+            } => serde_json::from_slice(text.as_bytes())
+                .map_err(|error| format!("invalid trigger: {error}"))?,
             plain => return Ok(plain.into_plain_event().into()),
         };
         let event = match event {

@@ -19,6 +19,6 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, String> {
         Err(error) => return Err(failed(&error)),
     };
     let text = decode(bytes).map_err(|error| failed(&error))?;
-    let table = serde_json::from_str(&text).map_err(|error| failed(&error))?;
+    let table = serde_json::from_slice(text.as_bytes()).map_err(|error| failed(&error))?;
     Ok(Some(table))
 }

@@ -142,7 +142,7 @@ fn plain_severity(line: &str, text: &str) -> Severity {
 /// The message, the other fields and the severity of a JSON line.
 fn structured(line: &str) -> Option<(String, String, Severity)> {
     let line = Some(line).filter(|line| line.starts_with('{'))?;
-    let mut object: Map<String, Value> = serde_json::from_str(line).ok()?;
+    let mut object: Map<String, Value> = serde_json::from_slice(line.as_bytes()).ok()?;
     let level = LEVEL_KEYS.iter().find_map(|key| {
         let severity = severity_of(object.get(*key)?.as_str()?)?;
         object.remove(*key).map(|_| severity)

@@ -218,7 +218,7 @@ fn load_trace(dir: &RunDir, header: &RunHeader) -> Result<Vec<TraceStep>, String
     })?;
     let lines = BufReader::new(journal).lines();
     Ok(lines
-        .map_while(|line| serde_json::from_str(&line.ok()?).ok())
+        .map_while(|line| serde_json::from_slice(line.ok()?.as_bytes()).ok())
         .collect())
 }
 

@@ -66,7 +66,7 @@ fn send(message: &Message) {
 fn supervise(dir: &Path) -> io::Result<Summary> {
     let mut line = String::new();
     io::stdin().read_line(&mut line)?;
-    let job: Job = serde_json::from_str(&line)?;
+    let job: Job = serde_json::from_slice(line.as_bytes())?;
     let trace = job
         .traces
         .then(|| {

@@ -213,7 +213,7 @@ impl DeterministicRun<'_> {
         let lines = BufReader::new(output).lines().map_while(Result::ok);
         thread::Builder::new().spawn(move || {
             lines
-                .filter_map(|line| serde_json::from_str(&line).ok())
+                .filter_map(|line| serde_json::from_slice(line.as_bytes()).ok())
                 .try_for_each(|message| sender.send(message).ok())
         })?;
         let mut stopped_at = None;
