@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use serde_json::json;
 
@@ -72,12 +72,10 @@ impl Fixture {
     pub fn run(&self, arguments: &[&str]) -> Output {
         let mut command = self.workdir.command(arguments);
         if let Some(user) = self.user {
-            command = Command::new(self.workdir.path().join("paxosctl"));
+            command = self
+                .workdir
+                .clean_command(self.workdir.path().join("paxosctl"));
             command.args(arguments).uid(user).gid(user);
-            command
-                .stdin(Stdio::null())
-                .stdout(Stdio::piped())
-                .stderr(Stdio::piped());
         }
         command.current_dir(&self.dir);
         command.env("PAXOSCTL_IMAGES", self.workdir.path().join("cache"));

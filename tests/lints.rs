@@ -246,6 +246,25 @@ fn every_end_to_end_test_is_registered() {
     assert_none(&undeclared, "modules that tests/main.rs does not declare");
 }
 
+/// By default, proptest draws new cases in every run.
+#[apply(fast!)]
+fn every_property_test_is_seeded() {
+    let mut unseeded = Vec::new();
+    for (name, text) in ["node", "chaos", "cluster", "tests"]
+        .into_iter()
+        .flat_map(sources)
+    {
+        let mut blocks = text
+            .split(concat!("proptest", "! {"))
+            .skip(1)
+            .map(str::trim_start);
+        if !blocks.all(|block| block.starts_with("#![proptest_config(test_settings::seeded(")) {
+            unseeded.push(name);
+        }
+    }
+    assert_none(&unseeded, "property tests need `test_settings::seeded`");
+}
+
 /// The modules of `chaos` in layer order: each may use only earlier modules.
 const MODULES: [&str; 24] = [
     "rss",

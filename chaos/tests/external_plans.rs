@@ -649,7 +649,7 @@ fn values_mean_what_yaml_says() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(test_settings::seeded(300))]
 
     #[test]
     #[ignore = "slow: full tier"]

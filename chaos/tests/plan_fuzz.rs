@@ -164,7 +164,7 @@ fn apply(text: &str, edit: &Edit) -> String {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(600))]
+    #![proptest_config(test_settings::seeded(600))]
 
     #[test]
     #[ignore = "slow: full tier"]

@@ -96,7 +96,7 @@ expect:
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(400))]
+    #![proptest_config(test_settings::seeded(400))]
 
     #[test]
     #[ignore = "slow: full tier"]

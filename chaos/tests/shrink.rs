@@ -416,7 +416,7 @@ fn fails_by_rule(which: u64, plan: &Plan) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(30))]
+    #![proptest_config(test_settings::seeded(30))]
 
     #[test]
     #[ignore = "slow: full tier"]

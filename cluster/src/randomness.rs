@@ -8,6 +8,18 @@ use crate::program::exit::Failure;
 
 const SOURCE: &str = "/dev/urandom";
 
+/// Environment variable with which the end-to-end tests fix [`default_seed`]. Only debug builds read it.
+const TEST_SEED_VAR: &str = "PAXOSCTL_TEST_SEED";
+
+/// The seed of a run, search or fault for which the user gave none.
+///
+/// # Errors
+/// `/dev/urandom` cannot be read.
+pub fn default_seed() -> Result<u64, Failure> {
+    let fixed = cfg!(debug_assertions).then(|| std::env::var(TEST_SEED_VAR).ok()?.parse().ok());
+    fixed.flatten().map_or_else(random_u64, Ok)
+}
+
 /// A number from the kernel's random generator.
 ///
 /// # Errors

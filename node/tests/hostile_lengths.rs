@@ -107,6 +107,8 @@ fn a_body_full_of_the_smallest_elements() {
 }
 
 proptest! {
+    #![proptest_config(test_settings::seeded(256))]
+
     #[test]
     fn any_body(body in prop::collection::vec(
         prop_oneof![Just(0xFFu8), Just(0x7F), 0..30u8, any::<u8>()], 0..300,

@@ -14,7 +14,7 @@ pub mod synthetic_run;
 pub mod virtual_time;
 pub mod webdriver;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io::Read;
 use std::os::unix::process::ExitStatusExt;
@@ -146,7 +146,8 @@ impl Workdir {
         command
     }
 
-    fn clean_command(&self, program: &str) -> Command {
+    /// A command that runs in this directory with a clean environment, in which paxosctl has a fixed default seed.
+    pub fn clean_command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new(program);
         // Compose services prefer an engine's images, and no test may use the developer's engine.
         let no_engine = format!("unix://{}/no-engine.sock", self.path().display());
@@ -161,6 +162,7 @@ impl Workdir {
             .env_remove("NO_COLOR")
             .env_remove("CLICOLOR_FORCE")
             .env_remove("PAXOSCTL_PLANTED_BUG")
+            .env("PAXOSCTL_TEST_SEED", test_settings::seed().to_string())
             .env("USER", "tester")
             .env("PATH", &*SEARCH_PATH)
             .stdin(Stdio::null())

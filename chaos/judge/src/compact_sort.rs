@@ -47,6 +47,8 @@ mod tests {
     use super::*;
 
     proptest::proptest! {
+        #![proptest_config(test_settings::seeded(256))]
+
         #[test]
         fn agrees_with_the_standard_library(mut ours: Vec<u8>) {
             let mut theirs = ours.clone();

@@ -394,6 +394,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(test_settings::seeded(256))]
+
         #[test]
         fn ids_are_equal_exactly_for_equal_values(
             jsons in prop::collection::vec(any_json(), 1..30),

@@ -73,6 +73,8 @@ fn base64_is_masked_at_every_offset() {
 }
 
 proptest! {
+    #![proptest_config(test_settings::seeded(256))]
+
     #[test]
     fn any_mixture_of_escapes_is_masked(chars in prop::collection::vec(("[!-~é€😀]", 0..5), 1..20)) {
         let escape = |(ch, kind): &(String, i32)| -> String {

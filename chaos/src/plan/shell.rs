@@ -261,6 +261,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(test_settings::seeded(256))]
+
         #[test]
         fn joined_words_are_split_again(words in prop::collection::vec("\\PC{0,9}|[ -~\n]{0,9}", 1..6)) {
             let text = join_words(&words);

@@ -105,6 +105,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(test_settings::seeded(256))]
+
         #[test]
         fn strings_round_trip(text in prop_oneof![any::<String>(), "[\\[\\]{}\", 0-9nulltrefas:-]{0,8}"]) {
             let value = Value::String(text);

@@ -27,7 +27,7 @@ use crate::program::interrupt::Interrupt;
 use crate::program::output::note;
 use crate::program::plans;
 use crate::program::process::{FileWatcher, Identity, Runtime, STDERR_FILE, Tail};
-use crate::program::randomness::random_u64;
+use crate::program::randomness::{default_seed, random_u64};
 use crate::program::state::{
     AnyCluster, Clusters, Formation, RecordHeader, RunningCluster, RunningNode, SECRET_FILE,
     SupervisedCluster,
@@ -177,7 +177,7 @@ fn start(request: &UpRequest) -> Result<Exit, Failure> {
         reconcile_logs(&dir, &formation)?;
     }
     let interrupt = Interrupt::install()?;
-    let seed = request.plan.seed.map_or_else(random_u64, Ok)?;
+    let seed = request.plan.seed.map_or_else(default_seed, Ok)?;
     let mut spec = ClusterSpec::from_plan(&request.plan.cluster, dir, formation.id(), seed);
     let is_breakable = request.plan.cluster.disk == Some(DiskKind::Breakable);
     (spec.keeps_copies, spec.notes_unsynced) = (is_breakable, is_breakable);

@@ -129,6 +129,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(test_settings::seeded(256))]
+
         /// Compares with a reference implementation that records every step and counts from scratch.
         #[test]
         fn counts_match_the_reference_implementation(steps in prop::collection::vec(any_step(), 0..80)) {

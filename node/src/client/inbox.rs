@@ -236,6 +236,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(test_settings::seeded(256))]
+
         /// Ranges that are reordered, overlapping or duplicated still deliver every index once, in order.
         #[test]
         fn any_pieces_make_a_gapless_prefix(

@@ -392,6 +392,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(test_settings::seeded(256))]
+
         #[test]
         fn display_round_trips(
             numbers in prop::collection::vec(prop::option::of(1..3_600_000_000_u64), 6),

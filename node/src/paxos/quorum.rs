@@ -88,6 +88,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(test_settings::seeded(256))]
+
         #[test]
         fn matches_naive_counting(servers in 1..=25u16, part in 0..=25usize) {
             let count = part.min(usize::from(servers));

@@ -53,6 +53,8 @@ mod tests {
     use crate::arbitrary::value;
 
     proptest! {
+        #![proptest_config(test_settings::seeded(256))]
+
         #[test]
         fn values_round_trip(values in prop::collection::vec(value(), 0..5)) {
             let encoded: EncodedValues = values.iter().collect();

@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(20))]
+        #![proptest_config(test_settings::seeded(20))]
 
         #[test]
         fn every_location_round_trips(

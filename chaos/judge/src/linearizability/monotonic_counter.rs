@@ -338,7 +338,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(3_000))]
+        #![proptest_config(test_settings::seeded(3_000))]
 
         #[test]
         fn found_linearization_agrees_with_full_search(

@@ -127,6 +127,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(test_settings::seeded(256))]
+
         #[test]
         fn components_match_mutual_reachability(
             cells in proptest::collection::vec(proptest::bool::weighted(0.2), 64),

@@ -209,6 +209,8 @@ mod tests {
     use super::*;
 
     proptest! {
+        #![proptest_config(test_settings::seeded(256))]
+
         /// Compares the queue with a list that is sorted before every pop.
         #[test]
         fn events_are_ordered_by_time_then_insertion(

@@ -145,7 +145,7 @@ fn without_a_mark_the_reads_after_the_last_change_are_final() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(test_settings::seeded(300))]
 
     #[test]
     #[ignore = "slow: full tier"]

@@ -175,7 +175,7 @@ fn brute_force(history: &OpHistory) -> bool {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2_000))]
+    #![proptest_config(test_settings::seeded(2_000))]
 
     #[test]
     fn sets_and_logs_agree_with_the_reference(random_ops in random_ops(9), is_log: bool) {

@@ -269,7 +269,7 @@ pub(crate) const MODELS: [Model; 5] = [
 ];
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(test_settings::seeded(300))]
 
     #[test]
     fn correct_store_violates_nothing(seed: u64, operations in 1..80_u64, index in 0..5_usize) {

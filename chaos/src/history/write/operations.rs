@@ -108,6 +108,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(test_settings::seeded(256))]
+
         #[test]
         fn output_matches_serde_json(
             numbers in any::<(u64, u64, u64)>(),

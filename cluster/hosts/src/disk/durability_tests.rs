@@ -111,7 +111,7 @@ pub fn any_step() -> impl Strategy<Value = FileOp> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 500, ..ProptestConfig::default() })]
+    #![proptest_config(test_settings::seeded(500))]
 
     #[test]
     fn long_histories_do_the_same(steps in prop::collection::vec(any_step(), 0..60)) {

@@ -249,7 +249,7 @@ fn request(node: u64, call: FuseOp) -> Request {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 150, ..ProptestConfig::default() })]
+    #![proptest_config(test_settings::seeded(150))]
 
     #[test]
     fn a_power_loss_leaves_what_the_model_has(
@@ -271,7 +271,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+    #![proptest_config(test_settings::seeded(300))]
 
     /// A replayed recording loses exactly what the disk loses.
     #[test]

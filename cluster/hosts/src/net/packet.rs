@@ -293,6 +293,8 @@ pub(crate) mod tests {
     }
 
     proptest! {
+        #![proptest_config(test_settings::seeded(256))]
+
         #[test]
         fn arbitrary_frames_do_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..200), size: u16, cut in 0..200_usize) {
             let mut like_one = joined(&bytes, size);

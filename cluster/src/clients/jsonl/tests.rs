@@ -194,6 +194,8 @@ fn any_response() -> impl Strategy<Value = ClientResponse> {
 }
 
 proptest! {
+    #![proptest_config(test_settings::seeded(256))]
+
     #[test]
     fn responses_parse_in_any_chunking(
         answers in prop::collection::vec(any_response(), 0..5),

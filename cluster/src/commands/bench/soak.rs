@@ -23,7 +23,7 @@ use crate::program::commands::log_compare;
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::{note, print};
-use crate::program::randomness::random_u64;
+use crate::program::randomness::default_seed;
 
 /// Delay between the end of one fault and the next, in milliseconds.
 const FAULT_GAP_MS: std::ops::Range<u64> = 500..3000;
@@ -81,7 +81,7 @@ pub(super) fn measure(args: &SoakArgs) -> Result<Exit, Failure> {
     .validated()?;
     let duration = Duration::from_secs(u64::from(args.minutes) * 60);
     let interrupt = super::begin()?;
-    let seed = args.seed.map_or_else(random_u64, Ok)?;
+    let seed = args.seed.map_or_else(default_seed, Ok)?;
     let mut work_dir = WorkDir::new()?;
     let dir = work_dir.next_path();
     let mut nodes = ChatCluster::start(shape.servers, &dir, &interrupt)?;

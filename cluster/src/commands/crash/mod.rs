@@ -39,7 +39,7 @@ use crate::program::output::note;
 use crate::program::private_fs;
 use crate::program::process::file_limit;
 use crate::program::progress::ProgressBoard;
-use crate::program::randomness::random_u64;
+use crate::program::randomness::default_seed;
 use crate::program::state::{RunDir, RunLocation, home};
 
 /// Interval between progress lines when there is no progress bar.
@@ -100,7 +100,7 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
     let seed = match (args.seed, &saved) {
         (Some(seed), _) => seed,
         (None, Some(_)) => 0,
-        (None, None) => random_u64()? % 1_000_000,
+        (None, None) => default_seed()? % 1_000_000,
     };
     let dir = match saved {
         Some(dir) => dir,

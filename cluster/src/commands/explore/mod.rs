@@ -29,7 +29,7 @@ use crate::program::cli::ExploreArgs;
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::plans;
-use crate::program::randomness::random_u64;
+use crate::program::randomness::default_seed;
 use crate::program::state::{RunDir, RunLocation, home};
 use session::Session;
 
@@ -42,7 +42,7 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     let seed = match args.seed {
         Some(seed) => seed,
         // Short enough to retype.
-        None => random_u64()? % 1_000_000,
+        None => default_seed()? % 1_000_000,
     };
     let options = options(args) + &image_options(subject.base());
     let base = &subject.base_with_random();

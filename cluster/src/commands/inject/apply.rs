@@ -28,7 +28,7 @@ use crate::program::interrupt::Interrupt;
 use crate::program::output::note;
 use crate::program::process::Identity;
 use crate::program::progress::describe_step;
-use crate::program::randomness::random_u64;
+use crate::program::randomness::default_seed;
 use crate::program::state::{ActiveLinkFault, Clusters, FaultRecord, RawFault};
 
 /// Time allowed for a selector to resolve, as in a run: a leader election may be in progress.
@@ -190,7 +190,7 @@ pub(super) fn resolve_target(
     view: &mut ClusterView,
     interrupt: &Interrupt,
 ) -> Result<Result<ResolvedTarget, String>, Failure> {
-    let seed = random_u64()?;
+    let seed = default_seed()?;
     let deadline = monotonic() + RESOLVE_TIMEOUT;
     loop {
         match session.resolve(fault, view, seed)? {

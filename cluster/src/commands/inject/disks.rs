@@ -13,7 +13,7 @@ use crate::program::clock::monotonic;
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
 use crate::program::output::note;
-use crate::program::randomness::random_u64;
+use crate::program::randomness::default_seed;
 use crate::program::state::ActiveHostFault;
 
 /// Time to wait for a disk fault to crash a server. A server that does not write is unaffected.
@@ -111,7 +111,7 @@ pub(super) fn damage(
     let kill = Action::Kill {
         nodes: up.cloned().collect(),
     };
-    let damage = Action::damage(nodes.to_vec(), damage, files, random_u64()?);
+    let damage = Action::damage(nodes.to_vec(), damage, files, default_seed()?);
     let actions = [kill, damage].into_iter();
     session.apply(actions.filter(|action| !action.has_no_nodes()))
 }

@@ -20,7 +20,7 @@ use crate::program::commands::reporting::Reports;
 use crate::program::exit::{Failure, PlanProblems};
 use crate::program::output::note;
 use crate::program::plans;
-use crate::program::randomness::random_u64;
+use crate::program::randomness::default_seed;
 use crate::program::state::{Clusters, Execution, RunDir, RunLocation, home};
 
 impl RunRequest {
@@ -135,7 +135,7 @@ fn first_runs(args: &RunArgs) -> Result<Vec<PlannedRun>, Failure> {
                 let seed = match args.seed.or(own) {
                     Some(seed) => seed,
                     // Short enough to retype.
-                    None => random_u64()? % 1_000_000,
+                    None => default_seed()? % 1_000_000,
                 };
                 for &mode in modes {
                     let mode = match mode {

@@ -16,7 +16,7 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::note;
 use crate::program::plans;
-use crate::program::randomness::random_u64;
+use crate::program::randomness::default_seed;
 use crate::program::state::{self, Clusters, RecordHeader, SupervisedCluster};
 use crate::program::supervisor::{Publisher, Supervised, Supervisor, run_detached};
 
@@ -71,7 +71,7 @@ fn start(
         plan.cluster.disk = Some(DiskKind::Breakable);
     }
     plan.cluster.clocks.get_or_insert_default();
-    let seed = plan.seed.map_or_else(random_u64, Ok)?;
+    let seed = plan.seed.map_or_else(default_seed, Ok)?;
     let servers = plan.cluster.servers;
     note(&format!(
         "starting the cluster `{name}`: {} of {}",

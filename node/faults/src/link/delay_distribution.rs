@@ -138,6 +138,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(test_settings::seeded(256))]
+
         #[test]
         fn every_delay_is_within_its_bounds(
             by_us in 0..u64::MAX / 128,

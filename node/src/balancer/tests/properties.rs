@@ -106,6 +106,8 @@ fn check_route(live: &LiveReports, open: bool, avoid: Option<u16>, effects: &Eff
 }
 
 proptest! {
+    #![proptest_config(test_settings::seeded(256))]
+
     #[test]
     fn responses_match_the_state_and_the_balancer_recovers(
         steps in prop::collection::vec(any_step(), 0..80),

@@ -243,6 +243,8 @@ fn naive_reproposals(chosen: Slot, reports: &[PromiseReport]) -> Vec<(Slot, Valu
 }
 
 proptest! {
+    #![proptest_config(test_settings::seeded(256))]
+
     #[test]
     fn reproposals_match_the_reference_implementation(reports in reports(), ahead in 0..3u64) {
         let known = reports.iter().map(|report| report.chosen.0).max().unwrap_or(0);

@@ -185,7 +185,7 @@ fn open_both(disk: &MemoryDisk) -> Result<Slot, String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(60))]
+    #![proptest_config(test_settings::seeded(60))]
 
     #[test]
     fn recovery_is_the_same_with_and_without_checkpoint(

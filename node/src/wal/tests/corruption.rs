@@ -73,7 +73,7 @@ fn log_truncated_at_every_byte() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(10))]
+    #![proptest_config(test_settings::seeded(10))]
 
     #[test]
     fn random_logs_truncated_at_every_byte_of_last_segment(commits in any_commits()) {

@@ -130,7 +130,7 @@ fn crash_at_every_operation_of_recovery() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(40))]
+    #![proptest_config(test_settings::seeded(40))]
 
     #[test]
     fn crash_at_random_operation_of_random_commits(commits in any_commits(), operation in 1..60u64) {

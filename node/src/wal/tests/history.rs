@@ -179,7 +179,7 @@ fn a_hole_is_refused() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(60))]
+    #![proptest_config(test_settings::seeded(60))]
 
     /// Compares paged reads with a plain list of the applied messages.
     #[test]

@@ -44,6 +44,8 @@ fn apply_op(contents: &mut Vec<u8>, call: &DiskOp) {
 }
 
 proptest! {
+    #![proptest_config(test_settings::seeded(256))]
+
     #[test]
     fn matches_the_reference_model(calls in prop::collection::vec(call(), 1..40)) {
         let disk = MemoryDisk::new();

@@ -37,6 +37,8 @@ fn any_record() -> impl Strategy<Value = Record> {
 }
 
 proptest! {
+    #![proptest_config(test_settings::seeded(256))]
+
     #[test]
     fn records_and_their_heads(record in any_record()) {
         let bytes = postcard::to_stdvec(&record).unwrap();

@@ -119,7 +119,7 @@ fn simulate_service(lock: Lock, params: &[OpParams]) -> Vec<Op> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(4_000))]
+    #![proptest_config(test_settings::seeded(4_000))]
 
     #[test]
     fn lock_checker_agrees_with_brute_force(

@@ -416,9 +416,7 @@ fn options() -> impl Strategy<Value = ModelOptions> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(
-        std::env::var("PROPTEST_CASES").ok().and_then(|text| text.parse().ok()).unwrap_or(10_000)
-    ))]
+    #![proptest_config(test_settings::seeded(10_000))]
 
     #[test]
     #[ignore = "slow: full tier"]

@@ -159,6 +159,8 @@ fn history_over_the_memory_limit_is_rejected() {
 }
 
 proptest! {
+    #![proptest_config(test_settings::seeded(256))]
+
     #[test]
     fn fast_path_agrees_with_the_general_parser(
         atoms in proptest::collection::vec("-?[0-9]{1,20}|:?[a-z][a-z0-9/?-]{0,5}|\"[a-z: \\\\n]{0,4}\"|[0-9]{1,3}[N.M][0-9]?", 0..8),

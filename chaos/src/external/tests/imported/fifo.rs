@@ -112,7 +112,7 @@ fn to_edn(ops: &[Op]) -> String {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(1_000))]
+    #![proptest_config(test_settings::seeded(1_000))]
 
     #[test]
     fn fifo_queue_agrees_with_brute_force(params in prop::collection::vec(any::<OpParams>(), 1..11)) {

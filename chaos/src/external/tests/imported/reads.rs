@@ -161,7 +161,7 @@ fn verdict(is_wrong: bool, could_be_wrong: bool) -> Verdict {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(test_settings::seeded(300))]
 
     #[test]
     fn missed_reads_agree_with_the_references(params in prop::collection::vec(any::<OpParams>(), 1..14)) {

@@ -359,6 +359,8 @@ fn run(seed: u64, table: &LinkRules, messages: &[TestMessage]) -> (Vec<Verdict>,
 }
 
 proptest! {
+    #![proptest_config(test_settings::seeded(256))]
+
     #[test]
     fn the_seed_decides_everything(
         seed: u64,
