@@ -17,9 +17,11 @@ mod reference;
 mod reports;
 mod roles;
 mod script;
+mod simulation;
 mod starvation;
 mod store;
 mod transactions;
+mod watch;
 mod workloads;
 
 pub(crate) use script::{SyntheticRun, check_script, synthetic_run};

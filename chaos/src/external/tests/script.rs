@@ -123,6 +123,8 @@ impl SyntheticRun {
         let value = match request.function {
             // A transaction's request also carries its writes.
             OpKind::Txn => request.value.clone(),
+            // Without an acknowledgement, only the request names the value.
+            OpKind::Send if outcome != Outcome::Ok => None,
             _ if reads => request.value.take(),
             _ => None,
         };

@@ -3,8 +3,10 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use super::faults::kill;
 use super::recoveries::adds;
 use super::{SyntheticRun, outcome, synthetic_run};
+use crate::history::Line;
 use crate::record::CpuWait;
 use crate::result::{Outcome, RunResult};
 use crate::system::Claim;
@@ -63,6 +65,49 @@ fn only_a_violation_that_waiting_could_undo_is_withdrawn() {
         (reads(Claim::Durable, "[1,2,3]"), "invented"),
     ] {
         assert_eq!(check(run, name), Some(Outcome::Violated), "{name}");
+    }
+}
+
+#[test]
+fn a_run_that_ends_before_its_limit_is_not_excused() {
+    // The run ends 1,000.3 ms after healing.
+    for (settle_us, expected) in [
+        (1_000_300, Outcome::Inconclusive),
+        (1_000_301, Outcome::Violated),
+    ] {
+        let mut run = reads(Claim::Durable, "[1]");
+        run.plan.settle = Duration::from_micros(settle_us);
+        let result = starved(run, 0..2_000, 90);
+        assert_eq!(outcome(&result, "lost"), Some(expected), "{settle_us}");
+    }
+}
+
+#[test]
+fn each_late_recovery_needs_its_own_excuse() {
+    let script = "ann 10..20 add 1
+                  ann 400..900 add 2
+                  ann 1400..1900 add 3
+                  final 3000
+                  bob 3010..3020 read [1,2,3]";
+    // s1 restarts at 500 and at 1,500 ms, so each recovery takes 400 ms.
+    let mut run = synthetic_run(Model::Set, Claim::Durable, script);
+    kill(&mut run);
+    for line in &mut run.lines {
+        if let Line::Action(action) = line {
+            action.at_us += 1_000_000;
+            action.done_us += 1_000_000;
+            action.firing = 2;
+        }
+    }
+    kill(&mut run);
+    run.plan.expect.recovered_within = Some(Duration::from_millis(200));
+    for (ms, expected) in [
+        (0..2_000, Outcome::Inconclusive),
+        (0..1_000, Outcome::Violated),
+        (1_000..2_000, Outcome::Violated),
+    ] {
+        let result = starved(run.clone(), ms.clone(), 90);
+        assert_eq!(outcome(&result, "recovered"), Some(expected), "{ms:?}");
     }
 }
 
