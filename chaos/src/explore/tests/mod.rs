@@ -1,8 +1,10 @@
 //! Tests of plan generation and of its measurements.
 
 mod agenda;
+mod decisions;
 mod evidence;
 mod generation;
+mod merge;
 mod verdict;
 
 use std::path::Path;

@@ -1,0 +1,37 @@
+//! Tests of which runs count as deciding a check under faults.
+
+use super::*;
+
+#[test]
+fn only_a_run_with_an_effective_fault_decides_a_check() {
+    for (took_effect, outcome, expected) in [
+        (true, Outcome::Holds, Verdict::Pass),
+        (false, Outcome::Holds, Verdict::Inconclusive),
+        (true, Outcome::Inconclusive, Verdict::Inconclusive),
+        (true, Outcome::NotJudged, Verdict::Inconclusive),
+    ] {
+        let mut explorer = calibrated(described(3, "survives: [kill]"), 1);
+        record_search(&mut explorer, 5, |plan| result(plan, Outcome::Holds));
+        assert_eq!(explorer.report.verdict(), Verdict::Pass);
+
+        // The run without faults shows that `stale` applies.
+        let baseline = explorer.baseline();
+        record(&mut explorer, &baseline, |plan| {
+            checked(plan, "stale", Outcome::Holds, "")
+        });
+        assert_eq!(explorer.report.verdict(), Verdict::Inconclusive);
+
+        record_search(&mut explorer, 1, |plan| {
+            let mut result = checked(plan, "stale", outcome, "");
+            for row in &mut result.faults {
+                row.bit = took_effect;
+            }
+            result
+        });
+        assert_eq!(
+            explorer.report.verdict(),
+            expected,
+            "{took_effect} {outcome:?}"
+        );
+    }
+}
