@@ -139,3 +139,25 @@ impl Timeline {
         self.events.len() * event + self.ops.len() * size_of::<OpInfo>()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_memory_estimate_covers_the_data_of_each_event() {
+        let timeline = Timeline {
+            events: vec![Event::Call(0); 100],
+            impossible: None,
+            ops: Vec::new(),
+            observer: vec![0; 100],
+            overwriting_calls: vec![0; 100],
+            open_words: 0,
+            unknown_words: 0,
+        };
+        let used = size_of_val(&timeline.events[..])
+            + size_of_val(&timeline.observer[..])
+            + size_of_val(&timeline.overwriting_calls[..]);
+        assert_eq!(timeline.bytes(), used);
+    }
+}

@@ -523,3 +523,30 @@ fn history_without_observations_is_inconclusive() {
         );
     }
 }
+
+#[test]
+fn a_wrong_read_of_appended_values_is_explained_by_its_first_difference() {
+    for (model, operations, reason) in [
+        (
+            KeyValue,
+            [
+                ("append", r#""ab""#, r#""ab""#),
+                ("append", r#""c""#, r#""c""#),
+                ("get", "nil", r#""abd""#),
+            ],
+            r#"After 2 letters the state then goes on with "c", but the response goes on with "d"."#,
+        ),
+        (
+            Log,
+            [
+                ("append", "1", "1"),
+                ("append", "2", "2"),
+                ("read", "nil", "[1 3]"),
+            ],
+            "At position 2 the log then has 2, but the response has 3.",
+        ),
+    ] {
+        let result = check(&sequential(&operations), model);
+        assert_eq!(result.violations[0].reason.as_deref(), Some(reason));
+    }
+}

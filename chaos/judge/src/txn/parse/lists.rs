@@ -157,3 +157,25 @@ fn deduplicated(list: &[u32]) -> Vec<u32> {
     let list = list.iter().copied();
     list.filter(|&version| seen.insert(version)).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::txn::interner::AtomTable;
+
+    #[test]
+    fn the_memory_estimate_covers_each_stored_list() {
+        let (mut lists, mut versions) = (ListReads::default(), VersionTable::default());
+        let key = versions.key(Atom::NIL);
+        let list: Vec<Atom> = (0..200).filter_map(AtomTable::number).collect();
+        let mut bytes_after = |list: &[Atom]| {
+            lists.read(key, list, &mut versions);
+            lists.bytes()
+        };
+        let first = bytes_after(&list);
+        assert!(first >= size_of::<[u32; 200]>());
+        // A prefix shares the elements of the version order, but a divergent list does not.
+        assert_eq!(bytes_after(&list[..100]), first);
+        assert!(bytes_after(&list[100..]) >= first + size_of::<[u32; 100]>());
+    }
+}

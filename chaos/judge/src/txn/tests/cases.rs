@@ -292,3 +292,24 @@ fn history_without_comparisons_is_inconclusive() {
         assert!(found.undecided.is_some());
     }
 }
+
+#[test]
+fn a_version_order_that_follows_from_process_order_is_explained() {
+    let text = history(&[
+        "0: [:w x 1]",
+        "0: [:w x 2] [:w y 1]",
+        "1: [:r y 1] [:r x 1]",
+    ]);
+    let found = check(
+        &text,
+        Model::RwRegister,
+        &expected(&["strong-session-serializable"]),
+    );
+    let cycle = &found.anomalies[0].example.cycle;
+    let rw = cycle
+        .iter()
+        .find(|link| link.kind == "rw")
+        .expect("an edge");
+    let reason = "2 is later than 1, as one process ran T3 before T1";
+    assert!(rw.because.ends_with(reason), "{}", rw.because);
+}

@@ -1,4 +1,5 @@
 mod cases;
+mod combinations;
 mod database;
 mod import;
 mod levels;

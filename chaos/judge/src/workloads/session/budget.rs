@@ -55,3 +55,16 @@ pub(super) fn halfway(deadline: Instant) -> Instant {
     let now = Instant::now();
     now + deadline.saturating_duration_since(now) / 2
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_passed_deadline_allows_one_interval_of_work() {
+        let budget = WorkBudget::until(Instant::now());
+        assert_eq!(budget.spend(1), Some(()));
+        assert_eq!(budget.spend(CLOCK_INTERVAL - 2), Some(()));
+        assert_eq!(budget.spend(1), None);
+    }
+}

@@ -1,7 +1,10 @@
 //! Verdicts of the checks on small histories.
 
 mod bank;
+mod collections;
 mod final_reads;
+mod imported;
+mod kafka;
 mod locks;
 mod long_fork;
 mod numbers;

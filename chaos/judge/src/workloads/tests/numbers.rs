@@ -84,3 +84,21 @@ fn balances_beyond_64_bits_are_exact() {
         assert_eq!(failures(&linearizable(&BANK, &script)), expected, "{last}");
     }
 }
+
+#[test]
+fn the_loss_of_a_counter_is_the_sum_that_its_final_read_lacks() {
+    for (delta, read, expected) in [
+        (1, 3, None),
+        (1, 2, Some((1, Some(3), "acknowledged increment"))),
+        (5, 5, Some((10, Some(15), "acknowledged counter unit"))),
+    ] {
+        let script = format!("0 add {delta}; 0 add {delta}; 0 add {delta}; final; 1 read {read}");
+        let checks = durable(&Workload::Planned(Model::Counter), &script);
+        let amount = named(&checks, "lost").impact().map(|it| &it.amount);
+        assert_eq!(
+            amount.map(|it| (it.count, it.total, it.unit)),
+            expected,
+            "{script}"
+        );
+    }
+}

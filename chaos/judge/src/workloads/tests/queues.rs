@@ -1,10 +1,8 @@
 use serde_json::json;
 
+use super::kafka::check_stream;
 use super::*;
-use crate::interner::ValueId;
-use crate::workloads::{
-    History, NO_SERVER, OpKind, Operation, Outcome, Process, check_at_least_once,
-};
+use crate::workloads::{OpKind, Outcome, check_at_least_once};
 
 const QUEUE: Workload = Workload::Planned(Model::Queue);
 
@@ -34,14 +32,6 @@ fn a_log_with_offsets_has_each_message_as_often_as_it_was_sent() {
         (json!([[0, 7], [1, 9]]), "offsets"),
         (json!([[0, 7], [1, 10]]), "offsets"),
     ] {
-        let mut history = History {
-            clients: vec!["ann".to_owned()],
-            processes: vec![Process {
-                client: 0,
-                number: 0,
-            }],
-            ..History::default()
-        };
         let operations = [
             (OpKind::Send, json!("k"), json!([0, 7]), Outcome::Ok),
             (OpKind::Send, json!("k"), json!(8), Outcome::Unknown),
@@ -53,27 +43,7 @@ fn a_log_with_offsets_has_each_message_as_often_as_it_was_sent() {
                 Outcome::Ok,
             ),
         ];
-        for (at, (function, key, value, outcome)) in (0..).zip(operations) {
-            history.operations.push(Operation {
-                called_us: 2 * at,
-                returned_us: 2 * at + 1,
-                key: history.values.intern(&key),
-                value: history.values.intern(&value),
-                error: ValueId::NOTHING,
-                process: 0,
-                server: NO_SERVER,
-                function,
-                outcome,
-            });
-        }
-        let end = FinalReads {
-            last_reads_us: 6,
-            is_complete: true,
-            servers: 1,
-            running: 1,
-        };
-        let context = Context::new(&history, Model::Stream, true, end);
-        let checks = check(&context, &Workload::Planned(Model::Stream));
+        let checks = check_stream(&operations);
         assert_eq!(failures(&checks), expected, "{polled}");
     }
 }
