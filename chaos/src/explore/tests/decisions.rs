@@ -35,3 +35,19 @@ fn only_a_run_with_an_effective_fault_decides_a_check() {
         );
     }
 }
+
+#[test]
+fn the_reason_for_an_undecided_check_says_whether_it_met_faults() {
+    let mut explorer = calibrated(described(3, "survives: [kill]"), 1);
+    record_search(&mut explorer, 5, |plan| result(plan, Outcome::Holds));
+    for (trial, expected) in [
+        (explorer.baseline(), "`stale`; inconclusive without faults"),
+        (alone(&explorer, "kill"), "`stale`; inconclusive in 1 run"),
+    ] {
+        record(&mut explorer, &trial, |plan| {
+            checked(plan, "stale", Outcome::Inconclusive, "")
+        });
+        let reasons = explorer.report.reasons().concat();
+        assert!(reasons.contains(expected), "{reasons}");
+    }
+}

@@ -363,3 +363,12 @@ fn a_workload_without_acknowledgements_is_tried_once_more() {
     assert!(run(&second, 0).is_none() && run(&second, 100).is_none());
     assert_eq!(explorer.workloads[1..], [first.workload]);
 }
+
+#[test]
+fn only_a_baseline_that_does_not_start_means_that_the_search_could_not_run() {
+    let mut explorer = calibrated(described(3, ""), 1);
+    explorer.record_failure(&alone(&explorer, "kill"), "s1 exited");
+    assert_eq!(explorer.report.verdict(), Verdict::Inconclusive);
+    explorer.record_failure(&explorer.baseline(), "s1 exited");
+    assert_eq!(explorer.report.verdict(), Verdict::CouldNotRun);
+}

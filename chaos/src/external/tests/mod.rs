@@ -1,5 +1,6 @@
 //! Tests of the checks on synthetic runs of external systems.
 
+mod attribution;
 mod calibration;
 mod checks;
 mod counts;
@@ -11,6 +12,7 @@ mod imported;
 mod invariance;
 mod key_outages;
 mod keys;
+mod limits;
 mod reading;
 mod recoveries;
 mod reference;

@@ -55,6 +55,16 @@ fn a_watch_delivers_each_requested_change_once_and_in_order() {
 }
 
 #[test]
+fn a_gap_names_the_delivered_and_the_missing_change() {
+    let result = check(&[WRITES, &poll(100, ALL_KEYS, r#"[6,"k1",2]"#)]);
+    assert_eq!(
+        result.violations().next().expect("a violation").message,
+        "a watch of all keys from revision 1 delivered revision 6 (put k1 2) \
+         without having delivered revision 5 (put k0 1)"
+    );
+}
+
+#[test]
 fn a_progress_notification_covers_its_own_revision() {
     for (events, expected) in [
         ("[4]", None),

@@ -194,6 +194,9 @@ fn seen_by_is_checked_to_the_microsecond() {
         message(&result, "seen-by"),
         "ann's message 2 \"three\" was delivered to ann after 10.0 ms; the limit is 9.0 ms (line 3 of the plan)"
     );
+    // The violation occurs when the limit expires.
+    let violation = result.violations().next().expect("a violation");
+    assert_eq!(violation.at_us, Some(309_000));
 }
 
 #[test]

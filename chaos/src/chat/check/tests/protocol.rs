@@ -74,6 +74,8 @@ fn an_acknowledgement_needs_a_majority_of_acceptances_before_it() {
         message(&result, "ack-majority"),
         "bob's message 1 \"two\" was acknowledged by s1 at 0.204 s, when slot 2 was accepted by s1 in ballot 1.s1; 2 of 3 servers are a majority"
     );
+    let violation = result.violations().next().expect("a violation");
+    assert_eq!(violation.at_us, Some(204_000));
 }
 
 #[test]
