@@ -1,6 +1,7 @@
 //! Backward compatibility: data stored by earlier releases still opens completely. `tests/released/README.md` lists the
 //! fixtures.
 
+mod release_49266763;
 mod release_819984cc;
 mod round_trip;
 mod simulation;
@@ -65,6 +66,11 @@ fn assert_has_every_field(old: &Value, current: &Value, path: &str) {
         }
         _ => {}
     }
+}
+
+fn stored_json(workdir: &Workdir, file: &str) -> Value {
+    let bytes = fs::read(workdir.path().join(file)).expect(file);
+    serde_json::from_slice(&bytes).expect("JSON")
 }
 
 fn json_report(workdir: &Workdir, arguments: &[&str], code: i32) -> Value {
@@ -230,8 +236,7 @@ fn assert_same_results(commit: &str, runs: &[(&str, i32)]) {
     let workdir = unpack_release(commit);
     for &(plan, code) in runs {
         let run = saved_run_dir(&workdir, plan);
-        let saved = fs::read_to_string(workdir.path().join(&run).join("result.json"));
-        let saved: Value = serde_json::from_str(&saved.expect("a result")).expect("JSON");
+        let saved = stored_json(&workdir, &format!("{run}/result.json"));
         for command in ["report", "check"] {
             let output = workdir.run(&[command, &run, "--report", "json"]);
             if command == "check" {
@@ -257,7 +262,12 @@ fn plans_in(dir: &Path) -> Vec<String> {
 
 #[apply(slow!)]
 fn released_plans_still_pass() {
-    for (commit, count) in [("bc66f90", 20), ("8537ffb", 23), ("aa5e9132", 23)] {
+    for (commit, count) in [
+        ("bc66f90", 20),
+        ("8537ffb", 23),
+        ("aa5e9132", 23),
+        ("49266763", 23),
+    ] {
         let workdir = unpack_release(commit);
         let mut plans = plans_in(&workdir.path().join("plans"));
         assert_eq!(plans.len(), count);
@@ -269,7 +279,12 @@ fn released_plans_still_pass() {
         });
         if !plans.is_empty() {
             let mut arguments = vec!["run", "--sim", "--seed", "1", "--report", "table"];
-            arguments.extend(plans.iter().map(String::as_str));
+            arguments.extend(
+                plans
+                    .iter()
+                    .step_by(test_settings::sample_or_all(6, 1))
+                    .map(String::as_str),
+            );
             workdir.run(&arguments).expect_code(0);
         }
     }
@@ -277,7 +292,7 @@ fn released_plans_still_pass() {
 
 #[apply(fast!)]
 fn released_plans_for_external_systems_still_validate() {
-    for commit in ["8537ffb", "aa5e9132"] {
+    for commit in ["8537ffb", "aa5e9132", "49266763"] {
         validate_plans_for_other_systems(&unpack_release(commit));
     }
 }
@@ -309,8 +324,7 @@ fn an_exploration_is_reported_and_merged_as_before() {
     let workdir = unpack_release("7cc3b322");
     let json = |arguments: &[&str], code| json_report(&workdir, arguments, code);
     for shard in ["night/1", "night/2"] {
-        let saved = fs::read_to_string(workdir.path().join(shard).join("exploration.json"));
-        let saved: Value = serde_json::from_str(&saved.expect("a report")).expect("JSON");
+        let saved = stored_json(&workdir, &format!("{shard}/exploration.json"));
         let current = json(&["report", shard], 0);
         assert_has_every_field(&saved, &current, shard);
         for field in ["verdict", "findings", "kinds", "checks", "runs"] {
