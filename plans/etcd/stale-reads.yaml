@@ -13,6 +13,7 @@ traffic:
   - {as: ann, read: x}
   - {as: bob, read: x}
   - {at: 9s, as: ann, write: {x: 3}}
+  - {as: ann, write: {x: 3}}   # the returning member may force an election, in which the first attempt times out
 faults:
   - {at: 1s, partition: "s1,s2 | s3", for: 6s}
 settle: 20s
