@@ -7,6 +7,8 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
+use nix::sys::signal::{SigSet, Signal};
+
 use crate::support::live_cluster::LiveCluster;
 use crate::support::{Workdir, wait_until};
 
@@ -31,6 +33,10 @@ fn size(number: u16) -> NonZeroU16 {
 impl Terminal<'_> {
     /// Runs the chat under `script`, which provides a pseudo-terminal and forwards its output.
     fn open(workdir: &Workdir, columns: u16, rows: u16) -> Terminal<'_> {
+        // The chat inherits this thread's signal mask, and `perf stat` starts its command with SIGWINCH blocked.
+        SigSet::from(Signal::SIGWINCH)
+            .thread_unblock()
+            .expect("a valid signal");
         let chat = format!("tty > tty; stty rows {rows} cols {columns}; paxosctl chat --name ann");
         let mut command = workdir.shell(&format!("exec script -qfec '{chat}' /dev/null"));
         command.env("TERM", "xterm");
@@ -94,6 +100,14 @@ impl Terminal<'_> {
         self.type_in("\x15\x04");
         let status = wait_until("it ends", || self.child.try_wait().expect("a child"));
         assert!(status.success());
+    }
+}
+
+impl Drop for Terminal<'_> {
+    fn drop(&mut self) {
+        if thread::panicking() && !self.screen.is_poisoned() {
+            eprintln!("the screen:\n{}", self.rows().join("\n"));
+        }
     }
 }
 
