@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::address::Address;
 use super::login::is_refusal;
 use super::protocol::Protocol;
+use super::task::erased;
 
 /// Timeout for asking one server for the leader.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -86,7 +87,9 @@ pub async fn find<P: Protocol>(protocol: &Rc<P>, servers: &Rc<[Address]>) -> Res
     let mut queries = JoinSet::new();
     for (witness, address) in witnesses.iter().cloned().enumerate() {
         let protocol = protocol.clone();
-        queries.spawn_local(async move { (witness, query_view(&*protocol, &address).await) });
+        queries.spawn_local(erased(async move {
+            (witness, query_view(&*protocol, &address).await)
+        }));
     }
     let mut reasons = Vec::new();
     loop {
@@ -140,7 +143,7 @@ pub async fn follow<P: Protocol, E>(
             current_leader: (witnesses == &servers[..]).then(|| current_leader.clone()),
             sender: sender.clone(),
         };
-        watching.spawn_local(watch.run());
+        watching.spawn_local(erased(watch.run()));
     }
     loop {
         let (witness, view) = views.recv().await.expect("`sender` is still here");

@@ -1,5 +1,6 @@
 //! Main loop of a client process: reads requests from stdin and writes responses to stdout.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
@@ -9,6 +10,7 @@ use tokio::task::JoinSet;
 use super::input::AsyncStdin;
 use super::jsonl::{ClientResponse, LineSplitter, Outcome, Request, write_ready};
 use super::protocol::Protocol;
+use super::task::erased;
 use super::worker::{Worker, WorkerContext};
 use crate::program::exit::Failure;
 use crate::program::output::{note, print_bytes};
@@ -28,7 +30,7 @@ pub async fn serve<P: Protocol>(
     write_ready(&mut out, concurrency);
     flush(&mut out)?;
     let workers = (0..concurrency).map(|_| Worker::new(shared.clone()));
-    let mut idle: Vec<Worker<P>> = workers.collect();
+    let idle = Rc::new(RefCell::new(Vec::from_iter(workers)));
     let mut busy = JoinSet::new();
     let mut queued: VecDeque<Request> = VecDeque::new();
     let mut input = AsyncStdin::open().map_err(stdin_error)?;
@@ -37,22 +39,23 @@ pub async fn serve<P: Protocol>(
     let mut at_eof = false;
     loop {
         while !queued.is_empty()
-            && let Some(mut worker) = idle.pop()
+            && let Some(mut worker) = idle.borrow_mut().pop()
         {
             let request = queued.pop_front().expect("it is not empty");
-            busy.spawn_local(async move {
+            let idle = Rc::clone(&idle);
+            busy.spawn_local(erased(async move {
                 let response = worker.execute(request).await;
-                (worker, response)
-            });
+                idle.borrow_mut().push(worker);
+                response
+            }));
         }
         tokio::select! {
             biased;
             Some(done) = busy.join_next() => {
                 let mut done = Some(done);
                 while let Some(answered) = done {
-                    let (worker, response) = answered.expect("a speaker does not panic");
+                    let response = answered.expect("a speaker does not panic");
                     response.write(&mut out);
-                    idle.push(worker);
                     done = busy.try_join_next();
                 }
                 flush(&mut out)?;

@@ -45,6 +45,7 @@ mod response_tests;
 mod sql;
 mod stdio_store;
 mod stream;
+mod task;
 pub(crate) mod tls;
 mod transaction;
 mod value_codec;
@@ -185,6 +186,10 @@ fn run_client<P: Protocol>(protocol: P, args: SpeakArgs) -> Result<Exit, Failure
         main_loop::serve(shared, args.concurrency).await?;
         Ok(Exit::Success)
     };
+    run_task(task::erased(task))
+}
+
+fn run_task(task: impl Future<Output = Result<Exit, Failure>> + 'static) -> Result<Exit, Failure> {
     let runtime = Builder::new_current_thread()
         .enable_all()
         .build_local(LocalOptions::default())
