@@ -340,10 +340,10 @@ fn run_seeds(servers: u16, seeds: std::ops::Range<u64>) {
     run(servers, seeds, |_| {});
 }
 
-/// Runs one schedule per seed, calling `prepare` on each first.
+/// Runs one schedule per seed, calling `prepare` on each first. The sample is a fifth of the seeds.
 fn run(servers: u16, seeds: std::ops::Range<u64>, prepare: fn(&mut Schedule)) {
     let times = std::env::var("TIMES").map_or(1, |times| times.parse().expect("a number"));
-    let count = (seeds.end - seeds.start) * times;
+    let count = (seeds.end - seeds.start) * times / test_settings::sample_or_all(5, 1);
     for seed in (seeds.start..).take(count as usize) {
         let failed = std::panic::catch_unwind(|| {
             let mut schedule = Schedule::new(servers, seed);

@@ -228,7 +228,7 @@ mod tests {
         let other = "  - {at: 50s, kill: s1, restart_after: 20s}\n";
         for (servers, seed) in [3, 4, 5, 7]
             .into_iter()
-            .flat_map(|n| (0..40).map(move |s| (n, s)))
+            .flat_map(|n| (0..test_settings::sample_or_all(8, 40)).map(move |s| (n, s)))
         {
             let plan = plan(servers, ALL, other);
             let expanded = expand_random(&plan, seed);

@@ -3,7 +3,7 @@
 //! [`invariants::Violation`] must hold.
 //!
 //! ```text
-//! cargo test -p paxosctl-node --config tests/full.toml --test exhaustive -- --nocapture --include-ignored --skip manual_   # a minute
+//! TEST_ALL=1 cargo test -p paxosctl-node --config tests/full.toml --test exhaustive -- --nocapture --include-ignored --skip manual_   # a minute
 //! cargo test -p paxosctl-node --config tests/full.toml --test exhaustive -- --nocapture --ignored manual_   # a quarter of an hour
 //! ```
 //!
@@ -99,6 +99,23 @@ fn summary(scope: &str, checker: &impl Checker<Cluster>, started: Instant) -> St
 
 #[test]
 #[ignore = "slow: full tier"]
+fn no_invariant_is_violated_within_the_scopes() {
+    // The smallest scopes come first, and are the sample.
+    let searches = [
+        server_outside_the_quorum_receives_the_value,
+        a_server_leaves,
+        disks_are_slow,
+        followers_complete_majorities,
+        a_candidate_campaigns_again,
+        two_candidates_and_a_crash,
+        a_leader_finds_holes,
+        servers_learn_and_one_crashes,
+    ];
+    for search in &searches[..test_settings::sample_or_all(3, searches.len())] {
+        search();
+    }
+}
+
 fn two_candidates_and_a_crash() {
     search(
         scope::ELECTIONS,
@@ -111,8 +128,6 @@ fn two_candidates_and_a_crash() {
     );
 }
 
-#[test]
-#[ignore = "slow: full tier"]
 fn a_leader_finds_holes() {
     search(
         scope::HOLES,
@@ -120,8 +135,6 @@ fn a_leader_finds_holes() {
     );
 }
 
-#[test]
-#[ignore = "slow: full tier"]
 fn a_candidate_campaigns_again() {
     search(
         scope::SECOND_CAMPAIGN,
@@ -129,14 +142,10 @@ fn a_candidate_campaigns_again() {
     );
 }
 
-#[test]
-#[ignore = "slow: full tier"]
 fn disks_are_slow() {
     search(scope::SLOW_DISKS, &[CoverageGoal::CrashBeforeAnswer]);
 }
 
-#[test]
-#[ignore = "slow: full tier"]
 fn servers_learn_and_one_crashes() {
     search(
         scope::LEARNING,
@@ -144,8 +153,6 @@ fn servers_learn_and_one_crashes() {
     );
 }
 
-#[test]
-#[ignore = "slow: full tier"]
 fn server_outside_the_quorum_receives_the_value() {
     search(
         scope::THRIFTY,
@@ -157,8 +164,6 @@ fn server_outside_the_quorum_receives_the_value() {
     );
 }
 
-#[test]
-#[ignore = "slow: full tier"]
 fn followers_complete_majorities() {
     search(
         scope::OWN_VOTES,
@@ -186,8 +191,6 @@ fn a_server_joins() {
     );
 }
 
-#[test]
-#[ignore = "slow: full tier"]
 fn a_server_leaves() {
     search(
         scope::LEAVING,
@@ -240,18 +243,20 @@ fn planted_bugs_are_found() {
     ] {
         find_bug(bug, violation, no_crash);
     }
-    find_bug(
-        Bug::StalePromiseCounted,
-        Violation::Agreement,
-        two_candidacies,
-    );
-    find_bug(Bug::LowestBallotWins, Violation::Agreement, two_candidacies);
-    find_bug(
-        Bug::ChosenIndexOfAnotherBallot,
-        Violation::Agreement,
-        learning,
-    );
-    find_bug(Bug::GapApplied, Violation::Agreement, learning);
+    if test_settings::is_exhaustive() {
+        find_bug(
+            Bug::StalePromiseCounted,
+            Violation::Agreement,
+            two_candidacies,
+        );
+        find_bug(Bug::LowestBallotWins, Violation::Agreement, two_candidacies);
+        find_bug(
+            Bug::ChosenIndexOfAnotherBallot,
+            Violation::Agreement,
+            learning,
+        );
+        find_bug(Bug::GapApplied, Violation::Agreement, learning);
+    }
     find_bug(Bug::ChosenBeforeFsync, Violation::Durability, slow_votes);
 }
 

@@ -4,12 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::LazyLock;
 
 use serde_json::json;
 
 use crate::plan::files;
 use crate::system::{
-    Claim, ClientAccess, MountSource, NodeOptions, Overrides, ProtocolSpec, builtins, escape_braces,
+    Claim, ClientAccess, Description, MountSource, NodeOptions, Overrides, ProtocolSpec, builtins,
+    escape_braces,
 };
 use crate::workload::Model;
 
@@ -64,7 +66,11 @@ pub(super) fn protocol(names: &[&str]) -> Option<&'static str> {
 
 /// The default workload and its claim, from the first built-in description whose client speaks `protocol`.
 pub(super) fn default_workload(protocol: &str) -> Option<(Model, Claim)> {
-    let mut systems = builtins().iter().filter_map(|it| it.description().ok());
+    static SYSTEMS: LazyLock<Vec<Description>> = LazyLock::new(|| {
+        let systems = builtins().iter().filter_map(|it| it.description().ok());
+        systems.collect()
+    });
+    let mut systems = SYSTEMS.iter();
     let spec = ProtocolSpec::find(protocol)?;
     let system = systems.find(|it| ProtocolSpec::from_command(&it.client) == Some(spec))?;
     Some((*system.workloads.first()?, system.claims))

@@ -138,7 +138,12 @@ fn every_changed_byte_of_a_synced_log_is_refused() {
     let disk = disk_with_commits(&sample_commits());
     for name in segments(&disk) {
         for offset in 0..content(&disk, &name).len() as u64 {
-            assert_every_change_is_refused(&disk, &name, offset, 0..=255);
+            assert_every_change_is_refused(
+                &disk,
+                &name,
+                offset,
+                (0..=255).step_by(test_settings::sample_or_all(15, 1)),
+            );
         }
     }
 }
@@ -173,7 +178,7 @@ fn every_changed_byte_of_the_last_group_is_refused_wherever_it_begins_and_ends()
         ..ONE_SEGMENT
     };
     let texts = ["", "end", &"\0".repeat(600), &"long text ".repeat(70)];
-    for lead in 0..512 {
+    for lead in (0..512).step_by(test_settings::sample_or_all(7, 1)) {
         for text in texts {
             let disk = MemoryDisk::new();
             let mut opened = open_with(&disk, limits).unwrap();

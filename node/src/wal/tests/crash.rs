@@ -110,7 +110,7 @@ fn crash_at_every_disk_operation() {
 #[test]
 fn crash_at_every_operation_of_recovery() {
     let commits = sample_commits();
-    for operation in (1..40).step_by(2) {
+    for operation in (1..40).step_by(test_settings::sample_or_all(6, 2)) {
         let disk = MemoryDisk::new();
         disk.die_at(operation);
         let done = run_commits(&disk, &commits);
@@ -130,7 +130,7 @@ fn crash_at_every_operation_of_recovery() {
 }
 
 proptest! {
-    #![proptest_config(test_settings::seeded(40))]
+    #![proptest_config(test_settings::seeded(test_settings::sample_or_all(10, 40)))]
 
     #[test]
     fn crash_at_random_operation_of_random_commits(commits in any_commits(), operation in 1..60u64) {

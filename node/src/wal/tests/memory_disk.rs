@@ -44,7 +44,7 @@ fn apply_op(contents: &mut Vec<u8>, call: &DiskOp) {
 }
 
 proptest! {
-    #![proptest_config(test_settings::seeded(256))]
+    #![proptest_config(test_settings::seeded(test_settings::sample_or_all(64, 256)))]
 
     #[test]
     fn matches_the_reference_model(calls in prop::collection::vec(call(), 1..40)) {

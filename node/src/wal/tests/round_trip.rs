@@ -37,7 +37,7 @@ fn any_record() -> impl Strategy<Value = Record> {
 }
 
 proptest! {
-    #![proptest_config(test_settings::seeded(256))]
+    #![proptest_config(test_settings::seeded(test_settings::sample_or_all(64, 256)))]
 
     #[test]
     fn records_and_their_heads(record in any_record()) {

@@ -416,7 +416,7 @@ fn options() -> impl Strategy<Value = ModelOptions> {
 }
 
 proptest! {
-    #![proptest_config(test_settings::seeded(10_000))]
+    #![proptest_config(test_settings::seeded(test_settings::sample_or_all(2_000, 10_000)))]
 
     #[test]
     #[ignore = "slow: full tier"]

@@ -213,7 +213,7 @@ fn apply(mutation: &Mutation, bytes: &mut Vec<u8>) {
 }
 
 proptest! {
-    #![proptest_config(test_settings::seeded(4_000))]
+    #![proptest_config(test_settings::seeded(test_settings::sample_or_all(500, 4_000)))]
 
     #[test]
     fn valid_lines_parse_identically(line in line()) {

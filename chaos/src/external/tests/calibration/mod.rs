@@ -241,11 +241,11 @@ fn buggy_stores_never_pass_the_claims_that_they_break() {
 #[test]
 #[ignore = "slow: full tier"]
 fn correct_stores_pass_with_many_seeds() {
-    correct_stores(2..14);
+    correct_stores(2..test_settings::sample_or_all(4, 14));
 }
 
 #[test]
 #[ignore = "slow: full tier"]
 fn buggy_stores_never_pass_with_many_seeds() {
-    buggy_stores(1..11);
+    buggy_stores(1..test_settings::sample_or_all(3, 11));
 }

@@ -5,14 +5,9 @@ use paxosctl_engine::plan::{self, Plan};
 use paxosctl_engine::schedule::{dry_run, expand_random};
 use proptest::prelude::*;
 
-mod support {
-    pub mod plans;
-    pub mod random_plans;
-    pub mod read;
-}
-use support::plans::{difference, files};
-use support::random_plans::plans;
-use support::read::read;
+use crate::support::plans::{difference, files};
+use crate::support::random_plans::plans;
+use crate::support::read::read;
 
 fn assert_round_trips(plan: &Plan) {
     let text = yaml(plan);

@@ -9,14 +9,9 @@ use paxosctl_engine::system::{self, Claim, Command, Description, System};
 use paxosctl_engine::workload::{Model, OpKind, Operation};
 use serde_json::{Value as Json, json};
 
-mod support {
-    pub mod plans;
-    pub mod random_described;
-    pub mod read;
-}
-use support::plans::{difference, files};
-use support::random_described::plans;
-use support::read::read;
+use crate::support::plans::{difference, files};
+use crate::support::random_described::plans;
+use crate::support::read::read;
 
 use proptest::prelude::*;
 

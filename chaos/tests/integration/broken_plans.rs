@@ -1,6 +1,6 @@
 //! Snapshot tests: every plan in `plans/broken/` is rejected with exactly the error text stored next to it.
 //!
-//! `REWRITE=1 cargo test -p paxosctl-engine --test broken_plans` regenerates the texts; review the diff before you
+//! `REWRITE=1 cargo test -p paxosctl-engine --test integration broken_plans::` regenerates the texts; review the diff before you
 //! commit it.
 
 use std::fs;

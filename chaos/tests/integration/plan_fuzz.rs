@@ -8,12 +8,8 @@ use paxosctl_engine::plan::{self, Plan, PlanErrors};
 use paxosctl_engine::schedule;
 use proptest::prelude::*;
 
-mod support {
-    pub mod plans;
-    pub mod read;
-}
-use support::plans::{difference, files};
-use support::read::read;
+use crate::support::plans::{difference, files};
+use crate::support::read::read;
 
 fn check(result: Result<Plan, PlanErrors>, text: &str) -> Result<(), TestCaseError> {
     match result {

@@ -21,15 +21,8 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-mod support {
-    #[allow(dead_code)] // Reads are checked from the clients' side here.
-    #[path = "../../../node/tests/support/audit.rs"]
-    pub mod audit;
-    pub mod judge;
-    pub mod read;
-}
-use support::judge::StepChecker;
-use support::read::read;
+use crate::support::judge::StepChecker;
+use crate::support::read::read;
 
 /// The random fault kinds, apart from disk damage.
 const STORM: &str =
@@ -147,7 +140,7 @@ fn run_seeds(default: u64, run: impl Fn(u64) -> AuditedRun + Sync) -> Vec<Audite
     let number = |name| std::env::var(name).ok()?.parse::<u64>().ok();
     let seeds = match number("SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("SEEDS").unwrap_or(default),
+        None => 0..number("SEEDS").unwrap_or(test_settings::sample_or_all(default / 10, default)),
     };
     let run_one = |seed| {
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| run(seed)));
@@ -252,7 +245,7 @@ faults:
   - {at: 2s, kill: s1, restart_after: 500ms}
   - {at: 2s, wipe: s3, restart_after: 500ms}
 ";
-    for seed in 0..10 {
+    for seed in 0..test_settings::sample_or_all(3, 10) {
         audited(&format!("{plan}{SETTLED}"), seed, None).assert_converged();
     }
 }
@@ -446,7 +439,7 @@ expect: {acked: 100%}
 #[test]
 #[ignore = "slow: full tier"]
 fn rolled_back_server_does_not_vote_and_loses_nothing() {
-    for seed in 0..20 {
+    for seed in 0..test_settings::sample_or_all(4, 20) {
         let (run, has_led) = with_an_older_copy(seed, None);
         assert!(run.judge.messages() > 10 && !has_led, "seed {seed}");
         let violated: Vec<&str> = run.result.violated().collect();
@@ -459,7 +452,7 @@ fn rolled_back_server_does_not_vote_and_loses_nothing() {
 #[ignore = "slow: full tier"]
 fn an_older_copy_that_votes_is_noticed() {
     let plant = PlantedBug::Inside(paxosctl_node::planted::Bug::OlderCopyVotes);
-    for seed in 0..10 {
+    for seed in 0..test_settings::sample_or_all(3, 10) {
         let run = std::panic::catch_unwind(|| with_an_older_copy(seed, Some(plant)));
         let is_noticed = run.map_or(true, |(run, _)| {
             let mut violated = run.result.violated();

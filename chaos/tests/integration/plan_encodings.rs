@@ -6,10 +6,7 @@ use std::path::Path;
 
 use paxosctl_engine::plan::{self, Plan};
 
-mod support {
-    pub mod plans;
-}
-use support::plans::{difference, files};
+use crate::support::plans::{difference, files};
 
 /// Writes these bytes to a plan file in `dir` and loads it.
 fn load(bytes: &[u8], dir: &Path) -> Plan {

@@ -8,14 +8,9 @@ use paxosctl_engine::plan::{Fault, Plan, TrafficAction};
 use paxosctl_engine::shrink::{Budget, Oracle, ShrinkAttempt, ShrinkResult, StopReason, shrink};
 use proptest::prelude::*;
 
-mod support {
-    pub mod random_plans;
-    pub mod read;
-    pub mod smaller;
-}
-use support::random_plans::plans;
-use support::read::read;
-use support::smaller::smaller;
+use crate::support::random_plans::plans;
+use crate::support::read::read;
+use crate::support::smaller::smaller;
 
 const SEED: u64 = 7;
 

@@ -6,10 +6,7 @@ use paxosctl_engine::result::Outcome;
 use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::shrink::{Budget, StopReason, shrink};
 
-mod support {
-    pub mod read;
-}
-use support::read::read;
+use crate::support::read::read;
 
 const PLAN: &str = "
 version: 1

@@ -60,7 +60,7 @@ fn assert_passes(result: &RunResult) {
 #[ignore = "slow: full tier"]
 fn every_plan_passes_and_the_same_seed_makes_the_same_history() {
     for plan in plans() {
-        for seed in [1, 2] {
+        for seed in 1..=test_settings::sample_or_all(1, 2) {
             let (first, result) = simulated(&plan, seed);
             assert_passes(&result);
             let (second, again) = simulated(&plan, seed);
@@ -83,7 +83,7 @@ fn random_faults_cause_no_violation() {
         if plan.random.is_empty() {
             continue;
         }
-        for seed in 100..130 {
+        for seed in 100..test_settings::sample_or_all(102, 130) {
             let (_, result) = simulated(&plan, seed);
             // Random faults may make a run inconclusive, but must never cause a violation.
             if result.verdict != Verdict::Inconclusive {
@@ -114,7 +114,7 @@ settle: 8s
 expect: {acked: 100%, unavailable: {max: 250ms}}
 ",
     );
-    for seed in 1..=8 {
+    for seed in 1..=test_settings::sample_or_all(2, 8) {
         assert_passes(&simulated(&plan, seed).1);
     }
 }
@@ -158,7 +158,7 @@ faults:
 settle: 5s
 ";
     let plan = plan::parse(Path::new("half-open.yaml"), text).unwrap_or_else(|e| panic!("{e}"));
-    for seed in 1..=40 {
+    for seed in 1..=test_settings::sample_or_all(10, 40) {
         let result = simulated(&plan, seed).1;
         let violated: Vec<&str> = result.violated().collect();
         assert_eq!(violated, [""; 0], "seed {seed}: {:#?}", result.reasons);
