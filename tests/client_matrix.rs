@@ -97,9 +97,16 @@ impl Fixture {
             );
         }
         let is_optional = OPTIONAL.contains(&self.name);
-        let body = move || assert_run_passes(&description, &plan, is_optional);
+        // Redis Cluster takes longest to start, and has the client of Redis.
+        let is_sampled = self.name != "redis-cluster" || ["set", "bank"].contains(&name);
+        let body = move || {
+            if !is_sampled {
+                require(&[Need::AllTests]);
+            }
+            assert_run_passes(&description, &plan, is_optional);
+        };
         let name = format!("{}/{name}", self.name);
-        Test::new(module_path!(), &name, Kind::Paced, body)
+        Test::new(module_path!(), &name, Kind::Slow, body)
     }
 }
 
@@ -124,7 +131,7 @@ fn assert_run_passes(description: &str, plan: &str, is_optional: bool) {
     let workdir = Workdir::new();
     workdir.write_file("system.yaml", description);
     workdir.write_file("plan.yaml", plan);
-    let output = workdir.run(&["run", "plan.yaml", "--seed", "1"]);
+    let output = workdir.run(&["run", "plan.yaml"]);
     let mut errors = output.stderr.lines();
     if let Some(missing) = errors.find(|line| line.contains("not installed:")) {
         output.expect_code(3);

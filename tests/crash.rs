@@ -10,6 +10,7 @@ use std::io::stdin;
 use std::path::Path;
 use std::sync::Arc;
 
+use paxosctl_engine::system::BuiltIn;
 use paxosctl_node::ids::{Ballot, ClientId, Slot};
 use paxosctl_node::io::RealDisk;
 use paxosctl_node::value::{Command, Value};
@@ -24,18 +25,22 @@ use crate::support::Workdir;
 pub const JOBS: &str = "--jobs=2";
 
 /// Explores all crash states of the store in `tests/crash/log.py`. Returns the exit code and the `power-cuts` check.
+///
+/// The recording has one checkpoint, which precedes the kill.
 fn crash_test_flaw(fault: &str) -> (i32, Json) {
     require(&[Need::Python]);
     let store = format!("python3 -S {{here}}/log.py {fault}");
-    crash_test_store(&store, 5, "2s", fault == "nothing")
+    crash_test_store(&store, (2, "3500ms"), "2250ms", fault == "nothing")
 }
 
 /// Explores all crash states of any store that `paxosctl serve` can run, recorded at `rate` operations per second
-/// and killed at `kill_at`.
-///
-/// Operations fail while the server restarts, which takes up to two seconds on a busy machine. The load therefore runs
-/// for as long as `crash_test_flaw` allows: the first checkpoint precedes the kill, and acknowledgements follow the restart.
-fn crash_test_store(store: &str, rate: u32, kill_at: &str, is_correct: bool) -> (i32, Json) {
+/// for `lasts`, and killed at `kill_at`.
+fn crash_test_store(
+    store: &str,
+    (rate, lasts): (u32, &str),
+    kill_at: &str,
+    is_correct: bool,
+) -> (i32, Json) {
     require(&[Need::Disks]);
     let workdir = Workdir::new();
     workdir.write_file("log.py", include_str!("crash/log.py"));
@@ -49,7 +54,7 @@ system:
   clients: {{speaks: lines}}
   workloads: [set]
 cluster: {{servers: 1}}
-traffic: [{{at: 0s, for: 5s, load: {{clients: 2, rate: {rate}/s, mix: {{add: 1}}}}}}]
+traffic: [{{at: 0s, for: {lasts}, load: {{clients: 2, rate: {rate}/s, mix: {{add: 1}}}}}}]
 faults: [{{at: {kill_at}, kill: s1, restart_after: 10ms}}]
 "
     );
@@ -251,7 +256,7 @@ fn chat_wal_survives_every_crash_state() {
 fn assert_chat_wal_survives(rate: u32, kill_at: &str) {
     let program = std::env::current_exe().expect("this program");
     let store = format!("{} {ROLE_FLAG} log_role", program.display());
-    let (code, cuts) = crash_test_store(&store, rate, kill_at, true);
+    let (code, cuts) = crash_test_store(&store, (rate, "5s"), kill_at, true);
     assert_eq!((code, &cuts["outcome"]), (0, &"holds".into()), "{cuts}");
 }
 
@@ -259,7 +264,15 @@ fn assert_chat_wal_survives(rate: u32, kill_at: &str) {
 fn chat_is_crash_tested_like_an_external_system() {
     require(&[Need::Disks]);
     let workdir = Workdir::new();
-    let saved = record(&workdir, "chat");
+    let plan = "version: 1
+system: system.yaml
+cluster: {servers: 1}
+traffic: [{at: 0s, for: 2s, load: {clients: 1, rate: 3/s}}]
+faults: [{at: 1s, kill: s1, restart_after: 10ms}]
+";
+    workdir.write_file("system.yaml", BuiltIn::CHAT.text);
+    workdir.write_file("short.yaml", plan);
+    let saved = record(&workdir, test_settings::sample_or_all("short.yaml", "chat"));
     let output = workdir.run(&["crash", saved, "--seed", "1", "--for", "10m", JOBS]);
     let stdout = &output.expect_code(0).stdout;
     assert!(stdout.contains(" crash states tested, plus "), "{stdout}");

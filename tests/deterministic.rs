@@ -220,7 +220,7 @@ fn read(workdir: &Workdir, run: &str, file: &str) -> String {
 
 /// Runs a plan and replays it. Returns the first result.
 fn assert_replays(workdir: &Workdir, plan: &str) -> Json {
-    let first = simulate(workdir, "first", &[plan, "--seed", "7"]);
+    let first = simulate(workdir, "first", &[plan]);
     assert_eq!(first["command"], "paxosctl run --sim first", "{first:#}");
     assert_eq!(
         (&first["world"], &first["simulation"]["gaps"]),
@@ -253,7 +253,8 @@ fn only_the_seed_and_the_programs_decide_a_run() {
         "holds"
     );
 
-    simulate(&workdir, "other", &["plan.yaml", "--seed", "8"]);
+    let other_seed = (test_settings::seed() + 1).to_string();
+    simulate(&workdir, "other", &["plan.yaml", "--seed", &other_seed]);
     let schedule = |run| {
         read(&workdir, run, "nodes/s1/output.log")
             .lines()
@@ -354,8 +355,12 @@ settle: 2s
 #[apply(slow!)]
 fn a_python_system_replays_its_stale_read() {
     require(&[Need::Hosts, Need::Python]);
-    let plan = concat!(env!("CARGO_MANIFEST_DIR"), "/plans/own/cut-off.yaml");
-    assert_eq!(assert_replays(&Workdir::new(), plan)["expected"], true);
+    let workdir = Workdir::new();
+    workdir.run(&["system", "new", "--example"]).expect_code(0);
+    // The scripted write and read show the anomaly, so a light load is enough.
+    let plan = include_str!("../plans/own/cut-off.yaml").replace("rate: 30/s", "rate: 4/s");
+    workdir.write_file("plan.yaml", &plan);
+    assert_eq!(assert_replays(&workdir, "plan.yaml")["expected"], true);
 }
 
 #[apply(fast!)]
@@ -422,7 +427,7 @@ fn a_server_crashes_between_two_writes() {
 fn a_replay_stops_for_a_debugger_until_down() {
     require(&[Need::Disks]);
     let workdir = ticking_plan("{at: 0s, for: 1s, slow_disk: {node: s1, by: 1ms}}", "");
-    simulate(&workdir, "first", &["plan.yaml", "--seed", "7"]);
+    simulate(&workdir, "first", &["plan.yaml"]);
     let stop_at = |time| workdir.run(&["run", "--sim", "first", "--stop-at", time, "--out", time]);
     assert!(stop_at("1h").expect_code(2).stderr.contains("ended before"));
 

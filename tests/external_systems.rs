@@ -1,11 +1,14 @@
 //! The plans for external systems, against the real programs. Each plan states the violations that it expects, so all
 //! must exit with 0.
+//!
+//! In real time, most of these verdicts depend on a race in the servers, so the unchanged plans need `TEST_ALL=1`. Every
+//! run of the full tier has [`simulated_plans`], and runs each system in real time in [`crate::client_matrix`].
 
 mod installations;
 mod operator;
 mod positions;
-
 mod sdk_assertions;
+mod simulated_plans;
 
 use std::fs;
 use std::path::Path;
@@ -57,8 +60,15 @@ inventory::submit!(Tests(|| {
             if MANUAL.iter().any(|prefix| name.starts_with(prefix)) {
                 name.insert_str(0, "manual_");
             }
-            let body = move || assert_run_passes(&path, REQUIRED.contains(&system));
-            tests.push(Test::new(module_path!(), &name, Kind::Paced, body));
+            let body = move || {
+                require(&[Need::AllTests]);
+                let run = || assert_run_passes(&path, REQUIRED.contains(&system));
+                match SIMULATED.iter().any(|name| path.ends_with(name)) {
+                    true => in_virtual_time(run),
+                    false => run(),
+                }
+            };
+            tests.push(Test::new(module_path!(), &name, Kind::Slow, body));
         }
     }
     tests
@@ -73,10 +83,7 @@ fn assert_run_passes(path: &Path, is_required: bool) {
         skip(&format!("{program} beside the plan"));
     }
     let (workdir, plan) = (Workdir::new(), path.to_str().expect("a UTF-8 path"));
-    let output = match SIMULATED.iter().any(|name| path.ends_with(name)) {
-        true => in_virtual_time(|| workdir.run(&["run", plan, "--seed", "1"])),
-        false => workdir.run(&["run", plan]),
-    };
+    let output = workdir.run(&["run", plan]);
     let mut errors = output.stderr.lines();
     if let Some(missing) = errors.find(|line| line.contains("not installed:")) {
         output.expect_code(3);

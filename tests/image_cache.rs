@@ -154,6 +154,7 @@ fn a_run_gets_what_was_built_last_also_without_the_engine() {
         let mut again = user.isolate(Command::new(std::env::current_exe().unwrap()));
         again
             .arg("a_run_gets_what_was_built_last")
+            .env_remove("TEST_TIMES")
             .stdout(Stdio::piped());
         let output = wait_for_exit(
             again

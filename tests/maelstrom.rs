@@ -416,7 +416,7 @@ fn clients_continue_after_a_node_restart() {
          system: {{maelstrom: \"{} lin-kv\"}}\n\
          workload: lin-kv\n\
          cluster: {{servers: 2}}\n\
-         traffic: [{{at: 0s, as: ann, write: {{99: 1}}}}, {{at: 0s, for: 4s, load: {{clients: 2}}}}]\n\
+         traffic: [{{at: 0s, as: ann, write: {{99: 1}}}}, {{at: 0s, for: 4s, load: {{clients: 2, rate: 100/s}}}}]\n\
          faults: [{{at: 1s, kill: n0, restart_after: 300ms}}]\n",
         node()
     );

@@ -129,7 +129,7 @@ impl Case {
              traffic: [{{at: 0s, for: {traffic_ms}ms, load: {LOAD}}}]\n",
             system(*seed)
         );
-        let (workdir, seed) = (Workdir::new(), seed.to_string());
+        let (workdir, seed) = (Workdir::new(), (seed * test_settings::seed()).to_string());
         workdir.write_file("plan.yaml", &plan);
         let arguments = ["--seed", &seed, "--report", "json", "--out", "run"];
         let output = workdir.run(&[&["run", "plan.yaml"], &arguments[..]].concat());
@@ -217,13 +217,21 @@ fn a_sample_of_overlapping_pairs_raises_no_false_alarm() {
     let kind = |name| FaultKind::by_name(name).expect("a kind");
     let mut cases = overlaps(kind("pause"), kind("kill")).to_vec();
     let mut rng = ChaCha8Rng::seed_from_u64(1);
-    cases.extend(all_overlaps().sample(&mut rng, 14).cloned());
+    cases.extend(
+        all_overlaps()
+            .sample(&mut rng, test_settings::sample_or_all(4, 14))
+            .cloned(),
+    );
     assert_no_false_alarm(cases);
 }
 
 #[apply(slow!)]
 fn a_sample_of_dense_plans_raises_no_false_alarm() {
-    assert_no_false_alarm((1..=8).map(dense).collect());
+    assert_no_false_alarm(
+        (1..=test_settings::sample_or_all(2, 8))
+            .map(dense)
+            .collect(),
+    );
 }
 
 #[apply(slow!)]

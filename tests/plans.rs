@@ -1,4 +1,4 @@
-//! Runs every chat plan on real processes. Each must exit with 0.
+//! Runs the chat's plans on real processes. Each must exit with 0. The engine's integration tests simulate them all.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,17 @@ use crate::harness::{Kind, Need, Test, Tests, require};
 use crate::support::Workdir;
 
 /// The plan that also runs in the fast tier.
-const SAMPLE: &str = "quickstart";
+const FAST: &str = "quickstart";
+
+/// The plans that run without `TEST_ALL=1`.
+const SAMPLE: [&str; 6] = [
+    FAST,
+    "damage",
+    "members",
+    "power-off",
+    "seed/walkthrough",
+    "split-brain",
+];
 
 /// The plans in a directory below `plans/`, each with its name as `paxosctl run` takes it.
 pub fn plans_in(dir: &str) -> Vec<(String, PathBuf)> {
@@ -30,7 +40,7 @@ inventory::submit!(Tests(|| {
     assert!(plans.len() >= 12, "only {} plans", plans.len());
     let tests = plans.into_iter().map(|(name, path)| {
         let kind = match name.as_str() {
-            SAMPLE => Kind::Fast,
+            FAST => Kind::Fast,
             _ => Kind::Paced,
         };
         // The original system's tests wait for half a minute. The scale also shortens their one-second deadlines, and
@@ -40,7 +50,11 @@ inventory::submit!(Tests(|| {
         } else {
             "1"
         };
+        let is_sampled = SAMPLE.contains(&name.as_str());
         Test::new(module_path!(), &name, kind, move || {
+            if !is_sampled {
+                require(&[Need::AllTests]);
+            }
             assert_run_passes(&Workdir::new(), &path, scale);
         })
     });

@@ -111,13 +111,14 @@ fn small_run_is_drawn_completely_and_text_is_escaped() {
 }
 
 #[apply(slow!)]
-fn two_hundred_thousand_operations_are_drawn() {
+fn a_long_history_is_drawn_in_40_bytes_per_operation() {
+    let operations = test_settings::sample_or_all(40_000, 200_000);
     let chromium = chromium();
     let workdir = Workdir::new();
-    let (page, result) = write_reports(&workdir, 200_000);
+    let (page, result) = write_reports(&workdir, operations);
     let size = fs::metadata(&page).expect("the page").len();
-    assert!(size < 8_000_000, "{size} bytes");
-    assert_all_is_drawn(&dom(&chromium, &workdir, &page), 200_000, &result);
+    assert!(size < 40 * operations, "{size} bytes");
+    assert_all_is_drawn(&dom(&chromium, &workdir, &page), operations, &result);
 }
 
 /// A script that simulates user input and records the page's reactions as attributes of its body.

@@ -5,6 +5,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
+use crate::harness::{Need, require};
+
 fn selftest(arguments: &[&str]) -> (Value, Option<i32>) {
     let output = Command::new(env!("CARGO_BIN_EXE_paxosctl"))
         .arg("selftest")
@@ -36,12 +38,36 @@ fn assert_all_caught(selftest: &(Value, Option<i32>), min_bugs: usize) {
 }
 
 #[apply(slow!)]
+fn a_planted_bug_of_each_layer_is_detected_in_simulation() {
+    let bugs = [
+        "quorum-of-half",
+        "ack-before-fsync",
+        "removed-server-votes",
+        "session-table-lost",
+        "reroute-skips",
+        "forged-acceptances",
+    ];
+    assert_all_caught(
+        &selftest(&[&["--hunts", "1"], &bugs[..]].concat()),
+        bugs.len(),
+    );
+}
+
+#[apply(slow!)]
 fn every_planted_bug_is_detected_in_simulation() {
+    require(&[Need::AllTests]);
     assert_all_caught(&selftest(&["--hunts", "1"]), 24);
+}
+
+/// This bug needs no race: it shows in any acknowledgement.
+#[apply(slow!)]
+fn a_planted_bug_is_detected_on_real_processes() {
+    assert_all_caught(&selftest(&["--processes", "acks-without-majority"]), 1);
 }
 
 #[apply(slow!)]
 fn planted_bugs_are_detected_on_real_processes() {
+    require(&[Need::AllTests]);
     let mut arguments = vec!["--processes", "--jobs", "8"];
     arguments.extend([
         "promise-not-persisted",

@@ -29,7 +29,7 @@ fn lost_writes_violate_only_sessions_that_outlive_the_connection() {
     workdir.write_file("set.py", include_str!("support/set.py"));
     for (session_scope, outcome) in [("connection", "holds"), ("client", "violated")] {
         workdir.write_file("plan.yaml", &PLAN.replace("connection", session_scope));
-        let output = workdir.run(&["run", "plan.yaml", "--seed", "1", "--report", "json"]);
+        let output = workdir.run(&["run", "plan.yaml", "--report", "json"]);
         let result: Json = serde_json::from_str(&output.stdout).expect(&output.stderr);
         let mut checks = result["checks"].as_array().expect("checks").iter();
         let check = checks.find(|check| check["property"] == "read-your-writes");

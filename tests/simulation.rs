@@ -150,7 +150,11 @@ fn saved_simulation_works_with_check_report_and_export() {
 fn every_plan_is_deterministic_across_processes() {
     let workdir = Workdir::new();
     let plans = plans();
-    let plans: Vec<&str> = plans.iter().map(String::as_str).collect();
+    let plans: Vec<&str> = plans
+        .iter()
+        .step_by(test_settings::sample_or_all(6, 1))
+        .map(String::as_str)
+        .collect();
     for (out, jobs) in [("one", "1"), ("two", "3")] {
         let mut arguments = vec!["run", "--sim", "--seed", "5", "--out", out, "--jobs", jobs];
         arguments.extend(&plans);

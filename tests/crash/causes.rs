@@ -40,15 +40,17 @@ fn buggy_store_role() {
     let block = fs::read("block").expect("read");
     assert!(block.iter().all(|byte| *byte == block[0]), "a mixed block");
 
+    // A record of several pages multiplies the crash states of a longer recording.
+    let record_bytes = if bug == "late-no-sync" { 20 } else { RECORD };
     let bytes = fs::read("log").unwrap_or_default();
     assert!(bug != "rejects-zeros" || !bytes.contains(&0), "zeros");
-    let records = bytes.chunks_exact(RECORD);
+    let records = bytes.chunks_exact(record_bytes);
     let parse = |record| str::from_utf8(record).ok()?.trim().parse().ok();
     let mut elements: Vec<u64> = records.map_while(parse).collect();
-    let is_repaired = bytes.len() > elements.len() * RECORD;
+    let is_repaired = bytes.len() > elements.len() * record_bytes;
     let open = |path| File::options().create(true).append(true).open(path);
     let mut log = open("log").expect("open");
-    log.set_len((elements.len() * RECORD) as u64)
+    log.set_len((elements.len() * record_bytes) as u64)
         .expect("truncated");
     log.sync_all().expect("synced");
 
@@ -62,7 +64,7 @@ fn buggy_store_role() {
             elements.push(element);
         } else if let Some(element) = request["value"].as_u64() {
             open("intent").expect("created");
-            log.write_all(format!("{element:RECORD$}").as_bytes())
+            log.write_all(format!("{element:record_bytes$}").as_bytes())
                 .expect("written");
             if bug != "no-sync" && !(bug == "late-no-sync" && elements.len() >= 8) {
                 log.sync_data().expect("synced");

@@ -3,7 +3,7 @@ import json, os, signal, sys
 
 FAULTS = sys.argv[1:]
 ROOM = 16 << 10  # of a log, which is there before anything is written to it
-EVERY = 8  # so many elements are in a log until there is a checkpoint
+EVERY = 4  # so many elements are in a log until there is a checkpoint
 
 
 def sync(path):

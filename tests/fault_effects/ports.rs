@@ -17,7 +17,7 @@ fn run(faults: &str, expect: &str, code: i32) -> Value {
         description()
     );
     workdir.write_file("plan.yaml", &plan);
-    let output = workdir.run(&["run", "plan.yaml", "--seed", "1", "--report", "json"]);
+    let output = workdir.run(&["run", "plan.yaml", "--report", "json"]);
     let result: Value = serde_json::from_str(&output.expect_code(code).stdout).expect("JSON");
     let saved = result["run_dir"].as_str().expect("a saved run");
     workdir.run(&["check", saved]).expect_code(code);

@@ -42,15 +42,11 @@ fn replaces_a_file() {
     }
 }
 
-/// Crashes at four of five restarts, by the clock, so that a seed does not repeat the failure.
 #[apply(role!)]
-fn crashes_at_some_restarts() {
+fn crashes_at_a_restart() {
     if File::create_new("started").is_err() {
-        let clock = std::time::UNIX_EPOCH.elapsed().expect("a time");
-        if !clock.as_micros().is_multiple_of(5) {
-            eprintln!("fatal: unlucky restart");
-            std::process::exit(3);
-        }
+        eprintln!("fatal: cannot restart");
+        std::process::exit(3);
     }
     loop {
         thread::park();
@@ -72,15 +68,7 @@ fn plan(side: &str, servers: u32, traffic: &str, faults: &[String]) -> String {
 /// Runs a plan that must not be violated, and returns its result.
 fn run(workdir: &Workdir, plan: &str) -> Value {
     workdir.write_file("plan.yaml", plan);
-    let output = workdir.run(&[
-        "run",
-        "plan.yaml",
-        "--seed=1",
-        "--report",
-        "json",
-        "--out",
-        "run",
-    ]);
+    let output = workdir.run(&["run", "plan.yaml", "--report", "json", "--out", "run"]);
     assert!(
         [0, 4].contains(&output.code()),
         "{}{}",
@@ -202,22 +190,22 @@ fn a_held_operation_delays_no_fault_and_triggers_repeat() {
     assert!(never.contains("no server removes anything"), "{never}");
 }
 
+/// The engine's `shrink::flaky` tests cover failures that repeat only by chance, on a seeded model.
 #[apply(slow!)]
-fn a_flaky_failure_is_minimized_and_measured() {
+fn a_failure_in_real_time_is_minimized_and_measured() {
     require(&[Need::Hosts]);
     let faults = [
         "{when: {acked: 99999}, pause: s1}",
         "{at: 150ms, every: 100ms, times: 3, kill: s1/side, restart_after: 20ms}",
     ];
-    let side = register::role("crashes_at_some_restarts");
+    let side = register::role("crashes_at_a_restart");
     let workdir = Workdir::new();
     let plan = plan(&side, 1, "600ms", &faults.map(str::to_owned)) + "settle: 1s\n";
     workdir.write_file("plan.yaml", &plan);
-    let failing = (0..10).map(|number| format!("run{number}"));
-    let mut failing =
-        failing.filter(|out| workdir.run(&["run", "plan.yaml", "--out", out]).code() == 1);
-    let failing = failing.next().expect("a violation");
-    let output = workdir.run(&["shrink", &failing, "--runs", "10", "--jobs", "5"]);
+    workdir
+        .run(&["run", "plan.yaml", "--out", "run"])
+        .expect_code(1);
+    let output = workdir.run(&["shrink", "run", "--runs", "10", "--jobs", "5"]);
     output.expect_code(0);
     assert!(
         output.stdout.contains("shrunk to 1 fault,"),
@@ -225,8 +213,7 @@ fn a_flaky_failure_is_minimized_and_measured() {
         output.stdout
     );
     assert!(output.stdout.contains(" of 10 runs"), "{}", output.stdout);
-    let saved =
-        fs::read_to_string(workdir.path().join(failing).join("shrunk.yaml")).expect("saved");
+    let saved = fs::read_to_string(workdir.path().join("run/shrunk.yaml")).expect("saved");
     assert!(
         saved.starts_with("# Violates `nodes-alive`: fails in "),
         "{saved}"

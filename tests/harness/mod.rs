@@ -38,7 +38,7 @@ pub enum Kind {
 }
 
 /// The total weight of the tests that share one core.
-const CORE_WEIGHT: usize = 6;
+const CORE_WEIGHT: usize = 8;
 
 impl Kind {
     fn weight(self) -> usize {
@@ -137,10 +137,12 @@ pub fn main() -> ExitCode {
     // Long tests start first, so that no core idles at the end.
     tests.sort_by(|a, b| (a.kind, &a.name).cmp(&(b.kind, &b.name)));
 
-    // Unless the user sets a limit, the pool bounds concurrency and the number of threads does not.
-    arguments.test_threads.get_or_insert(tests.len());
-    let cores = thread::available_parallelism().map_or(1, usize::from);
-    let pool = Pool::new(cores * CORE_WEIGHT);
+    let capacity = CORE_WEIGHT * thread::available_parallelism().map_or(1, usize::from);
+    // Enough threads to fill the pool. Each further thread would make every fork slower.
+    arguments
+        .test_threads
+        .get_or_insert(capacity / Kind::Paced.weight());
+    let pool = Pool::new(capacity);
     let trials = tests.into_iter().map(|test| trial(test, Arc::clone(&pool)));
     let conclusion = libtest_mimic::run(&arguments, trials.collect());
     costs::print_highest();

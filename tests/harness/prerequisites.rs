@@ -27,6 +27,8 @@ pub enum Need<'a> {
     Optional(&'a str),
     /// The privilege to switch to another user. The full tier skips without it.
     Root,
+    /// `TEST_ALL=1`, for an exhaustive variant or a plan that needs a race. The full tier skips without it.
+    AllTests,
 }
 
 /// Returns only if every prerequisite is met.
@@ -40,7 +42,8 @@ pub fn require(needs: &[Need]) {
             Need::Program(name) if find_program(name).is_none() => unavailable(name),
             Need::Optional(name) if find_program(name).is_none() => skip(name),
             Need::Root if !nix::unistd::geteuid().is_root() => skip("root"),
-            Need::Program(_) | Need::Optional(_) | Need::Root => {}
+            Need::AllTests if !test_settings::is_exhaustive() => skip("TEST_ALL=1"),
+            Need::Program(_) | Need::Optional(_) | Need::Root | Need::AllTests => {}
         }
     }
 }

@@ -220,13 +220,15 @@ fn read_in_background(stream: Option<impl Read + Send + 'static>) -> thread::Joi
 /// Polls until the closure returns a value. Panics after [`TEST_TIMEOUT`].
 #[track_caller]
 pub fn wait_until<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + TEST_TIMEOUT;
+    let started = Instant::now();
     loop {
         if let Some(poll) = poll() {
             return poll;
         }
-        assert!(Instant::now() < deadline, "in vain: {description}");
-        thread::sleep(Duration::from_millis(5));
+        let waited = started.elapsed();
+        assert!(waited < TEST_TIMEOUT, "in vain: {description}");
+        // A poll may start a process or query a browser, so a long wait backs off.
+        thread::sleep((waited / 10).clamp(Duration::from_millis(5), Duration::from_millis(50)));
     }
 }
 
