@@ -9,6 +9,7 @@ use std::ffi::OsStr;
 use std::io;
 use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::thread;
@@ -24,7 +25,11 @@ type Device = Box<dyn FnOnce() + Send>;
 
 /// The device that the spawner starts next.
 static NEXT_DEVICE: Mutex<Option<Device>> = Mutex::new(None);
-static SPAWNER: OnceLock<EventFd> = OnceLock::new();
+/// Whether the spawner has yet to start [`NEXT_DEVICE`]. Meanwhile a traced thread must not even try that lock: its
+/// `FUTEX_WAKE` is emulated, so a spawner that found the lock taken would never wake.
+static IS_DEVICE_PENDING: AtomicBool = AtomicBool::new(false);
+/// Wakes the spawner, the untraced thread that starts devices.
+static SPAWNER_WAKEUP: OnceLock<EventFd> = OnceLock::new();
 
 const HARNESS_STACK: usize = 8 << 20;
 
@@ -50,13 +55,15 @@ pub fn run<T: Send>(harness: impl FnOnce() -> T + Send) -> io::Result<T> {
         return Err(io::Error::other("this process has no supervisor"));
     }
     let wakeup = EventFd::from_flags(nix::sys::eventfd::EfdFlags::EFD_CLOEXEC)?;
-    let wakeup = SPAWNER.get_or_init(|| wakeup);
+    let wakeup = SPAWNER_WAKEUP.get_or_init(|| wakeup);
     // The supervisor detaches from the first thread, which also precedes the filter. Devices inherit both properties.
     SigSet::all().thread_set_mask()?;
     thread::Builder::new().spawn(|| {
         while wakeup.read().is_ok() {
             let mut next = NEXT_DEVICE.lock().unwrap_or_else(PoisonError::into_inner);
             next.take().into_iter().for_each(start_thread);
+            drop(next);
+            IS_DEVICE_PENDING.store(false, SeqCst);
         }
     })?;
     SigSet::empty().thread_set_mask()?;
@@ -90,8 +97,9 @@ fn start_thread(device: Device) {
 /// Starts a device.
 pub fn spawn_device(device: impl FnOnce() + Send + 'static) {
     *NEXT_DEVICE.lock().unwrap_or_else(PoisonError::into_inner) = Some(Box::new(device));
-    let _ = SPAWNER.get().expect("inside `run`").write(1);
-    while !NEXT_DEVICE.try_lock().is_ok_and(|next| next.is_none()) {
+    IS_DEVICE_PENDING.store(true, SeqCst);
+    let _ = SPAWNER_WAKEUP.get().expect("inside `run`").write(1);
+    while IS_DEVICE_PENDING.load(SeqCst) {
         yield_to_devices();
     }
 }
