@@ -266,7 +266,8 @@ fn every_property_test_is_seeded() {
 }
 
 /// The modules of `chaos` in layer order: each may use only earlier modules.
-const MODULES: [&str; 24] = [
+const MODULES: [&str; 25] = [
+    "check_spec",
     "rss",
     "wilson",
     "units",

@@ -9,6 +9,7 @@
 pub mod bench;
 pub mod chat;
 pub mod check;
+mod check_spec;
 pub mod checker;
 mod compat;
 pub mod explore;

@@ -4,28 +4,27 @@ use paxosctl_judge::workloads::Amount;
 use paxosctl_text::time;
 
 use super::{CheckBase, Findings};
+use crate::check_spec::{CheckSpec, Timing};
 use crate::history::micros;
 use crate::plan::AckLatency;
 use crate::result::{CheckResult, Latency};
 
-/// Check names for the p50, p95, p99 and max limits.
-pub(crate) const PROPERTIES: [&str; 4] = [
-    "ack-latency-p50",
-    "ack-latency-p95",
-    "ack-latency-p99",
-    "ack-latency-max",
-];
-
 /// `sorted` holds all latencies from sending to acknowledgement, ascending.
 pub(crate) fn check(base: &CheckBase, sorted: &[u64]) -> Vec<CheckResult> {
     let expected = base.plan.expect.ack_latency;
-    check_limits(base, PROPERTIES, expected, "acknowledged request", sorted)
+    check_limits(
+        base,
+        Timing::AckLatency,
+        expected,
+        "acknowledged request",
+        sorted,
+    )
 }
 
 /// Compares the percentiles of `sorted`, which holds one latency per `unit`, with the `expected` limits.
 pub(crate) fn check_limits(
     base: &CheckBase,
-    properties: [&'static str; 4],
+    timing: Timing,
     expected: AckLatency,
     unit: &'static str,
     sorted: &[u64],
@@ -36,7 +35,7 @@ pub(crate) fn check_limits(
     let limits = [expected.p50, expected.p95, expected.p99, expected.max];
     let measured = latency(sorted).map(|all| [all.p50_us, all.p95_us, all.p99_us, all.max_us]);
     let mut results = Vec::new();
-    for (index, (property, limit)) in properties.into_iter().zip(limits).enumerate() {
+    for (index, (property, limit)) in CheckSpec::timed_by(timing).zip(limits).enumerate() {
         let Some(limit_us) = limit.map(micros) else {
             continue;
         };

@@ -6,6 +6,7 @@ use paxosctl_judge::workloads::{self, Amount, Verdict};
 
 use super::CheckBase;
 use super::extent::{Extent, faults_between};
+use super::starvation;
 use crate::result::{CheckResult, InconclusiveCause, Outcome, Violation};
 
 /// Number of reasons that the evidence of an inconclusive check lists.
@@ -103,6 +104,21 @@ impl<'c> Findings<'c> {
             self.plan_line = Some(plan_line);
         }
         self.inner.undecided(reason);
+    }
+
+    /// Whether starvation explains that this period exceeded its limit. If so, the check can no longer pass.
+    pub fn excuse_starved(&mut self, period_us: (u64, u64), limit_us: u64) -> bool {
+        let is_expected = self.base.plan.expect.accepts(self.inner.property);
+        let Some(lost) =
+            starvation::within(self.base, period_us, limit_us).filter(|_| !is_expected)
+        else {
+            return false;
+        };
+        if self.cause.replace(InconclusiveCause::Starved).is_none() {
+            let problem = format!("the limit of {} was missed", paxosctl_text::time(limit_us));
+            self.inner.undecided(starvation::describe(&problem, &lost));
+        }
+        true
     }
 
     /// Number of violations so far, kept or not.

@@ -18,6 +18,7 @@ mod simulation;
 #[cfg(test)]
 mod starting_tests;
 pub(crate) mod starvation;
+mod time_limits;
 pub(crate) mod traffic;
 mod unavailability_windows;
 pub(crate) mod unavailable;
@@ -33,6 +34,7 @@ use std::ops::Range;
 
 use crate::history::{Connectivity, Injection, RunRecord};
 use crate::plan::Plan;
+use crate::record::Circumstances;
 
 /// System-independent facts about a run, computed before its checks.
 pub struct CheckBase<'a> {
@@ -41,6 +43,7 @@ pub struct CheckBase<'a> {
     pub(crate) injections: Vec<Injection<'a>>,
     pub(crate) connectivity: Connectivity,
     pub(crate) gaps: AckGaps,
+    pub(crate) circumstances: &'a Circumstances,
     /// Servers that kept running after a disk failure, with the period.
     pub(crate) failed_disks: Vec<(&'a str, Range<u64>)>,
     /// Noun and verb for a client request in messages, such as `message` and `sent`.

@@ -141,6 +141,13 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
         comparisons += 1;
         slowest_us = slowest_us.max(recovery.took_us.unwrap_or_default());
         if recovery.took_us.is_none_or(|took_us| took_us > limit_us) {
+            let last_us = base.gaps.ack_required.last().map_or(0, |span| span.1);
+            let to_us = recovery
+                .took_us
+                .map_or(last_us, |took_us| required_from_us + took_us);
+            if findings.excuse_starved((required_from_us, to_us), limit_us) {
+                continue;
+            }
             // The fault that the system did not recover from has ended, but belongs to the damage.
             let healed_us = injection.healed_us().unwrap_or(required_from_us);
             findings

@@ -6,16 +6,13 @@
 
 use std::time::Duration;
 
-use super::ack_latency::PROPERTIES as ACK_LATENCY;
-use super::starvation::{EXPLAINED_BY_LAG, STABLE_LATENCY, STARVED_SHARE, TIMED, withdraw};
+use super::starvation::{STARVED_SHARE, withdraw};
+use super::time_limits::time_limit;
 use super::verdict::decide_verdict;
+use crate::check_spec::Timing;
 use crate::history::RunRecord;
 use crate::plan::Plan;
 use crate::result::{CheckResult, InconclusiveCause, Outcome, RunResult, Simulation};
-use crate::system::Claim;
-
-/// A program may exit if some of its own work takes this long.
-const ASSUMED_DEADLINE: Duration = Duration::from_secs(1);
 
 impl RunResult {
     /// Adds the supervisor's findings, and recomputes the verdict.
@@ -23,9 +20,10 @@ impl RunResult {
         // Computation takes no virtual time.
         self.traffic.latency = None;
         for check in self.checks.iter_mut().filter(|check| {
-            [ACK_LATENCY, STABLE_LATENCY]
-                .as_flattened()
-                .contains(&check.property.as_str())
+            matches!(
+                check.spec().timing,
+                Timing::AckLatency | Timing::StableLatency
+            )
         }) {
             withdraw(
                 check,
@@ -39,7 +37,7 @@ impl RunResult {
             .iter_mut()
             .filter(|check| check.outcome == Outcome::Violated)
         {
-            let limit = time_limit(&check.property, plan, duration);
+            let limit = time_limit(check.spec(), plan, duration);
             let throttling = simulation.throttling.as_ref().filter(|it| {
                 limit.is_some_and(|limit| {
                     Duration::from_micros(it.delay_us) >= limit.mul_f64(STARVED_SHARE)
@@ -67,20 +65,5 @@ impl RunResult {
         }
         self.simulation = Some(simulation);
         decide_verdict(self, record, plan);
-    }
-}
-
-/// The time within which a check must hold, if slowness could explain its violation and the plan does not expect one.
-fn time_limit(check: &str, plan: &Plan, run: Duration) -> Option<Duration> {
-    let (expect, may_lag) = (&plan.expect, Claim::allows_lag(plan));
-    let settle = expect.converged_within.unwrap_or(plan.settle);
-    match check {
-        _ if expect.accepts(check) => None,
-        "settled" | "convergence" | "converged" => Some(settle),
-        _ if may_lag && EXPLAINED_BY_LAG.contains(&check) => Some(settle),
-        "nodes-alive" => Some(ASSUMED_DEADLINE),
-        "recovered" => expect.recovered_within,
-        "unavailable" => expect.unavailable_max,
-        _ => (TIMED.contains(&check) || (may_lag && check == "sees")).then_some(run),
     }
 }

@@ -20,7 +20,9 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
         time(gap.length_us()),
         timestamp(gap.from_us)
     );
-    if gap.length_us() > limit_us {
+    let mut outages = base.gaps.longer_than(limit_us);
+    outages.retain(|it| !findings.excuse_starved((it.from_us, it.to_us), limit_us));
+    if let Some(gap) = outages.iter().rev().max_by_key(|it| it.length_us()) {
         let interval_us = (gap.from_us, gap.to_us);
         findings.violate_during((gap.from_us, None), interval_us, || Violation {
             at_us: Some(gap.from_us),
@@ -33,7 +35,7 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
             ),
             ..Violation::default()
         });
-        let outages = base.gaps.longer_than(limit_us);
+
         for outage in &outages {
             let interval_us = Some((outage.from_us, outage.to_us));
             findings.extent.add(Some(outage.from_us), interval_us);

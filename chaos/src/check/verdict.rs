@@ -4,6 +4,7 @@ use paxosctl_text::{count, time};
 
 use super::CheckBase;
 use super::extent::faults_between;
+use crate::check_spec::Tag;
 use crate::history::{HistoryEnding, Phase, RunRecord};
 use crate::plan::{Expect, Plan};
 use crate::result::{CheckResult, Outcome, Reason, RunResult, Verdict};
@@ -178,7 +179,7 @@ fn leaves_result_open(
     let is_expected = |name: &str| expected_violations.iter().any(|known| known == name);
     let never_recovers = is_expected("settled") && result.violated().any(|name| name == "settled");
     let name = check.property.as_str();
-    let is_needed = is_expected(name) || ["faults-bit", "history", "replay"].contains(&name);
+    let is_needed = is_expected(name) || check.spec().has(Tag::Precondition);
     check.outcome == Outcome::Inconclusive && (is_needed || !never_recovers)
 }
 

@@ -11,26 +11,25 @@ use std::collections::BTreeSet;
 use super::kinds::is_destructive;
 use super::modes::Mode;
 use super::{Explorer, Purpose, Trial};
+use crate::check_spec::Subject;
 use crate::fault::{FaultEffect, FaultKind};
 use crate::plan::Plan;
 use crate::report::exploration::evidence::Decision;
-use crate::result::{Outcome, RunResult};
+use crate::result::{CheckResult, Outcome, RunResult};
 use crate::workload::Model;
 
-/// Checks that are judged over the whole search by rules of their own, or that only repetitions have.
-const EXEMPT: [&str; 6] = [
-    "faults-bit",
-    "traffic",
-    "storage",
-    "clock-skew",
-    "assertions",
-    "recovered",
-];
+/// Whether a check is judged over the whole search by rules of its own, or only repetitions have it.
+fn is_exempt(check: &CheckResult) -> bool {
+    matches!(
+        check.spec().subject,
+        Subject::Harness | Subject::Assertions | Subject::Expectation
+    )
+}
 
 /// Whether the run left a check inconclusive that a pass needs.
 pub(super) fn has_open_check(result: &RunResult) -> bool {
     let mut checks = result.checks.iter();
-    checks.any(|it| it.outcome == Outcome::Inconclusive && !EXEMPT.contains(&it.property.as_str()))
+    checks.any(|it| it.outcome == Outcome::Inconclusive && !is_exempt(it))
 }
 
 impl Explorer {
@@ -59,7 +58,7 @@ impl Explorer {
         };
         let evidence = &mut self.report.evidence;
         for check in &result.checks {
-            if check.outcome == Outcome::NotJudged || EXEMPT.contains(&check.property.as_str()) {
+            if check.outcome == Outcome::NotJudged || is_exempt(check) {
                 continue;
             }
             let is_open = check.outcome == Outcome::Inconclusive;

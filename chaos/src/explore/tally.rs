@@ -6,7 +6,9 @@ use paxosctl_text::{count, sanitize};
 
 use super::modes::Mode;
 use super::{Attempt, Explorer, Purpose, RECENT_RUNS, Trial};
+use crate::check_spec::{CheckSpec, Subject, Timing};
 use crate::history::micros;
+use crate::system::Claim;
 
 use crate::plan::Plan;
 use crate::report::exploration::evidence::Symptom;
@@ -16,21 +18,6 @@ use crate::result::{
     ViolationKind,
 };
 
-/// Checks of the test and of the processes, as opposed to checks of the data that clients see.
-const NOT_ABOUT_DATA: [&str; 10] = [
-    "converged",
-    "recovered",
-    "assertions",
-    "faults-bit",
-    "traffic",
-    "storage",
-    "clock-skew",
-    "nodes-alive",
-    "settled",
-    "convergence",
-];
-/// Checks with a time limit, which a correct system can violate on an overloaded machine.
-const TIMED: [&str; 2] = ["settled", "convergence"];
 /// A run with fewer acknowledged writes proves nothing.
 pub(super) const MIN_ACKNOWLEDGED: u64 = 5;
 /// Bounds on the saved runs.
@@ -164,9 +151,9 @@ impl Explorer {
             };
         }
         // Replicas that have not settled may also differ.
-        let is_late = |check: &str| TIMED.contains(&check);
+        let is_late = |check: &str| CheckSpec::named(check).timing == Timing::Readiness;
         let may_be_lag =
-            |check: &str| is_late(check) || ["agreement", "converged"].contains(&check);
+            |check: &str| CheckSpec::named(check).waits_for_settle(Claim::allows_lag(plan));
         let is_doubtful = result.violated().any(is_late) && result.violated().all(may_be_lag);
         let has_usual_limit = is_first || trial.attempt == Attempt::MoreTraffic;
         if is_doubtful && is_overloaded && has_usual_limit && self.is_claimed(trial) {
@@ -344,12 +331,12 @@ impl Explorer {
         let mut has_evidence = false;
         for check in &result.checks {
             let is_decided = matches!(check.outcome, Outcome::Holds | Outcome::Violated);
-            if is_decided && !["faults-bit", "traffic"].contains(&check.property.as_str()) {
+            if is_decided && check.spec().subject != Subject::Harness {
                 let coverage = report.checks.entry(check.property.clone()).or_default();
                 coverage.runs += 1;
                 coverage.comparisons += result.comparisons(&check.property).unwrap_or(0);
             }
-            has_evidence |= is_decided && !NOT_ABOUT_DATA.contains(&check.property.as_str());
+            has_evidence |= is_decided && check.spec().is_evidence();
             if check.property == "storage" && check.outcome == Outcome::Inconclusive && is_claimed {
                 let missed = format!("storage: {}", check.evidence);
                 report.missed_storage.get_or_insert(missed);
@@ -409,9 +396,7 @@ impl Explorer {
         // The most specific violation names the finding. A server that exits, for example, also fails to settle.
         let named = |name: &str| damages.iter().find(|(check, _)| check.property == name);
         let (assertion, exit) = (named("assertions"), named("nodes-alive"));
-        let data = damages
-            .iter()
-            .find(|(check, _)| !NOT_ABOUT_DATA.contains(&&*check.property));
+        let data = damages.iter().find(|(check, _)| check.spec().is_evidence());
         let Some((check, damage)) = assertion.or(data).or(exit).or(damages.first()) else {
             return Recorded::default();
         };

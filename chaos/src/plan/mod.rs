@@ -10,7 +10,7 @@
 //! The fault kinds are declared in [`crate::fault`].
 
 mod capabilities;
-mod checks;
+
 mod compose;
 mod confusables;
 mod disks;

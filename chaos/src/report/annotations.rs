@@ -3,6 +3,7 @@
 use paxosctl_judge::OrderBy;
 
 use super::text::{count, sanitize, truncate};
+use crate::check_spec::{CheckSpec, Timing};
 use crate::plan::Plan;
 use crate::result::{CheckResult, Outcome, RunResult};
 
@@ -134,11 +135,10 @@ fn plan_line(check: &CheckResult, result: &RunResult, plan: &Plan) -> usize {
 
 /// The line below `expect:` that has the property's key. `None` for safety properties, which need no expectation.
 fn expectation_line(source: &str, property: &str) -> Option<usize> {
-    let key = property.replace('-', "_");
-    let key = match key.as_str() {
-        "recovered" => "recovered_within".to_owned(),
-        "convergence" | "settled" => "converged_within".to_owned(),
-        _ => key,
+    let key = match CheckSpec::named(property).timing {
+        Timing::Recovery => "recovered_within".to_owned(),
+        Timing::Readiness | Timing::Digests => "converged_within".to_owned(),
+        _ => property.replace('-', "_"),
     };
     let lines = source.lines().enumerate();
     let mut below = lines.skip_while(|(_, line)| !line.starts_with("expect:"));

@@ -7,12 +7,10 @@ use super::phrases;
 use super::table;
 use super::terminal::{TerminalStyle, TerminalWriter};
 use super::text::count;
+use crate::check_spec::Tag;
 use crate::result::{
     CheckResult, KeyEventKind, Outcome, Reason, RunResult, SCHEMA_VERSION, Violation, titled,
 };
-
-/// The checks whose names mean nothing without their titles.
-const OPAQUE_NAMES: [&str; 2] = ["faults-bit", "settled"];
 
 /// Indented JSON, with a line feed at the end.
 pub(super) fn pretty_json(document: &impl Serialize) -> String {
@@ -126,12 +124,10 @@ fn check_summary(out: &mut TerminalWriter, result: &RunResult) {
         let checks = result.checks.iter();
         let checks = checks.filter(move |check| check.outcome == outcome);
         checks
-            .map(
-                |check| match OPAQUE_NAMES.contains(&check.property.as_str()) {
-                    true => titled(&check.property),
-                    false => check.property.clone(),
-                },
-            )
+            .map(|check| match check.spec().has(Tag::OpaqueName) {
+                true => titled(&check.property),
+                false => check.property.clone(),
+            })
             .collect::<Vec<_>>()
     };
     let passed = named(Outcome::Holds);

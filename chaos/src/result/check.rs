@@ -4,6 +4,7 @@
 //! made none says nothing about the system, so it is never reported as holding.
 
 use super::{CheckResult, Damage, InconclusiveCause, Outcome, RunResult, check_title};
+use crate::check_spec::CheckSpec;
 
 impl CheckResult {
     /// A result without violations, whose comparisons are not counted yet.
@@ -21,6 +22,10 @@ impl CheckResult {
             cause: None,
             plan_line: None,
         }
+    }
+
+    pub(crate) fn spec(&self) -> &'static CheckSpec {
+        CheckSpec::named(&self.property)
     }
 
     /// Attaches the count. A check that passes without a comparison becomes [`Outcome::NotJudged`].

@@ -6,14 +6,11 @@ use paxosctl_text::{grouped, lines, sanitize, timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::model::{CheckResult, Outcome, RunResult};
-use super::titles::check_title;
+use crate::check_spec::{Tag, check_title};
 
 /// Number of faults or servers that a line names; the JSON has all.
 const MAX_NAMED: usize = 3;
 const MAX_SERVERS: usize = 7;
-
-/// The checks that find lost data. Reports put them first.
-const LOSSES: [&str; 3] = ["lost", "acked-present", "power-cuts"];
 
 /// The damage that a violated check found. It covers all violations, not only the listed ones.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -230,7 +227,7 @@ impl RunResult {
             .collect();
 
         damages.order_by(|(check, damage)| {
-            !LOSSES.contains(&check.property.as_str()) && !damage.counts_lost_enqueues()
+            !check.spec().has(Tag::Loss) && !damage.counts_lost_enqueues()
         });
         damages
     }

@@ -11,10 +11,12 @@ mod model;
 mod reason;
 mod signature;
 mod simulation;
-mod titles;
+
 mod traffic;
 mod violation;
 
+pub use crate::check_spec::check_title;
+pub(crate) use crate::check_spec::titled;
 pub use assertions::{AssertionKind, AssertionRow, AssertionStatus};
 pub use damage::Damage;
 pub(crate) use damage::OpDamage;
@@ -30,7 +32,5 @@ pub(crate) use reason::EXAMPLE;
 pub use reason::Reason;
 pub use signature::FailureSignature;
 pub use simulation::{Replay, Simulation, SimulationGap, Throttling};
-pub use titles::check_title;
-pub(crate) use titles::titled;
 pub use traffic::{ClientRow, ErrorRow, Latency, MessageCounts, Stable, TrafficSummary};
 pub use violation::ViolationKind;

@@ -11,16 +11,12 @@ use paxosctl_judge::workloads::{
     self, Context, FinalReads, Findings, History, NEVER, NO_SERVER, Operation, Process, Verdict,
 };
 
+use crate::check_spec::{CheckSpec, Subject, Timing};
 use crate::plan::Plan;
 use crate::schedule;
 use crate::system::Claim;
 use crate::workload::interner::ValueId;
 use crate::workload::{Call, Model, OpKind, Outcome, Return, Workload};
-
-/// Checks that a lagging replica can violate.
-const EXPLAINED_BY_LAG: [&str; 3] = ["lost", "agreement", "reordered"];
-/// Checks that lag cannot violate. A round that violates any of them is never discarded.
-const CONCLUSIVE: [&str; 4] = ["invented", "doubled", "total", "long-fork"];
 
 /// The writes of a run, and the current round of final reads.
 #[derive(Debug)]
@@ -184,11 +180,16 @@ impl Convergence {
         {
             checks = violated(workloads::judge_sessions(&context, order));
         }
+        // The history of a round has no sessions, so a session check proves nothing here.
+        let is_conclusive = |check: &&str| {
+            let spec = CheckSpec::named(check);
+            (spec.subject, spec.timing) == (Subject::Data, Timing::Untimed)
+        };
         // A queue's rounds are never discarded.
-        if self.model != Model::Queue && checks.iter().any(|check| CONCLUSIVE.contains(check)) {
+        if self.model != Model::Queue && checks.iter().any(is_conclusive) {
             return None;
         }
-        checks.retain(|check| EXPLAINED_BY_LAG.contains(check));
+        checks.retain(|check| CheckSpec::named(check).timing == Timing::Lag);
         let is_indeterminate =
             checks.is_empty() && is_decided && workloads::final_reads_differ(&context);
         checks.extend(is_indeterminate.then_some("agreement"));

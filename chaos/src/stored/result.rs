@@ -9,13 +9,11 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::operation_error::transaction_mismatch;
+use crate::check_spec::{CheckSpec, Tag};
 use crate::result::{
     CheckResult, EXAMPLE, FailureSignature, InconclusiveCause, Outcome, Reason, RunResult,
     Violation, ViolationKind, check_title,
 };
-
-/// The checks whose messages cite a line of the plan.
-const CITING_CHECKS: [&str; 3] = ["sees", "seen-by", "learned"];
 
 /// Completes a result that has only the fields of an earlier release: its checks, their damage, and its reasons.
 pub fn restore(result: &mut RunResult) {
@@ -104,7 +102,7 @@ fn exit(message: &str) -> Option<ViolationKind> {
 fn plan_line(check: &str, text: &str) -> Option<usize> {
     let (before, _) = text.rsplit_once(" of the plan)")?;
     let line = before.rsplit_once("(line ")?.1.parse().ok();
-    line.filter(|_| CITING_CHECKS.contains(&check))
+    line.filter(|_| CheckSpec::named(check).has(Tag::CitesPlanLine))
 }
 
 fn cause(evidence: &str) -> Option<InconclusiveCause> {

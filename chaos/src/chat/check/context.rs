@@ -98,6 +98,7 @@ impl<'a> ChatContext<'a> {
             },
             epochs,
             base: CheckBase {
+                circumstances: &history.circumstances,
                 record: &history.course,
                 plan,
                 injections: history.injections(),

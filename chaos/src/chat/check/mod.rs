@@ -159,7 +159,7 @@ pub fn check_timed(context: &ChatContext, took: &mut dyn FnMut(&str, Duration)) 
         result.extend(results);
     }
     took("the report's rows", rows_took);
-    check::starvation::apply(context, &history.circumstances, false, &mut result);
+    check::starvation::apply(context, None, &mut result);
     decide_verdict(&mut result, &history.course, context.plan);
     result
 }

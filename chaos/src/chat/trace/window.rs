@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use paxosctl_node::event::Event;
 
 use super::{MessageOutcome, TraceEvent, TraceStep};
+use crate::check_spec::{CheckSpec, Subject};
 use crate::result::{RunResult, Violation};
 use crate::stored::trace::is_delivery;
 
@@ -180,22 +181,9 @@ fn violation_time_us(steps: &[TraceStep], violation: &Violation) -> Option<u64> 
         .or_else(|| steps.last().map(|step| step.at_us))
 }
 
-/// Checks of the servers' promises, acceptances and choices, in which clients play no part.
-const SERVER_ONLY_CHECKS: [&str; 9] = [
-    "ballots",
-    "promises",
-    "proposals",
-    "one-value",
-    "acceptances-kept",
-    "chosen-index",
-    "voters",
-    "chosen-majority",
-    "failed-disk",
-];
-
 /// Whether a step may be related to the violation.
 fn is_relevant(step: &TraceStep, violation: &Violation) -> bool {
-    let with_clients = !SERVER_ONLY_CHECKS.contains(&violation.property.as_str());
+    let with_clients = CheckSpec::named(&violation.property).subject != Subject::Protocol;
     let servers = &violation.servers;
     match &step.what {
         TraceEvent::Action { .. } | TraceEvent::Ended { .. } => true,

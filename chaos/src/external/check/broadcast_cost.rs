@@ -6,15 +6,9 @@ use paxosctl_judge::workloads::{self, Amount};
 use super::context::Context;
 use crate::check::Findings;
 use crate::check::ack_latency::{check_limits, latency};
+use crate::check_spec::Timing;
 use crate::plan::AckLatency;
 use crate::result::{CheckResult, Stable};
-
-const PROPERTIES: [&str; 4] = [
-    "stable-latency-p50",
-    "stable-latency-p95",
-    "stable-latency-p99",
-    "stable-latency-max",
-];
 
 pub(super) fn check(context: &Context) -> Vec<CheckResult> {
     let wanted = context.plan.expect.stable_latency;
@@ -22,7 +16,7 @@ pub(super) fn check(context: &Context) -> Vec<CheckResult> {
     let times_us = measured
         .flatten()
         .map_or(Vec::new(), |stable| stable.times_us);
-    let mut checks = check_limits(context, PROPERTIES, wanted, "element", &times_us);
+    let mut checks = check_limits(context, Timing::StableLatency, wanted, "element", &times_us);
     checks.extend(check_messages(context));
     checks
 }

@@ -60,6 +60,7 @@ impl<'a> Context<'a> {
             history,
             workload,
             base: CheckBase {
+                circumstances: &history.circumstances,
                 record: &history.course,
                 plan,
                 injections: history.injections(),

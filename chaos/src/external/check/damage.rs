@@ -6,6 +6,7 @@ use paxosctl_judge::workloads::{Impact, NEVER, Operation};
 
 use super::context::Context;
 use crate::check::Findings;
+use crate::check_spec::{CheckSpec, Tag};
 use crate::result::{OpDamage, Outcome, RunResult};
 use crate::workload::OpKind;
 
@@ -14,10 +15,10 @@ impl Context<'_> {
     pub(super) fn record_impact(&self, impact: &Impact, findings: &mut Findings) {
         let operation = |index: u32| self.workload.operation(index);
         let affected = || impact.affected.iter().map(|&index| operation(index));
-        let is_loss = findings.property == "lost";
-        let is_write = |op: &Operation| op.function != OpKind::Read;
-        let are_writes =
-            ["lost", "doubled"].contains(&findings.property) && affected().all(is_write);
+        let spec = CheckSpec::named(findings.property);
+        let is_loss = spec.has(Tag::Loss);
+        let is_write = |op: &Operation| !matches!(op.function, OpKind::Read | OpKind::Generate);
+        let are_writes = (is_loss || spec.has(Tag::Duplicate)) && affected().all(is_write);
         findings.extent.acknowledged = are_writes && affected().any(Operation::is_ok);
         // A write can be lost only once it is acknowledged.
         let starts_when_acked = |op: &Operation| is_loss && op.is_ok() && is_write(op);
@@ -64,11 +65,14 @@ impl Context<'_> {
             }
         }
         findings.set_amount(impact.amount.clone());
-        let kind = match findings.property {
-            "lost" if are_writes => OpDamage::Lost,
-            "stale" | "read-your-writes" | "monotonic-reads" => OpDamage::Stale,
-            "doubled" | "unique" => OpDamage::Duplicated,
-            _ => OpDamage::Other,
+        let kind = if is_loss && are_writes {
+            OpDamage::Lost
+        } else if spec.has(Tag::StaleRead) {
+            OpDamage::Stale
+        } else if spec.has(Tag::Duplicate) {
+            OpDamage::Duplicated
+        } else {
+            OpDamage::Other
         };
         self.mark(&impact.affected, kind);
     }

@@ -8,6 +8,7 @@ use paxosctl_text::{count, message, time};
 
 use super::context::Context;
 use crate::check::Findings;
+use crate::check_spec::Tag;
 use crate::history::{Phase, micros};
 use crate::record::{CpuWait, Digests, ShardDigests};
 use crate::result::{CheckResult, InconclusiveCause, Outcome, Violation};
@@ -15,8 +16,6 @@ use crate::workload::{Model, Workload};
 
 /// The share of a time limit that the replicas must have had, in spite of other work on the machine.
 const MIN_USABLE_SHARE: f64 = 0.9;
-/// The checks to which a diverged replica looks like a stale read.
-const OF_READS: [&str; 3] = ["stale", "linearizable", "isolation"];
 
 /// `None` if the description has no digest.
 pub(super) fn check(context: &Context) -> Option<CheckResult> {
@@ -138,7 +137,7 @@ fn describe(shard: &ShardDigests) -> String {
 /// Adds to the first stale read of each check that the replicas differ, if the digests or else the final reads show it.
 pub(super) fn mention_divergence(context: &Context, checks: &mut [CheckResult]) {
     let is_stale =
-        |it: &CheckResult| it.outcome == Outcome::Violated && OF_READS.contains(&&*it.property);
+        |it: &CheckResult| it.outcome == Outcome::Violated && it.spec().has(Tag::ShowsDivergence);
     if !checks.iter().any(is_stale) {
         return;
     }

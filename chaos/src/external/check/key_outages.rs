@@ -131,12 +131,12 @@ impl<'a> KeyAvailability<'a> {
         acks.filter(|&&at_us| Some(at_us) > last_us).count() >= MIN_RECOVERED
     }
 
-    /// Replaces an `unavailable` check that holds if some key's writes failed for longer than the limit.
+    /// Replaces an `unavailable` check that is not violated if some key's writes failed for longer than the limit.
     pub fn refine_unavailable(&self, check: CheckResult) -> CheckResult {
         let limit = self.context.plan.expect.unavailable_max;
         let Some(limit_us) = limit
             .map(micros)
-            .filter(|_| check.outcome == Outcome::Holds)
+            .filter(|_| check.outcome != Outcome::Violated)
         else {
             return check;
         };
@@ -152,13 +152,13 @@ impl<'a> KeyAvailability<'a> {
         replace(check, findings)
     }
 
-    /// Replaces a `recovered` check that holds if some key's writes still failed when the limit had passed.
+    /// Replaces a `recovered` check that is not violated if some key's writes still failed when the limit had passed.
     pub fn refine_recovered(&self, check: CheckResult) -> CheckResult {
         let context = self.context;
         let limit = context.plan.expect.recovered_within;
         let Some(limit_us) = limit
             .map(micros)
-            .filter(|_| check.outcome == Outcome::Holds)
+            .filter(|_| check.outcome != Outcome::Violated)
         else {
             return check;
         };
@@ -256,6 +256,9 @@ impl<'a> KeyAvailability<'a> {
         // A transaction may have failed because of another of its keys.
         let single = (self.outside_faults(outage.failures)).filter(|write| !write.key.is_null());
         if single.count() >= MIN_CONCLUSIVE && outage.start_us() - from_us <= limit_us {
+            if findings.excuse_starved((from_us, outage.end_us()), limit_us) {
+                return;
+            }
             findings.extent.add(None, Some((from_us, outage.end_us())));
             findings.violate_with(Some(from_us), || message);
         } else {
@@ -265,7 +268,8 @@ impl<'a> KeyAvailability<'a> {
 }
 
 fn replace(check: CheckResult, findings: Findings) -> CheckResult {
-    match findings.is_silent() {
+    let is_open = check.outcome == Outcome::Inconclusive;
+    match findings.is_silent() || (is_open && findings.count() == 0) {
         true => check,
         false => findings.finish(1, String::new()),
     }

@@ -80,13 +80,8 @@ pub fn judge_context(context: &Context) -> RunResult {
     result.groups = rows::groups(context);
     result.leader_keys = rows::leader_keys(context, &result.groups);
     result.extend(checks);
-    let may_lag = Claim::allows_lag(context.plan);
-    check::starvation::apply(
-        context,
-        &context.history.circumstances,
-        may_lag,
-        &mut result,
-    );
+    let reads_end_us = context.circumstances.digests.as_ref().map(|it| it.from_us);
+    check::starvation::apply(context, reads_end_us, &mut result);
     decide_verdict(&mut result, &context.history.course, context.plan);
     result
 }

@@ -7,7 +7,7 @@ use paxosctl_text::{sanitize, timestamp};
 
 use super::context::Context;
 use super::key_outages::KeyAvailability;
-use crate::check::ack_latency;
+use crate::check_spec::Timing;
 use crate::external::OpHistory;
 use crate::history::Phase;
 use crate::result::{CheckResult, Outcome};
@@ -54,11 +54,11 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
             Some(excused) => !is_violated(excused),
             // These checks excuse no period.
             None => {
-                check.property == "acked" || ack_latency::PROPERTIES.contains(&&*check.property)
+                matches!(check.spec().timing, Timing::Service | Timing::AckLatency)
             }
         };
-        let cause = outages.iter().find(|outage| match &*check.property {
-            "settled" => {
+        let cause = outages.iter().find(|outage| match check.spec().timing {
+            Timing::Readiness => {
                 outage.from_us < phase_us(Phase::Converged) && outage.to_us > phase_us(Phase::Heal)
             }
             _ => is_explained && outage.from_us < phase_us(Phase::FinalReads),
@@ -69,8 +69,7 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
                 sanitize(outage.sidecar),
                 timestamp(outage.from_us)
             );
-            check.violations.clear();
-            check.downgrade(Outcome::Inconclusive, reason);
+            crate::check::starvation::withdraw(check, Outcome::Inconclusive, reason);
         }
     }
 }

@@ -29,10 +29,10 @@ pub(super) fn find(context: &Context) -> Option<WriteStall> {
         .then_some(WriteStall { from_us, to_us })
 }
 
-/// Replaces a `recovered` check that holds if writes then failed, with no fault active, for longer than its limit.
+/// Replaces a `recovered` check that is not violated if writes then failed, with no fault active, for longer than its limit.
 pub(super) fn refine_recovered(context: &Context, check: CheckResult) -> CheckResult {
     let limit_us = context.plan.expect.recovered_within.map(micros);
-    let Some(limit_us) = limit_us.filter(|_| check.outcome == Outcome::Holds) else {
+    let Some(limit_us) = limit_us.filter(|_| check.outcome != Outcome::Violated) else {
         return check;
     };
     let faults_us = context.history.fault_intervals_us();
@@ -46,6 +46,9 @@ pub(super) fn refine_recovered(context: &Context, check: CheckResult) -> CheckRe
         return check;
     }
     let mut findings = Findings::new(context, "recovered");
+    if findings.excuse_starved((from_us, to_us), limit_us) {
+        return findings.finish(1, String::new());
+    }
     findings.extent.add(None, Some((healed_us, to_us)));
     findings.violate_with(Some(from_us), || {
         format!(

@@ -130,3 +130,19 @@ fn delays_are_reported_only_if_they_are_notable() {
         result.machine
     );
 }
+
+#[test]
+fn starvation_during_the_longest_outage_excuses_no_other() {
+    let script = "ann 0..900 add 1\nann 1000..1600 add 2\nfinal 3000\nbob 3010..3020 read [1,2]";
+    let mut run = synthetic_run(Model::Set, Claim::Durable, script);
+    run.plan.expect.unavailable_max = Some(Duration::from_millis(500));
+    for (ms, expected) in [
+        (0..2_000, Outcome::Inconclusive),
+        (0..1_000, Outcome::Violated),
+    ] {
+        assert_eq!(
+            outcome(&starved(run.clone(), ms, 90), "unavailable"),
+            Some(expected)
+        );
+    }
+}

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use super::Lowering;
+use crate::check_spec::CheckSpec;
 use crate::plan::error::did_you_mean;
 use crate::plan::expect::{EXPECTATIONS, ExpectationType, Limits, MAY_VIOLATE};
 use crate::plan::raw::{KeyMap, RawEntry};
-use crate::plan::{AckLatency, Expect, Fault, checks};
+use crate::plan::{AckLatency, Expect, Fault};
 use crate::units::{boolean, share};
 use crate::workload::Model;
 
@@ -102,7 +103,7 @@ impl Lowering {
 
     /// Parses the names of the checks that the run must violate.
     fn violated(&mut self, entry: RawEntry) -> Vec<String> {
-        let known = checks::names(!self.supports("workload"));
+        let known = CheckSpec::expectable(!self.supports("workload"));
         let help = format!("the checks that can be violated are {}", known.join(", "));
         let mut entries = Vec::new();
         for node in self.texts(entry) {
@@ -214,7 +215,7 @@ mod tests {
         assert!(alone.unwrap_err().contains("needs a check in `violated`"));
         let unknown = violated("violated: [zzzzzz]").unwrap_err();
         assert!(
-            unknown.contains(&super::checks::names(false).join(", ")),
+            unknown.contains(&super::CheckSpec::expectable(false).join(", ")),
             "{unknown}"
         );
         assert!(

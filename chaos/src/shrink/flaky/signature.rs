@@ -11,28 +11,10 @@
 //! | `wipe`, `roll_back`, `flip_byte`, membership changes, operator actions | never repeated, because that could exceed what the system tolerates |
 
 use super::trace::Trace;
+use crate::check_spec::{CheckSpec, Subject, Tag};
 use crate::result::{FailureSignature, RunResult};
 
 const NODES_ALIVE: &str = "nodes-alive";
-
-/// Prefixes of the checks of `expect` and `sees`. Any system violates them under enough faults or without the right
-/// traffic, so a plan that does must not be made harsher.
-const EXPECTATIONS: [&str; 14] = [
-    "unavailable",
-    "ack-latency",
-    "stable-latency",
-    "recovered",
-    "no-ack-during",
-    "nothing-chosen-during",
-    "messages-per-op",
-    "sees",
-    "seen-by",
-    "learned",
-    "told-no-majority",
-    "rerouted",
-    "convergence",
-    "anomalies",
-];
 
 /// The failure that a minimization preserves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,9 +51,9 @@ impl Signature {
         if !self.failure.occurs_in(result) || (has_crash(result) && !self.has_crash) {
             return None;
         }
-        let check = self.check();
-        let is_expectation =
-            check == "acked" || EXPECTATIONS.iter().any(|it| check.starts_with(it));
+        let spec = CheckSpec::named(self.check());
+        // Any system violates these under enough faults or without the right traffic, so the plan must not get harsher.
+        let is_expectation = spec.subject == Subject::Expectation || spec.has(Tag::PlanSensitive);
         Some(Trace::new(
             result,
             &self.failure.violations(result),

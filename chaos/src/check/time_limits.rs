@@ -1,0 +1,32 @@
+//! The time limit of each check, from which starvation and throttling decide whether they explain a violation.
+
+use std::time::Duration;
+
+use crate::check_spec::{CheckSpec, Timing};
+use crate::plan::Plan;
+use crate::system::Claim;
+
+/// A program may exit if some of its own work takes this long.
+const ASSUMED_WATCHDOG: Duration = Duration::from_secs(1);
+
+/// The time within which a check must hold, if slowness could explain its violation and the plan does not expect one.
+/// A check without a single limit has the duration of the `run`.
+pub(super) fn time_limit(spec: &CheckSpec, plan: &Plan, run: Duration) -> Option<Duration> {
+    let expect = &plan.expect;
+    match spec.timing {
+        _ if expect.accepts(spec.name) => None,
+        Timing::Untimed => None,
+        Timing::Lag | Timing::ScriptedRead if !Claim::allows_lag(plan) => None,
+        Timing::Readiness | Timing::Lag | Timing::Digests => {
+            Some(expect.converged_within.unwrap_or(plan.settle))
+        }
+        Timing::Recovery => expect.recovered_within,
+        Timing::Outage => expect.unavailable_max,
+        Timing::Watchdog => Some(ASSUMED_WATCHDOG),
+        Timing::AckLatency
+        | Timing::StableLatency
+        | Timing::Service
+        | Timing::Scripted
+        | Timing::ScriptedRead => Some(run),
+    }
+}
