@@ -108,6 +108,7 @@ impl Starvation<'_> {
                 self.after_healing(limit, phases.into_iter().find_map(|it| record.phase(it)))
             }
             Timing::Lag => self.after_healing(limit, self.reads_end_us),
+            Timing::Watches => self.after_healing(limit, None),
             Timing::AckLatency => self.latency(spec.name),
             // With a quorum throughout, no notification was due.
             _ if spec.name == "told-no-majority" && self.base.gaps.no_quorum.is_empty() => None,

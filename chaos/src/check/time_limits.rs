@@ -20,6 +20,7 @@ pub(super) fn time_limit(spec: &CheckSpec, plan: &Plan, run: Duration) -> Option
         Timing::Readiness | Timing::Lag | Timing::Digests => {
             Some(expect.converged_within.unwrap_or(plan.settle))
         }
+        Timing::Watches => Some(plan.settle),
         Timing::Recovery => expect.recovered_within,
         Timing::Outage => expect.unavailable_max,
         Timing::Watchdog => Some(ASSUMED_WATCHDOG),

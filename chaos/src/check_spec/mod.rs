@@ -53,6 +53,8 @@ pub(crate) enum Timing {
     Lag,
     /// Digests may differ until the limit on convergence, under every claim.
     Digests,
+    /// Watches may lag until `settle` is over, under every claim.
+    Watches,
     /// `expect.recovered_within`
     Recovery,
     /// `expect.unavailable`
@@ -136,8 +138,10 @@ impl CheckSpec {
 
     /// Whether a longer `settle` could undo a violation. `may_lag` says whether the claim allows stale reads.
     pub fn waits_for_settle(&self, may_lag: bool) -> bool {
-        matches!(self.timing, Timing::Readiness | Timing::Digests)
-            || (may_lag && self.timing == Timing::Lag)
+        matches!(
+            self.timing,
+            Timing::Readiness | Timing::Digests | Timing::Watches
+        ) || (may_lag && self.timing == Timing::Lag)
     }
 }
 

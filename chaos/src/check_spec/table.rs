@@ -73,6 +73,7 @@ pub(super) static CHECKS: &[CheckSpec] = &[
     check("watch-order",           External, Data,        Untimed,       "events arrive in order, and once"),
     check("watch-gap",             External, Data,        Untimed,       "watches miss no event"),
     check("watch-progress",        External, Data,        Untimed,       "progress never overtakes events"),
+    check("watch-stall",           External, Health,      Watches,       "watches catch up after healing"),
     check("sequential",            External, Sessions,    Untimed,       "sequential consistency"),
     check("read-your-writes",      External, Sessions,    Untimed,       "a session reads its own writes").with(&[StaleRead]),
     check("monotonic-reads",       External, Sessions,    Untimed,       "a session's reads never go back").with(&[StaleRead]),

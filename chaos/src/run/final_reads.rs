@@ -17,6 +17,7 @@ use crate::fault::SystemClass;
 use crate::history::{Line, Phase, micros};
 use crate::system::Claim;
 use crate::under_test::Op;
+use crate::workload::Model;
 
 /// Time limit of one round, not counting the startup of clients.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -189,6 +190,9 @@ impl Run<'_> {
 
     /// Writes a call or response to the history, or buffers it until its round is known to be the last.
     pub(super) fn write_operation(&mut self, line: Line) {
+        if self.plan.workload == Model::Watch {
+            self.watch_targets.observe(&line);
+        }
         let in_round = match (&mut self.convergence, &line) {
             (Some(convergence), Line::Call(call)) => convergence.record_call(call),
             (Some(convergence), Line::Return(response)) => convergence.record_return(response),

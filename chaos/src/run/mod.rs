@@ -11,6 +11,7 @@ mod convergence;
 mod crashes;
 mod digests;
 mod faults;
+mod final_polls;
 mod final_reads;
 mod progress;
 mod record;
@@ -97,6 +98,7 @@ pub fn run(
         faults: ActiveFaults::default(),
         operations: OperatorState::default(),
         digests: None,
+        watch_targets: Default::default(),
         convergence: Convergence::new(plan),
         crashes: Crashes::default(),
         round: Vec::new(),
@@ -163,6 +165,7 @@ struct Run<'a> {
     faults: ActiveFaults,
     operations: OperatorState,
     digests: Option<Digests>,
+    watch_targets: final_polls::WatchTargets,
     crashes: Crashes,
     /// `None` if the final reads are never repeated.
     convergence: Option<Convergence>,
@@ -260,7 +263,7 @@ impl Run<'_> {
         self.abandon_reconfigs();
         self.final_reads(limit)?;
         self.digests = self.compare_digests(limit)?;
-        Ok(())
+        self.final_polls(limit)
     }
 
     fn traffic_and_faults(&mut self) -> Result<(), RunAbort> {

@@ -29,6 +29,7 @@ use crate::plan::{Load, Watch};
 use crate::record::{Circumstances, ClockGaps, CpuWait};
 use crate::stored::history::StoredEffect;
 use crate::workload::Operation;
+use crate::workload::watch::LastAcks;
 pub use damage::{ServerDisks, format_file_list, why_no_roll_back};
 pub use exit_status::ExitStatus;
 pub use expected_exit::ExpectedExit;
@@ -126,6 +127,12 @@ pub trait Backend {
 
     /// Disarms a trigger, if it is armed, and releases the file operation that it holds.
     fn end_watch(&mut self, _id: usize) {}
+
+    /// Advances the final polls of the `watch` workload, and returns whether some stream still needs one. `is_late` says
+    /// whether their time limit has passed.
+    fn poll_watches(&mut self, _acks: &LastAcks, _is_late: bool) -> bool {
+        false
+    }
 
     /// Access to background commands and membership changes, if the backend runs a description's commands.
     fn operator(&mut self) -> Option<&mut dyn OperatorBackend> {

@@ -80,6 +80,15 @@ impl<'a> Context<'a> {
         }
     }
 
+    /// The skipped check, if the plan expects only other violations. A check that is newer than its workload must not change
+    /// the result of such a plan.
+    pub(super) fn omitted(&self, name: &'static str) -> Option<CheckResult> {
+        self.plan
+            .expect
+            .omits(name)
+            .then(|| check::Findings::new(self, name).skipped("the plan expects other violations"))
+    }
+
     pub(super) fn is_sharded(&self) -> bool {
         let description = self.plan.system.description();
         description.is_some_and(Description::is_sharded)
@@ -225,12 +234,12 @@ impl Claim {
     pub(crate) fn allows_lag(plan: &Plan) -> bool {
         let claim = Claim::for_plan(plan);
         match claim {
+            Claim::Linearizable if plan.workload == Model::Watch => {
+                plan.expect.omits("linearizable")
+            }
             // The checks of these workloads allow stale reads under every claim.
             Claim::Linearizable => {
-                matches!(
-                    plan.workload,
-                    Model::Bank | Model::LongFork | Model::Stream | Model::Watch
-                )
+                matches!(plan.workload, Model::Bank | Model::LongFork | Model::Stream)
             }
             Claim::Isolation(_) => !claim.forbids_stale_transactions(),
             _ => true,

@@ -27,8 +27,8 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
         .digest
         .as_ref()?;
     let mut findings = Findings::new(context, "converged");
-    if context.plan.expect.omits("converged") {
-        return Some(findings.skipped("the plan expects other violations"));
+    if let Some(skipped) = context.omitted("converged") {
+        return Some(skipped);
     }
     let Some(digests) = &context.history.circumstances.digests else {
         return Some(

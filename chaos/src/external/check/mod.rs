@@ -39,7 +39,7 @@ use crate::history::HistoryEnding;
 use crate::plan::{Plan, TrafficAction};
 use crate::result::{CheckResult, InconclusiveCause, OpDamage, Outcome, RunResult};
 use crate::system::Claim;
-use crate::workload::{Model, Workload};
+use crate::workload::{Model, OpKind, Workload};
 
 /// Checks a run against its plan.
 pub fn judge(history: &OpHistory, plan: &Plan) -> RunResult {
@@ -58,6 +58,7 @@ pub fn judge_context(context: &Context) -> RunResult {
     if context.history.ending == HistoryEnding::Complete {
         let keys = KeyAvailability::new(context);
         checks.extend(liveness_checks(context, &keys));
+        sidecar_exits::withdraw_violations(context, &mut checks);
         digests::mention_divergence(context, &mut checks);
         reject_vacuous_pass(context, &keys, &mut checks);
     }
@@ -80,10 +81,22 @@ pub fn judge_context(context: &Context) -> RunResult {
     result.groups = rows::groups(context);
     result.leader_keys = rows::leader_keys(context, &result.groups);
     result.extend(checks);
-    let reads_end_us = context.circumstances.digests.as_ref().map(|it| it.from_us);
-    check::starvation::apply(context, reads_end_us, &mut result);
+
+    check::starvation::apply(context, final_reads_end_us(context), &mut result);
     decide_verdict(&mut result, &context.history.course, context.plan);
     result
+}
+
+/// The end of the final reads, if digests or final polls followed them.
+fn final_reads_end_us(context: &Context) -> Option<u64> {
+    let operations = context.history.asked.operations.iter().rev();
+    let polls = operations.take_while(|it| {
+        context.plan.workload == Model::Watch
+            && it.function == OpKind::Poll
+            && context.workload.is_final(it)
+    });
+    let digests = context.circumstances.digests.iter().map(|it| it.from_us);
+    digests.chain(polls.map(|it| it.called_us)).min()
 }
 
 /// Adds to the first violation of each check that a whole stream, table or queue was lost.
@@ -272,7 +285,7 @@ fn liveness_checks(context: &Context, keys: &KeyAvailability) -> Vec<CheckResult
     checks.extend(ack_latency::check(context, &context.latencies()));
     checks.extend(broadcast_cost::check(context));
     checks.extend(recovered);
-    sidecar_exits::withdraw_violations(context, &mut checks);
+
     checks.extend(no_ack_during(context));
     checks.push(fault_effective::check(context, context));
     let reasons = reads_observed::no_reads_reason(context).into_iter();

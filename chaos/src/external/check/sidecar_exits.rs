@@ -61,6 +61,7 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
             Timing::Readiness => {
                 outage.from_us < phase_us(Phase::Converged) && outage.to_us > phase_us(Phase::Heal)
             }
+            Timing::Watches => outage.to_us > phase_us(Phase::Heal),
             _ => is_explained && outage.from_us < phase_us(Phase::FinalReads),
         });
         if let Some(outage) = cause {

@@ -24,6 +24,7 @@ mod starvation;
 mod store;
 mod transactions;
 mod watch;
+mod watch_reference;
 mod workloads;
 
 pub(crate) use script::{SyntheticRun, check_script, synthetic_run};

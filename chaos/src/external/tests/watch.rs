@@ -3,10 +3,16 @@
 //! `send k0 [5,7]` puts 7 and is acknowledged as revision 5; a send without an acknowledgement names only its value.
 //! The value `null` deletes the key.
 
-use super::{check_script, outcome, violated};
+use serde_json::{Value as Json, json};
+
+use super::{SyntheticRun, check_script, outcome, synthetic_run, violated};
+use crate::external::{export, import};
+use crate::history::Line;
+use crate::history::export::Format;
+use crate::record::CpuWait;
 use crate::result::{InconclusiveCause, Outcome, RunResult, Verdict};
 use crate::system::Claim;
-use crate::workload::Model;
+use crate::workload::{self, Call, Model, OpKind, Operation, Return, Workload, watch};
 
 const WRITES: &str = "ann 10..20 send k0 [5,1]\nann 30..40 send k1 [6,2]\nann 50..60 send k0 [9,3]";
 const ALL_KEYS: &str = r#"{"from":1}"#;
@@ -126,12 +132,12 @@ fn revisions_increase_only_between_writes_that_do_not_overlap() {
 }
 
 #[test]
-fn a_read_reflects_its_revision_and_only_a_final_read_must_be_current() {
+fn a_read_reflects_its_revision_and_every_earlier_response() {
     let (old, current) = (r#"[5,"k0",1],[6,"k1",2]"#, r#"[9,"k0",3],[6,"k1",2]"#);
     for (at_ms, revision, events, expected) in [
-        (100, 8, old, None),
+        (60, 8, old, None),
+        (61, 8, old, Some("linearizable")),
         (100, 9, old, Some("lost")),
-        (1_010, 8, old, Some("lost")),
         (1_010, 9, current, None),
     ] {
         assert_violates(&[WRITES, &read(at_ms, revision, events)], expected);
@@ -170,5 +176,147 @@ fn a_key_may_be_missing_only_after_a_possible_deletion() {
     ] {
         let empty = read(1_010, 6, "");
         assert_violates(&["ann 10..20 send k0 [5,7]", second, &empty], expected);
+    }
+}
+
+#[test]
+fn under_a_weak_claim_only_a_final_read_must_be_current() {
+    for (at_ms, expected) in [(100, None), (1_010, Some("lost"))] {
+        let script = format!("{WRITES}\n{}", read(at_ms, 8, r#"[5,"k0",1],[6,"k1",2]"#));
+        assert_eq!(
+            violated(&check_script(Model::Watch, Claim::Durable, &script)),
+            expected.as_slice()
+        );
+    }
+}
+
+#[test]
+fn a_hidden_delete_needs_a_revision_and_an_earlier_call() {
+    let passed = poll(70, ALL_KEYS, r#"[5,"k0",1],[7,"k1",2]"#);
+    for (called_ms, next, watch, expected) in [
+        (25, 7, "", None),
+        (25, 6, "", Some("lost")),
+        (25, 7, &passed, Some("watch-gap")),
+        (40, 7, "", None),
+        (41, 7, "", Some("linearizable")),
+        (100, 7, "", Some("linearizable")),
+        (101, 7, "", Some("lost")),
+    ] {
+        let writes = format!(
+            "ann 10..20 send k0 [5,1]\nann 30..40 send k1 [{next},2]\nann {called_ms}..200? send k0 null"
+        );
+        assert_violates(
+            &[
+                &writes,
+                watch,
+                &read(100, next, &format!(r#"[{next},"k1",2]"#)),
+            ],
+            expected,
+        );
+    }
+}
+
+/// A final poll of a watch of all keys, which fails if it has no batch.
+fn final_poll(from: u64, batch: Option<&str>, overdue: bool) -> SyntheticRun {
+    let mut run = synthetic_run(Model::Watch, Claim::Linearizable, WRITES);
+    let request = json!({"watches": [{"id": 1, "from": from}], "catch_up": {"stream": "load1/0", "overdue": overdue}});
+    let value = batch.map(|it| {
+        watch::record(
+            OpKind::Poll,
+            &request,
+            &json!([it.parse::<Json>().expect("JSON")]),
+        )
+        .expect("a response")
+    });
+    let outcome = if value.is_some() {
+        workload::Outcome::Ok
+    } else {
+        workload::Outcome::Fail
+    };
+    let operation = Operation {
+        function: OpKind::Poll,
+        key: None,
+        value: Some(request),
+    };
+    run.lines.push(Line::Call(Call {
+        at_us: 1_900_000,
+        id: 9,
+        client: "load1".into(),
+        process: 9,
+        operation,
+    }));
+    run.lines.push(Line::Return(Return {
+        at_us: 1_910_000,
+        id: 9,
+        outcome,
+        value,
+        error: None,
+        server: None,
+        session: None,
+    }));
+    run
+}
+
+#[test]
+fn only_an_overdue_watch_that_is_behind_has_stalled() {
+    use Outcome::{Holds, Inconclusive, Violated};
+    let silent = Some(r#"{"events":[]}"#);
+    for (from, batch, overdue, expected) in [
+        (9, silent, true, Violated),
+        (9, None, true, Violated),
+        (9, silent, false, Inconclusive),
+        (9, None, false, Inconclusive),
+        (10, silent, true, Holds),
+        (10, None, true, Holds),
+        (9, Some(r#"{"events":[[9,"k0",3]]}"#), true, Holds),
+        (6, Some(r#"{"events":[[6,"k1",2]]}"#), true, Inconclusive),
+        (7, Some(r#"{"events":[[8]]}"#), true, Violated),
+        (7, Some(r#"{"events":[],"compacted":7}"#), true, Holds),
+        (7, Some(r#"{"events":[],"compacted":6}"#), true, Violated),
+    ] {
+        let run = final_poll(from, batch, overdue);
+        assert_eq!(
+            outcome(&run.check(), "watch-stall"),
+            Some(expected),
+            "{from} {batch:?}"
+        );
+        for format in [Format::Edn, Format::JsonLines] {
+            let mut text = Vec::new();
+            export::write(&run.parsed_history(), format, &mut text).expect("memory");
+            let request =
+                import::Request::new(Workload::Planned(Model::Watch), Claim::Linearizable);
+            let imported = import::check(&mut &text[..], &request)
+                .expect("a history")
+                .result;
+            assert_eq!(
+                outcome(&imported, "watch-stall"),
+                Some(expected),
+                "exported: {from} {batch:?}"
+            );
+        }
+    }
+    let unmarked = check(&[WRITES, &poll(1_900, ALL_KEYS, "")]);
+    assert_eq!(outcome(&unmarked, "watch-stall"), Some(Outcome::NotJudged));
+}
+
+#[test]
+fn a_stall_is_excused_by_starvation_and_leaves_other_expectations_alone() {
+    let mut run = final_poll(9, None, true);
+    run.plan.settle = std::time::Duration::from_millis(700);
+    for (waited_us, expected) in [
+        (200_000, Outcome::Violated),
+        (400_000, Outcome::Inconclusive),
+    ] {
+        run.circumstances.cpu_waits = vec![CpuWait {
+            from_us: 1_000_000,
+            to_us: 2_000_000,
+            waited_us,
+            is_saturating: false,
+        }];
+        assert_eq!(outcome(&run.check(), "watch-stall"), Some(expected));
+    }
+    run.plan.expect.violated = vec!["watch-gap".to_owned()];
+    for name in ["watch-stall", "linearizable"] {
+        assert_eq!(outcome(&run.check(), name), Some(Outcome::NotJudged));
     }
 }

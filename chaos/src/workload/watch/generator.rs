@@ -135,6 +135,18 @@ impl WatchGenerator {
         self.streams.insert(session, stream);
     }
 
+    /// The sessions that have polled.
+    pub(super) fn sessions(&self) -> impl Iterator<Item = u32> {
+        self.streams.keys().copied()
+    }
+
+    pub(super) fn open_watches(&self, session: u32) -> Vec<Watch> {
+        self.streams[&session]
+            .iter()
+            .map(|open| open.watch.clone())
+            .collect()
+    }
+
     fn poll(&mut self, session: u32) -> Poll {
         let stream = self.streams.remove(&session);
         let mut stream = stream.unwrap_or_else(|| vec![self.open(self.latest, None)]);

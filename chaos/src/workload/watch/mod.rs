@@ -7,9 +7,11 @@
 //! therefore never resumes on its own, a new process continues where its predecessor stopped, and each response can be
 //! checked without knowing what became of earlier polls.
 
+mod final_polls;
 mod generator;
 mod protocol;
 
+pub use final_polls::{FinalPolls, LastAcks};
 pub use generator::{WatchGenerator, WatchOptions};
-pub use protocol::{Batch, Event, Poll, Snapshot, Watch, record};
+pub use protocol::{Batch, Event, FinalMark, Poll, Snapshot, Watch, record};
 pub(crate) use protocol::{Delivery, RecordedPoll};

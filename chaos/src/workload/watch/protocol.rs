@@ -55,6 +55,40 @@ pub struct Batch {
     pub compacted: Option<u64>,
 }
 
+impl Batch {
+    /// The first revision that the watch still needs after this batch.
+    pub(crate) fn next_revision(&self, watch: &Watch) -> u64 {
+        self.events
+            .iter()
+            .map(|event| event.revision().saturating_add(1))
+            .fold(watch.from, u64::max)
+    }
+
+    /// Whether the batch has a change that the watch still needed.
+    pub(crate) fn advances(&self, watch: &Watch) -> bool {
+        self.events
+            .iter()
+            .any(|event| matches!(event, Event::Change(revision, ..) if *revision >= watch.from))
+    }
+}
+
+/// The field `catch_up` of a final poll's value. The history records it, but clients do not get it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct FinalMark {
+    /// The client and the session.
+    pub stream: String,
+    /// Whether the poll began after `settle`, on a running member.
+    pub overdue: bool,
+}
+
+impl FinalMark {
+    pub const FIELD: &str = "catch_up";
+
+    pub(crate) fn of(value: &Json) -> Option<FinalMark> {
+        FinalMark::deserialize(value.get(FinalMark::FIELD)?).ok()
+    }
+}
+
 /// The response to a `read`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Snapshot {
@@ -104,7 +138,11 @@ fn record_poll(request: &Json, response: &Json) -> Option<Json> {
     (watches.len() == batches.len()).then(|| {
         let pairs = watches.into_iter().zip(batches);
         let deliveries = pairs.map(|(watch, batch)| Delivery(watch, batch)).collect();
-        json!(RecordedPoll { deliveries })
+        let mut recorded = json!(RecordedPoll { deliveries });
+        if let Some(mark) = request.get(FinalMark::FIELD) {
+            recorded[FinalMark::FIELD] = mark.clone();
+        }
+        recorded
     })
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use paxosctl_engine::plan::{Load, Plan, Traffic, TrafficAction};
 use paxosctl_engine::system::Description;
-use paxosctl_engine::workload::watch::WatchGenerator;
+use paxosctl_engine::workload::watch::{FinalPolls, WatchGenerator};
 use paxosctl_engine::workload::{
     KafkaGenerator, Model, OpGenerator, OpKind, OpMix, Operation, Outcome,
 };
@@ -76,6 +76,8 @@ pub enum OpSource {
     Load(Box<RunningLoad>),
     /// The final reads.
     FinalReads(PendingReads),
+    /// The backend invokes these itself, because they depend on the membership.
+    FinalPolls(Box<FinalPolls>),
 }
 
 /// State of a running load.
@@ -140,6 +142,11 @@ impl RunningLoad {
         }
     }
 
+    /// Takes the open watches of a load of the `watch` workload, which ends the load.
+    pub fn take_watches(&mut self) -> Option<WatchGenerator> {
+        self.watch.take()
+    }
+
     /// Makes the load stop writing some keys now and then, so that unchanged data spans each fault.
     pub fn rest_keys(&mut self) {
         self.generator.enable_witnesses();
@@ -165,6 +172,7 @@ impl OpSource {
                 let (id, operation) = waiting.pop_front()?;
                 Some((0, Some(id), operation))
             }
+            OpSource::FinalPolls(_) => None,
             OpSource::FinalReads(left) => Some((0, None, left.next(now)?)),
             OpSource::Load(load) => {
                 while let Some(session) = load.turns.next(now, &mut load.rng) {
@@ -222,17 +230,16 @@ impl OpSource {
                 load.turns.on_response(completed.session);
                 if let (Some(watch), OpKind::Poll) = (&mut load.watch, completed.operation.function)
                 {
-                    let recorded = completed
-                        .value
-                        .as_ref()
-                        .filter(|_| completed.outcome == Outcome::Ok);
-                    watch.complete_poll(completed.session, recorded);
+                    watch.complete_poll(completed.session, completed.recorded());
                 }
                 if completed.outcome == Outcome::Ok {
                     (load.generator).record_ok(&completed.operation, completed.value.as_ref());
                 }
             }
             OpSource::FinalReads(left) => left.complete(completed),
+            OpSource::FinalPolls(polls) => {
+                polls.complete(completed.session, completed.recorded(), monotonic())
+            }
         }
     }
 
@@ -246,7 +253,7 @@ impl OpSource {
                     .chain(load.turns.next_due(now))
                     .min()
             }
-            OpSource::Single(_) | OpSource::FinalReads(_) => None,
+            OpSource::Single(_) | OpSource::FinalReads(_) | OpSource::FinalPolls(_) => None,
         }
     }
 
@@ -274,6 +281,13 @@ pub struct CompletedOp {
     pub server: Option<String>,
     /// ID of the first operation of the same session (usually a connection), if sessions are checked.
     pub began_with: Option<u64>,
+}
+
+impl CompletedOp {
+    /// The value, if the operation succeeded.
+    fn recorded(&self) -> Option<&serde_json::Value> {
+        self.value.as_ref().filter(|_| self.outcome == Outcome::Ok)
+    }
 }
 
 /// Delay after a failed read.

@@ -15,7 +15,8 @@ use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::sys::signal::Signal;
 use nix::unistd::{Pid, pipe2};
 use paxosctl_engine::system::Claim;
-use paxosctl_engine::workload::Operation;
+use paxosctl_engine::workload::watch::FinalMark;
+use paxosctl_engine::workload::{OpKind, Operation};
 use paxosctl_hosts::{HostError, Network, Program};
 use paxosctl_text::message;
 
@@ -250,6 +251,24 @@ impl Client {
         own.map(|child| child.pid)
     }
 
+    /// The server of a session that has its own process, if it is known.
+    pub fn session_server(&self, session: u32, map: &NodeMap) -> Option<String> {
+        match self
+            .processes
+            .iter()
+            .find(|one| one.own_session == Some(session))
+        {
+            Some(process) => process.server.clone(),
+            None => map.own_server_name(
+                &self.name,
+                ProcessShare {
+                    process: session,
+                    concurrency: 1,
+                },
+            ),
+        }
+    }
+
     /// Queues an operation. Call it only if the client [`Client::accepts`] the session's operations.
     pub fn submit(&mut self, id: u64, session: u32, operation: Operation) {
         // Round-robin, because each process has its own server: otherwise a slow load would use only one server.
@@ -260,7 +279,18 @@ impl Client {
         };
         self.next_process = index + 1;
         let child = &mut self.processes[index];
-        let (key, value) = (operation.key.as_ref(), operation.value.as_ref());
+        let mut poll = operation
+            .value
+            .as_ref()
+            .filter(|_| operation.function == OpKind::Poll)
+            .cloned();
+        if let Some(fields) = poll.as_mut().and_then(|it| it.as_object_mut()) {
+            fields.remove(FinalMark::FIELD);
+        }
+        let (key, value) = (
+            operation.key.as_ref(),
+            poll.as_ref().or(operation.value.as_ref()),
+        );
         write_request(
             &mut child.unsent,
             id,

@@ -12,6 +12,7 @@ mod diagnose;
 mod disks;
 mod exec;
 mod file_operations;
+mod final_polls;
 mod final_reads;
 mod graceful_stop;
 mod health;
@@ -74,6 +75,7 @@ use paxosctl_engine::under_test::{
     Readiness, ScheduledOp, ServerQuery,
 };
 use paxosctl_engine::workload::Model;
+use paxosctl_engine::workload::watch::LastAcks;
 use paxosctl_hosts::{Disk, Network, Recording};
 
 pub(crate) use super::common::final_read_ops::FinalReadOps;
@@ -120,6 +122,8 @@ pub struct ExternalBackend {
     watches: watches::Watches,
     reads: FinalReadOps,
     final_reads: FinalReads,
+    /// Monotonic time at which the time limit of the final polls passed.
+    polls_late_since: Option<Duration>,
     /// The longest time that a client has taken to become ready.
     client_startup: Duration,
     inbox: Vec<Observation>,
@@ -401,6 +405,10 @@ impl Backend for ExternalBackend {
         Some(self)
     }
 
+    fn poll_watches(&mut self, acks: &LastAcks, is_late: bool) -> bool {
+        self.advance_final_polls(acks, is_late)
+    }
+
     fn failure(&self) -> Option<BackendError> {
         self.refusals.refusal.clone().map(BackendError)
     }
@@ -433,10 +441,7 @@ impl Backend for ExternalBackend {
                 }
             }
             Op::Load { name, load } => self.start_load(&name, &load),
-            Op::EndLoad { name } => {
-                self.clients.retain(|worker| worker.client.name != name);
-                self.inbox.push(Observation::LoadDone { name });
-            }
+            Op::EndLoad { name } => self.end_load(name),
             Op::Settle => {
                 self.allow_stalls(None);
                 for server in &mut self.servers {

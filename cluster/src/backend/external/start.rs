@@ -248,6 +248,7 @@ impl ExternalBackend {
             reported_leader: None,
             reads: FinalReadOps::new(plan.workload),
             final_reads: FinalReads::default(),
+            polls_late_since: None,
             client_startup: Duration::ZERO,
             inbox: Vec::new(),
             ready: None,

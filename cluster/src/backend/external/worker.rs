@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use paxosctl_engine::history::micros;
 use paxosctl_engine::under_test::Observation;
-use paxosctl_engine::workload::{ACCOUNTS, Call, Model, OpKind, Outcome, Return, watch};
+use paxosctl_engine::workload::{ACCOUNTS, Call, Model, OpKind, Operation, Outcome, Return, watch};
 use paxosctl_hosts::{Network, Pid};
 use paxosctl_judge::txn;
 use paxosctl_judge::workloads::kafka;
@@ -34,6 +34,12 @@ impl Default for IdCounters {
             id: FIRST_ID,
             process: 0,
         }
+    }
+}
+
+impl IdCounters {
+    pub(super) fn next_id(&mut self) -> u64 {
+        take_next(&mut self.id)
     }
 }
 
@@ -133,24 +139,35 @@ impl Worker {
                 .source
                 .next(now, |session| self.client.accepts(session))
         {
-            let pid = self.client.session_pid(session);
-            let process = self.processes[session as usize].filter(|(_, known)| *known == pid);
-            let process = process.map_or_else(|| take_next(&mut ids.process), |(number, _)| number);
-            self.processes[session as usize] = Some((process, pid));
-            let id = id.unwrap_or_else(|| take_next(&mut ids.id));
-            inbox.push(Observation::Call(Call {
-                at_us: micros(now.saturating_sub(since)),
-                id,
-                client: self.client.name.clone(),
-                process,
-                operation: operation.clone(),
-            }));
+            let id = id.unwrap_or_else(|| ids.next_id());
+            inbox.push(self.call((id, session), &operation, now.saturating_sub(since), ids));
             self.client.submit(id, session, operation);
             begun = true;
         }
         if begun {
             self.client.flush();
         }
+    }
+
+    /// The invocation of an operation at this time of the run.
+    pub(super) fn call(
+        &mut self,
+        (id, session): (u64, u32),
+        operation: &Operation,
+        at: Duration,
+        ids: &mut IdCounters,
+    ) -> Observation {
+        let pid = self.client.session_pid(session);
+        let process = self.processes[session as usize].filter(|(_, known)| *known == pid);
+        let process = process.map_or_else(|| take_next(&mut ids.process), |(number, _)| number);
+        self.processes[session as usize] = Some((process, pid));
+        Observation::Call(Call {
+            at_us: micros(at),
+            id,
+            client: self.client.name.clone(),
+            process,
+            operation: operation.clone(),
+        })
     }
 
     /// Records completions in the history.

@@ -25,6 +25,8 @@ const POLL_TIME: Duration = Duration::from_millis(10);
 const SINGLE_POLL_TIME: Duration = Duration::from_secs(1);
 /// A poll leaves further responses to the next after this many bytes.
 const MAX_POLL_BYTES: usize = 256 << 10;
+/// Interval of the requests that reveal a half-open connection, which would otherwise look like a silent watch.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 /// The watch id -1, which addresses all watches of the stream.
 const BROADCAST: u64 = u64::MAX;
 
@@ -75,6 +77,7 @@ pub struct WatchStream {
     watches: BTreeMap<u64, OpenWatch>,
     last_id: u64,
     has_requested_progress: bool,
+    last_request: Instant,
 }
 
 impl WatchStream {
@@ -84,6 +87,7 @@ impl WatchStream {
             watches: BTreeMap::new(),
             last_id: 0,
             has_requested_progress: false,
+            last_request: Instant::now(),
         }
     }
 
@@ -93,6 +97,10 @@ impl WatchStream {
         if poll.progress {
             self.has_requested_progress = true;
             self.request(field::PROGRESS_REQUEST, &[])?;
+        }
+        if self.last_request.elapsed() >= KEEPALIVE_INTERVAL {
+            // etcd ignores this, as no watch has the id 0. It would close the connection after frequent HTTP/2 pings.
+            self.cancel(0)?;
         }
         let (begun, mut bytes) = (Instant::now(), 0);
         while bytes < MAX_POLL_BYTES {
@@ -131,11 +139,15 @@ impl WatchStream {
             ids.push(id);
         }
         for id in unwanted.into_keys() {
-            let mut cancel = Vec::new();
-            number_field(&mut cancel, field::CANCEL_ID, id);
-            self.request(field::CANCEL_REQUEST, &cancel)?;
+            self.cancel(id)?;
         }
         Ok(ids)
+    }
+
+    fn cancel(&mut self, id: u64) -> Result<(), OpError> {
+        let mut cancel = Vec::new();
+        number_field(&mut cancel, field::CANCEL_ID, id);
+        self.request(field::CANCEL_REQUEST, &cancel)
     }
 
     fn create(&mut self, watch: &Watch) -> Result<(u64, OpenWatch), OpError> {
@@ -167,6 +179,7 @@ impl WatchStream {
     fn request(&mut self, kind: u64, body: &[u8]) -> Result<(), OpError> {
         let mut request = Vec::new();
         bytes_field(&mut request, kind, body);
+        self.last_request = Instant::now();
         self.grpc.send(&request)
     }
 

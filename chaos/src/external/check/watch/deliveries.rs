@@ -1,11 +1,12 @@
 //! `watch-order`: a watch delivers only the changes that it asked for, each once, in the order of their revisions.
 //! `watch-gap`: no event overtakes a change. `watch-progress`: no progress notification does.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use paxosctl_text::{count, sanitize};
 
 use super::feed::{Change, Feed};
+use super::hidden_deletes::Absence;
 use super::{Context, Witness, violate};
 use crate::check::Findings;
 use crate::result::CheckResult;
@@ -73,7 +74,8 @@ impl WatchState<'_> {
     }
 }
 
-pub(super) fn check(context: &Context, feed: &Feed) -> [CheckResult; 3] {
+/// `undelivered` are the missing keys whose deletes a watch must have gone past.
+pub(super) fn check(context: &Context, feed: &Feed, undelivered: &[Absence]) -> [CheckResult; 3] {
     let mut order = Findings::new(context, "watch-order");
     let mut gaps = Findings::new(context, "watch-gap");
     let mut progress = Findings::new(context, "watch-progress");
@@ -144,6 +146,28 @@ pub(super) fn check(context: &Context, feed: &Feed) -> [CheckResult; 3] {
         }
         states.extend(watch.id.zip(Some(state)));
     }
+    // Watches that are known to skip or reorder changes need no second, indirect report.
+    if order.count() + gaps.count() + progress.count() == 0 {
+        let mut reported = HashSet::new();
+        for Absence {
+            put,
+            last,
+            operation,
+        } in undelivered
+            .iter()
+            .filter(|it| reported.insert(it.put.revision))
+        {
+            let message = format!(
+                "a read at revision {last} lacks {put}, but the watches went on without delivering a delete"
+            );
+            violate(
+                context,
+                &mut gaps,
+                message,
+                &[Witness::of(context, *operation), put.witness()],
+            );
+        }
+    }
     order.count_as(
         events,
         "event",
@@ -157,7 +181,7 @@ pub(super) fn check(context: &Context, feed: &Feed) -> [CheckResult; 3] {
         compactions.len()
     );
     let finish = |findings: Findings, comparisons, summary, unit: &str| match comparisons {
-        0 => findings.skipped(&format!("no watch delivered {unit}")),
+        0 if findings.is_silent() => findings.skipped(&format!("no watch delivered {unit}")),
         _ => findings.finish(comparisons, summary),
     };
     let notified = count(notifications, "progress notification");

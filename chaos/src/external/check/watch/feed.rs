@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::ops::Range;
 
+use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::{History, Operation};
 use paxosctl_text::sanitize;
 use serde::Deserialize;
@@ -23,6 +24,10 @@ pub(super) struct Change {
 }
 
 impl Change {
+    pub fn deletion(key: &str) -> Change {
+        Change::new(key, &Json::Null)
+    }
+
     pub fn new(key: &str, value: &Json) -> Change {
         Change {
             key: key.to_owned(),
@@ -51,6 +56,10 @@ pub(super) struct Report {
 }
 
 impl Report {
+    pub fn is_ack(&self) -> bool {
+        self.function == OpKind::Send
+    }
+
     pub fn witness(&self) -> Witness {
         let text = match self.function {
             OpKind::Send => format!("{} → revision {}", self.change, self.revision),
@@ -84,8 +93,12 @@ pub(super) struct Feed {
     pub observations: u64,
     /// The changes that no write explains.
     pub unexplained: Vec<Report>,
-    /// For each change, the number of indeterminate writes that nothing has reported.
-    pub unreported: BTreeMap<Change, u64>,
+    /// The indeterminate writes of each change, in call order.
+    pub indeterminate: BTreeMap<Change, Vec<u32>>,
+    /// The acknowledged deletes that found nothing to delete, each with its key.
+    pub empty_deletes: Vec<(u32, String)>,
+    /// For each revision, the return time and the index of the first operation to report it.
+    pub first_seen: BTreeMap<u64, (u64, u32)>,
     /// The operations of an imported history whose values are invalid.
     pub malformed: Vec<u32>,
     /// The revisions that are neither in conflict nor unexplained: all, and by key.
@@ -104,7 +117,7 @@ impl Feed {
                 feed.malformed.push(index);
             }
         }
-        feed.explain_changes();
+        feed.explain_changes(history);
         feed
     }
 
@@ -124,6 +137,13 @@ impl Feed {
             .map(|revision| &self.changes[revision])
     }
 
+    /// The indeterminate deletes of a key, in call order.
+    pub fn indeterminate_deletes(&self, key: &str) -> &[u32] {
+        self.indeterminate
+            .get(&Change::deletion(key))
+            .map_or(&[], Vec::as_slice)
+    }
+
     /// The keys that have a certain change.
     pub fn keys(&self) -> BTreeSet<&str> {
         self.certain_by_key.keys().map(String::as_str).collect()
@@ -140,25 +160,23 @@ impl Feed {
         };
         match (operation.function, operation.outcome) {
             (OpKind::Send, Outcome::Unknown) => {
-                *self
-                    .unreported
-                    .entry(Change::new(key.as_str()?, &value))
-                    .or_default() += 1;
+                let change = Change::new(key.as_str()?, &value);
+                self.indeterminate.entry(change).or_default().push(index);
             }
             (_, Outcome::Fail | Outcome::Unknown) => {}
             (OpKind::Send, _) => match <(Option<u64>, Json)>::deserialize(value).ok()? {
-                (None, Json::Null) => {}
+                (None, Json::Null) => self.empty_deletes.push((index, key.as_str()?.to_owned())),
                 (revision, value) => {
                     let ack = report(revision?, key.as_str()?, &value);
                     self.acks.push(ack.clone());
-                    self.add_report(ack);
+                    self.add_report(operation, ack);
                 }
             },
             (OpKind::Poll, _) => {
                 for delivery in RecordedPoll::deserialize(value).ok()?.deliveries {
                     for event in &delivery.1.events {
                         if let Event::Change(revision, key, value) = event {
-                            self.add_report(report(*revision, key, value));
+                            self.add_report(operation, report(*revision, key, value));
                         }
                     }
                     self.deliveries.push((index, delivery));
@@ -167,7 +185,7 @@ impl Feed {
             _ => {
                 let snapshot = Snapshot::deserialize(value).ok()?;
                 for (revision, key, value) in &snapshot.events {
-                    self.add_report(report(*revision, key, value));
+                    self.add_report(operation, report(*revision, key, value));
                 }
                 self.snapshots.push((index, snapshot));
             }
@@ -175,8 +193,11 @@ impl Feed {
         Some(())
     }
 
-    fn add_report(&mut self, report: Report) {
-        let is_ack = report.function == OpKind::Send;
+    fn add_report(&mut self, operation: &Operation, report: Report) {
+        let seen = (operation.returned_us, report.operation);
+        let first = self.first_seen.entry(report.revision).or_insert(seen);
+        *first = seen.min(*first);
+        let is_ack = report.is_ack();
         self.observations += u64::from(!is_ack);
         match self.changes.get(&report.revision) {
             None => {
@@ -189,23 +210,31 @@ impl Feed {
         }
     }
 
-    /// Matches each change that was not acknowledged with an indeterminate write.
-    fn explain_changes(&mut self) {
-        for (revision, report) in &self.changes {
-            if self.conflicts.contains_key(revision) {
-                continue;
-            }
-            match self.unreported.get_mut(&report.change) {
-                _ if report.function == OpKind::Send => {}
-                Some(writes @ 1..) => *writes -= 1,
-                _ => {
+    /// Matches each change that was not acknowledged with an indeterminate write that was invoked before the change was seen.
+    fn explain_changes(&mut self, history: &History) {
+        let mut reports = Vec::from_iter(self.changes.values());
+        reports.retain(|report| !self.conflicts.contains_key(&report.revision));
+        reports.order_by(|report| self.first_seen[&report.revision]);
+        let mut used: BTreeMap<&Change, usize> = BTreeMap::new();
+        for report in reports {
+            if !report.is_ack() {
+                let (used, (seen_us, _)) = (
+                    used.entry(&report.change).or_default(),
+                    self.first_seen[&report.revision],
+                );
+                let write = self
+                    .indeterminate
+                    .get(&report.change)
+                    .and_then(|it| it.get(*used));
+                if write.is_none_or(|&it| history.operations[it as usize].called_us > seen_us) {
                     self.unexplained.push(report.clone());
                     continue;
                 }
+                *used += 1;
             }
-            self.certain.insert(*revision);
+            self.certain.insert(report.revision);
             let of_key = self.certain_by_key.entry(report.change.key.clone());
-            of_key.or_default().insert(*revision);
+            of_key.or_default().insert(report.revision);
         }
     }
 }

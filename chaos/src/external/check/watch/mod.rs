@@ -4,19 +4,25 @@
 //! of the feed, against which each watch and each read is compared. No rule depends on anything that is not known:
 //!
 //! - A gap is a *known* change that a watch went past, so unused revisions are not gaps.
-//! - An indeterminate write is required only once something has reported it, and may explain one change.
-//! - A watch owes nothing beyond its last event or progress notification, so lag and interruptions violate nothing.
-//!   For the same reason, a watch that falls silent for good goes unnoticed.
+//! - An indeterminate write is required only once something has reported it, and may explain one change after its call.
+//! - Until the final polls, a watch owes nothing beyond its last event or progress notification, so lag and interruptions
+//!   violate nothing.
 
 mod deliveries;
 mod feed;
+mod free_revisions;
+mod hidden_deletes;
+mod real_time;
 mod revisions;
 mod snapshots;
+mod stalls;
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::result::{CheckResult, OpDamage};
-use feed::Feed;
+use crate::result::{CheckResult, OpDamage, Outcome};
+use crate::workload::OpKind;
+use feed::{Change, Feed};
+use free_revisions::FreeRevisions;
 
 pub(super) fn check(context: &Context) -> Vec<CheckResult> {
     let feed = Feed::new(&context.history.asked);
@@ -31,8 +37,34 @@ pub(super) fn check(context: &Context) -> Vec<CheckResult> {
         return vec![findings.finish(0, String::new())];
     }
     let mut checks = Vec::from(revisions::check(context, &feed));
-    checks.extend(deliveries::check(context, &feed));
-    checks.push(snapshots::check(context, &feed));
+    let is_violated = |check: &CheckResult| check.outcome == Outcome::Violated;
+    let has_order = !checks.iter().any(is_violated);
+    let mut free = FreeRevisions::new(&feed);
+    let (lost, absences) = snapshots::check(context, &feed, &free);
+    free.trust_watches(&feed);
+    let undelivered = hidden_deletes::explain(context, &feed, &free, &absences, None).unexplained;
+    let deliveries = deliveries::check(context, &feed, &undelivered);
+    if deliveries.iter().any(is_violated) {
+        free = FreeRevisions::new(&feed);
+    }
+    checks.extend(deliveries);
+    checks.push(lost);
+    if context.workload.is_linearizable() {
+        checks.push(
+            context
+                .omitted("linearizable")
+                .unwrap_or_else(|| match has_order {
+                    true => real_time::check(context, &feed, &free, &absences),
+                    false => Findings::new(context, "linearizable")
+                        .skipped("the revisions give no order"),
+                }),
+        );
+    }
+    checks.push(
+        context
+            .omitted("watch-stall")
+            .unwrap_or_else(|| stalls::check(context, &feed)),
+    );
     checks
 }
 
@@ -40,6 +72,30 @@ pub(super) fn check(context: &Context) -> Vec<CheckResult> {
 struct Witness {
     operation: u32,
     text: String,
+}
+
+impl Witness {
+    fn of(context: &Context, index: u32) -> Witness {
+        let (operation, values) = (
+            context.workload.operation(index),
+            &context.history.asked.values,
+        );
+        let (key, value) = (values.json(operation.key), values.json(operation.value));
+        let change = |value| Change::new(key.as_str().unwrap_or_default(), value);
+        let text = match operation.function {
+            OpKind::Send if !operation.is_ok() => change(&value).to_string(),
+            OpKind::Send if value[0].is_null() => {
+                format!("{} → nothing deleted", change(&value[1]))
+            }
+            OpKind::Send => format!("{} → revision {}", change(&value[1]), value[0]),
+            OpKind::Poll => "poll".to_owned(),
+            _ => format!("read → revision {}", value["revision"]),
+        };
+        Witness {
+            operation: index,
+            text,
+        }
+    }
 }
 
 /// Adds a violation by the first witness.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use paxosctl_text::count;
 
 use super::feed::{Change, Feed, Report};
-use super::{Context, violate};
+use super::{Context, Witness, violate};
 use crate::check::Findings;
 use crate::result::CheckResult;
 
@@ -40,6 +40,22 @@ pub(super) fn check(context: &Context, feed: &Feed) -> [CheckResult; 2] {
         } else {
             let message = format!("no acknowledged or indeterminate write accounts for {report}");
             violate(context, &mut invented, message, &[report.witness()]);
+        }
+    }
+    for ack in feed
+        .acks
+        .iter()
+        .filter(|it| !feed.conflicts.contains_key(&it.revision))
+    {
+        let (seen_us, operation) = feed.first_seen[&ack.revision];
+        if seen_us < context.workload.operation(ack.operation).called_us {
+            let message = format!("{ack} was seen before it was written");
+            violate(
+                context,
+                &mut invented,
+                message,
+                &[Witness::of(context, operation), ack.witness()],
+            );
         }
     }
     if context.workload.is_linearizable() {

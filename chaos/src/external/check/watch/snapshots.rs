@@ -4,13 +4,21 @@ use std::collections::{BTreeMap, HashMap};
 
 use paxosctl_text::count;
 
-use super::feed::{Change, Feed, Report};
+use super::feed::{Feed, Report};
+use super::free_revisions::FreeRevisions;
+use super::hidden_deletes::{self, Absence};
 use super::{Context, Witness, violate};
 use crate::check::Findings;
 use crate::result::{CheckResult, InconclusiveCause};
 use crate::workload::watch::Snapshot;
 
-pub(super) fn check(context: &Context, feed: &Feed) -> CheckResult {
+/// Also returns the missing keys, if hidden deletes explain them all.
+pub(super) fn check<'a>(
+    context: &Context,
+    feed: &'a Feed,
+    free: &FreeRevisions,
+) -> (CheckResult, Vec<Absence<'a>>) {
+    let mut absences = Vec::new();
     let (workload, keys) = (&context.workload, feed.keys());
     let mut findings = Findings::new(context, "lost");
     // By revision: a lost change, and the first read that lacks it.
@@ -23,7 +31,12 @@ pub(super) fn check(context: &Context, feed: &Feed) -> CheckResult {
             .filter_map(|key| feed.range(Some(key), covered.clone()).next_back());
         let latest: Vec<&Report> = latest.collect();
         comparisons += latest.len() as u64;
-        let mut missing = unreflected(feed, snapshot, latest);
+        let (mut missing, absent) = unreflected(feed, snapshot, latest);
+        absences.extend(absent.into_iter().map(|put| Absence {
+            put,
+            last: snapshot.revision,
+            operation: *read,
+        }));
         // An interruption may have ended the wait for a lagging server.
         if workload.end.is_complete && workload.is_final(workload.operation(*read)) {
             final_reads += 1;
@@ -38,6 +51,15 @@ pub(super) fn check(context: &Context, feed: &Feed) -> CheckResult {
             lost.entry(change.revision)
                 .or_insert((change, *read, snapshot.revision));
         }
+    }
+    for Absence {
+        put,
+        last,
+        operation,
+    } in hidden_deletes::explain(context, feed, free, &absences, None).unexplained
+    {
+        lost.entry(put.revision).or_insert((put, operation, last));
+        absences.clear();
     }
     for (change, operation, revision) in lost.into_values() {
         let message = match change.revision > revision {
@@ -64,38 +86,30 @@ pub(super) fn check(context: &Context, feed: &Feed) -> CheckResult {
         findings.undecided("the final reads did not complete".to_owned());
     }
     let reads = count(feed.snapshots.len() as u64, "read");
-    findings.finish(
-        comparisons,
-        format!("{reads} of {}", count(keys.len() as u64, "key")),
-    )
+    let summary = format!("{reads} of {}", count(keys.len() as u64, "key"));
+    (findings.finish(comparisons, summary), absences)
 }
 
-/// Those of the keys' latest changes that the snapshot neither shows nor can have superseded.
+/// Of the keys' latest changes: those for which the snapshot has an older value, and the puts whose keys it lacks.
 fn unreflected<'a>(
     feed: &Feed,
     snapshot: &Snapshot,
     mut latest: Vec<&'a Report>,
-) -> Vec<&'a Report> {
-    let shown: HashMap<&String, u64> = snapshot
-        .events
-        .iter()
-        .map(|(revision, key, _)| (key, *revision))
-        .collect();
+) -> (Vec<&'a Report>, Vec<&'a Report>) {
+    let mut shown: HashMap<&String, u64> = HashMap::new();
+    for (revision, key, _) in &snapshot.events {
+        let oldest = shown.entry(key).or_insert(*revision);
+        *oldest = (*revision).min(*oldest);
+    }
     latest.retain(|report| match shown.get(&report.change.key) {
         Some(&revision) => revision < report.revision,
         None => {
-            let deletion = Change {
-                key: report.change.key.clone(),
-                value: None,
-            };
-            let may_be_deleted = feed
-                .unreported
-                .get(&deletion)
-                .is_some_and(|&writes| writes > 0);
             // A revision that is in conflict may be the deletion, and `revisions` reports it.
             let mut conflicts = feed.conflicts.range(report.revision..=snapshot.revision);
-            report.change != deletion && !may_be_deleted && conflicts.next().is_none()
+            report.change.value.is_some() && conflicts.next().is_none()
         }
     });
     latest
+        .into_iter()
+        .partition(|report| shown.contains_key(&report.change.key))
 }

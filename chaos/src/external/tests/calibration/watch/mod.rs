@@ -12,7 +12,7 @@ use crate::external::{check, read};
 use crate::history::{HistoryWriter, Line};
 use crate::result::{Outcome, Verdict};
 use crate::system::Claim;
-use crate::workload::Model;
+use crate::workload::{Call, Model, Return};
 pub use simulation::simulate;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,10 +36,13 @@ pub enum Bug {
     FailsButApplies,
     KeepsDeletedKey,
     LosesTail,
+    StaleRead,
+    IgnoresDelete,
+    Stalls,
 }
 
 /// Each bug, the check that must report it, and the checks that may also do so.
-pub const BUGS: [(Bug, &str, &[&str]); 16] = [
+pub const BUGS: [(Bug, &str, &[&str]); 19] = [
     (Bug::DropsEvent, "watch-gap", &[]),
     (Bug::RepeatsEvent, "watch-order", &[]),
     (Bug::ReordersEvents, "watch-order", &["watch-gap"]),
@@ -55,7 +58,10 @@ pub const BUGS: [(Bug, &str, &[&str]); 16] = [
     (Bug::MisreportsRevision, "revisions", &["watch-gap", "lost"]),
     (Bug::FailsButApplies, "invented", &["lost"]),
     (Bug::KeepsDeletedKey, "lost", &[]),
-    (Bug::LosesTail, "lost", &[]),
+    (Bug::LosesTail, "lost", &["linearizable"]),
+    (Bug::StaleRead, "linearizable", &[]),
+    (Bug::IgnoresDelete, "linearizable", &[]),
+    (Bug::Stalls, "watch-stall", &[]),
 ];
 
 fn correct_feeds(seeds: Range<u64>) {
@@ -63,7 +69,14 @@ fn correct_feeds(seeds: Range<u64>) {
     for seed in seeds {
         let (case, run) = (format!("seed {seed}"), simulate(None, seed));
         for (claim, result) in errors.check(&case, &run, &claims(Model::Watch)) {
-            let mut tested = vec!["revisions", "invented", "watch-order", "watch-gap", "lost"];
+            let mut tested = vec![
+                "revisions",
+                "invented",
+                "watch-order",
+                "watch-gap",
+                "lost",
+                "watch-stall",
+            ];
             tested.extend((seed & 1 == 0).then_some("watch-progress"));
             let is_tested = |name: &&str| outcome(&result, name) == Some(Outcome::Holds);
             if result.verdict != Verdict::Pass || !tested.iter().all(is_tested) {
@@ -93,9 +106,13 @@ fn each_bug_violates_its_check() {
     for (seed, (bug, wanted, tolerated)) in (0..).zip(BUGS) {
         let (case, run) = (format!("{bug:?}"), simulate(Some(bug), seed));
         let mut broken = claims(Model::Watch);
-        broken.retain(|claim| bug != Bug::DecreasesRevision || *claim == Claim::Linearizable);
+        let needs_real_time = bug == Bug::DecreasesRevision || wanted == "linearizable";
+        broken.retain(|claim| !needs_real_time || *claim == Claim::Linearizable);
         for (claim, result) in errors.check(&case, &run, &broken) {
-            let violated = result.violated().filter(|name| !tolerated.contains(name));
+            // A watch that skips the last change never catches up.
+            let violated = result.violated().filter(|name| {
+                *name == wanted || !(tolerated.contains(name) || *name == "watch-stall")
+            });
             if !violated.eq([wanted]) {
                 errors.add(&case, claim, &format!("not exactly {wanted}"), &result);
             }
@@ -108,6 +125,12 @@ fn each_bug_violates_its_check() {
 #[test]
 fn a_feed_that_delivers_nothing_does_not_pass() {
     let mut run = simulate(None, 1);
+    run.lines.retain(|line| match line {
+        Line::Call(Call { id, .. }) | Line::Return(Return { id, .. }) => {
+            *id < simulation::OPERATIONS + 3
+        }
+        _ => true,
+    });
     for line in &mut run.lines {
         if let Line::Return(response) = line
             && let Some(deliveries) = response
@@ -130,7 +153,8 @@ fn a_feed_that_delivers_nothing_does_not_pass() {
 /// Until `settle` is over, final reads that are behind may only lag.
 #[test]
 fn an_interrupted_run_is_never_violated() {
-    let run = simulate(Some(Bug::LosesTail), 1);
+    let mut run = simulate(Some(Bug::LosesTail), 1);
+    run.plan.claims = Some(Claim::Durable);
     let lines = run.all_lines();
     for kept in (10..lines.len()).rev().step_by(101) {
         let end = Line::End {

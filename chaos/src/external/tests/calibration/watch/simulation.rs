@@ -1,9 +1,10 @@
 //! Runs the product's generator against a reference store with a change feed.
 //!
-//! Without a bug, the store uses every freedom that it has: revisions are sparse, watches and reads lag, old revisions
+//! Without a bug, the store uses every freedom that it has: revisions are sparse, watches lag, old revisions
 //! are compacted, writes that timed out take effect late or never, and responses and client processes are lost.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -15,12 +16,12 @@ use crate::external::tests::{SyntheticRun, synthetic_run};
 use crate::history::Line;
 use crate::system::Claim;
 use crate::workload::watch::{
-    self, Batch, Event, Poll, Snapshot, Watch, WatchGenerator, WatchOptions,
+    self, Batch, Event, FinalPolls, LastAcks, Poll, Snapshot, Watch, WatchGenerator, WatchOptions,
 };
 use crate::workload::{Call, Model, OpKind, OpMix, Operation, Outcome, Return};
 
 const SESSIONS: u32 = 3;
-const OPERATIONS: u64 = 500;
+pub(super) const OPERATIONS: u64 = 500;
 const TICK_US: u64 = 10_000;
 
 struct Store {
@@ -29,6 +30,7 @@ struct Store {
     log: BTreeMap<u64, (String, Json)>,
     revision: u64,
     compacted: u64,
+    is_stalled: bool,
     /// The next revision of each open watch.
     positions: BTreeMap<Option<u64>, u64>,
     delayed: Vec<Operation>,
@@ -41,6 +43,7 @@ pub fn simulate(bug: Option<Bug>, seed: u64) -> SyntheticRun {
         log: BTreeMap::new(),
         revision: 10,
         compacted: 0,
+        is_stalled: false,
         positions: BTreeMap::new(),
         delayed: Vec::new(),
     };
@@ -57,13 +60,19 @@ pub fn simulate(bug: Option<Bug>, seed: u64) -> SyntheticRun {
     };
     let mut generator = WatchGenerator::new(&work, options, (0, 0), seed, (0, 1));
     let mut run = synthetic_run(Model::Watch, Claim::Linearizable, "");
+    let mut acks = LastAcks::default();
     for id in 1..OPERATIONS {
+        store.is_stalled = bug == Some(Bug::Stalls) && id > OPERATIONS / 2;
         store.background();
         let session = store.rng.random_range(0..SESSIONS);
         let operation = generator.generate(session);
         let recorded = record(&mut run, id, &operation, store.attempt(&operation));
         if operation.function == OpKind::Poll {
             generator.complete_poll(session, recorded.as_ref());
+        } else if let Some((key, revision)) =
+            operation.key.zip(recorded.and_then(|it| it[0].as_u64()))
+        {
+            acks.record(key.as_str().expect("a key"), revision);
         }
     }
     run.final_ms = OPERATIONS * TICK_US / 1_000;
@@ -80,6 +89,18 @@ pub fn simulate(bug: Option<Bug>, seed: u64) -> SyntheticRun {
             &read,
             Ok(json!(store.snapshot(store.revision - lost))),
         );
+    }
+    let mut polls = FinalPolls::new("load1", generator, &acks);
+    for id in OPERATIONS + 3.. {
+        let Some(&session) = polls.due(Duration::MAX).first() else {
+            break;
+        };
+        // Watches lag by a few revisions, so the feed must move on for them to catch up.
+        store.revision += 1;
+        polls.is_late = id > OPERATIONS + 60;
+        let poll = polls.begin(session, true);
+        let recorded = record(&mut run, id, &poll, store.attempt(&poll));
+        polls.complete(session, recorded.as_ref(), Duration::ZERO);
     }
     run
 }
@@ -145,7 +166,8 @@ impl Store {
                     .map(|watch| json!(self.deliver(watch, poll.progress)))
                     .collect()
             }
-            _ => json!(self.snapshot(self.revision - luck / 2)),
+            _ if self.bug == Some(Bug::StaleRead) => json!(self.snapshot(self.revision - luck / 2)),
+            _ => json!(self.snapshot(self.revision)),
         };
         match luck {
             0 => Err(Outcome::Fail),
@@ -158,7 +180,9 @@ impl Store {
         let key = send.key.as_ref().and_then(Json::as_str).expect("a key");
         let value = send.value.clone().expect("a value");
         let last = self.log.values().rfind(|(known, _)| known == key);
-        if value.is_null() && last.is_none_or(|(_, value)| value.is_null()) {
+        if value.is_null()
+            && (last.is_none_or(|(_, value)| value.is_null()) || self.strikes(Bug::IgnoresDelete))
+        {
             return Json::Null;
         }
         let is_misreported = !value.is_null() && self.strikes(Bug::MisreportsRevision);
@@ -190,6 +214,9 @@ impl Store {
     }
 
     fn deliver(&mut self, watch: &Watch, progress: bool) -> Batch {
+        if self.is_stalled {
+            return Batch::default();
+        }
         let mut from = match self.positions.get(&watch.id).copied() {
             Some(next) if self.strikes(Bug::Rewinds) => next.saturating_sub(5),
             Some(next) => next,

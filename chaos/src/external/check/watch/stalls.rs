@@ -1,0 +1,89 @@
+//! `watch-stall`: after healing, each open watch reaches the last acknowledged change in its range within `settle` (P4).
+//!
+//! Only the last final poll of each stream counts. It accuses a watch only if the run marked it as overdue, so a history
+//! without final polls accuses nobody.
+
+use std::collections::BTreeMap;
+
+use paxosctl_text::{count, sanitize};
+use serde::Deserialize;
+
+use super::feed::Feed;
+use super::{Context, Witness, violate};
+use crate::check::Findings;
+use crate::result::CheckResult;
+use crate::workload::OpKind;
+use crate::workload::watch::{Batch, Delivery, FinalMark, LastAcks, Poll, RecordedPoll};
+
+pub(super) fn check(context: &Context, feed: &Feed) -> CheckResult {
+    let mut findings = Findings::new(context, "watch-stall");
+    let mut acks = LastAcks::default();
+    for ack in &feed.acks {
+        acks.record(&ack.change.key, ack.revision);
+    }
+    let mut watches = 0;
+    for (index, mark, deliveries) in last_polls(context) {
+        let poll = context.workload.operation(index);
+        for Delivery(watch, batch) in &deliveries {
+            watches += 1;
+            let Some(owed) = acks
+                .owed(watch, batch)
+                .map(|revision| &feed.changes[&revision])
+            else {
+                continue;
+            };
+            let keys = watch.key.as_deref().map_or("all keys".to_owned(), sanitize);
+            let symptom = match poll.is_ok() {
+                true => "it is silent".to_owned(),
+                false => format!(
+                    "its last poll failed: {}",
+                    sanitize(&context.history.asked.values.display_plain(poll.error, 200))
+                ),
+            };
+            let message = format!(
+                "a watch of {keys} stopped before revision {}, and has not reached {owed}; {symptom}",
+                watch.from
+            );
+            if mark.overdue && !batch.advances(watch) {
+                violate(
+                    context,
+                    &mut findings,
+                    message,
+                    &[Witness::of(context, index), owed.witness()],
+                );
+                // Any fault of the run may be the cause.
+                findings.extent.add(None, Some((0, poll.called_us)));
+            } else {
+                findings.undecided(format!("{message}; it is not known to have been polled on a running member until `settle` was over"));
+            }
+        }
+    }
+    if watches == 0 {
+        return findings.skipped("no watch was polled after healing");
+    }
+    findings.count_as(watches, "watcher", "did not catch up within `settle`");
+    findings.finish(watches, count(watches, "watcher"))
+}
+
+/// The last final poll of each stream. The watches of a poll that did not succeed have empty batches.
+fn last_polls(context: &Context) -> Vec<(u32, FinalMark, Vec<Delivery>)> {
+    let history = &context.history.asked;
+    let polls = (0..)
+        .zip(&history.operations)
+        .filter(|(_, it)| it.function == OpKind::Poll && context.workload.is_final(it));
+    let marked = polls.filter_map(|(index, poll)| {
+        let value = history.values.json(poll.value);
+        let mark = FinalMark::of(&value)?;
+        let deliveries = match poll.is_ok() {
+            true => RecordedPoll::deserialize(value).ok()?.deliveries,
+            false => Poll::deserialize(value)
+                .ok()?
+                .watches
+                .into_iter()
+                .map(|it| Delivery(it, Batch::default()))
+                .collect(),
+        };
+        Some((mark.stream.clone(), (index, mark, deliveries)))
+    });
+    BTreeMap::from_iter(marked).into_values().collect()
+}

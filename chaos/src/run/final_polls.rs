@@ -1,0 +1,71 @@
+//! Gives the open watches of the `watch` workload until the end of `settle` to catch up.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{Progress, Run, RunAbort, TICK, TimeLimit};
+use crate::history::Line;
+use crate::workload::watch::LastAcks;
+use crate::workload::{Model, OpKind, Outcome};
+
+/// The least time for which watches are polled, if the final reads have used up `settle`.
+const MIN_TIME: Duration = Duration::from_secs(2);
+
+/// The revisions that watches must reach.
+#[derive(Default)]
+pub(super) struct WatchTargets {
+    /// The key of each write in flight, by id.
+    keys: BTreeMap<u64, String>,
+    acks: LastAcks,
+}
+
+impl WatchTargets {
+    pub fn observe(&mut self, line: &Line) {
+        match line {
+            Line::Call(call) if call.operation.function == OpKind::Send => {
+                let key = call.operation.key.as_ref().and_then(|it| it.as_str());
+                self.keys.extend(key.map(|key| (call.id, key.to_owned())));
+            }
+            Line::Return(response) => {
+                if let Some(key) = self.keys.remove(&response.id)
+                    && response.outcome == Outcome::Ok
+                    && let Some(revision) = response.value.as_ref().and_then(|it| it[0].as_u64())
+                {
+                    self.acks.record(&key, revision);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Run<'_> {
+    pub(super) fn final_polls(&mut self, settle: TimeLimit) -> Result<(), RunAbort> {
+        // A system that did not settle violates `settled`.
+        if self.plan.workload != Model::Watch
+            || self.plan.expect.omits("watch-stall")
+            || self.tracker.level().is_none()
+        {
+            return Ok(());
+        }
+        let least = TimeLimit {
+            from: self.backend.now(),
+            length: MIN_TIME + self.backend.client_startup(),
+        };
+        let mut is_reported = false;
+        loop {
+            let now = self.backend.now();
+            let is_late = now >= self.deadline(settle).max(self.deadline(least));
+            if !self.backend.poll_watches(&self.watch_targets.acks, is_late) {
+                return self.wait(now);
+            }
+            if now >= least.planned() && !std::mem::replace(&mut is_reported, true) {
+                (self.progress)(Progress::Logged {
+                    at: now,
+                    line: "waiting for the watches to catch up",
+                });
+            }
+            self.wait(now + TICK)?;
+        }
+    }
+}

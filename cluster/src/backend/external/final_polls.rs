@@ -1,0 +1,99 @@
+//! Runs the final polls of the `watch` workload, on the client processes that hold the watches.
+
+use std::time::Duration;
+
+use paxosctl_engine::under_test::Observation;
+use paxosctl_engine::workload::watch::{FinalPolls, LastAcks};
+use paxosctl_engine::workload::{Model, Outcome};
+
+use super::ExternalBackend;
+use crate::program::backend::common::load::{CompletedOp, OpSource};
+use crate::program::clock::monotonic;
+
+/// Time after `settle` for which a session's process is awaited: a poll that timed out has it replaced.
+const RESPAWN_TIMEOUT: Duration = Duration::from_secs(7);
+
+impl ExternalBackend {
+    /// Stops a load early. In the `watch` workload its processes stay, because they hold the watches. The load has
+    /// run out by then, unless the run is ending, and its last operations time out.
+    pub(super) fn end_load(&mut self, name: String) {
+        if self.workload != Model::Watch || self.interrupt.is_set() {
+            self.clients.retain(|worker| worker.client.name != name);
+        }
+        self.inbox.push(Observation::LoadDone { name });
+    }
+
+    /// Invokes the polls that are due, and returns whether some stream still needs one.
+    pub(super) fn advance_final_polls(&mut self, acks: &LastAcks, is_late: bool) -> bool {
+        let (now, since) = (monotonic(), self.ready.unwrap_or_default());
+        let gives_up = is_late
+            && now
+                >= *self.polls_late_since.get_or_insert(now)
+                    + RESPAWN_TIMEOUT
+                    + self.client_startup;
+        let gone = self
+            .servers
+            .iter()
+            .filter(|it| !it.is_up(None) || self.operations.absent.contains(&it.name));
+        let gone: Vec<&String> = gone.map(|it| &it.name).collect();
+        let mut is_open = false;
+        for worker in &mut self.clients {
+            if let OpSource::Load(load) = &mut worker.source
+                && let Some(watches) = load.take_watches()
+            {
+                worker.source = OpSource::FinalPolls(Box::new(FinalPolls::new(
+                    &worker.client.name,
+                    watches,
+                    acks,
+                )));
+                worker.client.allow_restart();
+            }
+            let OpSource::FinalPolls(polls) = &mut worker.source else {
+                continue;
+            };
+            polls.is_late = is_late;
+            let mut begun = Vec::new();
+            for session in polls.due(now) {
+                let (server, is_ready) = (
+                    worker.client.session_server(session, &self.map),
+                    worker.client.accepts(session),
+                );
+                if server.as_ref().is_some_and(|it| gone.contains(&it)) {
+                    polls.exempt(session);
+                } else if is_ready || gives_up {
+                    let is_on_member = is_ready
+                        && (gone.is_empty() || server.is_some_and(|it| self.map.is_server(&it)));
+                    begun.push((session, polls.begin(session, is_on_member), is_ready));
+                }
+            }
+            is_open |= !polls.is_done();
+            for (session, operation, is_ready) in begun {
+                let id = self.numbers.next_id();
+                self.inbox.push(worker.call(
+                    (id, session),
+                    &operation,
+                    now - since,
+                    &mut self.numbers,
+                ));
+                if is_ready {
+                    worker.client.submit(id, session, operation);
+                    continue;
+                }
+                let error = Some("the client process is not ready".to_owned());
+                let unsent = CompletedOp {
+                    id,
+                    session,
+                    operation,
+                    outcome: Outcome::Fail,
+                    value: None,
+                    error,
+                    server: None,
+                    began_with: None,
+                };
+                worker.record_completions(vec![unsent], since, &mut self.inbox);
+            }
+            worker.client.flush();
+        }
+        is_open
+    }
+}
