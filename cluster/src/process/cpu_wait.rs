@@ -4,6 +4,10 @@
 //! run's delay is that of the worst node, where the run loop and the switch each count as a node. A process that hangs
 //! is not runnable, and adds nothing. The delay is then reduced by the run's own share of the machine's CPU time: a
 //! server that saturates the cores waits for itself, which excuses nothing.
+//!
+//! The counters of a thread vanish with it, but its CPU time passes to its process or its parent. The delay of threads that
+//! exited is estimated from that CPU time: they are taken to have waited as long per second of work as the node's new threads did, or as
+//! the machine's run queue implies.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,6 +26,10 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// `USER_HZ`, the unit of CPU times in `/proc`.
 const TICKS_PER_SECOND: f64 = 100.0;
 
+/// The error of a node's CPU time, which is the sum of rounded user and system times.
+const ROUNDING: Duration = Duration::from_millis(20);
+/// A thread that has run for less may have waited for a whole time slice, which says little about its share.
+const TIME_SLICE: Duration = Duration::from_millis(4);
 /// A node saturates the cores from this many runnable threads per core on.
 const SATURATING_LOAD: f64 = 0.9;
 
@@ -75,12 +83,21 @@ impl CpuLoss {
 #[derive(Debug, Clone)]
 struct Counters {
     at: Instant,
-    /// Nanoseconds of run queue delay, by node and thread.
-    delays: BTreeMap<(u32, u32), u64>,
+    /// By node and thread.
+    threads: BTreeMap<(u32, u32), ThreadTimes>,
+    /// The other runnable threads of the machine, per core.
+    load: f64,
     /// CPU time of each node, of this process, and of the machine.
     node_ticks: BTreeMap<u32, u64>,
     harness_ticks: u64,
     machine_ticks: u64,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct ThreadTimes {
+    running: Duration,
+    /// The run queue delay.
+    waiting: Duration,
 }
 
 /// The time that all cores of the machine have spent in each state.
@@ -159,20 +176,21 @@ impl CpuMonitor {
         let own = std::process::id();
         let mut counters = Counters {
             at: Instant::now(),
-            delays: BTreeMap::new(),
+            threads: BTreeMap::new(),
+            load: runnable_per_core().unwrap_or(0.0),
             node_ticks: BTreeMap::new(),
             harness_ticks: stat_sum(own, OWN_TICKS).unwrap_or(0),
             machine_ticks: machine_ticks().map_or(0, |ticks| ticks.busy + ticks.niced),
         };
         let harness = switch.into_iter().chain([gettid().as_raw().unsigned_abs()]);
         for thread in harness {
-            (counters.delays).extend(delay_ns(own, thread).map(|ns| ((thread, thread), ns)));
+            (counters.threads).extend(thread_times(own, thread).map(|it| ((thread, thread), it)));
         }
         for (pid, root) in self.tree.members(roots) {
             let ticks = stat_sum(pid, TICKS_WITH_REAPED_CHILDREN).unwrap_or(0);
             *counters.node_ticks.entry(root).or_default() += ticks;
             for thread in ids(&format!("/proc/{pid}/task")) {
-                (counters.delays).extend(delay_ns(pid, thread).map(|ns| ((root, thread), ns)));
+                (counters.threads).extend(thread_times(pid, thread).map(|it| ((root, thread), it)));
             }
         }
         counters
@@ -182,12 +200,29 @@ impl CpuMonitor {
 impl Counters {
     /// Each node's run queue delay since `before`.
     fn delays_since(&self, before: &Counters) -> BTreeMap<u32, Duration> {
-        let mut by_node = BTreeMap::new();
-        for (key, ns) in &self.delays {
-            let earlier = before.delays.get(key).copied().unwrap_or(0);
-            *by_node.entry(key.0).or_default() += Duration::from_nanos(ns.saturating_sub(earlier));
+        // The sums over all live threads, and over the new ones.
+        let mut by_node: BTreeMap<u32, [ThreadTimes; 2]> = BTreeMap::new();
+        for (key, now) in &self.threads {
+            let earlier = before.threads.get(key);
+            let sums = by_node.entry(key.0).or_default();
+            for sum in sums.iter_mut().take(if earlier.is_some() { 1 } else { 2 }) {
+                let earlier = earlier.copied().unwrap_or_default();
+                sum.running += now.running.saturating_sub(earlier.running);
+                sum.waiting += now.waiting.saturating_sub(earlier.waiting);
+            }
         }
-        by_node
+        let of_machine = (self.load + before.load) / 2.0 - 1.0;
+        let delays = by_node.into_iter().map(|(root, [live, new])| {
+            let used =
+                Duration::from_secs_f64(self.ticks_since(before, root) as f64 / TICKS_PER_SECOND);
+            let of_exited = used.saturating_sub(live.running + ROUNDING);
+            let of_new = new.waiting.div_duration_f64(new.running + TIME_SLICE);
+            (
+                root,
+                live.waiting + of_exited.mul_f64(of_new.max(of_machine)),
+            )
+        });
+        delays.collect()
     }
 
     fn ticks_since(&self, before: &Counters, root: u32) -> u64 {
@@ -229,12 +264,35 @@ impl Counters {
 /// Whether the kernel counts run queue delays.
 pub fn is_measured() -> bool {
     let own = std::process::id();
-    delay_ns(own, own).is_some()
+    thread_times(own, own).is_some()
 }
 
-fn delay_ns(pid: u32, thread: u32) -> Option<u64> {
+fn thread_times(pid: u32, thread: u32) -> Option<ThreadTimes> {
     let text = fs::read_to_string(format!("/proc/{pid}/task/{thread}/schedstat")).ok()?;
-    text.split(' ').nth(1)?.parse().ok()
+    let mut times = text
+        .split(' ')
+        .map_while(|ns| ns.parse().ok())
+        .map(Duration::from_nanos);
+    Some(ThreadTimes {
+        running: times.next()?,
+        waiting: times.next()?,
+    })
+}
+
+fn runnable_per_core() -> Option<f64> {
+    let text = fs::read_to_string("/proc/stat").ok()?;
+    let runnable: f64 = text
+        .lines()
+        .find_map(|it| it.strip_prefix("procs_running "))?
+        .parse()
+        .ok()?;
+    let cores = text
+        .lines()
+        .skip(1)
+        .filter(|it| it.starts_with("cpu"))
+        .count();
+    // This thread is one of them.
+    Some((runnable - 1.0) / cores.max(1) as f64)
 }
 
 pub fn machine_ticks() -> Option<MachineTicks> {
@@ -257,16 +315,25 @@ mod tests {
     fn one_second(threads: &[(u32, u64)], node_ticks: u64, machine_ticks: u64) -> [Counters; 2] {
         let before = Counters {
             at: Instant::now(),
-            delays: BTreeMap::new(),
+            threads: BTreeMap::new(),
+            load: 0.0,
             node_ticks: BTreeMap::new(),
             harness_ticks: 0,
             machine_ticks: 0,
         };
         let delays = threads.iter().zip(1..);
-        let delays = delays.map(|((node, ms), thread)| ((*node, thread), ms * 1_000_000));
+        let delays = delays.map(|((node, ms), thread)| {
+            (
+                (*node, thread),
+                ThreadTimes {
+                    running: Duration::from_millis(10 * node_ticks),
+                    waiting: Duration::from_millis(*ms),
+                },
+            )
+        });
         let after = Counters {
             at: before.at + Duration::from_secs(1),
-            delays: delays.collect(),
+            threads: delays.collect(),
             node_ticks: [(1, node_ticks)].into(),
             machine_ticks,
             ..before.clone()
@@ -311,5 +378,14 @@ mod tests {
         assert!(is_saturating(&[(1, 0), (1, 0)], 200));
         assert!(is_saturating(&[(1, 800), (1, 800)], 40));
         assert!(!is_saturating(&[(1, 800), (2, 900), (3, 900)], 20));
+    }
+
+    #[test]
+    fn threads_that_exited_waited_as_the_load_implies() {
+        for (load, node_ticks, expected_ms) in [(8.0, 12, 700), (1.0, 12, 0), (8.0, 2, 0)] {
+            let [mut before, mut after] = one_second(&[(1, 0)], 0, 200);
+            (before.load, after.load, after.node_ticks) = (load, load, [(1, node_ticks)].into());
+            assert_eq!(after.delays_since(&before)[&1].as_millis(), expected_ms);
+        }
     }
 }
