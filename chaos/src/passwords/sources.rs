@@ -181,6 +181,7 @@ pub(crate) fn passwords_in(text: &str) -> Vec<String> {
             found.extend((!value.contains(['(', ')', '[', ','])).then(|| value.to_owned()));
         }
     }
+    found.extend(passwords_in_parameters(text));
     for url in text.split("://").skip(1) {
         let authority = url.split(['/', ' ', '\n', '"']).next().unwrap_or(url);
         let login = authority.rsplit_once('@').map(|(login, _)| login);
@@ -191,6 +192,30 @@ pub(crate) fn passwords_in(text: &str) -> Vec<String> {
     }
     found.retain(|it| !it.is_empty() && !it.starts_with(['$', '-', '`']));
     found.dedup();
+    found
+}
+
+/// The passwords among the parameters of a URL or a connection string: `?password=x&user=ann`, `Uid=ann;Pwd=x;`.
+fn passwords_in_parameters(text: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for word in text.split([' ', '\t', '\n', '"', '\'']) {
+        let query = word.split_once('?').map_or(word, |(_, query)| query);
+        let in_query = query
+            .split(['&', '#'])
+            .filter(|_| word.contains(['?', '&']));
+        for parameter in in_query.chain(word.split(';').filter(|_| word.contains(';'))) {
+            if let Some((name, value)) = parameter.split_once('=')
+                && (is_secret_variable(name, value) || ["pwd", "Pwd"].contains(&name))
+                && !value.contains(['(', '['])
+            {
+                found.extend([
+                    value.to_owned(),
+                    percent_decode(value),
+                    percent_decode(&value.replace('+', " ")),
+                ]);
+            }
+        }
+    }
     found
 }
 
@@ -237,4 +262,25 @@ fn percent_decode(text: &str) -> String {
         at = end;
     }
     String::from_utf8_lossy(&decoded).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_ends_at_the_next_parameter() {
+        for text in [
+            "postgres:///db?password=Vb8/q2&user=app",
+            "x://h/?a=1&sslpassword=Vb8%2Fq2#top",
+            "Server=h;Password=Vb8/q2;Uid=app",
+            "Pwd=Vb8/q2;Uid=app",
+        ] {
+            let found = passwords_in(text);
+            assert!(
+                found.contains(&"Vb8/q2".to_owned()) && !found.contains(&"app".to_owned()),
+                "{text}"
+            );
+        }
+    }
 }
