@@ -7,14 +7,16 @@
 
 use std::collections::{HashMap, HashSet};
 
-use paxosctl_judge::workloads::Operation;
+use paxosctl_judge::workloads::{self, NO_SERVER, Operation};
 use paxosctl_text::count;
 
 use super::context::Context;
 use crate::check::Findings;
+use crate::check_spec::{CheckSpec, Timing};
 use crate::result::CheckResult;
+use crate::system::Claim;
 use crate::workload::interner::ValueId;
-use crate::workload::{Model, OpKind};
+use crate::workload::{Model, OpKind, Workload};
 
 /// Keys count as ignored from this fraction of the foreign elements that a shared collection would return.
 const MIN_FRACTION: f64 = 0.25;
@@ -55,7 +57,7 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
         }
     }
     let example = example.filter(|_| foreign as f64 >= MIN_FRACTION * if_shared)?;
-    if keeps_keys_apart(context, &written) {
+    if keeps_keys_apart(context, &written) || !is_one_collection(context) {
         return None;
     }
     let mut findings = Findings::new(context, "invented");
@@ -67,6 +69,45 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
         model.as_str()
     ));
     Some(findings.finish(returned, String::new()))
+}
+
+/// Whether the history is correct if all keys name one collection. The final reads were not repeated, so replicas may
+/// lag if the claim allows that, but each only grows.
+fn is_one_collection(context: &Context) -> bool {
+    let (mut merged, model) = (context.history.asked.clone(), context.plan.workload);
+    merged
+        .operations
+        .iter_mut()
+        .for_each(|it| it.key = ValueId::NOTHING);
+    let shared = workloads::Context::new(
+        &merged,
+        model.base(),
+        context.workload.is_linearizable(),
+        context.workload.end,
+    );
+    let is_allowed = |name| {
+        (Claim::allows_lag(context.plan) && CheckSpec::named(name).timing == Timing::Lag)
+            || (context.claim == Claim::AtLeastOnce && name == "doubled")
+    };
+    let found = workloads::judge(&shared, &Workload::Planned(model).base());
+    if found
+        .iter()
+        .any(|it| !it.violations.is_empty() && !is_allowed(it.property))
+    {
+        return false;
+    }
+    let has_server =
+        |read: &Operation| read.server != NO_SERVER || context.history.header.servers.len() == 1;
+    let finals = merged.operations.iter().filter(|it| {
+        it.function == OpKind::Read && it.is_ok() && context.workload.is_final(it) && has_server(it)
+    });
+    let mut states: Vec<(u16, HashSet<&ValueId>)> = finals
+        .map(|read| (read.server, returned_by(context, read).iter().collect()))
+        .collect();
+    states.sort_unstable_by_key(|(server, elements)| (*server, elements.len()));
+    states
+        .windows(2)
+        .all(|pair| pair[0].0 != pair[1].0 || pair[0].1.is_subset(&pair[1].1))
 }
 
 fn returned_by<'a>(context: &'a Context, read: &'a Operation) -> &'a [ValueId] {

@@ -155,3 +155,23 @@ fn keys_that_are_mixed_up_later_were_not_ignored() {
     ));
     assert!(violated(&moved).contains(&"lost"), "{:?}", moved.reasons);
 }
+
+#[test]
+fn only_a_history_that_one_collection_explains_ignores_keys() {
+    for claim in [Claim::Linearizable, Claim::Durable] {
+        for (first, second, verdict) in [
+            ("[1,2]", "[1,2]", Verdict::Inconclusive),
+            ("[2]", "[1]", Verdict::Violated),
+        ] {
+            // The blank lines give both reads the same server.
+            let reads =
+                format!("bob 1010..1011 read k0 {first}\n\n\nbob 1012..1013 read k1 {second}");
+            let script = format!("ann 1..2 append k0 1\nann 3..4 append k1 2\n{reads}");
+            assert_eq!(
+                synthetic_run(Model::Log, claim, &script).check().verdict,
+                verdict,
+                "{claim:?}"
+            );
+        }
+    }
+}
