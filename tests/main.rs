@@ -46,6 +46,7 @@ mod interactive_faults;
 mod isolated_chat;
 mod isolation;
 mod kafka_workload;
+mod kept_plans;
 mod late_corruption;
 mod lints;
 mod lock_models;

@@ -12,6 +12,7 @@ system:
   servers: {start: "python3 {here}/feed.py serve {ip} BUG", ready: {tcp: 7000}}
   clients: {run: "python3 {here}/feed.py client {s1.ip}"}
   workloads: [watch]
+  claims: durable
 cluster: {servers: 1}
 traffic:
   - {at: 0s, as: ann, send: {x: 1}}
@@ -45,4 +46,14 @@ fn a_missing_deletion_is_explained_in_the_run_and_in_its_export() {
             "delivered revision 30 (put y 2) without having delivered revision 20 (delete x)";
         assert!(words.join(" ").contains(expected), "{}", output.stdout);
     }
+}
+
+#[apply(simulated!)]
+fn a_watch_that_falls_silent_is_a_stall() {
+    let workdir = with_plan("stalls");
+    let plan = std::fs::read_to_string(workdir.path().join("plan.yaml")).expect("the plan");
+    let (system, _) = plan.split_once("traffic:").expect("traffic");
+    let rest = "traffic: [{at: 0s, for: 3s, load: {clients: 1, rate: 40/s}}]\nsettle: 3s\nexpect: {violated: [watch-stall]}\n";
+    workdir.write_file("plan.yaml", &format!("{system}{rest}"));
+    workdir.run(&["run", "plan.yaml"]).expect_code(0);
 }

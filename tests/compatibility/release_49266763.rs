@@ -27,7 +27,11 @@ fn runs_are_reported_and_checked_as_before() {
         for (command, code) in [("report", 0), ("check", code)] {
             let current = json_report(&workdir, &[command, &dir], code);
             assert_has_every_field(&saved, &current, run);
-            assert_eq!(checks(&current), checks(&saved), "{command} {run}");
+            let mut known = checks(&current);
+            known.retain(|(name, _)| {
+                run != "watch" || (*name != "linearizable" && *name != "watch-stall")
+            });
+            assert_eq!(known, checks(&saved), "{command} {run}");
             for field in ["verdict", "faults", "simulation"] {
                 assert_eq!(current[field], saved[field], "{command} {run}: {field}");
             }

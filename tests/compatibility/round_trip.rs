@@ -68,7 +68,17 @@ fn plans_are_written_as_stored() {
 fn results_are_written_as_stored() {
     for (file, text) in stored("result.json", SAVED_RUNS) {
         let result = CountedResult::from_json(&text).expect(&file);
-        assert_same_json(&serde_json::to_vec(&result).expect("JSON"), &text, &file);
+        let mut written = serde_json::to_value(&result).expect("JSON");
+        // That release had no titles for these checks.
+        for check in written["checks"].as_array_mut().expect("checks") {
+            if ["aborted-read", "poll-skip", "nonmonotonic-poll"]
+                .iter()
+                .any(|name| check["property"] == *name)
+            {
+                check.as_object_mut().expect("a check").remove("title");
+            }
+        }
+        assert_same_json(written.to_string().as_bytes(), &text, &file);
     }
 }
 

@@ -48,3 +48,54 @@ fn a_digest_excludes_stderr_and_removed_servers() {
     let report = run_actions(system, 3, &["{remove: follower}"]);
     assert!(report.contains("digests of 2 replicas"), "{report}");
 }
+
+#[apply(simulated!)]
+fn an_etcd_member_rejoins_while_another_stays_removed() {
+    require(&[Need::Hosts, Need::Program("etcd")]);
+    let system = "{use: etcd, arguments: --strict-reconfig-check=false}";
+    let report = run_actions(system, 5, &["{remove: s5}", "{remove: s4}, for: 2s"]);
+    assert!(report.contains("digests of 4 replicas"), "{report}");
+}
+
+/// A Redis primary with two replicas, whose port is set by `prepare`.
+fn redis_plan(remove: &str, rest: &str) -> Workdir {
+    require(&[Need::Hosts, Need::Program("redis-server")]);
+    let system = r#"version: 1
+system:
+  servers:
+    prepare: "sh -c 'echo port 7000 > redis.conf; [ {i} = 1 ] || echo replicaof {s1.ip} 7000 >> redis.conf'"
+    start: "redis-server {dir}/redis.conf --protected-mode no --repl-diskless-sync-delay 0"
+    ready: {tcp: 7000}
+  clients: {speaks: redis, port: 7000, talk_to: leader}
+  claims: durable
+  do:
+    remove: {run: "sh {here}/remove.sh {ip}", membership: remove}
+    add: {run: "true", membership: add, wipe: true}
+workload: set
+cluster: {servers: 3}
+"#;
+    let workdir = Workdir::new();
+    workdir.write_file("remove.sh", remove);
+    workdir.write_file("plan.yaml", &format!("{system}{rest}"));
+    workdir
+}
+
+#[apply(simulated!)]
+fn the_setup_after_a_wipe_survives_a_power_loss() {
+    let rest = "traffic: [{at: 0s, for: 6s, load: {clients: 1, rate: 10/s}}]\n\
+        faults: [{at: 1s, for: 500ms, do: {remove: s3}}, {at: 4s, power_off: s3, restart_after: 500ms}]\n";
+    redis_plan("", rest)
+        .run(&["run", "plan.yaml"])
+        .expect_code(0);
+}
+
+#[apply(simulated!)]
+fn the_children_of_an_action_end_at_its_timeout() {
+    // A child that survived the first attempt would stop the server after it has rejoined.
+    let remove = r#"if mkdir attempted; then setsid -w sh -c "sleep 35; redis-cli -h $1 -p 7000 shutdown nosave"; fi"#;
+    let rest = "traffic: [{at: 0s, for: 38s, load: {clients: 1, rate: 4/s}}]\n\
+        faults: [{at: 1s, for: 500ms, do: {remove: s3}}]\n";
+    redis_plan(remove, rest)
+        .run(&["run", "plan.yaml"])
+        .expect_code(0);
+}

@@ -1,4 +1,4 @@
-"""A store with a change feed: `feed.py serve HOST [drops-deletions]`, and `feed.py client HOST`."""
+"""A store with a change feed: `feed.py serve HOST [BUG]`, and `feed.py client HOST`."""
 
 import json
 import socket
@@ -7,10 +7,16 @@ import sys
 role, host, *bugs = sys.argv[1:]
 log = []
 reads = 0
+positions = {}
 
 
 def deliver(watch):
-    events = [e for e in log if e[0] >= watch["from"] and watch.get("key") in (None, e[1])]
+    if "stalls" in bugs and len(log) > 20:
+        return {"events": []}
+    start = positions.get(watch.get("id"), watch["from"])
+    if "id" in watch:
+        positions[watch["id"]] = max(start, 10 * len(log) + 1)
+    events = [e for e in log if e[0] >= start and watch.get("key") in (None, e[1])]
     return {"events": [e for e in events if e[2] is not None or "drops-deletions" not in bugs]}
 
 

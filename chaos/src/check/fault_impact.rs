@@ -547,6 +547,15 @@ fn describe_effect(base: &CheckBase, injection: &Injection, impact: &dyn FaultIm
     } else {
         parts.append(&mut host_effects);
     }
+    let mut exits = injection
+        .breaks
+        .iter()
+        .chain(&injection.heals)
+        .copied()
+        .filter(fell);
+    if let Some(action) = exits.find_map(|line| base.aborted_action(line.at_us)) {
+        parts.push(format!("aborted, as `may_abort` of `{action}` allows"));
+    }
     if !enforced.is_empty() {
         let (from, to) = generation_range(injection);
         let hits = impact.hits(injection.fault, from, to);

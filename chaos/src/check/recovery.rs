@@ -64,7 +64,7 @@ impl CheckBase<'_> {
 
     /// Whether a trigger fired again so shortly before the end of the traffic that no acknowledgement could be expected
     /// afterwards, judging by the fault's other recoveries. A plan cannot prevent such a firing.
-    pub(super) fn is_late_firing(&self, injection: &Injection) -> bool {
+    pub(crate) fn is_late_firing(&self, injection: &Injection) -> bool {
         let mut faults = self.plan.faults.iter();
         let rearms = faults.any(|fault| fault.id == injection.fault && fault.rearms());
         let is_unanswered = |at_us| self.gaps.next_ack_us(at_us).is_none();
@@ -92,7 +92,7 @@ impl CheckBase<'_> {
 
     /// Measures how acknowledgements resumed after an injection's heal. `None` if it was never healed.
     pub(crate) fn ack_recovery(&self, injection: &Injection) -> Option<AckRecovery> {
-        let healed_us = injection.disturbs_until_us().or(injection.healed_us())?;
+        let healed_us = injection.healed_us()?;
         let required_from_us = self.gaps.next_required_us(healed_us);
         let took_us = required_from_us.and_then(|from_us| {
             let acked_us = self.gaps.next_ack_us(from_us)?;

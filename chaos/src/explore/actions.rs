@@ -45,10 +45,23 @@ impl Explorer {
         for name in names.filter(|name| operator.add_action() != Some(name.as_str())) {
             let coverage = ActionCoverage {
                 safe: (operator.actions.get(name)).is_some_and(|it| it.safe.is_some()),
+                retried: (operator.actions.get(name)).is_some_and(|it| it.retry),
                 ..ActionCoverage::default()
             };
+            if let Some((problem, help)) = self.action_problem(name).filter(|_| coverage.safe) {
+                self.report
+                    .omissions
+                    .push(format!("`{name}` cannot run: {problem}; {help}"));
+            }
             self.report.reach.actions.insert(name.clone(), coverage);
         }
+    }
+
+    fn action_problem(&self, name: &str) -> Option<(&'static str, &'static str)> {
+        let base = &self.subject.base;
+        base.system
+            .description()?
+            .action_problem(name, &base.servers(), &|_| true)
     }
 
     /// Adds a run's actions to the coverage. Returns the number of those that a crash interrupted.
@@ -71,7 +84,7 @@ impl Explorer {
                 for row in injections(fault, result) {
                     coverage.injected += 1;
                     coverage.effective += u64::from(row.bit);
-                    let interrupted = u64::from(row.bit && meets_crash(row));
+                    let interrupted = u64::from(row.bit && !coverage.retried && meets_crash(row));
                     coverage.interrupted += interrupted;
                     all_interrupted += interrupted;
                 }
@@ -102,7 +115,9 @@ impl Explorer {
                 removes,
             }
         });
-        actions.filter(|it| !it.targets.is_empty()).collect()
+        actions
+            .filter(|it| !it.targets.is_empty() && self.action_problem(&it.name).is_none())
+            .collect()
     }
 
     /// Adds the faults of a run that centres on one action.
@@ -115,6 +130,16 @@ impl Explorer {
                 // Each action first gets a run of its own, which shows its events.
                 None if !is_running => 100,
                 _ if !is_running && self.is_undecided_after(&action.name) => 100,
+                _ if !is_running
+                    && self
+                        .report
+                        .reach
+                        .actions
+                        .get(&action.name)
+                        .is_some_and(ActionCoverage::has_only_failed) =>
+                {
+                    20
+                }
                 // A crash does most harm to an action that rearranges files.
                 Some(seen) if has_files(seen) && !action.removes => 4,
                 _ => 1,

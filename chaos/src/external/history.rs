@@ -102,12 +102,7 @@ impl OpHistory {
             .into_iter()
             .filter(|injection| injection.was_attempted());
         injected
-            .map(|injection| {
-                (
-                    injection.begun_us(),
-                    injection.disturbs_until_us().unwrap_or(NEVER),
-                )
-            })
+            .map(|injection| (injection.begun_us(), injection.healed_us().unwrap_or(NEVER)))
             .collect()
     }
 

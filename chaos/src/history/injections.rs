@@ -51,24 +51,17 @@ impl Injection<'_> {
 
     /// Time at which its heal was observed. An operator action ends when its command does.
     pub fn healed_us(&self) -> Option<u64> {
-        if self.is_operator_action() && self.heals.iter().all(|line| line.fault == HEAL) {
+        let is_blocking_action =
+            self.is_operator_action() && self.heals.iter().all(|line| line.fault == HEAL);
+        if is_blocking_action || self.only_starts() || self.changes_members() {
             return Some(self.in_force_us());
         }
-        self.disturbs_until_us()
+        self.heals.iter().map(|line| line.done_us).max()
     }
 
     pub(crate) fn is_operator_action(&self) -> bool {
         let mut lines = self.breaks.iter();
         self.was_attempted() && lines.any(|line| matches!(line.action, Action::Step { .. }))
-    }
-
-    /// Like [`Injection::healed_us`], but the consequences of a blocking operator action, such as a promotion, and of a
-    /// permanent removal may last until the final heal.
-    pub(crate) fn disturbs_until_us(&self) -> Option<u64> {
-        if self.only_starts() || self.changes_members() {
-            return Some(self.in_force_us());
-        }
-        self.heals.iter().map(|line| line.done_us).max()
     }
 
     /// Whether the plan heals the fault or it needs no heal, so that it does not last until the final heal.
@@ -129,9 +122,12 @@ impl Injection<'_> {
     }
 
     fn only_starts(&self) -> bool {
-        self.breaks
-            .iter()
-            .all(|line| matches!(line.action, Action::Start { .. } | Action::Resume { .. }))
+        self.breaks.iter().all(|line| {
+            matches!(
+                line.action,
+                Action::Start { .. } | Action::Upgrade { .. } | Action::Resume { .. }
+            )
+        })
     }
 }
 
@@ -184,7 +180,9 @@ fn restarts<'a>(injection: &Injection, actions: &'a [ActionLine]) -> (Vec<&'a Ac
     let mut restarts: Vec<&ActionLine> = Vec::new();
     let mut has_all = true;
     for line in &injection.breaks {
-        if matches!(line.action, Action::Links { .. } | Action::Machine { .. }) {
+        if matches!(line.action, Action::Links { .. } | Action::Machine { .. })
+            || injection.only_starts()
+        {
             return (Vec::new(), false);
         }
         for change in &line.changes {

@@ -204,7 +204,9 @@ impl ProcessStates {
     /// Once a start or a resume begins, the process is no longer certainly down or paused.
     fn begin_healing(&mut self, action: &Action, at_us: u64) {
         let (spans, nodes) = match action {
-            Action::Start { nodes } => (&mut self.down, nodes.as_slice()),
+            Action::Start { nodes } | Action::Upgrade { nodes, .. } => {
+                (&mut self.down, nodes.as_slice())
+            }
             Action::Add { .. } | Action::Replace { .. } => {
                 (&mut self.down, action.nodes().unwrap_or_default())
             }

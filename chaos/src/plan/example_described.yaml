@@ -9,6 +9,7 @@
 version: 1                        # required
 name: example-described
 seed: 42
+# project: deploy/kv.yaml         # relative paths start at the nearest directory above the plan that has this file
 system: etcd                      # a built-in name, or a file relative to the plan: my-kv.yaml; or with overrides:
 # system: {use: etcd, program: ./bin/etcd, arguments: "--snapshot-count 100", env: {GOGC: 50},
 #          reads: serializable}   # `reads` is an option of the etcd client

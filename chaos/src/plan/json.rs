@@ -5,6 +5,11 @@ use serde_json::{Map, Number, Value as Json};
 use super::yaml::{Content, YamlNode};
 
 impl YamlNode {
+    /// The value, if it is any spelling of a boolean.
+    pub(super) fn boolean(&self) -> Option<bool> {
+        crate::units::boolean(self.text()?).ok()
+    }
+
     /// Interprets the node by the YAML 1.2 core schema. Quoted scalars are strings, as are numbers that JSON cannot
     /// hold.
     pub fn json(&self) -> Json {

@@ -30,6 +30,7 @@ mod node_names;
 mod overrides;
 mod partition_shapes;
 mod path_suggestions;
+mod project;
 mod raw;
 mod role_selectors;
 mod script;
@@ -61,6 +62,7 @@ pub(crate) use lower::roles_tests;
 pub use node_names::FaultContext;
 pub(crate) use overrides::overrides;
 pub use path_suggestions::nearest;
+pub use project::Project;
 pub use shell::{join_words, shell_quote};
 pub use time_scale::{MAX_SCALE, MIN_SCALE};
 pub use trigger::{

@@ -127,7 +127,7 @@ pub(super) fn entries(map: &YamlNode) -> impl Iterator<Item = (&str, RawEntry<'_
 keys! {
     /// The whole plan.
     RawPlan, "a plan", free: true, {
-        version: "version", name: "name", seed: "seed", system: "system", workload: "workload",
+        version: "version", name: "name", seed: "seed", project: "project", system: "system", workload: "workload",
         claims: "claims", cluster: "cluster", script: "script", traffic: "traffic",
         faults: "faults", stalls: "stalls", settle: "settle", expect: "expect",
     }

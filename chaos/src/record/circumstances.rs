@@ -26,6 +26,8 @@ pub struct Circumstances {
     pub role_leaders: Vec<RoleLeader>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<Removal>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub shutdown_crashes: Vec<ShutdownCrash>,
     /// The servers whose readiness probe did not pass after healing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unready: Vec<String>,
@@ -39,6 +41,21 @@ pub struct Removal {
     pub server: String,
     pub from_us: u64,
     pub to_us: Option<u64>,
+    /// The time from which it was added and running, and only its readiness was awaited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_us: Option<u64>,
+    /// The time of each abort or panic of the server, with the action that was in progress.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub aborts: Vec<(u64, String)>,
+}
+
+/// A process that was asked to stop, and died of a signal such as SIGSEGV instead.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShutdownCrash {
+    pub at_us: u64,
+    pub node: String,
+    pub status: String,
+    pub last_lines: Vec<String>,
 }
 
 /// The probe of a role or shard named another leader, or none.

@@ -3,7 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 /// The output of a server that holds no replica.
-const NO_REPLICA: &str = "-";
+pub(crate) const NO_REPLICA: &str = "-";
+/// Begins a digest that states the number of replicas: `replicas=3 …`.
+const REPLICAS: &str = "replicas=";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Digests {
@@ -23,16 +25,31 @@ pub struct ShardDigests {
     pub printed: Vec<(String, String)>,
     /// Each server whose command failed, with the reason.
     pub failed: Vec<(String, String)>,
+    /// The servers that printed the digest of a replica when the run began.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub initial: Vec<String>,
+    /// Number of the shard's servers that are down or removed.
+    #[serde(default)]
+    pub away: usize,
+    /// Whether the digests still differed after `converged_within`.
+    #[serde(default)]
+    pub is_late: bool,
 }
 
 impl ShardDigests {
     /// Differing digests prove a divergence only if none has changed for this long: a replica may be catching up.
     pub(crate) const STABLE_US: u64 = 5_000_000;
 
-    /// The distinct digests, each with the servers that printed it. The most common digest comes first.
+    /// The distinct digests, each with the servers that printed it. The most common digest comes first. A server
+    /// without a replica counts only if one is missing.
     pub(crate) fn classes(&self) -> Vec<(&str, Vec<&str>)> {
         let mut classes: Vec<(&str, Vec<&str>)> = Vec::new();
-        for (server, digest) in self.printed.iter().filter(|(_, it)| it != NO_REPLICA) {
+        let is_short = self.lacks_stated_replica();
+        for (server, digest) in self
+            .printed
+            .iter()
+            .filter(|(_, it)| it != NO_REPLICA || is_short)
+        {
             match classes.iter_mut().find(|(known, _)| known == digest) {
                 Some((_, servers)) => servers.push(server),
                 None => classes.push((digest, vec![server])),
@@ -42,7 +59,48 @@ impl ShardDigests {
         classes
     }
 
+    /// Number of servers that may hold a replica.
+    fn holders(&self) -> usize {
+        self.printed
+            .iter()
+            .filter(|(_, it)| it != NO_REPLICA)
+            .count()
+            + self.failed.len()
+            + self.away
+    }
+
+    /// Whether fewer than this many replicas are left, although some server has none.
+    fn has_fewer_than(&self, replicas: usize) -> bool {
+        self.holders() < replicas && self.printed.iter().any(|(_, it)| it == NO_REPLICA)
+    }
+
+    /// Whether the digests state more replicas than there are.
+    pub(crate) fn lacks_stated_replica(&self) -> bool {
+        let stated = self
+            .printed
+            .iter()
+            .filter_map(|(_, it)| it.strip_prefix(REPLICAS)?.split(' ').next()?.parse().ok());
+        stated
+            .min()
+            .is_some_and(|replicas| self.has_fewer_than(replicas))
+    }
+
+    /// Whether there are fewer replicas than at first, and the digests do not say how many there should be.
+    pub(crate) fn has_shrunk(&self) -> bool {
+        self.has_fewer_than(self.initial.len())
+            && !self.printed.iter().any(|(_, it)| it.starts_with(REPLICAS))
+    }
+
+    /// Whether the command fails on a server on which it is known to work. A built-in command works on all or none.
+    pub(crate) fn has_broken_replica(&self, is_built_in: bool) -> bool {
+        !self.printed.is_empty()
+            && self
+                .failed
+                .iter()
+                .any(|(server, _)| is_built_in || self.initial.contains(server))
+    }
+
     pub(crate) fn differ(&self) -> bool {
-        self.classes().len() > 1
+        self.classes().len() > 1 || self.has_shrunk()
     }
 }

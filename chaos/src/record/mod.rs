@@ -11,9 +11,10 @@ mod outside;
 pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
 pub use circumstances::{
-    Circumstances, CpuWait, CutWrite, Recreation, Removal, RoleLeader, SidecarState,
+    Circumstances, CpuWait, CutWrite, Recreation, Removal, RoleLeader, ShutdownCrash, SidecarState,
 };
 pub use clock_gaps::ClockGaps;
+pub(crate) use digests::NO_REPLICA;
 pub use digests::{Digests, ShardDigests};
 pub use outside::{Fate, OutsideData};
 

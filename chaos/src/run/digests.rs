@@ -1,13 +1,15 @@
 //! Collects the replicas' digests after the final reads, in rounds until those of each shard are equal.
 //!
 //! One round with equal digests ends a shard's comparison, so state that moves now and then does no harm. A difference
-//! is followed until `settle` is over and the digests have stopped changing. The `converged` check judges the last round.
+//! is followed until `settle` or `converged_within` is over and the digests have stopped changing. The `converged` check judges the last round.
 
 use std::time::Duration;
 
 use super::{Progress, Run, RunAbort, SHORT_TICK, TimeLimit};
 use crate::history::micros;
-use crate::record::{Digests, ShardDigests};
+use crate::record::{Digests, NO_REPLICA, ShardDigests};
+use crate::system::DigestProbe;
+use crate::under_test::CommandId;
 
 const STABLE: Duration = Duration::from_micros(ShardDigests::STABLE_US);
 /// Time for which an optional command that fails is repeated.
@@ -18,20 +20,55 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// Time after which the wait is reported.
 const REPORT_AFTER: Duration = Duration::from_secs(2);
 
-impl Run<'_> {
+impl<'a> Run<'a> {
+    /// The digest command, if its result can affect the run.
+    fn digest_probe(&mut self) -> Option<&'a DigestProbe> {
+        self.operator()?
+            .digest
+            .as_ref()
+            .filter(|_| !self.plan.expect.omits("converged"))
+    }
+
+    /// Starts the command on every server, to learn which hold a replica before any fault. A built-in command says how many must.
+    pub(super) fn start_initial_digests(&mut self) -> Vec<(String, CommandId)> {
+        if self.digest_probe().is_none_or(DigestProbe::is_built_in) || self.plan.faults.is_empty() {
+            return Vec::new();
+        }
+        let servers = self.shards(&[]).0.into_iter().flatten();
+        servers
+            .map(|server| {
+                (
+                    server.clone(),
+                    self.operator_backend().start_digest(&server),
+                )
+            })
+            .collect()
+    }
+
     /// `None` if there is nothing to compare, or the result could not affect the run.
     pub(super) fn compare_digests(
         &mut self,
         settle: TimeLimit,
+        mut initial: Vec<(String, CommandId)>,
     ) -> Result<Option<Digests>, RunAbort> {
-        let Some(probe) = self.operator().and_then(|it| it.digest.as_ref()) else {
+        let Some(probe) = self
+            .digest_probe()
+            .filter(|_| self.tracker.level().is_some())
+        else {
             return Ok(None);
         };
-        if self.plan.expect.omits("converged") || self.tracker.level().is_none() {
-            return Ok(None);
-        }
-        let replicas = self.replicas();
-        let mut shards = vec![ShardDigests::default(); replicas.len()];
+        initial.retain(|&(_, command)| {
+            let result = self.operator_backend().take_result(command);
+            self.operator_backend().cancel(command);
+            matches!(result, Some(Ok(digest)) if digest != NO_REPLICA)
+        });
+        let (replicas, mut shards) =
+            self.shards(&Vec::from_iter(initial.into_iter().map(|it| it.0)));
+        let own_limit = self
+            .plan
+            .expect
+            .converged_within
+            .map(|length| TimeLimit { length, ..settle });
         let first = self.backend.now();
         let mut is_reported = false;
         // The start of the first round after `settle`.
@@ -48,11 +85,15 @@ impl Run<'_> {
                 }
                 let has_lasted = |from, length| begun >= self.deadline(TimeLimit { from, length });
                 is_over &= if shard.differ() {
-                    let may_end = overtime.is_some() || self.plan.expect.accepts("converged");
+                    // A single round may have met state that moves now and then.
+                    shard.is_late |=
+                        begun > first && own_limit.is_some_and(|it| begun >= self.deadline(it));
+                    let may_end = overtime.is_some() || shard.is_late;
                     (may_end && has_lasted(Duration::from_micros(shard.since_us), STABLE))
                         || overtime.is_some_and(|from| has_lasted(from, 2 * STABLE))
                 } else {
-                    let may_end = overtime.is_some() || probe.optional;
+                    let may_end = overtime.is_some()
+                        || (probe.optional && !shard.has_broken_replica(probe.is_built_in()));
                     shard.failed.is_empty() || (may_end && begun >= first + OPTIONAL_RETRY_TIME)
                 };
             }
@@ -75,18 +116,33 @@ impl Run<'_> {
         }
     }
 
-    /// The running members of each shard that serves clients and has at least two.
-    fn replicas(&self) -> Vec<Vec<String>> {
+    /// For each shard that serves clients and has at least two running members: those members, and an empty comparison.
+    fn shards(&self, initial: &[String]) -> (Vec<Vec<String>>, Vec<ShardDigests>) {
         let groups = self.plan.layout().groups.into_iter();
-        let members = groups
+        let shards = groups
             .filter(|group| group.serves_clients)
             .map(|mut group| {
-                group
+                let initial = initial
+                    .iter()
+                    .filter(|it| group.contains(it))
+                    .cloned()
+                    .collect();
+                let away = group
                     .servers
-                    .retain(|it| !self.tracker.down().contains(it) && !self.is_absent(it));
-                group.servers
+                    .extract_if(.., |it| {
+                        self.tracker.down().contains(it) || self.is_absent(it)
+                    })
+                    .count();
+                (
+                    group.servers,
+                    ShardDigests {
+                        initial,
+                        away,
+                        ..ShardDigests::default()
+                    },
+                )
             });
-        members.filter(|servers| servers.len() > 1).collect()
+        shards.filter(|(servers, _)| servers.len() > 1).unzip()
     }
 
     /// Runs the command on these servers at the same time.
@@ -97,7 +153,8 @@ impl Run<'_> {
     ) -> Result<(), RunAbort> {
         let start = |server: &String| self.operator_backend().start_digest(server);
         let commands: Vec<_> = servers.iter().map(start).collect();
-        let before = std::mem::take(shard);
+        let before = std::mem::take(&mut shard.printed);
+        shard.failed.clear();
         for (server, command) in servers.iter().zip(commands) {
             loop {
                 match self.operator_backend().take_result(command) {
@@ -107,10 +164,9 @@ impl Run<'_> {
                 }
             }
         }
-        shard.since_us = match shard.printed == before.printed {
-            true => before.since_us,
-            false => micros(self.backend.now()),
-        };
+        if shard.printed != before {
+            shard.since_us = micros(self.backend.now());
+        }
         Ok(())
     }
 }

@@ -8,7 +8,7 @@
 //! | the claim is `linearizable`, `strong-snapshot-isolation` or a stronger isolation level | never, because a stale read violates the claim. This does not apply to `bank` and `long-fork`, which do not test real-time order |
 //! | a round shows something that lag cannot explain, such as a value that no client wrote | no further |
 //! | the plan has `expect: {converged_within: 5s}` | until 5 s after the last heal |
-//! | the plan expects the violation, as in `expect: {violated: [lost]}` | until the results have not changed for 2 s |
+//! | the plan expects the violation, as in `expect: {violated: [lost]}`, and the replicas agree | until the results have not changed for 2 s |
 
 use std::time::Duration;
 
@@ -117,7 +117,9 @@ impl Run<'_> {
                 }
             };
             stable = Some((lag.digest, since));
-            let is_expected = |check: &&str| self.plan.expect.accepts(check);
+            // Replicas that differ may still exchange their writes.
+            let is_expected =
+                |check: &&str| self.plan.expect.accepts(check) && *check != "agreement";
             if is_last
                 || (lag.checks.iter().all(is_expected) && begun >= since + EXPECTED_STABLE_FOR)
             {

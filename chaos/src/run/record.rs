@@ -9,6 +9,27 @@ use crate::history::{Line, micros};
 use crate::under_test::Observation;
 
 impl Run<'_> {
+    pub(super) fn record_death(
+        &mut self,
+        at: Duration,
+        node: String,
+        status: String,
+        last_lines: Vec<String>,
+    ) {
+        self.tracker.ended(&node);
+        (self.progress)(Progress::Died {
+            at,
+            node: &node,
+            status: &status,
+        });
+        (self.sink)(Line::Died {
+            at_us: micros(at),
+            node,
+            status,
+            last_lines,
+        });
+    }
+
     pub(super) fn record_observation(&mut self, observation: Observation) {
         match observation {
             Observation::Node { node, event } => {
@@ -23,26 +44,14 @@ impl Run<'_> {
                 node,
                 status,
                 last_lines,
-            } if self.is_absent(&node) => self.handle_absent_exit(node, status, &last_lines),
+            } if self.is_absent(&node) => self.handle_absent_exit(node, status, last_lines),
             Observation::Died {
                 node,
                 status,
                 last_lines,
             } => {
-                self.tracker.ended(&node);
                 self.crashes.crashed.insert(node.clone());
-                let at = self.backend.now();
-                (self.progress)(Progress::Died {
-                    at,
-                    node: &node,
-                    status: &status,
-                });
-                (self.sink)(Line::Died {
-                    at_us: micros(at),
-                    node,
-                    status,
-                    last_lines,
-                });
+                self.record_death(self.backend.now(), node, status, last_lines);
             }
             Observation::Fell { node, status, rule } => self.handle_fault_exit(node, status, &rule),
             Observation::MembersChanged { server, changes } => {

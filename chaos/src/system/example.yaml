@@ -65,6 +65,7 @@ servers:
 # roles:                                       # servers of different kinds, on top of `servers`
 #   meta: {count: 3, clients: false, start: "./kv-meta {meta:7001}", leader: {run: "./kv-meta leader {ip}"}}
 #   data: {count: 6, shard_size: 3, after: meta, once_ready: "./kv form {shard} {shard:7000}"}
+# lists: {voters: {each: "{ip}", members: true}}            # without the other servers that are removed
 # lists: {seeds: {each: "{ip}", of: data, per: shard}}      # the first server of each shard of `data`
 # once_ready: "./kv create-table t"            # runs on s1, retried until it succeeds
 
@@ -83,7 +84,8 @@ clients: {run: "./kv-client {server:7000} {servers:7000}"}
 #   compact: {run: "./kv compact {ip}:7000", safe: any, role: data}    # or safe: leader, follower
 #   rebalance: {run: "./kv rebalance {ip}:7000", retry: true, server_args: "--admin-api"}
 #   remove: {run: "./kv remove {i} {others:7000}", membership: remove, safe: any}
-#   add: {run: "./kv add {i} {others:7000}", membership: add, wipe: true, args: "--join", start_first: false}
+#   add: {run: "./kv add {i} {others:7000}", membership: add, wipe: true, args: "--join", start_first: false,
+#         may_abort: false}
 # digest: {run: "./kv hash {ip}:7000", optional: false}    # prints the same on replicas that have converged
 
 # sessions: client                             # for `claims: session`: a session survives reconnects

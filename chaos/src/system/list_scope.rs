@@ -12,6 +12,9 @@ pub struct ListScope {
     pub of: Option<String>,
     /// Whether the list has only the first server of each shard.
     pub per_shard: bool,
+    /// Whether the list leaves out the other servers that are removed.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub members: bool,
 }
 
 impl ListScope {

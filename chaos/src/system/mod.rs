@@ -40,6 +40,7 @@ pub use node_options::{HealthTiming, Hook, LocalImage, NodeOptions, PublishedPor
 pub use operator::{
     DigestProbe, JOIN_PLACEHOLDER, Membership, Operator, OperatorAction, Rejoin, SafeTarget,
 };
+pub(crate) use overrides::DROPPED_ARGUMENTS;
 pub use overrides::UnmarkedProgram;
 pub(crate) use placeholders::unescape_braces;
 pub use placeholders::{Host, Placeholders, escape_braces};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Command, Description};
+use super::{Command, DROPPED_ARGUMENTS, Description, ProtocolSpec};
 use crate::fault::{FaultEffect, FaultSpec};
 
 /// In the `args` of an action that adds a server: a number that differs for each such addition in a run.
@@ -31,6 +31,9 @@ pub struct OperatorAction {
     /// Arguments that all servers need in a plan that has this action.
     pub server_args: Vec<String>,
     pub membership: Option<Membership>,
+    /// Whether the server may abort or panic during this membership change.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub may_abort: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,6 +78,12 @@ pub struct DigestProbe {
     pub run: Command,
     /// Whether the check is skipped, instead of inconclusive, if the command gives nothing to compare.
     pub optional: bool,
+}
+
+impl DigestProbe {
+    pub(crate) fn is_built_in(&self) -> bool {
+        self.run.0.iter().take(2).eq(["paxosctl", "operate"])
+    }
 }
 
 impl Operator {
@@ -124,6 +133,58 @@ impl Description {
             }
         }
         description
+    }
+
+    /// The reason that an action cannot work in a cluster of these `servers`, and its help. The servers for which `rejoins` holds
+    /// are added again.
+    pub(crate) fn action_problem(
+        &self,
+        name: &str,
+        servers: &[String],
+        rejoins: &dyn Fn(&str) -> bool,
+    ) -> Option<(&'static str, &'static str)> {
+        let action = self.operator.actions.get(name)?;
+        let has_join_args = action.membership.is_some()
+            && self
+                .operator
+                .rejoin()
+                .is_some_and(|(_, it)| !it.args.is_empty());
+        let is_nats = ProtocolSpec::from_command(&self.client).is_some_and(|it| it.name == "nats");
+        let needs_account = is_nats
+            && action
+                .server_args
+                .iter()
+                .any(|it| it.ends_with("/operator.conf"));
+        for server in servers.iter().filter(|it| {
+            action.role.is_none() || action.role == self.role_of(it).map(|role| role.name)
+        }) {
+            let spec = self.server_spec(server);
+            let gets_arguments =
+                !action.server_args.is_empty() || (has_join_args && rejoins(server));
+            for first in [&spec.start]
+                .into_iter()
+                .chain(&spec.restart)
+                .filter_map(|all| all.first())
+            {
+                if gets_arguments && first.command.drops_arguments() {
+                    return Some(DROPPED_ARGUMENTS);
+                }
+                let mut options = first
+                    .command
+                    .0
+                    .iter()
+                    .filter_map(|it| it.strip_prefix('-')?.split('=').next());
+                if needs_account
+                    && options.any(|it| ["user", "auth"].contains(&it.trim_start_matches('-')))
+                {
+                    return Some((
+                        "it needs a system account, which NATS does not allow together with `--user` or `--auth`",
+                        "list the login in nats.conf instead, with `files`: authorization { users: [{user: app, password: …}] }",
+                    ));
+                }
+            }
+        }
+        None
     }
 
     /// Whether this is the command of the digest or of a background action.

@@ -18,6 +18,12 @@ const MARK: &str = "{program:";
 /// a probe.
 const CREATION_OPTIONS: [&str; 2] = ["replicas", "max_age"];
 
+/// The error for arguments that a server would not get, and its help.
+pub(crate) const DROPPED_ARGUMENTS: (&str, &str) = (
+    "the server is started by a shell that does not forward arguments",
+    "forward them in the system description: start: \"sh -c 'exec ./kv \\\"$@\\\"' kv\"",
+);
+
 /// Converts `talk_to` to `--talk-to`.
 fn flag(option: &str) -> String {
     format!("--{}", option.replace('_', "-"))
@@ -88,18 +94,13 @@ impl Description {
         unmarked.map_or(Ok(()), Err)
     }
 
-    /// Whether this process is a `sh -c` command that does not forward appended arguments.
+    /// Whether some command that starts this process does not forward appended arguments.
     pub(crate) fn drops_arguments(&self, process: &str) -> bool {
-        let roles = self.roles().into_iter();
-        let of_roles = roles.flat_map(|role| self.server_spec(&role.name).start);
-        let mut starts = of_roles.chain(self.servers.start.clone());
-        starts.any(|start| match start.command.0.as_slice() {
-            [shell, option, line, ..] if start.name == process => {
-                let is_line = shell.ends_with("sh") && option == "-c";
-                is_line && !line.contains("$@") && !line.contains("$*")
-            }
-            _ => false,
-        })
+        let mut drops = false;
+        self.clone().each_start(Some(process), &mut |command| {
+            drops |= command.drops_arguments()
+        });
+        drops
     }
 
     /// Adds arguments to this process of each server.
@@ -234,6 +235,36 @@ impl Command {
             true => self.0.first().cloned().into_iter().collect(),
             false => marked_programs,
         }
+    }
+
+    /// Whether this is a `sh -c` command that loses appended arguments. The first word after the script is `/// The values of an option in a built-in`.
+    pub(super) fn drops_arguments(&self) -> bool {
+        let is_shell = |word: &String| word.ends_with("sh") && is_launcher(word);
+        let mut rest = self.0.iter().skip_while(|word| !is_shell(word)).skip(1);
+        while let Some(option) = rest.next().filter(|word| word.starts_with('-')) {
+            if option.starts_with("--") {
+                continue;
+            }
+            if option.ends_with('o') {
+                rest.next();
+            }
+            if option.contains('c')
+                && let Some(script) = rest.next()
+            {
+                let uses = |name: char| {
+                    [
+                        format!("${name}"),
+                        format!("${{{name}"),
+                        format!("${{brace}}{name}"),
+                    ]
+                    .iter()
+                    .any(|it| script.contains(it))
+                };
+                return !(['@', '*', '1'].into_iter().any(uses)
+                    && (rest.next().is_some() || uses('0')));
+            }
+        }
+        false
     }
 
     /// The values of an option in a built-in client's command.

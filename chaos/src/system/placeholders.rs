@@ -30,6 +30,8 @@ pub struct Placeholders<'a> {
     pub description: &'a Description,
     /// All servers, in their order.
     pub servers: &'a [Host],
+    /// The servers that may not be members.
+    pub absent: &'a [String],
     /// The node that the text is for.
     pub node: &'a Host,
     /// The node's directory.
@@ -148,6 +150,9 @@ impl Placeholders<'_> {
                     let each = self.servers.iter();
                     let each =
                         each.filter(|server| scope.includes(&server.name, &node.name, &layout));
+                    let each = each.filter(|server| {
+                        !scope.members || *server == node || !self.absent.contains(&server.name)
+                    });
                     let each = each.map(|server| self.expand_at(&list.each, server, depth + 1));
                     return Ok(Some(each.collect::<Result<Vec<_>, _>>()?.join(&list.join)));
                 }

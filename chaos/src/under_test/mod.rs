@@ -31,7 +31,7 @@ use crate::stored::history::StoredEffect;
 use crate::workload::Operation;
 use crate::workload::watch::LastAcks;
 pub use damage::{ServerDisks, format_file_list, why_no_roll_back};
-pub use exit_status::ExitStatus;
+pub use exit_status::{Crash, ExitStatus};
 pub use expected_exit::ExpectedExit;
 pub use host_fault_rules::HostFaultTables;
 pub use observation::{LinkHits, LogSource, MessageCounts, Observation, Readiness, ReplicaLog};
@@ -266,7 +266,7 @@ pub enum Action {
     },
     /// Records that a disk or clock fault crashed these servers, as planned. Nothing is executed.
     Fall { nodes: Vec<String> },
-    /// Stops these servers gracefully and restarts them with another program.
+    /// Starts these servers with another program. Those that still run are stopped gracefully first.
     Upgrade { nodes: Vec<String>, program: String },
     // A backend may return from the next three before they complete: see `Observation::MembersChanged`.
     /// Starts a server that is not an initial member, and adds it to the cluster.

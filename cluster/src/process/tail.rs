@@ -90,23 +90,30 @@ impl Tail {
 
 /// The last `count` non-blank lines of a text file. Empty if it cannot be read.
 pub fn last_lines(path: &Path, count: usize) -> Vec<String> {
+    let mut lines = lines_from(path, 0);
+    lines.split_off(lines.len().saturating_sub(count))
+}
+
+/// The non-blank lines near the end of a text file, from `offset` on unless the file has become shorter.
+pub fn lines_from(path: &Path, offset: u64) -> Vec<String> {
     const MAX_BYTES: u64 = 64 * 1024;
     let read = || -> io::Result<Vec<u8>> {
         let mut file = File::open(path)?;
         let length = file.metadata()?.len();
-        file.seek(SeekFrom::Start(length.saturating_sub(MAX_BYTES)))?;
+        let offset = if offset > length { 0 } else { offset };
+        file.seek(SeekFrom::Start(
+            length.saturating_sub(MAX_BYTES).max(offset),
+        ))?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
         Ok(bytes)
     };
     let bytes = read().unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
-    let lines: Vec<&str> = text
-        .lines()
+    text.lines()
         .filter(|line| !line.trim().is_empty())
-        .collect();
-    let from = lines.len().saturating_sub(count);
-    lines[from..].iter().map(|line| line.to_string()).collect()
+        .map(str::to_owned)
+        .collect()
 }
 
 /// A file for the thread to follow.

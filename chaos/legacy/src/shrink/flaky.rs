@@ -60,10 +60,11 @@ pub struct Minimization {
     pub runs: u32,
     /// `StopReason::OutOfRuns` also stands for the time limit.
     pub ending: StopReason,
+    fails_with_own_seed: bool,
 }
 
 convert_struct!(Minimization = engine::shrink::flaky::Minimization {
-    rate, runs, ending; plan
+    rate, runs, ending, fails_with_own_seed; plan
 });
 
 /// The identity of a violation across runs: its check and, for a crash or an isolation anomaly, its kind.

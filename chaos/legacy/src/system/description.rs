@@ -264,6 +264,7 @@ impl Placeholders<'_> {
             false => secret(reference),
         };
         let placeholders = engine::system::Placeholders {
+            absent: &[],
             description,
             servers,
             node,

@@ -69,6 +69,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
             ..Violation::default()
         }),
     }
+    check_rejoins(context, limit_us, &mut findings);
     findings.count_as(None, "cluster", &predicate);
     let mut down = 0;
     let servers = history.header.servers.iter();
@@ -92,4 +93,27 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     // One comparison with the time limit, and one of each server's state.
     let comparisons = 1 + members.len() as u64;
     findings.finish(comparisons, format!("{servers}{after}"))
+}
+
+/// A server that was added again has the same time to become ready as one that was restarted.
+fn check_rejoins(context: &Context, limit_us: u64, findings: &mut Findings) {
+    let phase_us = |phase| context.history.phase(phase).unwrap_or(0);
+    for removal in &context.circumstances.removals {
+        let Some(from_us) = removal.started_us.map(|it| it.max(phase_us(Phase::Heal))) else {
+            continue;
+        };
+        let (server, to_us) = (
+            &removal.server,
+            removal.to_us.unwrap_or(phase_us(Phase::Drain)),
+        );
+        if to_us.saturating_sub(from_us) >= limit_us
+            && !findings.excuse_starved((from_us, to_us), limit_us)
+        {
+            let message = format!(
+                "{server} was added again, but was not ready within {}",
+                time(limit_us)
+            );
+            findings.violate_by(server, to_us, message);
+        }
+    }
 }

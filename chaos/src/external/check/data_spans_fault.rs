@@ -82,7 +82,7 @@ fn is_spanned(context: &Context, witnessed: &WitnessedSpans, injection: &Injecti
     // If reads may be stale, a partitioned server can show data that it loses after healing.
     let over_us = match is_durable(context) {
         true => injection
-            .disturbs_until_us()
+            .healed_us()
             .unwrap_or(0)
             .max(injection.in_force_us()),
         false => injection.in_force_us(),

@@ -49,7 +49,16 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
                 message(reason)
             )
         }));
+        if shard.has_broken_replica(probe.is_built_in())
+            && let Some(problem) = problems.pop()
+        {
+            findings.undecided(problem);
+        }
         match &classes[..] {
+[] | [_] if shard.has_shrunk() => findings.undecided(format!(
+    "fewer servers hold a replica than the {} at the start; to state how many must, begin the digest with `replicas=N `",
+    shard.initial.len())),
+[(_, servers)] if shard.is_late => { replicas += servers.len(); report_late(context, shard, &mut findings); }
             [("", _)] => problems.push("the digest command printed nothing".to_owned()),
             [(_, servers)] if servers.len() > 1 => replicas += servers.len(),
             [] | [_] => {}
@@ -61,10 +70,9 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
                 ));
             }
             _ if stable_us < ShardDigests::STABLE_US => {
-                problems.push(format!(
-                    "the digests differ, but were still changing: {}",
-                    describe(shard)
-                ));
+                let problem = format!("the digests differ, but were still changing: {}", describe(shard));
+// A built-in digest has no state that moves, and a plan with a limit asks for a decision.
+match probe.is_built_in() || shard.is_late { true => findings.undecided(problem), false => problems.push(problem) }
             }
             [(_, most), others @ ..] => {
                 // Without a most common digest, no replica is more suspect than another.
@@ -107,11 +115,36 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
     ))
 }
 
+fn limit_us(context: &Context) -> u64 {
+    let settle = context.plan.settle;
+    micros(
+        context
+            .plan
+            .expect
+            .converged_within
+            .map_or(settle, |own| own.min(settle)),
+    )
+}
+
+/// Reports digests that became equal, but only after `converged_within`.
+fn report_late(context: &Context, shard: &ShardDigests, findings: &mut Findings) {
+    let healed_us = context.history.phase(Phase::Drain).unwrap_or(0);
+    if !findings.excuse_starved((healed_us, shard.since_us), limit_us(context)) {
+        let (took, limit) = (
+            time(shard.since_us.saturating_sub(healed_us)),
+            time(limit_us(context)),
+        );
+        findings.violate_with(Some(shard.since_us), || {
+            format!("the replicas converged {took} after healing; the limit is {limit}")
+        });
+    }
+}
+
 /// Whether other work on the machine took the time in which the replicas had to converge, or to show progress.
 fn was_starved(context: &Context, digests: &Digests, shard: &ShardDigests) -> bool {
     let healed_us = context.history.phase(Phase::Drain).unwrap_or(0);
     let limits = [
-        (healed_us, micros(context.plan.settle)),
+        (healed_us, limit_us(context)),
         (shard.since_us, ShardDigests::STABLE_US),
     ];
     let is_cut_short = |(from_us, limit_us): (u64, u64)| {

@@ -9,13 +9,15 @@ use paxosctl_text::{count, time, timestamp};
 use super::context::Context;
 use super::{error_rate, rows};
 use crate::check::Findings;
-use crate::history::micros;
+use crate::history::{Phase, micros};
 use crate::result::{CheckResult, Outcome, WriteStall};
 use crate::workload::{Model, OpKind};
 
 /// Fewer failed writes, or a shorter period, are ordinary errors.
 const MIN_ATTEMPTS: usize = 3;
 const MIN_LENGTH_US: u64 = 500_000;
+/// Writes that fail for this long after a fault, and until the end, prevent a pass.
+const MIN_SUSPICIOUS_US: u64 = 1_000_000;
 /// The failed writes after the last heal that violate `recovered`. A few may all have gone to one faulty server.
 const MIN_CONCLUSIVE: usize = 20;
 
@@ -27,6 +29,41 @@ pub(super) fn find(context: &Context) -> Option<WriteStall> {
     let to_us = failures.iter().map(|it| it.returned_us.min(end_us)).max()?;
     (failures.len() >= MIN_ATTEMPTS && to_us >= from_us + MIN_LENGTH_US)
         .then_some(WriteStall { from_us, to_us })
+}
+
+/// Describes writes that kept failing from the end of a fault until the traffic ended. Reads, or a few writes just after
+/// the fault, do not show that the system survived it.
+pub(super) fn after_fault(context: &Context) -> Option<String> {
+    if context.plan.expect.traffic.after == Some(0) {
+        return None;
+    }
+    let failures = last_failures(context);
+    let mut acked = context
+        .service_ops()
+        .filter(|(_, it)| it.is_ok() && is_write(context, it));
+    let last_acked_us = acked.next_back().map(|(_, write)| write.called_us);
+    let faults_us = context.history.fault_intervals_us();
+    let all_healed_us = faults_us.iter().map(|span| span.1).max()?;
+    let injections = context.injections.iter().rev();
+    injections
+        .filter(|it| it.was_attempted() && !context.is_late_firing(it))
+        .find_map(|injection| {
+            let healed_us = injection.healed_us()?;
+            let later = Vec::from_iter(failures.iter().filter(|it| it.returned_us > healed_us));
+            let (first, last) = (later.last()?, later.first()?);
+            let from_us = first.called_us.max(healed_us);
+            let has_resumed = last_acked_us >= Some(healed_us);
+            let to_us = match has_resumed {
+                // Another fault, or one slow server, may be the cause.
+                true if healed_us < all_healed_us || later.len() < MIN_ATTEMPTS => return None,
+                true => last.called_us,
+                false => last.returned_us.min(context.history.phase(Phase::Heal)?),
+            };
+            (to_us >= from_us + MIN_SUSPICIOUS_US).then(|| {
+                let (fault, from) = (injection.describe(), timestamp(from_us));
+                format!("no write was acknowledged from {from} on, although {fault} had ended")
+            })
+        })
 }
 
 /// Replaces a `recovered` check that is not violated if writes then failed, with no fault active, for longer than its limit.

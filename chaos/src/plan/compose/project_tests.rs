@@ -440,6 +440,7 @@ fn servers_may_listen_on_different_ports() {
         ip: format!("10.0.0.{number}"),
     });
     let placeholders = Placeholders {
+        absent: &[],
         description: &description,
         servers: &servers,
         node: &servers[1],

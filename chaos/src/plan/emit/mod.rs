@@ -20,7 +20,8 @@ use std::time::Duration;
 
 use faults::name_in;
 pub use text::quoted;
-use text::{YamlMap, comment, list, scalar};
+pub(super) use text::scalar;
+use text::{YamlMap, comment, list};
 
 use super::{DiskKind, Plan};
 use crate::units::format_duration;

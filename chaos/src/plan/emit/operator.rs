@@ -20,6 +20,7 @@ pub(super) fn action(command: &Command, action: Option<&OperatorAction>) -> Stri
     );
     map.put_some("role", action.role.as_deref().map(scalar));
     map.put_some("server_args", words(&action.server_args));
+    map.put_some("may_abort", action.may_abort.then_some("true"));
     match &action.membership {
         None => map.put_some("retry", action.retry.then_some("true")),
         Some(Membership::Remove) => map.put("membership", "remove".to_owned()),

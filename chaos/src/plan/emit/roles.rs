@@ -27,7 +27,9 @@ pub(super) fn list_scope(scope: &ListScope) -> String {
         .of
         .as_deref()
         .map(|of| format!(", of: {}", scalar(of)));
-    of.unwrap_or_default() + if scope.per_shard { ", per: shard" } else { "" }
+    of.unwrap_or_default()
+        + if scope.per_shard { ", per: shard" } else { "" }
+        + if scope.members { ", members: true" } else { "" }
 }
 
 /// Adds the size keys of a system without roles to its `servers`.

@@ -6,7 +6,7 @@ const KEYWORDS: [&str; 5] = ["null", "true", "false", "yes", "no"];
 const MAX_WIDTH: usize = 110;
 
 /// Emits a scalar, quoted if YAML or the plan parser could misread it.
-pub(super) fn scalar(text: &str) -> String {
+pub(in crate::plan) fn scalar(text: &str) -> String {
     let mut chars = text.chars();
     let has_plain_start = match chars.next() {
         Some('-') => chars.next().is_some_and(|next| next.is_ascii_digit()),

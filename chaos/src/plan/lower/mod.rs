@@ -113,7 +113,7 @@ pub(super) struct Lowering {
     has_plan_size: bool,
     /// The roles that the plan resizes, each with its size and the span of its entry.
     role_sizes: Vec<(String, u16, SourceSpan)>,
-    /// Path of the plan, the base of relative paths.
+    /// Relative paths start in the directory of this path: that of the plan, or the root of its `project`.
     path: PathBuf,
 }
 
@@ -177,10 +177,14 @@ impl Lowering {
         let seed = raw
             .seed
             .and_then(|seed| self.whole_number(seed, 0, u64::MAX));
+        if let Some(entry) = raw.project {
+            self.enter_project(entry)?;
+        }
+        let base = &self.path.clone();
         self.names.server_naming = maelstrom::server_names(&raw);
         // The description refers to servers by name, and may itself say how many there are.
         let requested = self.requested_cluster(&raw);
-        self.choose_system(&raw, path);
+        self.choose_system(&raw, base);
         let (clients, cluster) = self.cluster(&raw, requested, start);
         self.check_client(&raw);
         let claims = self.plan_claim(&raw);
@@ -190,7 +194,7 @@ impl Lowering {
         let errors_before = self.errors.count();
         let items = self.items::<RawTraffic>(raw.traffic, RawTraffic::read);
         let (clients, cluster) = self.add_implicit_clients(clients, cluster, &items);
-        let scripts = self.scripts(path, raw.script, &items);
+        let scripts = self.scripts(base, raw.script, &items);
         let lines: Vec<(&Script, Vec<ScriptLine>)> = scripts
             .iter()
             .map(|script| {
@@ -217,7 +221,7 @@ impl Lowering {
             .stalls
             .and_then(|longest| self.positive_duration(longest));
         let expect = self.expect(raw.expect, &faults);
-        Some(Plan {
+        let plan = Plan {
             path: path.to_owned(),
             source: text.to_owned(),
             name,
@@ -233,7 +237,23 @@ impl Lowering {
             settle: settle?,
             expect,
             time_scale: 1.0,
-        })
+        };
+        self.check_actions(&plan, raw.faults);
+        Some(plan)
+    }
+
+    /// Makes the root of the project the base of relative paths.
+    fn enter_project(&mut self, entry: RawEntry) -> Option<()> {
+        let file = self.text(entry)?;
+        let Some(root) = super::project::find_root(&self.path, file) else {
+            let message =
+                format!("cannot find the project: no directory above the plan has {file}");
+            let help = "keep the plan in the project, or run it from there";
+            self.errors.error_with_help(entry.value.span, message, help);
+            return None;
+        };
+        self.path = root.join(self.path.file_name().unwrap_or("plan.yaml".as_ref()));
+        Some(())
     }
 
     /// Validates the format version; `file_kind` is `plan` or `description`.

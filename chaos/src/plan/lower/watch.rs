@@ -32,9 +32,7 @@ impl Lowering {
             options.watches = self.whole_number(entry, 1, MAX_WATCHES)? as u32;
         }
         if let Some(entry) = raw.progress {
-            let names = [("true", true), ("false", false)];
-            options.progress =
-                self.one_of(entry, &names, "not a boolean", "write true or false")?;
+            options.progress = self.parse_scalar(entry, crate::units::boolean)?;
         }
         Some(options)
     }

@@ -29,7 +29,7 @@ keys! {
 keys! {
     RawAction, "an operator action", free: false, {
         run: "run", safe: "safe", role: "role", retry: "retry", server_args: "server_args",
-        membership: "membership", wipe: "wipe", args: "args", start_first: "start_first",
+        membership: "membership", wipe: "wipe", args: "args", start_first: "start_first", may_abort: "may_abort",
     }
 }
 
@@ -42,7 +42,7 @@ keys! {
 }
 
 keys! {
-    RawList, "an entry of `lists`", free: false, { each: "each", join: "join", of: "of", per: "per" }
+    RawList, "an entry of `lists`", free: false, { each: "each", join: "join", of: "of", per: "per", members: "members" }
 }
 
 keys! {

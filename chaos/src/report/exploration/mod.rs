@@ -347,6 +347,7 @@ impl Exploration {
             ));
         }
         gaps.extend(self.untested_kinds());
+        gaps.extend(self.reach.failed_actions());
         if runs.search > 0 && !self.untried_workloads.is_empty() {
             gaps.push(format!(
                 "workloads not tried: {}; allow more time with --for, or choose one with --workload",

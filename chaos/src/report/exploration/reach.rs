@@ -8,8 +8,10 @@ use crate::report::text::{count, grouped};
 
 /// Bound on the orders that a report lists.
 const MAX_ORDERS: usize = 10_000;
+/// An action with a single attempt may fail because of a concurrent fault, but hardly this often in a row.
+const MIN_FAILURES: u64 = 3;
 
-/// Measures that do not affect the verdict. Reports of earlier releases have none.
+/// Of these measures, only the actions affect the verdict. Reports of earlier releases have none.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Reach {
@@ -30,13 +32,35 @@ pub(crate) struct Reach {
 pub(crate) struct ActionCoverage {
     /// Whether the description allows the search to run it.
     pub safe: bool,
+    /// Whether its command is repeated until it succeeds, also after healing.
+    pub retried: bool,
     pub injected: u64,
     pub effective: u64,
     /// The effective ones whose server crashed meanwhile. They do not show that the command works.
     pub interrupted: u64,
 }
 
+impl ActionCoverage {
+    /// Whether the action never completed, and failed too often to blame the other faults.
+    pub fn has_only_failed(&self) -> bool {
+        let needed = if self.retried { 1 } else { MIN_FAILURES };
+        self.effective == self.interrupted && self.injected >= self.effective + needed
+    }
+}
+
 impl Reach {
+    /// One sentence for each safe action that was tried, and never completed.
+    pub fn failed_actions(&self) -> impl Iterator<Item = String> {
+        let failed = self
+            .actions
+            .iter()
+            .filter(|(_, it)| it.safe && it.has_only_failed());
+        failed.map(|(name, action)| {
+            let attempts = count(action.injected, "attempt");
+            format!("`{name}` never completed in {attempts}; use `paxosctl run` on a plan with it")
+        })
+    }
+
     pub fn is_empty(&self) -> bool {
         *self == Reach::default()
     }
@@ -58,6 +82,7 @@ impl Reach {
         for (name, action) in other.actions {
             let sum = self.actions.entry(name).or_default();
             sum.safe |= action.safe;
+            sum.retried |= action.retried;
             sum.injected += action.injected;
             sum.effective += action.effective;
             sum.interrupted += action.interrupted;
@@ -113,5 +138,40 @@ impl Reach {
             lines.extend((!names.is_empty()).then(|| (label, names.join(", "))));
         }
         lines
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_action_that_only_fails_prevents_a_pass() {
+        for (retried, injected, effective, interrupted, fails) in [
+            (true, 0, 0, 0, false),
+            (true, 1, 0, 0, true),
+            (true, 9, 1, 0, false),
+            (false, 2, 0, 0, false),
+            (false, 3, 0, 0, true),
+            (false, 4, 1, 1, true),
+        ] {
+            let mut report = crate::report::Exploration::new("kv", 1);
+            let action = ActionCoverage {
+                safe: true,
+                retried,
+                injected,
+                effective,
+                interrupted,
+            };
+            report.reach.actions.insert("remove".to_owned(), action);
+            assert_eq!(
+                report
+                    .reasons()
+                    .concat()
+                    .contains("`remove` never completed"),
+                fails,
+                "{action:?}"
+            );
+        }
     }
 }

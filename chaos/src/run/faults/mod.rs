@@ -118,8 +118,8 @@ impl Run<'_> {
                 self.stop_nodes(&cause, nodes.clone());
                 self.hold_down(injection, &nodes);
             }
-            FaultEffect::Restart => self.restart(&cause, nodes),
-            FaultEffect::Upgrade(program) => self.act(&cause, Action::Upgrade { nodes, program }),
+            FaultEffect::Restart => self.restart(&cause, nodes, None),
+            FaultEffect::Upgrade(program) => self.restart(&cause, nodes, Some(program)),
             FaultEffect::Step(step) => self.inject_action(injection, &cause, nodes, step),
             FaultEffect::Machine(host_fault) => {
                 self.inject_host_fault(injection, &cause, host_fault, fault.spec.files(), nodes)
@@ -232,8 +232,8 @@ impl Run<'_> {
         self.act(cause, Action::Stop { nodes });
     }
 
-    /// Stops the running nodes and starts all of them. Releases any fault that held them down.
-    fn restart(&mut self, cause: &ActionOrigin, nodes: Vec<String>) {
+    /// Stops the running nodes and starts all of them, with another `program` if there is one. Releases any fault that held them down.
+    fn restart(&mut self, cause: &ActionOrigin, nodes: Vec<String>, program: Option<String>) {
         let down = intersection(&nodes, self.tracker.down());
         let up: Vec<String> = nodes
             .iter()
@@ -250,7 +250,12 @@ impl Run<'_> {
             self.faults.holds.free(node, Hold::Down);
         }
         if !stopped.is_empty() {
-            self.act(&start, Action::Start { nodes: stopped });
+            let nodes = stopped;
+            let action = match program {
+                Some(program) => Action::Upgrade { nodes, program },
+                None => Action::Start { nodes },
+            };
+            self.act(&start, action);
         }
     }
 

@@ -128,6 +128,10 @@ impl<'a> Run<'a> {
             }
         }
         self.advance_absences();
+        self.finish_deferred();
+    }
+
+    pub(super) fn finish_deferred(&mut self) {
         for injection in std::mem::take(&mut self.operations.finishing) {
             self.finish_injection(injection);
         }
@@ -235,7 +239,22 @@ impl<'a> Run<'a> {
             length: self.plan.settle.max(MIN_FINISH_TIME),
         };
         while self.operations.is_busy() {
-            let deadline = self.give_up_at(limit.from).unwrap_or(self.deadline(limit));
+            // A server that starts late in this time still gets all of `settle` to become ready.
+            let started_us = self
+                .operations
+                .removals
+                .iter()
+                .filter_map(|it| it.started_us)
+                .max();
+            let from =
+                Duration::from_micros(started_us.unwrap_or(0)).clamp(limit.from, limit.planned());
+            let ready_by = self.deadline(TimeLimit {
+                from,
+                length: self.plan.settle,
+            });
+            let deadline = self
+                .give_up_at(limit.from)
+                .unwrap_or(self.deadline(limit).max(ready_by));
             if self.backend.now() >= deadline {
                 break;
             }
@@ -243,6 +262,19 @@ impl<'a> Run<'a> {
         }
         self.abandon_actions();
         Ok(())
+    }
+
+    /// Ends the commands of an injection without a result.
+    pub(super) fn cancel_jobs(&mut self, injection: InjectionId) {
+        for job in Vec::from_iter(
+            self.operations
+                .jobs
+                .extract_if(.., |job| job.injection == injection),
+        ) {
+            if let Attempt::Running(command) = job.attempt {
+                self.operator_backend().cancel(command);
+            }
+        }
     }
 
     /// Records the unfinished actions as failed.

@@ -2,8 +2,8 @@
 //!
 //! A command that fails may have taken effect. Three rules keep that from being blamed on the system:
 //!
-//! - A server is *absent* from the first attempt to remove it until it has been added and is ready. It may exit, and
-//!   counts as down in every quorum. A majority of all servers without it is a majority of both memberships.
+//! - A server is *absent* from the first attempt to remove it until it has been added and is ready. It may exit, but
+//!   not crash, and counts as down in every quorum. A majority of all servers without it is a majority of both memberships.
 //! - Commands are repeated until they succeed. A change that never completes makes the run inconclusive.
 //! - The server is killed and wiped only after its removal has succeeded, and wiped only once: later it may have voted.
 //!
@@ -13,18 +13,21 @@ use std::time::Duration;
 
 use super::operator::RETRY_PAUSE;
 use super::{ActionOrigin, InjectionId, Run};
+use crate::fault::FaultEffect;
 use crate::history::{FaultStep, micros};
 use crate::name::server_of;
 use crate::plan::Fault;
 use crate::record::Removal;
 use crate::system::Rejoin;
-use crate::under_test::{Action, NodeChange};
+use crate::under_test::{Action, Crash, ExitStatus, NodeChange};
 
 /// A server that may not be a member.
 pub(super) struct Absence {
     server: String,
     remover: InjectionId,
     addition: Option<Addition>,
+    /// Whether it crashed while it joined, which makes the absence permanent.
+    has_crashed: bool,
 }
 
 struct Addition {
@@ -49,6 +52,12 @@ impl Absence {
     /// The injection that is adding the server.
     pub fn adder(&self) -> Option<InjectionId> {
         self.addition.as_ref().map(|addition| addition.injection)
+    }
+
+    fn is_joining(&self) -> bool {
+        self.addition
+            .as_ref()
+            .is_some_and(|it| !matches!(it.stage, Stage::Requested))
     }
 
     fn request_addition(&mut self, injection: InjectionId, cause: &ActionOrigin) {
@@ -81,7 +90,7 @@ impl Run<'_> {
         let is_changing = |absence: &Absence| {
             absence.addition.is_some()
                 || self.operations.has_job(absence.remover)
-                || self.plan.faults[absence.remover.fault].lasts.is_some()
+                || (self.plan.faults[absence.remover.fault].lasts.is_some() && !absence.has_crashed)
         };
         self.operations.absences.iter().any(is_changing)
             && description.is_some_and(|it| it.operator.is_removal(&fault.spec))
@@ -114,11 +123,14 @@ impl Run<'_> {
             server: server.to_owned(),
             from_us: micros(self.backend.now()),
             to_us: None,
+            started_us: None,
+            aborts: Vec::new(),
         });
         self.operations.absences.push(Absence {
             server: server.to_owned(),
             remover: injection,
             addition: None,
+            has_crashed: false,
         });
         self.start_job(injection, cause, server, action);
     }
@@ -150,17 +162,27 @@ impl Run<'_> {
         let Some((action, rejoin)) = self.operator().and_then(|it| it.rejoin()) else {
             return;
         };
+        let mut is_joining = self.operations.absences.iter().any(Absence::is_joining);
         for mut absence in std::mem::take(&mut self.operations.absences) {
-            if !self.advance_addition(&mut absence, action, rejoin) {
+            // Servers join one at a time, so that each knows the members.
+            if (is_joining && !absence.is_joining())
+                || !self.advance_addition(&mut absence, action, rejoin)
+            {
+                is_joining |= absence.is_joining();
                 self.operations.absences.push(absence);
                 continue;
             }
             self.operator_backend().set_member(&absence.server, true);
-            let mut removals = self.operations.removals.iter_mut();
-            if let Some(removal) = removals.rfind(|it| it.server == absence.server) {
-                removal.to_us = Some(micros(self.backend.now()));
-            }
+            self.removal(&absence.server).to_us = Some(micros(self.backend.now()));
         }
+    }
+
+    /// The record of an absent server's removal.
+    fn removal(&mut self, server: &str) -> &mut Removal {
+        let mut removals = self.operations.removals.iter_mut();
+        removals
+            .rfind(|it| it.server == server)
+            .expect("every absence is recorded")
     }
 
     /// Returns whether the server is a member again.
@@ -169,6 +191,7 @@ impl Run<'_> {
             server,
             remover,
             addition: Some(addition),
+            ..
         } = absence
         else {
             return false;
@@ -181,6 +204,9 @@ impl Run<'_> {
             .down()
             .iter()
             .any(|node| server_of(node) == server);
+        let is_started = matches!(addition.stage, Stage::Joining(_)) && !has_job && !has_exited;
+        let started_us = &mut self.removal(server).started_us;
+        *started_us = is_started.then(|| started_us.unwrap_or(micros(now)));
         match addition.stage {
             Stage::Requested | Stage::Stopped if has_job => {}
             Stage::Requested => {
@@ -243,34 +269,71 @@ impl Run<'_> {
         );
     }
 
-    /// Records the exit of an absent server as an effect of its membership change.
+    /// Records the exit of an absent server: as an effect of its membership change, unless it is a crash.
     pub(in crate::run) fn handle_absent_exit(
         &mut self,
         node: String,
         status: String,
-        last_lines: &[String],
+        last_lines: Vec<String>,
     ) {
-        let mut absences = self.operations.absences.iter_mut();
-        let Some(absence) = absences.find(|it| it.server == server_of(&node)) else {
+        let (server, now) = (server_of(&node), self.backend.now());
+        let index = self
+            .operations
+            .absences
+            .iter()
+            .position(|it| it.server == server);
+        let (Some(index), Some(operator)) = (index, self.operator()) else {
             return;
         };
-        let remover = absence.remover;
-        let cause = match &mut absence.addition {
-            Some(addition) if matches!(addition.stage, Stage::Joining(_)) => {
+        let Absence {
+            remover, addition, ..
+        } = &mut self.operations.absences[index];
+        let remover = *remover;
+        let joining = addition
+            .as_mut()
+            .filter(|it| matches!(it.stage, Stage::Joining(_)))
+            .map(|addition| {
                 let last = last_lines.last().map_or("", String::as_str);
                 addition.problem = Some(paxosctl_text::message(&format!("{status}: {last}")));
-                addition.cause.clone()
-            }
-            _ => self.cause(remover, FaultStep::Break),
+                (addition.injection, addition.cause.clone())
+            });
+        let action = match (&joining, self.plan.faults[remover.fault].spec.effect()) {
+            (None, FaultEffect::Step(removal)) => removal,
+            _ => operator.add_action().unwrap_or_default().to_owned(),
         };
+        self.removal(server).started_us = None;
+        let exit = ExitStatus::parse(&status);
+        let is_excused = match exit.crash(&last_lines) {
+            // The command that removes a server may kill it.
+            None => joining.is_none() || exit != ExitStatus::Signal(9),
+            Some(Crash::Fault) => false,
+            Some(Crash::Abort) => {
+                self.removal(server)
+                    .aborts
+                    .push((micros(now), action.clone()));
+                operator.actions[&action].may_abort
+            }
+        };
+        if !is_excused {
+            // As after any other start, a server that crashed stays down.
+            if let Some((injection, cause)) = joining {
+                self.operations.absences[index].addition = None;
+                self.operations.absences[index].has_crashed = true;
+                self.cancel_jobs(injection);
+                self.record_end(&cause, &action);
+                self.finish_deferred();
+            }
+            return self.record_death(now, node, status, last_lines);
+        }
+        let cause =
+            joining.map_or_else(|| self.cause(remover, FaultStep::Break), |(_, cause)| cause);
         let nodes = vec![node.clone()];
         let changes = vec![NodeChange::Exited { node, status }];
         self.apply_changes(&changes);
         let action = Action::Fall {
             nodes: nodes.clone(),
         };
-        let at_us = micros(self.backend.now());
-        self.record(self.line(&cause, at_us, nodes, action, (changes, None)));
+        self.record(self.line(&cause, micros(now), nodes, action, (changes, None)));
     }
 
     /// Records the incomplete additions as failed. Their servers stay absent.

@@ -1,5 +1,8 @@
 //! Operator actions, membership changes and digests on a scripted system, in virtual time.
 
+mod digests;
+mod starts;
+
 use serde_json::json;
 
 use super::*;
@@ -19,6 +22,13 @@ const SYSTEM: &str = "{servers: {start: kv, ready: {tcp: 1}}, clients: {run: cli
 /// The result of a command, given the second of the run and the server.
 type Script = fn(u64, &str) -> CommandResult;
 
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Bug {
+    Crashes,
+    RejectsWrites,
+    NeverReady,
+}
+
 /// A set whose actions take one second. A server exits at the first attempt to remove it.
 #[derive(Default)]
 struct Store {
@@ -30,6 +40,11 @@ struct Store {
     /// The number of starts after which the server exits at once.
     failing_starts: u32,
     is_starved: bool,
+    /// The status of every exit, instead of `exit 1`.
+    status: Option<&'static str>,
+    /// A bug that shows after the next start, or after an action that changes no membership.
+    bug: Option<Bug>,
+    has_struck: bool,
     waits: Vec<CpuWait>,
     elements: Vec<serde_json::Value>,
     down: BTreeSet<String>,
@@ -50,10 +65,22 @@ impl Store {
         if self.down.insert(node.into()) {
             self.inbox.push(Observation::Died {
                 node: node.into(),
-                status: "exit 1".into(),
+                status: self.status.unwrap_or("exit 1").into(),
                 last_lines: Vec::new(),
             });
         }
+    }
+
+    fn strike(&mut self, node: &str) {
+        self.has_struck = true;
+        if self.bug == Some(Bug::Crashes) {
+            self.status = Some("signal 11");
+            self.exit(node);
+        }
+    }
+
+    fn shows(&self, bug: Bug) -> bool {
+        self.has_struck && self.bug == Some(bug)
     }
 
     fn respond(&mut self, id: u64, client: &str, server: &str, operation: Operation) {
@@ -62,7 +89,9 @@ impl Store {
             .iter()
             .skip(usize::from(server == self.diverged));
         let value = operation.only_reads().then(|| json!(Vec::from_iter(held)));
-        self.elements.extend(operation.value.clone());
+        let fails = value.is_none() && self.shows(Bug::RejectsWrites);
+        self.elements
+            .extend(operation.value.clone().filter(|_| !fails));
         self.inbox.push(Observation::Call(Call {
             at_us: micros(self.now),
             id,
@@ -74,7 +103,7 @@ impl Store {
         self.inbox.push(Observation::Return(Return {
             at_us: micros(self.now),
             id,
-            outcome: Outcome::Ok,
+            outcome: if fails { Outcome::Fail } else { Outcome::Ok },
             value,
             error: None,
             server: Some(server.into()),
@@ -115,41 +144,47 @@ impl Backend for Store {
     fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
         let node = action.nodes().expect("no rules")[0].clone();
         Ok(Effect::new(vec![match action {
-            Action::Kill { .. } if !self.down.insert(node.clone()) => {
+            Action::Kill { .. } | Action::Stop { .. } if !self.down.insert(node.clone()) => {
                 NodeChange::noop(&node, "it is down")
             }
-            Action::Kill { .. } => {
+            Action::Kill { .. } | Action::Stop { .. } => {
                 self.log("kill", &node);
                 NodeChange::Exited {
                     node,
                     status: "signal 9".into(),
                 }
             }
-            Action::Start { .. } => {
+            Action::Damage { .. } => NodeChange::Wiped { node, bytes: 1 },
+            Action::Start { .. } | Action::Upgrade { .. } => {
                 self.log("start", &node);
                 self.down.remove(&node);
-                let is_ready = self.failing_starts == 0;
+                self.strike(&node);
+                let is_ready = self.failing_starts == 0 && !self.shows(Bug::NeverReady);
                 self.inbox.push(Observation::Readiness(Readiness {
                     at_us: micros(self.now),
                     server: node.clone(),
                     is_ready,
                 }));
-                if !is_ready {
+                if self.failing_starts > 0 {
                     self.failing_starts -= 1;
                     self.exit(&node);
                 }
                 NodeChange::Started { node, pid: 1 }
             }
-            _ => NodeChange::Stepped {
-                node,
-                printed: String::new(),
-            },
+            _ => {
+                self.strike(&node);
+                NodeChange::Stepped {
+                    node,
+                    printed: String::new(),
+                }
+            }
         }]))
     }
 
     fn submit(&mut self, op: Op) {
         match op {
             Op::Do { id, operation, .. } => self.respond(id, "ann", "s1", operation),
+            Op::Settle if self.shows(Bug::NeverReady) && self.absent.is_empty() => {}
             Op::Settle => self.inbox.push(Observation::Settled),
             Op::ReadLogs => {
                 for (id, server) in (1 << 32..).zip(["s1", "s2", "s3"]) {
@@ -207,8 +242,10 @@ impl Backend for Store {
 impl OperatorBackend for Store {
     fn start_action(&mut self, node: &str, action: &str) -> CommandId {
         self.log(action, node);
-        if action == "remove" {
-            self.exit(node);
+        match action {
+            "remove" => self.exit(node),
+            "add" => {}
+            _ => self.strike(node),
         }
         self.start(self.action, node, 1000)
     }
@@ -236,10 +273,12 @@ impl OperatorBackend for Store {
     }
 }
 
-/// A plan with one write in each of its ten seconds.
+/// A plan with one write and one read in each of its ten seconds.
 fn parse(system: &str, rest: &str) -> Result<Plan, plan::PlanErrors> {
-    let traffic =
-        Vec::from_iter((0..=10).map(|n| format!("{{at: {n}s, as: ann, add: {n}}}"))).join(", ");
+    let traffic = Vec::from_iter(
+        (0..=10).map(|n| format!("{{at: {n}s, as: ann, add: {n}}}, {{as: ann, read: all}}")),
+    )
+    .join(", ");
     let text = format!(
         "version: 1\nsystem: {system}\nworkload: set\ncluster: {{servers: 3}}\ntraffic: [{traffic}]\nsettle: 20s\n{rest}\n"
     );
@@ -404,7 +443,7 @@ fn only_a_lasting_difference_violates_converged() {
         (
             |second, server| Ok(format!("{second}{server}")),
             Inconclusive,
-            NotJudged,
+            Inconclusive,
         ),
         (|_, _| Ok(String::new()), Inconclusive, NotJudged),
         (FAILS, Inconclusive, NotJudged),

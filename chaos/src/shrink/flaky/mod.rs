@@ -9,7 +9,8 @@
 //! A dense plan fails because it has many chances that are each small, and a reduced plan has few. Most candidates
 //! therefore repeat their faults for as long as the traffic lasts, which raises the rate without adding a fault or time.
 //!
-//! A plan was selected for having failed, so its counts overstate its rate. The reported rate comes from fresh runs.
+//! A plan was selected for having failed, so its counts overstate its rate. The reported rate comes from fresh runs,
+//! each with another seed. In a simulation, the search minimizes one execution, and needs no estimates.
 
 mod candidates;
 mod claim;
@@ -73,6 +74,8 @@ pub struct Limits {
     pub tries: Option<u32>,
     /// The time after which the search ends as soon as it has a small plan that fails in most runs.
     pub soft_time: Option<Duration>,
+    /// Whether a plan and a seed determine the run, so that a repetition shows nothing new.
+    pub is_deterministic: bool,
 }
 
 impl Limits {
@@ -83,6 +86,7 @@ impl Limits {
             runs: None,
             tries: None,
             soft_time: None,
+            is_deterministic: false,
         }
     }
 }
@@ -94,6 +98,8 @@ pub struct Minimization {
     pub plan: Option<Plan>,
     /// The plan's failures in runs that played no part in choosing it. Without a plan, the counts of all runs.
     pub rate: FailureRate,
+    /// Whether the plan is known to fail with its own seed, whatever its rate over other seeds.
+    pub fails_with_own_seed: bool,
     /// Number of completed runs.
     pub runs: u32,
     /// [`StopReason::OutOfRuns`] also stands for the time limit.
@@ -114,4 +120,14 @@ pub fn minimize(
         ..crate::schedule::expand_random(plan, seed)
     };
     search::run(original, trace, limits, runner, progress)
+}
+
+/// The plan with the seed that comes `offset` after its own.
+pub fn reseeded(plan: &Plan, offset: u32) -> Plan {
+    let mut plan = Plan {
+        seed: Some(plan.seed.unwrap_or_default().wrapping_add(offset.into())),
+        ..plan.clone()
+    };
+    plan.source = crate::plan::emit::yaml(&plan);
+    plan
 }

@@ -1,18 +1,19 @@
 //! Further reduction of a plan that failed in every run, by the deterministic passes.
 //!
 //! Those passes also remove servers, clients and expectations, and lower loads and times. They trust a single run, so
-//! their result is kept only if it fails in every fresh run too.
+//! their result is kept only if it fails with as many other seeds.
 
+use std::ops::Range;
 use std::time::Duration;
 
-use super::{Limits, Minimization, Runner, Trial};
+use super::{Limits, Minimization, Runner, Trial, reseeded};
 use crate::plan::Plan;
 use crate::shrink::{Budget, FailureRate, StopReason, shrink};
 
 /// Share of the remaining time that is kept for measuring the result.
 const MEASURING_SHARE: u32 = 4;
 
-/// Reduces a minimal plan that failed in all its fresh runs, within what is left of `limits`. Any other result is
+/// Reduces a minimal plan that is simulated or failed in all its fresh runs, within what is left of `limits`. Any other result is
 /// returned as it is.
 pub fn reduce_reliable(
     mut found: Minimization,
@@ -21,7 +22,9 @@ pub fn reduce_reliable(
     progress: &mut dyn FnMut(&str),
 ) -> Minimization {
     let FailureRate { failed, runs } = found.rate;
-    let is_reliable = found.ending == StopReason::Minimal && runs > 0 && failed == runs;
+    let is_reliable = found.ending == StopReason::Minimal
+        && runs > 0
+        && (failed == runs || limits.is_deterministic);
     let Some(plan) = found.plan.clone().filter(|_| is_reliable) else {
         return found;
     };
@@ -33,7 +36,7 @@ pub fn reduce_reliable(
         stop: &|| is_over.get(),
     };
     let mut oracle = |plan: &Plan, _seed| {
-        let failures = count_failures(runner, plan, 1, 1, deadline);
+        let failures = count_failures(runner, plan, 0..1, 1, deadline);
         is_over.set(failures.is_none());
         failures == Some(1)
     };
@@ -48,12 +51,14 @@ pub fn reduce_reliable(
         return found;
     }
     progress("measuring the failure rate of the reduced plan");
-    let Some(failures) = count_failures(runner, &shrunk.plan, runs, limits.jobs, limits.time)
+    let Some(failures) =
+        count_failures(runner, &shrunk.plan, 1..runs + 1, limits.jobs, limits.time)
     else {
         return found;
     };
     found.runs += runs;
-    if failures == runs {
+    if failures >= failed {
+        found.rate.failed = failures;
         found.plan = Some(shrunk.plan);
         if shrunk.ending != StopReason::Minimal {
             found.ending = StopReason::OutOfRuns;
@@ -62,25 +67,25 @@ pub fn reduce_reliable(
     found
 }
 
-/// Runs a plan `runs` times, and counts the failures in which every fault took effect. `None` if the deadline or the user stopped the runs.
+/// Runs a plan at these offsets from its seed, and counts the failures in which every fault took effect. `None` if the deadline or the user stopped the runs.
 fn count_failures(
     runner: &mut dyn Runner,
     plan: &Plan,
-    runs: u32,
+    offsets: Range<u32>,
     jobs: usize,
     deadline: Duration,
 ) -> Option<u32> {
-    let mut unstarted = 0..runs as usize;
-    (unstarted.by_ref().take(jobs)).for_each(|id| runner.start(id, plan));
+    let mut unstarted = offsets.clone();
+    (unstarted.by_ref().take(jobs)).for_each(|id| runner.start(id as usize, &reseeded(plan, id)));
     let mut failures = 0;
-    for _ in 0..runs {
+    for _ in offsets {
         let Some((_, trial)) = runner.wait(deadline) else {
             runner.cancel();
             return None;
         };
         failures += u32::from(matches!(trial, Trial::Failed(trace) if !trace.has_idle_fault));
         if let Some(id) = unstarted.next() {
-            runner.start(id, plan);
+            runner.start(id as usize, &reseeded(plan, id));
         }
     }
     Some(failures)
@@ -129,6 +134,7 @@ mod tests {
             traffic: [{at: 0s, for: 5s, load: {clients: 1, rate: 10/s}}]\n\
             faults: [{at: 1s, kill: s1, restart_after: 1s}]\n";
         let found = Minimization {
+            fails_with_own_seed: true,
             plan: Some(crate::plan::parse(Path::new("plan.yaml"), text).unwrap()),
             rate: FailureRate { failed, runs: 10 },
             runs: 20,

@@ -8,7 +8,7 @@ use paxosctl_text::count;
 use super::candidates::{SMALL, candidates};
 use super::repeat::traffic_end;
 use super::rewrite::{pruned, round_up, with_faults};
-use super::{Limits, Minimization, Runner, Trace, Trial};
+use super::{Limits, Minimization, Runner, Trace, Trial, reseeded};
 use crate::plan::{self, Plan, emit};
 use crate::shrink::{FailureRate, StopReason};
 
@@ -60,11 +60,16 @@ struct Entry {
     /// The last failing run.
     trace: Option<Trace>,
     is_valid: bool,
+    /// Whether it failed in a simulation, and so always does with its seed.
+    is_certain: bool,
 }
 
 impl Entry {
     /// The estimated failure rate. The failure for which a plan was selected counts half.
     fn rate(&self) -> f64 {
+        if self.is_certain {
+            return 1.0;
+        }
         let failed = (f64::from(self.failed) - 0.5).max(0.0);
         (failed + self.prior * PRIOR_RUNS) / (f64::from(self.runs) + PRIOR_RUNS)
     }
@@ -112,8 +117,8 @@ struct Search<'a> {
     /// The number of runs that had started when the current plan was chosen.
     chosen_at: u32,
     neighbours: Vec<Neighbour>,
-    /// The entry and start time of each run in progress, by id.
-    running: BTreeMap<usize, (usize, Duration)>,
+    /// The entry, seed and start time of each run in progress, by id.
+    running: BTreeMap<usize, (usize, Option<u64>, Duration)>,
     started: u32,
     runs: u32,
     void_in_a_row: u32,
@@ -190,6 +195,7 @@ impl Search<'_> {
                 idle: 0,
                 trace: None,
                 is_valid: true,
+                is_certain: false,
             });
             self.entries.len() - 1
         })
@@ -233,7 +239,7 @@ impl Search<'_> {
             && self.winner().is_some_and(|winner| {
                 let entry = &self.entries[winner];
                 entry.plan.faults.len() <= SMALL
-                    && entry.runs >= FIRST_RUNS
+                    && (entry.is_certain || entry.runs >= FIRST_RUNS)
                     && entry.safe_rate() >= SUFFICIENT_RATE
             })
     }
@@ -255,7 +261,8 @@ impl Search<'_> {
                 return StopReason::OutOfRuns;
             }
             while self.running.len() < self.limits.jobs && self.used() < 1.0 {
-                let is_final = has_failed && self.used() > 1.0 - FINAL_SHARE;
+                let is_final =
+                    has_failed && !self.limits.is_deterministic && self.used() > 1.0 - FINAL_SHARE;
                 let explored = (!is_final).then(|| self.next_candidate()).flatten();
                 match explored.or_else(|| self.next_finalist()) {
                     Some(entry) => self.start(entry),
@@ -289,6 +296,7 @@ impl Search<'_> {
         let current = &self.entries[self.current];
         let first_runs = FIRST_RUNS.min(self.limits.runs.map_or(u32::MAX, |runs| runs.div_ceil(6)));
         let wanted = match self.current {
+            _ if self.limits.is_deterministic => 1,
             0 => first_runs,
             // One run in four checks that the plan did not fail by luck.
             _ if current.failed < CONFIRMING_FAILURES => 2 + (self.started - self.chosen_at) / 4,
@@ -303,7 +311,11 @@ impl Search<'_> {
             // A candidate that fails is worth more runs, because it may yet turn out better.
             let limit = (tries + 2 * entry.failed).min(tries.max(CONFIRMING_RUNS));
             let is_useful = neighbour.is_smaller || rate < GOOD_RATE;
-            is_useful && neighbour.entry != self.current && entry.is_valid && entry.started < limit
+            is_useful
+                && neighbour.entry != self.current
+                && entry.is_valid
+                && !entry.is_certain
+                && entry.started < limit
         });
         let turn = |neighbour: &&Neighbour| {
             let entry = &self.entries[neighbour.entry];
@@ -320,7 +332,8 @@ impl Search<'_> {
             let doubt = 1.0 / f64::from(entry.started + 1);
             entry.final_utility(entry.rate()) + doubt
         })?;
-        (self.entries[best].started < CONFIRMING_RUNS * 2).then_some(best)
+        (!self.limits.is_deterministic && self.entries[best].started < CONFIRMING_RUNS * 2)
+            .then_some(best)
     }
 
     /// The entry with the highest score among those that have failed.
@@ -345,15 +358,20 @@ impl Search<'_> {
             self.entries[entry].is_valid = false;
             return;
         };
+        let plan = match self.limits.is_deterministic {
+            true => reseeded(&plan, self.entries[entry].started),
+            false => plan,
+        };
         let id = self.started as usize;
         self.started += 1;
         self.entries[entry].started += 1;
-        self.running.insert(id, (entry, self.runner.now()));
+        self.running
+            .insert(id, (entry, plan.seed, self.runner.now()));
         self.runner.start(id, &plan);
     }
 
     fn record(&mut self, id: usize, trial: Trial) {
-        let Some((index, began)) = self.running.remove(&id) else {
+        let Some((index, seed, began)) = self.running.remove(&id) else {
             return;
         };
         if matches!(trial, Trial::Void) {
@@ -368,6 +386,7 @@ impl Search<'_> {
         let mut has_news = false;
         if let Trial::Failed(trace) = trial {
             entry.failed += 1;
+            (entry.plan.seed, entry.is_certain) = (seed, self.limits.is_deterministic);
             entry.idle += u32::from(trace.has_idle_fault);
             entry.trace = Some(trace);
             has_news = index == self.current;
@@ -406,6 +425,7 @@ impl Search<'_> {
         let Some((best, mut plan)) = best.and_then(|best| Some((best, self.parsed(best)?))) else {
             return Minimization {
                 plan: None,
+                fails_with_own_seed: false,
                 rate: FailureRate {
                     failed: 0,
                     runs: self.runs,
@@ -419,7 +439,9 @@ impl Search<'_> {
             (self.progress)("measuring the failure rate on fresh runs");
             rate = self.measure(&plan);
         }
-        if rate.runs >= MIN_FRESH_RUNS && rate.failed == 0 {
+        let fails_with_own_seed =
+            self.entries[best].is_certain || self.entries[best].failed >= CONFIRMING_FAILURES;
+        if rate.runs >= MIN_FRESH_RUNS && rate.failed == 0 && !fails_with_own_seed {
             self.entries[best].runs += rate.runs;
             let safest = self
                 .best_by(Entry::safe_rate)
@@ -432,13 +454,14 @@ impl Search<'_> {
         }
         Minimization {
             plan: Some(plan),
+            fails_with_own_seed,
             rate,
             runs: self.runs,
             ending,
         }
     }
 
-    /// Counts failures in fresh runs. A run that has started is awaited beyond the time limit: failing runs take longer,
+    /// Counts failures in runs with other seeds. A run that has started is awaited beyond the time limit: failing runs take longer,
     /// so leaving the last runs out would bias the rate.
     fn measure(&mut self, plan: &Plan) -> FailureRate {
         let mut rate = FailureRate { failed: 0, runs: 0 };
@@ -450,7 +473,8 @@ impl Search<'_> {
                 && started < FRESH_RUNS
                 && (started < least || self.runner.now() < self.limits.time)
             {
-                self.runner.start(self.started as usize, plan);
+                self.runner
+                    .start(self.started as usize, &reseeded(plan, started + 1));
                 self.started += 1;
                 (started, open) = (started + 1, open + 1);
             }

@@ -458,3 +458,75 @@ traffic: [{at: 0s, for: 5s, load: {clients: 1, rate: 5/s}}]";
     assert_eq!(kept(true), ["f2"]);
     assert_eq!(kept(false), ["f1", "f2"]);
 }
+
+/// A simulation that fails only with seed 4 and a kill.
+#[derive(Default)]
+struct OneSeed {
+    started: Vec<Plan>,
+    ended: Vec<(usize, Trial)>,
+}
+
+impl OneSeed {
+    fn trace(plan: &Plan) -> Option<Trace> {
+        let bug = Bug {
+            steps: &[("kill", false)],
+            chance: 1.0,
+            ..BUGS[1]
+        };
+        simulate(plan, &bug, &mut ChaCha8Rng::seed_from_u64(1)).filter(|_| plan.seed == Some(4))
+    }
+}
+
+impl Runner for OneSeed {
+    fn start(&mut self, id: usize, plan: &Plan) {
+        assert!(!self.started.contains(plan), "{}", plan.source);
+        self.started.push(plan.clone());
+        self.ended.push((
+            id,
+            OneSeed::trace(plan).map_or(Trial::Passed, Trial::Failed),
+        ));
+    }
+
+    fn wait(&mut self, _: Duration) -> Option<(usize, Trial)> {
+        self.ended.pop()
+    }
+
+    fn cancel(&mut self) {
+        self.ended.clear();
+    }
+
+    fn now(&self) -> Duration {
+        Duration::ZERO
+    }
+}
+
+#[test]
+fn a_simulated_plan_runs_once_per_seed_and_its_rate_is_that_of_other_seeds() {
+    let plan = plan::parse(Path::new("a.yaml"), &format!("{DENSE}seed: 4")).expect("a plan");
+    let trace = OneSeed::trace(&expand_random(&plan, 4)).expect("a failure");
+    let limits = Limits {
+        is_deterministic: true,
+        tries: Some(1),
+        ..Limits::new(TEN_MINUTES, 2)
+    };
+    let found = minimize(
+        &plan,
+        4,
+        &trace,
+        &limits,
+        &mut OneSeed::default(),
+        &mut |_| {},
+    );
+    assert!(found.fails_with_own_seed);
+    assert_eq!(
+        found.rate,
+        FailureRate {
+            failed: 0,
+            runs: 10
+        }
+    );
+    assert_eq!(
+        found.plan.map(|it| (it.seed, it.faults.len())),
+        Some((Some(4), 1))
+    );
+}

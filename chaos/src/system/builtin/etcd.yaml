@@ -6,9 +6,9 @@ about: a key-value store, replicated by Raft
 # Required programs, and the command that installs each.
 needs: {etcd: "sudo apt-get install -y etcd-server"}
 
-# The member list: {peers} is s1=http://10.0.0.1:2380,s2=http://10.0.0.2:2380 and so on.
+# The member list: {peers} is s1=http://10.0.0.1:2380,s2=http://10.0.0.2:2380 and so on, without removed servers.
 lists:
-  peers: {each: "{name}=http://{ip}:2380", join: ","}
+  peers: {each: "{name}=http://{ip}:2380", join: ",", members: true}
 
 servers:
   # Each server has its own address, {ip}, and directory, {dir}. The same command restarts it.

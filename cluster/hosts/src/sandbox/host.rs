@@ -374,6 +374,16 @@ impl Host {
         }
     }
 
+    /// Kills a running program with its session, its process group and their descendants. That includes the daemons that it
+    /// started, if their environment has the entry `marker`, such as `JOB=7`.
+    pub fn kill_tree(&mut self, pid: Pid, marker: &str) {
+        if let Some((&pid, _)) = self.programs.iter().find(|(_, outside)| **outside == pid) {
+            let marker = marker.to_owned();
+            // A host that was killed has no processes.
+            let _ = self.request(&Request::KillTree { pid, marker }, &[]);
+        }
+    }
+
     /// Signals every process of the host.
     pub fn signal_all(&mut self, signal: Signal) {
         self.signal_inside(-1, signal);

@@ -238,6 +238,7 @@ impl Init<'_> {
                     .map_err(|errno| SetupFailure::new(SetupStep::Channel, "", errno))?;
                 let _ = kill(Pid::from_raw(pid), signal);
             }
+            Request::KillTree { pid, marker } => super::kill_tree::kill_tree(pid, &marker),
             Request::Pause => {
                 self.paused = true;
                 let _ = kill(ALL, Signal::SIGSTOP);

@@ -57,6 +57,11 @@ pub(crate) enum Request {
         pid: i32,
         signal: i32,
     },
+    /// Kills a program by its PID inside the host, with all its processes.
+    KillTree {
+        pid: i32,
+        marker: String,
+    },
     /// Stops all processes, and those that are started until [`Request::Resume`].
     Pause,
     Resume,

@@ -7,6 +7,7 @@ pub(crate) mod filesystem;
 pub(crate) mod host;
 pub(crate) mod init;
 pub(crate) mod init_protocol;
+mod kill_tree;
 pub(crate) mod mounts;
 pub(crate) mod reexec;
 pub(crate) mod spawn_init;

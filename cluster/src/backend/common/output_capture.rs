@@ -17,6 +17,7 @@ use memchr::memmem;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::pipe2;
+use paxosctl_engine::history::output_index::starts_stack_trace;
 
 use super::output_timestamps::TimestampIndex;
 use crate::program::clock::monotonic;
@@ -252,15 +253,32 @@ impl CaptureState {
 /// The last lines of a log, with very long ones truncated. Java and Node.js print the error above a stack trace; if the
 /// trace would push it out, only the first frame of each trace is kept.
 pub fn last_lines(log: &Path, count: usize) -> Vec<String> {
+    last_lines_from(log, 0, count)
+}
+
+/// Like [`last_lines`], without the bytes before `offset`. The cause of a panic is kept, however long its stack trace is.
+pub fn last_lines_from(log: &Path, offset: u64, count: usize) -> Vec<String> {
+    let all = process::lines_from(log, offset);
+    let last = |count: usize| all[all.len().saturating_sub(count)..].to_vec();
     let is_frame =
         |line: &str| line.starts_with([' ', '\t']) && line.trim_start().starts_with("at ");
-    let mut lines = process::last_lines(log, count);
+    let mut lines = last(count);
     if lines.first().is_some_and(|line| is_frame(line)) {
-        lines = process::last_lines(log, count + MAX_FRAMES);
+        lines = last(count + MAX_FRAMES);
         lines.dedup_by(|next, first| is_frame(first) && is_frame(next));
         lines.drain(..lines.len().saturating_sub(count));
     }
-    if let Some(mut cause) = until_crash_cause(process::last_lines(log, usize::MAX)) {
+    let is_indented = |line: &String| line.starts_with([' ', '\t']);
+    if let Some(cause) = all
+        .iter()
+        .rposition(|line| starts_stack_trace(line) || line.starts_with("Traceback ("))
+        && !lines.contains(&all[cause])
+        && all[cause..].iter().filter(|it| is_indented(it)).count() * 3 > all.len() - cause
+        && let Some(first) = lines.first_mut()
+    {
+        first.clone_from(&all[cause]);
+    }
+    if let Some(mut cause) = until_crash_cause(all) {
         lines = cause.split_off(cause.len().saturating_sub(count));
     }
     let lines = lines.into_iter();

@@ -56,7 +56,13 @@ impl ExternalBackend {
             }
             Action::Links { rules } => self.set_links(rules)?,
             Action::Upgrade { nodes, program } => {
-                let mut changes = self.terminate(nodes, StopMode::Graceful);
+                let mut running = nodes.clone();
+                running.retain(|name| {
+                    let (node, process) = split_name(name);
+                    self.server(node)
+                        .is_some_and(|it| it.is_up(process) && !it.sandbox.is_stopping())
+                });
+                let mut changes = self.terminate(&running, StopMode::Graceful);
                 for name in nodes {
                     let (node, process) = split_name(name);
                     let sidecars = self.sidecars.iter_mut().map(|it| &mut it.server);

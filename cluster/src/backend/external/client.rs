@@ -17,7 +17,7 @@ use nix::unistd::{Pid, pipe2};
 use paxosctl_engine::system::Claim;
 use paxosctl_engine::workload::watch::FinalMark;
 use paxosctl_engine::workload::{OpKind, Operation};
-use paxosctl_hosts::{HostError, Network, Program};
+use paxosctl_hosts::{Host, HostError, Network, Program};
 use paxosctl_text::message;
 
 use super::diagnose::FLUSH_HINT;
@@ -149,16 +149,17 @@ impl Client {
         let errors = OutputCapture::start(self.stderr_log.clone(), Vec::new());
         let (errors, stderr) =
             errors.map_err(|error| StartError::File(map.dir(&self.name), error))?;
-        let pid = self.sandbox.run(Program {
+        let program = Program {
             argv,
             env,
             dir: map.data(&self.name),
             stdin: Some(stdin),
             stdout,
             stderr,
-        })?;
+        };
+        let command = self.sandbox.run(program, Host::run)?;
         self.processes.push(ClientProcess {
-            pid,
+            command,
             own_session: serves,
             session: checks_sessions.then(|| SessionTracker::new(map.description.sessions)),
             errors,
@@ -248,7 +249,7 @@ impl Client {
             .processes
             .iter()
             .find(|one| one.own_session == Some(session));
-        own.map(|child| child.pid)
+        own.map(|child| child.command.pid)
     }
 
     /// The server of a session that has its own process, if it is known.
@@ -334,11 +335,11 @@ impl Client {
                 child.closed.get_or_insert(now);
             } else if child.is_stuck() {
                 // All of the process's operations timed out: replace it.
-                self.sandbox.host.signal(child.pid, Signal::SIGKILL);
+                self.sandbox.kill(child.command.pid);
             }
             let closed = child.closed.unwrap_or(Duration::MAX);
             let status = match child.closed {
-                Some(_) => self.sandbox.take_exit(child.pid),
+                Some(_) => self.sandbox.take_exit(child.command.pid),
                 None => None,
             };
             if status.is_none() && now < closed.saturating_add(EXIT_STATUS_TIMEOUT) {
@@ -348,7 +349,7 @@ impl Client {
             let child = self.processes.remove(index);
             self.early_exits += u32::from(child.concurrency == 0);
             self.respawn_at = now + RESPAWN_DELAY;
-            self.sandbox.host.signal(child.pid, Signal::SIGKILL);
+            self.sandbox.kill(child.command.pid);
             let status = status.map_or("its output was closed".into(), |it| it.to_string());
             self.handle_exit(child, status, map, returned);
         }

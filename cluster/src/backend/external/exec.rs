@@ -4,13 +4,13 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use nix::fcntl::OFlag;
-use nix::unistd::{Pid, pipe2};
+use nix::unistd::pipe2;
 use paxosctl_engine::under_test::ExitStatus;
-use paxosctl_hosts::{HostError, Program};
+use paxosctl_hosts::{Host, HostError, Program};
 use paxosctl_sim::guest;
 use paxosctl_text::message;
 
-use super::sandbox::Sandbox;
+use super::sandbox::{CommandHandle, Sandbox};
 use crate::program::clients::login::mask_output;
 use crate::program::clock::monotonic;
 
@@ -25,7 +25,7 @@ const READ_BUDGET: Duration = Duration::from_millis(10);
 /// A running one-shot command.
 #[derive(Debug)]
 pub struct Exec {
-    pid: Pid,
+    command: CommandHandle,
     output: std::fs::File,
     printed: Vec<u8>,
     /// Number of bytes that were read since the last search for announcements.
@@ -92,8 +92,13 @@ impl Exec {
         is_of_image: bool,
         program: impl FnOnce(OwnedFd, OwnedFd) -> Program,
     ) -> Result<Exec, HostError> {
+        let run = if is_of_image {
+            Host::run_in_image
+        } else {
+            Host::run
+        };
         Exec::start_with(timeout, |stdout, stderr| {
-            sandbox.run_in(program(stdout, stderr), is_of_image)
+            sandbox.run(program(stdout, stderr), run)
         })
     }
 
@@ -103,13 +108,13 @@ impl Exec {
     /// It cannot be started.
     pub fn start_with(
         timeout: Duration,
-        spawn: impl FnOnce(OwnedFd, OwnedFd) -> Result<Pid, HostError>,
+        spawn: impl FnOnce(OwnedFd, OwnedFd) -> Result<CommandHandle, HostError>,
     ) -> Result<Exec, HostError> {
         let (output, stdout) = pipe()?;
         let stderr = stdout.try_clone().map_err(start_error)?;
-        let pid = spawn(stdout, stderr)?;
+        let command = spawn(stdout, stderr)?;
         Ok(Exec {
-            pid,
+            command,
             output: output.into(),
             printed: Vec::new(),
             unscanned: 0,
@@ -119,13 +124,17 @@ impl Exec {
         })
     }
 
-    /// Like [`Exec::start_with`], but the output is only stdout.
+    /// Like [`Exec::start`], but the output is only stdout.
     pub(super) fn start_with_own_stderr(
+        sandbox: &mut Sandbox,
         timeout: Duration,
-        spawn: impl FnOnce(OwnedFd, OwnedFd) -> Result<Pid, HostError>,
+        is_of_image: bool,
+        program: impl FnOnce(OwnedFd, OwnedFd) -> Program,
     ) -> Result<Exec, HostError> {
         let (errors, stderr) = pipe()?;
-        let mut exec = Exec::start_with(timeout, |stdout, _| spawn(stdout, stderr))?;
+        let mut exec = Exec::start(sandbox, timeout, is_of_image, |stdout, _| {
+            program(stdout, stderr)
+        })?;
         exec.errors = Some((errors.into(), Vec::new()));
         Ok(exec)
     }
@@ -137,15 +146,13 @@ impl Exec {
     }
 
     pub(super) fn kill(&self, sandbox: &mut Sandbox) {
-        sandbox
-            .host
-            .signal(self.pid, nix::sys::signal::Signal::SIGKILL);
+        sandbox.kill(self.command.pid);
     }
 
     /// Returns the result if the command has exited. Kills it after the timeout.
     pub fn try_wait(&mut self, sandbox: &mut Sandbox) -> Option<ExecResult> {
         if self.ended.is_none() {
-            self.ended = sandbox.take_exit(self.pid);
+            self.ended = sandbox.take_exit(self.command.pid);
         }
         self.read();
         let scanned = self.printed.len().saturating_sub(self.unscanned);

@@ -34,7 +34,7 @@ impl ExternalBackend {
         let gone = self
             .servers
             .iter()
-            .filter(|it| !it.is_up(None) || self.operations.absent.contains(&it.name));
+            .filter(|it| !it.is_up(None) || self.map.absent.contains(&it.name));
         let gone: Vec<&String> = gone.map(|it| &it.name).collect();
         let mut is_open = false;
         for worker in &mut self.clients {

@@ -101,7 +101,7 @@ impl ExternalBackend {
         let running =
             servers.filter(|(_, server)| server.is_up(None) && !server.sandbox.is_paused());
         let running = running.filter(|(_, server)| self.map.layout.serves_clients(&server.name));
-        let running = running.filter(|(_, server)| !self.operations.absent.contains(&server.name));
+        let running = running.filter(|(_, server)| !self.map.absent.contains(&server.name));
         let turns = running.map(|(number, _)| ServerReads {
             server: ServerId(number),
             left: self.reads.all(),

@@ -103,7 +103,7 @@ impl Server {
                 stdout,
                 stderr,
             };
-            sandbox.spawn(|host| match &hook.user {
+            sandbox.run(program, |host, program| match &hook.user {
                 Some(user) => host.run_in_image_as(program, rootfs, user),
                 None => host.run_in_image(program),
             })

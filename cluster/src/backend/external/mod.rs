@@ -69,7 +69,7 @@ use std::time::Duration;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::Watch;
-use paxosctl_engine::record::{Circumstances, CpuWait, Fact, Record, SidecarState};
+use paxosctl_engine::record::{Circumstances, CpuWait, Fact, Record, ShutdownCrash, SidecarState};
 use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Effect, HostFaultTables, Observation, Op, OperatorBackend,
     Readiness, ScheduledOp, ServerQuery,
@@ -80,7 +80,7 @@ use paxosctl_hosts::{Disk, Network, Recording};
 
 pub(crate) use super::common::final_read_ops::FinalReadOps;
 pub(crate) use super::common::load::{OpSource, RunningLoad, count as count_loads, further_writes};
-use super::common::output_capture::last_lines;
+
 pub(crate) use super::common::output_capture::last_lines as last_words;
 use crate::program::clock::monotonic;
 use crate::program::interrupt::Interrupt;
@@ -98,8 +98,6 @@ use worker::{IdCounters, Worker};
 
 /// Polling interval for state changes that raise no event.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Lines of output kept from a process that exited.
-const LAST_LINES: usize = 60;
 
 /// A running external system. Dropping it kills all its processes.
 #[derive(Debug)]
@@ -224,13 +222,25 @@ impl ExternalBackend {
                     break;
                 }
                 self.inbox.push(Observation::Died {
-                    last_lines: last_lines(&ended.log, LAST_LINES),
+                    last_lines: ended.last_lines,
                     node: ended.node,
                     status: ended.status.to_string(),
                 });
             }
         }
         let at_us = self.now_us();
+        for exit in self
+            .servers
+            .iter_mut()
+            .flat_map(|it| it.shutdown_crashes.drain(..))
+        {
+            self.circumstances.shutdown_crashes.push(ShutdownCrash {
+                at_us,
+                node: exit.node,
+                status: exit.status.to_string(),
+                last_lines: exit.last_lines,
+            });
+        }
         for service in &mut self.sidecars {
             let had_exited = service.has_exited();
             // A sidecar's own log shows why it fails, and the clients show whether that matters.
@@ -300,7 +310,7 @@ impl ExternalBackend {
             .map(|(probe, server)| probe.poll(server, &self.map))
             .collect();
         for (index, _) in ready.iter().enumerate().filter(|(_, is_ready)| **is_ready) {
-            if !self.operations.absent.contains(&self.servers[index].name) {
+            if !self.map.absent.contains(&self.servers[index].name) {
                 self.mark_ready(index);
             }
         }
@@ -448,7 +458,7 @@ impl Backend for ExternalBackend {
                     server.http_requests.begin_settling(self.settle_limit);
                 }
                 let servers = self.servers.iter();
-                let again = servers.map(|server| match &self.operations.absent {
+                let again = servers.map(|server| match &self.map.absent {
                     absent if absent.is_empty() => Prober::new(server),
                     absent if absent.contains(&server.name) => Prober::default(),
                     // A probe of all servers would wait for the removed ones.

@@ -119,6 +119,8 @@ pub struct NodeMap {
     pub description: Description,
     pub servers: Vec<Place>,
     pub layout: Layout,
+    /// The servers that may not be members.
+    pub(super) absent: Vec<String>,
     /// The additional names of each server and sidecar.
     aliases: BTreeMap<String, Vec<String>>,
     others: Vec<Place>,
@@ -199,6 +201,7 @@ impl NodeMap {
                 .map(|node| (node.clone(), aliases_of(description, &node)))
                 .collect(),
             servers: servers.map(|(n, name)| entry(name, 0, n)).collect(),
+            absent: Vec::new(),
             others,
             dir: dir.to_owned(),
             seed,
@@ -396,6 +399,7 @@ impl NodeMap {
             description: &self.description,
             workload: self.workload,
             servers: &self.servers,
+            absent: &self.absent,
             node: entry,
             dir: &short_dir(&client_dir_name(node)).display().to_string(),
             own: self.own_server(node, share.process),

@@ -1,6 +1,6 @@
 //! Runs a description's operator actions and its digest command, and prepares removed servers to rejoin.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -29,8 +29,7 @@ pub(super) struct Operations {
     results: BTreeMap<CommandId, CommandResult>,
     /// The host of the actions that are retried, once one has run.
     host: Option<Sandbox>,
-    /// The servers that may not be members.
-    pub absent: BTreeSet<String>,
+
     joins: u64,
 }
 
@@ -158,11 +157,12 @@ impl ExternalBackend {
             .run;
         let server = &mut self.servers[index];
         let program = server.program(command, command.in_image(), &self.map)?;
-        let exec = Exec::start_with_own_stderr(TIMEOUT, |stdout, stderr| {
-            server
-                .sandbox
-                .run_in(program(stdout, stderr), command.in_image().is_some())
-        })?;
+        let exec = Exec::start_with_own_stderr(
+            &mut server.sandbox,
+            TIMEOUT,
+            command.in_image().is_some(),
+            program,
+        )?;
         Ok(RunningCommand::new(exec, name, &server.sandbox, true))
     }
 
@@ -203,10 +203,10 @@ impl OperatorBackend for ExternalBackend {
     }
 
     fn set_member(&mut self, server: &str, is_member: bool) {
-        match is_member {
-            true => self.operations.absent.remove(server),
-            false => self.operations.absent.insert(server.to_owned()),
-        };
+        self.map.absent.retain(|it| it != server);
+        self.map
+            .absent
+            .extend((!is_member).then(|| server.to_owned()));
     }
 
     fn prepare_rejoin(&mut self, name: &str, rejoin: &Rejoin) -> Result<(), String> {

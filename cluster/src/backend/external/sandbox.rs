@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::os::fd::BorrowedFd;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
@@ -25,7 +26,20 @@ pub struct Sandbox {
     pub(super) creations: CreationLog,
     exits: BTreeMap<Pid, String>,
     state: FaultState,
+    /// The running commands, each with its value of [`COMMAND_ENV`].
+    commands: BTreeMap<Pid, (u64, Weak<()>)>,
+    last_command: u64,
 }
+
+/// A program other than a server. Dropping the handle before its exit kills it, with all its processes.
+#[derive(Debug)]
+pub struct CommandHandle {
+    pub pid: Pid,
+    _owner: Arc<()>,
+}
+
+/// The variable that marks the processes of one command, also if they have left its session.
+const COMMAND_ENV: &str = "PAXOSCTL_COMMAND";
 
 /// Current effect of a fault on a node's processes. Whether they are alive is observed, not stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,22 +92,33 @@ impl Sandbox {
             host,
             creations: map.creations.clone(),
             exits: BTreeMap::new(),
+            commands: BTreeMap::new(),
+            last_command: 0,
             state: FaultState::Unaffected,
         })
     }
 
-    /// # Errors
-    /// There is no such program, or it cannot be started.
-    pub fn run(&mut self, program: Program) -> Result<Pid, HostError> {
-        self.run_in(program, false)
+    /// Starts a command with one of the host's `run` methods.
+    pub fn run(
+        &mut self,
+        mut program: Program,
+        run: impl FnOnce(&mut Host, Program) -> Result<Pid, HostError>,
+    ) -> Result<CommandHandle, HostError> {
+        self.last_command += 1;
+        program
+            .env
+            .push((COMMAND_ENV.into(), self.last_command.to_string().into()));
+        let (pid, owner) = (self.spawn(|host| run(host, program))?, Arc::new(()));
+        self.commands
+            .insert(pid, (self.last_command, Arc::downgrade(&owner)));
+        Ok(CommandHandle { pid, _owner: owner })
     }
 
-    /// Runs a program in the host, or in the node's image.
-    pub fn run_in(&mut self, program: Program, is_of_image: bool) -> Result<Pid, HostError> {
-        self.spawn(|host| match is_of_image {
-            true => host.run_in_image(program),
-            false => host.run(program),
-        })
+    /// Kills a running command with all its processes.
+    pub fn kill(&mut self, pid: Pid) {
+        if let Some((number, _)) = self.commands.remove(&pid) {
+            self.host.kill_tree(pid, &format!("{COMMAND_ENV}={number}"));
+        }
     }
 
     /// Starts a program with one of the host's `run` methods.
@@ -114,9 +139,19 @@ impl Sandbox {
         self.exits.remove(&pid).as_deref().map(ExitStatus::parse)
     }
 
-    /// Drains [`Sandbox::fd`].
+    /// Drains [`Sandbox::fd`], and kills the commands that were abandoned.
     pub fn collect_ends(&mut self) {
-        self.exits.extend(self.host.ended());
+        for (pid, status) in self.host.ended() {
+            self.commands.remove(&pid);
+            self.exits.insert(pid, status);
+        }
+        while let Some((&pid, _)) = self
+            .commands
+            .iter()
+            .find(|(_, (_, owner))| owner.strong_count() == 0)
+        {
+            self.kill(pid);
+        }
     }
 
     /// Readable when a program has exited. None once the host has ended: polling would return at once.

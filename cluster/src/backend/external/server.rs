@@ -1,5 +1,7 @@
 //! One server of an external system: its host, its directory and its processes.
 
+mod exits;
+
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ffi::OsString;
@@ -30,6 +32,7 @@ use super::status::ProcessStatus;
 use crate::program::backend::common::output_capture::{OutputCapture, OutputLog, last_lines};
 use crate::program::clock::monotonic;
 use crate::program::private_fs;
+pub use exits::UnexpectedExit;
 
 /// Time limit of each `prepare` command, unless `within` is longer.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -48,6 +51,8 @@ pub struct Server {
     /// The server's image, if it has one.
     pub rootfs: Option<RootFs>,
     pub hooks: Hooks,
+    /// The processes that crashed after they were asked to stop, and have not been reported yet.
+    pub shutdown_crashes: Vec<UnexpectedExit>,
     /// Remarks on its startup that have not been reported yet.
     pub notes: Vec<String>,
     /// In start order.
@@ -80,6 +85,8 @@ struct ServerProcess {
     name: String,
     pid: Pid,
     output: OutputCapture,
+    /// The length of its log when it started.
+    log_offset: u64,
     ending: ExpectedExit,
     ended: Option<ExitStatus>,
     /// Whether the command exited with 0 and left other processes, which then stand for it.
@@ -91,15 +98,6 @@ impl ServerProcess {
     fn matches(&self, process: Option<&str>) -> bool {
         process.is_none_or(|process| process == self.name)
     }
-}
-
-/// An exit that was not requested.
-#[derive(Debug)]
-pub struct UnexpectedExit {
-    /// `s1`, or `s1/redis` for a server with several processes.
-    pub node: String,
-    pub status: ExitStatus,
-    pub log: PathBuf,
 }
 
 impl Server {
@@ -130,6 +128,7 @@ impl Server {
             spec,
             rootfs,
             hooks: Hooks::default(),
+            shutdown_crashes: Vec::new(),
             notes: Vec::new(),
             programs: Vec::new(),
             prepared: 0,
@@ -295,6 +294,10 @@ impl Server {
             super::secret_files::restore(&self.spec.files_once, &self.name, map)?;
         }
         self.write_files(&self.spec.files, map)?;
+        // Setup stands for an installation, which no power loss undoes. Later starts must not sync the server's own writes.
+        if let Some(disk) = self.disk.as_ref().filter(|_| self.starts == 0) {
+            disk.settle();
+        }
         let mut processes = match &self.spec.restart {
             Some(restart) if self.starts > 0 => restart.clone(),
             _ => self.spec.start.clone(),
@@ -329,6 +332,7 @@ impl Server {
         // Whoever a trigger names: a role can be any server, and a hint can name the server that did print the text.
         let awaited = map.awaited.iter().map(|(_, text)| text.clone());
         let wanted = wanted.chain(awaited).collect();
+        let log_offset = fs::metadata(&path).map_or(0, |it| it.len());
         let open = || -> std::io::Result<(OutputCapture, OwnedFd, OwnedFd)> {
             let words = match self.output_logs.entry(process.name.clone()) {
                 Entry::Occupied(words) => words.get().clone(),
@@ -350,6 +354,7 @@ impl Server {
             name: process.name,
             pid,
             output,
+            log_offset,
             ending: ExpectedExit::Unasked,
             ended: None,
             is_daemon: false,
@@ -414,63 +419,6 @@ impl Server {
             .collect()
     }
 
-    /// Collects exits, and returns the unexpected ones.
-    pub fn pump(&mut self, map: &NodeMap) -> Vec<UnexpectedExit> {
-        self.sandbox.collect_ends();
-        let mut unexpected = Vec::new();
-        for index in 0..self.programs.len() {
-            let running = &self.programs[index];
-            if running.ended.is_some() || running.is_daemon {
-                continue;
-            }
-            let Some(status) = self.sandbox.take_exit(running.pid) else {
-                continue;
-            };
-            // A command that exits with 0 may have left a daemon, as many servers do.
-            let is_daemon = status.is_success()
-                && running.ending == ExpectedExit::Unasked
-                && !self.sandbox.host.alive().is_empty();
-            let running = &mut self.programs[index];
-            if is_daemon {
-                running.is_daemon = true;
-                continue;
-            }
-            running.ended = Some(status.clone());
-            if !status.is_expected(running.ending) {
-                unexpected.push(self.exit_record(index, status, map));
-            }
-        }
-        let daemon = |running: &ServerProcess| running.is_daemon && running.ended.is_none();
-        if let Some(index) = self.programs.iter().position(daemon)
-            && self.sandbox.host.alive().is_empty()
-        {
-            let running = &mut self.programs[index];
-            running.ended = Some(ExitStatus::DaemonGone);
-            if running.ending == ExpectedExit::Unasked {
-                unexpected.push(self.exit_record(index, ExitStatus::DaemonGone, map));
-            }
-        }
-        self.advance_hooks(map);
-        unexpected
-    }
-
-    fn exit_record(&self, index: usize, status: ExitStatus, map: &NodeMap) -> UnexpectedExit {
-        let running = &self.programs[index];
-        running.output.drain();
-        UnexpectedExit {
-            node: self.node_name(&running.name),
-            status,
-            log: self.output_log(&running.name, map),
-        }
-    }
-
-    fn node_name(&self, process: &str) -> String {
-        match process {
-            "" => self.name.clone(),
-            process => format!("{}/{process}", self.name),
-        }
-    }
-
     /// Whether any process is running, or the named one.
     pub fn is_up(&self, process: Option<&str>) -> bool {
         let mut programs = self.programs.iter();
@@ -481,7 +429,7 @@ impl Server {
     pub fn signal(&mut self, process: Option<&str>, signal: Signal) {
         let programs = self.programs.iter_mut();
         for running in programs.filter(|running| running.matches(process)) {
-            // Any exit status is accepted: etcd dies from the signal, others exit with a code.
+            // Any orderly exit is accepted: etcd dies from the signal, others exit with a code.
             running.ending = ExpectedExit::Asked;
             if process.is_some() && running.ended.is_none() {
                 self.sandbox.host.signal(running.pid, signal);

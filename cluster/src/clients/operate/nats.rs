@@ -23,7 +23,7 @@ pub enum Action {
     Remove,
     /// Succeed once the server has joined and all streams have their replicas
     Add,
-    /// Print the last sequence number of the workload's stream, given the monitoring port
+    /// Print the replicas, last sequence number and size of the workload's stream, given the monitoring port
     Digest,
 }
 
@@ -205,11 +205,15 @@ async fn add(server: &Address, options: &Options) -> Report {
     Ok(format!("joined as {name}"))
 }
 
-/// The number of messages is left out, because each replica expires and deletes messages on its own.
 async fn digest(monitor: &Address) -> Report {
     let mut http = HttpConnection::new(BufferedStream::connect_plain(monitor).await?, monitor);
     let body = http
-        .call("GET", "/jsz?accounts=true&streams=true", "", b"")
+        .call(
+            "GET",
+            "/jsz?accounts=true&streams=true&config=true",
+            "",
+            b"",
+        )
         .await?
         .body;
     let state: Value = serde_json::from_slice(&body).map_err(|_| protocol_error("NATS", &body))?;
@@ -219,7 +223,23 @@ async fn digest(monitor: &Address) -> Report {
     let mut own = streams.filter(|stream| text(&stream["name"]).contains("paxosctl"));
     match (own.next(), own.next()) {
         (None, _) => Ok(NO_REPLICA.to_owned()),
-        (Some(stream), None) => Ok(format!("last sequence {}", stream["state"]["last_seq"])),
+        (Some(stream), None) => Ok(stream_digest(stream)),
         _ => failed("the server has the streams of several workloads"),
+    }
+}
+
+/// The number of messages is left out if messages expire or are deleted, because each replica does that on its own.
+fn stream_digest(stream: &Value) -> String {
+    let (config, state) = (&stream["config"], &stream["state"]);
+    let limits = ["max_age", "max_msgs", "max_bytes", "max_msgs_per_subject"];
+    let keeps_all =
+        config["retention"] == "limits" && limits.iter().all(|it| config[it].as_i64() <= Some(0));
+    let digest = format!(
+        "replicas={} last sequence {}",
+        config["num_replicas"], state["last_seq"]
+    );
+    match keeps_all {
+        true => format!("{digest}, {} messages", state["messages"]),
+        false => digest,
     }
 }

@@ -70,6 +70,7 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
 
     let interrupt = Interrupt::install()?;
     let mut session = Session::new(explorer, args, &dir, &interrupt);
+    session.storage.project = plan::Project::of(base);
     let mut done = session.explore();
     if done.is_ok() && !args.no_shrink {
         let default = args.lasts.min(MAX_DEFAULT_SHRINK_TIME);

@@ -9,7 +9,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
-use paxosctl_engine::plan::Plan;
+use paxosctl_engine::plan::{Plan, Project};
 use paxosctl_hosts::remove_all;
 
 use super::super::check_run::CheckedRun;
@@ -40,6 +40,8 @@ pub(super) struct Storage {
     run_bytes: u64,
     saved_bytes: u64,
     is_measured: bool,
+    /// The project to which the plans of saved runs refer.
+    pub project: Option<Project>,
 }
 
 impl Storage {
@@ -50,6 +52,7 @@ impl Storage {
             run_bytes: MIN_RUN_BYTES,
             saved_bytes: 0,
             is_measured: false,
+            project: None,
         }
     }
 
@@ -97,8 +100,13 @@ impl Storage {
             .and_then(|()| fs::rename(from, &to).or_else(|_| copy(from, &to)));
         remove(from);
         moved.map_err(|error| Failure::file("write", &to, error))?;
+        let dir = RunDir::open_with_result(&to)?;
+        if let Some(project) = &self.project {
+            save::save_project(&dir, project)?;
+            dir.save(&dir.plan(), &project.portable(plan))?;
+        }
         // The result and its page name their directory.
-        save::finish(&RunDir::open_with_result(&to)?, checked, None).map(drop)
+        save::finish(&dir, checked, None).map(drop)
     }
 }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use nix::fcntl::posix_fallocate;
 use paxosctl_engine::history::{HistoryWriter, Line};
-use paxosctl_engine::plan::Plan;
+use paxosctl_engine::plan::{Plan, Project};
 use paxosctl_engine::result::{Reason, Verdict};
 
 use super::super::check_run::CheckedRun;
@@ -39,8 +39,23 @@ pub(in crate::program::commands) fn create_run_dir(
     let resolved = serde_json::to_string_pretty(plan).expect("a plan is JSON");
     dir.save(&dir.resolved_plan(), &resolved)?;
     dir.save(&dir.schedule(), &timeline::render(plan, seed))?;
+    if let Some(project) = Project::of(plan) {
+        save_project(&dir, &project)?;
+    }
     reserve_space(&dir);
     Ok(dir)
+}
+
+/// # Errors
+/// The file cannot be written.
+pub(in crate::program::commands) fn save_project(
+    dir: &RunDir,
+    project: &Project,
+) -> Result<(), Failure> {
+    // JSON cannot hold a path that is not UTF-8. Derived plans then look for the project themselves.
+    serde_json::to_string_pretty(project).map_or(Ok(()), |text| {
+        dir.save(&dir.path().join(Project::FILE), &text)
+    })
 }
 
 /// Saves the history that `run` produces, before any check. `run` receives a sink for lines, and a predicate that tells

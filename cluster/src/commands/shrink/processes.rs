@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
-use paxosctl_engine::plan::{self, Plan, emit};
+use paxosctl_engine::plan::{self, Plan, Project, emit};
 use paxosctl_engine::result::RunResult;
 use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::shrink::flaky::{self, ClaimGuard, Limits, Runner, Signature, Trial};
@@ -17,6 +17,7 @@ use super::runner::{SubprocessRunner, trace};
 use super::{SHRUNK_FILE, describe_plan, is_smaller, saved_result};
 use crate::program::commands::check_run;
 use crate::program::commands::event_format::count;
+use crate::program::commands::run::save::save_project;
 use crate::program::exit::Failure;
 use crate::program::state::RunDir;
 
@@ -99,7 +100,7 @@ pub(in crate::program::commands) struct Minimized {
     pub text: String,
 }
 
-/// Runs the unchanged plan of a violated run once per job. `None` unless they all end within the time.
+/// Runs the unchanged plan of a violated run once per job, with consecutive seeds. `None` unless they all end within the time.
 ///
 /// # Errors
 /// The run is not saved.
@@ -112,8 +113,12 @@ pub(in crate::program::commands) fn sample_rate(
     let Some(signature) = options.signature_in(&result) else {
         return Ok(None);
     };
+    let plan = Plan {
+        seed: Some(result.seed),
+        ..expand_random(&plan, result.seed)
+    };
     let mut runner = SubprocessRunner::new(&signature, result.world, &options.work_dir, stop);
-    (0..options.jobs).for_each(|id| runner.start(id, &plan));
+    (0..options.jobs).for_each(|id| runner.start(id, &flaky::reseeded(&plan, id as u32)));
     let mut rate = FailureRate { failed: 0, runs: 0 };
     for _ in 0..options.jobs {
         let Some((_, trial)) = runner.wait(options.time) else {
@@ -152,6 +157,7 @@ pub(in crate::program::commands) fn minimize_run(
     let mut limits = Limits::new(options.time, if has_ports { 1 } else { options.jobs });
     (limits.runs, limits.tries) = (options.runs, options.tries);
     limits.soft_time = options.soft_time;
+    limits.is_deterministic = result.world.is_virtual();
     let mut runner = SubprocessRunner::new(&signature, result.world, &options.work_dir, stop);
     let mut guard = ClaimGuard::new(&plan, result.seed, &original, &mut runner);
     let found = flaky::minimize(&plan, result.seed, &original, &limits, &mut guard, progress);
@@ -188,7 +194,7 @@ pub(in crate::program::commands) fn minimize_run(
     let Some(small) = found.plan else {
         return Ok(minimized);
     };
-    if found.rate.runs > 0 && found.rate.failed == 0 {
+    if found.rate.runs > 0 && found.rate.failed == 0 && !found.fails_with_own_seed {
         let fresh = count(found.rate.runs as usize, "fresh run");
         minimized.summary =
             format!("no plan was saved: the best failed in the search, but not in {fresh}");
@@ -199,7 +205,16 @@ pub(in crate::program::commands) fn minimize_run(
         );
         return Ok(minimized);
     }
+    // The rate says nothing about the plan's own seed.
+    let depends_on_seed =
+        found.fails_with_own_seed && (limits.is_deterministic || found.rate.failed == 0);
+    let seed = small.seed.unwrap_or_default();
     let rate = match found.rate {
+        FailureRate { runs: 0, .. } if depends_on_seed => format!("fails with seed {seed}"),
+        FailureRate { failed, runs } if depends_on_seed => format!(
+            "fails with seed {seed}, and with {failed} of {}",
+            count(runs as usize, "other seed")
+        ),
         FailureRate { runs: 0, .. } => "failed at least once; its rate was not measured".to_owned(),
         FailureRate { failed, runs } => {
             format!("fails in {failed} of {}", count(runs as usize, "run"))
@@ -211,10 +226,14 @@ pub(in crate::program::commands) fn minimize_run(
         .map_or_else(String::new, |evidence| {
             format!("on a corrected system it may be inconclusive: {evidence}\n")
         });
-    let small = match runner.inconclusive(&small, "traffic") {
+    let mut small = match runner.inconclusive(&small, "traffic") {
         Some(_) => without_traffic_minimums(small),
         None => small,
     };
+    if let Some(project) = Project::load(dir.path()).or_else(|| Project::of(&plan)) {
+        save_project(dir, &project)?;
+        small.source = project.portable(&small);
+    }
     let path = dir.path().join(SHRUNK_FILE);
     dir.save(
         &path,
@@ -231,7 +250,7 @@ pub(in crate::program::commands) fn minimize_run(
     let flags = result.world.option();
     let outcome = format!("still {check} (after {runs}; {status})");
     let measured = match found.rate.runs {
-        0 => rate.clone(),
+        runs if runs == 0 || depends_on_seed => rate.clone(),
         _ => found.rate.to_string(),
     };
     let plan = expand_random(&plan, result.seed);

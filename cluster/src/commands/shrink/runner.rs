@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use paxosctl_engine::history::Line;
-use paxosctl_engine::plan::Plan;
+use paxosctl_engine::plan::{Plan, emit};
 use paxosctl_engine::result::{Outcome, RunResult, Verdict};
 use paxosctl_engine::shrink::flaky::{Runner, Signature, Trace, Trial};
 use paxosctl_engine::under_test::ExecutionMode;
@@ -24,14 +24,28 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Time for a cancelled run to end its cluster, after which it is killed.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The text of a plan without its seed, and the seed.
+type RunKey = (String, Option<u64>);
+
+fn unseeded(plan: &Plan) -> String {
+    emit::yaml(&Plan {
+        seed: None,
+        ..plan.clone()
+    })
+}
+
 pub(super) struct SubprocessRunner<'a> {
     signature: &'a Signature,
     mode: ExecutionMode,
     work_dir: &'a Path,
     stop: &'a dyn Fn() -> bool,
     began: Instant,
-    /// By id, with the text of the plan. A run that could not be started has its error.
-    running: BTreeMap<usize, (String, Result<SubprocessRun, Failure>)>,
+    /// By id. A run that could not be started has its error.
+    running: BTreeMap<usize, (RunKey, Result<SubprocessRun, Failure>)>,
+    /// The outcomes of the simulated runs, which need no repetition.
+    simulated: BTreeMap<RunKey, Trial>,
+    /// The runs that were answered from `simulated`, and not awaited yet.
+    repeated: Vec<(usize, Trial)>,
     /// The violated checks of each completed run, by the text of its plan.
     violated: BTreeMap<String, Vec<Vec<String>>>,
     /// The evidence of each check that was inconclusive in some run of a plan, by the plan's text and the check.
@@ -56,6 +70,8 @@ impl<'a> SubprocessRunner<'a> {
             stop,
             began: Instant::now(),
             running: BTreeMap::new(),
+            simulated: BTreeMap::new(),
+            repeated: Vec::new(),
             violated: BTreeMap::new(),
             inconclusive: BTreeMap::new(),
             failure: None,
@@ -65,7 +81,7 @@ impl<'a> SubprocessRunner<'a> {
 
     /// For each check, the number of a plan's last `runs` runs that violated it.
     pub fn violations(&self, plan: &Plan, runs: u32) -> BTreeMap<String, u32> {
-        let all = self.violated.get(&plan.source).into_iter().flatten();
+        let all = self.violated.get(&unseeded(plan)).into_iter().flatten();
         let mut counts = BTreeMap::new();
         for check in all.rev().take(runs as usize).flatten() {
             *counts.entry(check.clone()).or_default() += 1;
@@ -75,7 +91,7 @@ impl<'a> SubprocessRunner<'a> {
 
     /// The evidence of a check, if it was inconclusive in some run of the plan.
     pub fn inconclusive(&self, plan: &Plan, check: &str) -> Option<&str> {
-        let key = (plan.source.clone(), check.to_owned());
+        let key = (unseeded(plan), check.to_owned());
         self.inconclusive.get(&key).map(String::as_str)
     }
 
@@ -118,17 +134,29 @@ pub(super) fn trace(signature: &Signature, result: &RunResult, dir: &RunDir) -> 
 
 impl Runner for SubprocessRunner<'_> {
     fn start(&mut self, id: usize, plan: &Plan) {
+        let key = (unseeded(plan), plan.seed);
+        if let Some(trial) = self.simulated.get(&key) {
+            return self.repeated.push((id, trial.clone()));
+        }
         let run = SubprocessRun::start(&plan.source, self.mode, self.work_dir, |_| {});
-        self.running.insert(id, (plan.source.clone(), run));
+        self.running.insert(id, (key, run));
     }
 
     fn wait(&mut self, deadline: Duration) -> Option<(usize, Trial)> {
         while !(self.stop)() {
+            if let Some(known) = self.repeated.pop() {
+                return Some(known);
+            }
             let ended = self.running.iter_mut().find_map(|(id, (_, run))| {
                 (run.as_mut().map_or(true, SubprocessRun::has_ended)).then_some(*id)
             });
-            if let Some((id, (source, run))) = ended.and_then(|id| self.running.remove_entry(&id)) {
-                let trial = run.and_then(|run| self.trial(source, run));
+            if let Some((id, (key, run))) = ended.and_then(|id| self.running.remove_entry(&id)) {
+                let trial = run.and_then(|run| self.trial(key.0.clone(), run));
+                if let Ok(known @ (Trial::Passed | Trial::Failed(_))) = &trial
+                    && self.mode.is_virtual()
+                {
+                    self.simulated.insert(key, known.clone());
+                }
                 let void = |failure| {
                     self.failure = Some(failure);
                     Trial::Void
@@ -144,6 +172,7 @@ impl Runner for SubprocessRunner<'_> {
     }
 
     fn cancel(&mut self) {
+        self.repeated.clear();
         let running = std::mem::take(&mut self.running).into_values();
         let mut running: Vec<SubprocessRun> = running.flat_map(|(_, run)| run).collect();
         // A child that has not been reaped keeps its id.

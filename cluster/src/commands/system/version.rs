@@ -1,10 +1,14 @@
 //! Detects an installed program's version by running it.
 
 use std::io::Read;
+use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
+
+use nix::sys::signal::{Signal, killpg};
+use nix::unistd::Pid;
 
 const VERSION_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_OUTPUT_BYTES: u64 = 4 << 10;
@@ -13,6 +17,7 @@ const MAX_OUTPUT_BYTES: u64 = 4 << 10;
 pub fn version(program: &str, args: &[&str]) -> Option<String> {
     let mut child = Command::new(program)
         .args(args)
+        .process_group(0)
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
@@ -27,7 +32,7 @@ pub fn version(program: &str, args: &[&str]) -> Option<String> {
         let _ = sender.send(text);
     });
     let text = receiver.recv_timeout(VERSION_TIMEOUT).ok();
-    let _ = child.kill();
+    let _ = killpg(Pid::from_raw(child.id() as i32), Signal::SIGKILL);
     let _ = child.wait();
     parse_version(&String::from_utf8_lossy(&text?))
 }

@@ -1,6 +1,9 @@
 //! Lowers operator actions on an external system: program upgrades and named steps.
 
-use crate::fault::{FaultKind, FaultSpec, ParamValue, Selector};
+use std::collections::BTreeSet;
+
+use crate::fault::{FaultEffect, FaultKind, FaultSpec, ParamValue, Selector};
+use crate::plan::Plan;
 use crate::plan::error::suggest_or_list;
 use crate::plan::lower::Lowering;
 use crate::plan::raw::RawEntry;
@@ -68,5 +71,32 @@ impl Lowering {
         spec.params
             .set("step", ParamValue::Text((*step).to_owned()));
         Some(spec)
+    }
+
+    /// Rejects the faults whose operator action cannot work.
+    pub(in crate::plan::lower) fn check_actions(&mut self, plan: &Plan, faults: Option<RawEntry>) {
+        let (Some(description), Some(entry)) = (plan.system.description(), faults) else {
+            return;
+        };
+        let mut reported = BTreeSet::new();
+        for fault in &plan.faults {
+            let FaultEffect::Step(name) = fault.spec.effect() else {
+                continue;
+            };
+            let adds = fault.lasts.is_some() || !description.operator.removes(&name);
+            let is_target = |server: &str| {
+                !fault.spec.names_node(&|_| true) || fault.spec.names_node(&|it| it == server)
+            };
+            if let Some((problem, help)) =
+                description.action_problem(&name, &plan.servers(), &|it| adds && is_target(it))
+                && reported.insert(name.clone())
+            {
+                self.errors.error_with_help(
+                    entry.key.span,
+                    format!("`{name}` cannot run: {problem}"),
+                    help,
+                );
+            }
+        }
     }
 }

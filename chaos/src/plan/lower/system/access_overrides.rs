@@ -82,7 +82,7 @@ impl Lowering {
         };
         let lacks_user = system.client_access.user.is_none();
         for (name, RawEntry { key, value }) in entries(map.value) {
-            let is_off = name == "tls" && value.text() == Some("false");
+            let is_off = name == "tls" && value.boolean() == Some(false);
             if ACCESS_KEYS.contains(&name) && !accepted.contains(&name) && !is_off {
                 let message = format!("the {client} client has no `{name}`");
                 let help = format!("it accepts {}", accepted.join(", "));

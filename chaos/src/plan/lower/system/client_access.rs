@@ -52,9 +52,9 @@ impl Lowering {
 
     /// `tls: {ca: ca.pem, cert: client.pem, key: client.key}`, `tls: true` or `tls: false`.
     fn client_tls(&mut self, entry: RawEntry) -> Option<ClientTls> {
-        match entry.value.text() {
-            Some("true") => return Some(ClientTls::default()),
-            Some("false") => return None,
+        match entry.value.boolean() {
+            Some(true) => return Some(ClientTls::default()),
+            Some(false) => return None,
             _ => {}
         }
         let keys = ["ca", "cert", "key", "server_name"];

@@ -368,6 +368,7 @@ impl Lowering {
                 continue;
             };
             let scope = ListScope {
+                members: self.is_set(raw.members),
                 of: (raw.of.and_then(|of| self.list_scope(of, placeholders)))
                     .filter(|of| of != ALL_SERVERS),
                 per_shard: raw.per.is_some_and(|per| {

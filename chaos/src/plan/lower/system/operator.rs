@@ -40,6 +40,10 @@ impl Lowering {
             let has_leader =
                 description.leader.is_some() || role.is_some_and(|it| it.leader.is_some());
             let (problem, help) = match (&action.membership, action.safe) {
+                (None, _) if action.may_abort => (
+                    "has `may_abort`, but changes no membership",
+                    "remove the key, or add `membership`",
+                ),
                 (Some(Membership::Add(_)), _) if add != Some(name) => {
                     ("is a second action with `membership: add`", "keep only one")
                 }
@@ -75,6 +79,7 @@ impl Lowering {
                 self.one_of(safe, &SafeTarget::NAMES, "not a value of `safe`", help)
             }),
             role: raw.role.and_then(|role| self.action_role(role, known)),
+            may_abort: self.is_set(raw.may_abort),
             retry: self.is_set(raw.retry) || membership.is_some(),
             server_args: self.argument_list(raw.server_args, known),
             membership,
@@ -136,7 +141,7 @@ impl Lowering {
         known: &PlaceholderScope,
         description: &Description,
     ) -> Option<DigestProbe> {
-        if entry.value.text() == Some("false") {
+        if entry.value.boolean() == Some(false) {
             return None;
         }
         let mut groups = description.server_groups.iter();
@@ -172,9 +177,7 @@ impl Lowering {
         command.map_or_else(Vec::new, |Command(args)| args)
     }
 
-    fn is_set(&mut self, entry: Option<RawEntry>) -> bool {
-        let names = [("true", true), ("false", false)];
-        entry.and_then(|entry| self.one_of(entry, &names, "not a boolean", "write true or false"))
-            == Some(true)
+    pub(super) fn is_set(&mut self, entry: Option<RawEntry>) -> bool {
+        entry.and_then(|entry| self.parse_scalar(entry, crate::units::boolean)) == Some(true)
     }
 }

@@ -4,7 +4,7 @@ use super::placeholders::PlaceholderScope;
 use crate::plan::lower::Lowering;
 use crate::plan::raw::RawEntry;
 use crate::plan::raw::entries;
-use crate::system::{Command, Description};
+use crate::system::{Command, DROPPED_ARGUMENTS, Description};
 
 impl Lowering {
     pub(in crate::plan::lower) fn override_program(
@@ -49,8 +49,7 @@ impl Lowering {
         self.per_role(entry, description, &mut |this, entry, description| {
             for (process, entry) in this.per_process(entry, description) {
                 if description.drops_arguments(&process) {
-                    let message = "the server is started by a shell that does not forward arguments";
-                    let help = "forward them in the system description: start: \"sh -c 'exec ./kv \\\"$@\\\"' kv\"";
+                    let (message, help) = DROPPED_ARGUMENTS;
                     this.errors.error_with_help(entry.value.span, message, help);
                 }
                 if let Some(Command(args)) = this.command(entry, known) {

@@ -5,7 +5,6 @@ use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::time::Duration;
 
-use nix::unistd::Pid;
 use paxosctl_engine::workload::{Operation, Outcome};
 use paxosctl_sim::guest;
 
@@ -15,6 +14,7 @@ use crate::program::backend::common::load::CompletedOp;
 use crate::program::backend::common::output_capture::{OutputCapture, OutputLog};
 use crate::program::backend::external::malformed_log;
 use crate::program::backend::external::node_map::NodeMap;
+use crate::program::backend::external::sandbox::CommandHandle;
 use crate::program::clients::jsonl::{self, ClientLine, Reader};
 use crate::program::redact;
 
@@ -28,7 +28,7 @@ const MAX_MALFORMED: u32 = 20;
 /// A process that uses the JSON-lines client protocol.
 #[derive(Debug)]
 pub struct ClientProcess {
-    pub pid: Pid,
+    pub command: CommandHandle,
     /// The only session that the process serves, if each session has its own process.
     pub own_session: Option<u32>,
     /// Set if session guarantees are checked.

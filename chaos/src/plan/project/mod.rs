@@ -1,0 +1,136 @@
+//! Plans that test the checkout in which they are run.
+//!
+//! The key `project` names a file by its path from the project's root. The nearest directory above the plan that has this file is
+//! the base of the plan's relative paths, so the plan works anywhere in any checkout. The search stops at the root of
+//! a repository.
+
+mod portable;
+#[cfg(test)]
+mod tests;
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::files::absolute;
+use super::{Lint, Plan, yaml};
+
+/// The directory in which users keep their plans.
+const PLANS: &str = "plans";
+
+/// The project that a run tested, and the way in which derived plans refer to it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Project {
+    root: PathBuf,
+    /// The working directory of the run.
+    work_dir: PathBuf,
+    /// The lines of `project` and `system`.
+    reference: String,
+}
+
+impl Project {
+    /// The file in a saved run.
+    pub const FILE: &str = "project.json";
+
+    pub fn load(run_dir: &Path) -> Option<Project> {
+        serde_json::from_slice(&std::fs::read(run_dir.join(Project::FILE)).ok()?).ok()
+    }
+}
+
+/// An absolute path without `..` and without links to directories, as far as it exists.
+fn resolved(path: &Path) -> PathBuf {
+    let path = absolute(path);
+    match (path.parent(), path.file_name()) {
+        (Some(parent), Some(name)) if !path.is_dir() => resolved(parent).join(name),
+        _ => path.canonicalize().unwrap_or(path),
+    }
+}
+
+fn dir_of(file: &Path) -> PathBuf {
+    resolved(file.parent().unwrap_or(file))
+}
+
+fn work_dir() -> PathBuf {
+    resolved(Path::new("."))
+}
+
+/// The root of the repository that holds a directory. A repository of dotfiles is no project.
+fn repository(dir: &Path) -> Option<&Path> {
+    let root = dir.ancestors().find(|it| {
+        [".git", ".hg", ".jj"]
+            .iter()
+            .any(|name| it.join(name).exists())
+    })?;
+    (std::env::home_dir().as_deref() != Some(root)).then_some(root)
+}
+
+/// The nearest directory from `dir` up that has this file. One named `plans` comes last, as it may hold a plan of the same name.
+fn root_above(dir: &Path, file: &str) -> Option<PathBuf> {
+    let limit = repository(dir).unwrap_or(Path::new("/"));
+    let roots = dir
+        .ancestors()
+        .filter(|it| it.starts_with(limit) && it.join(file).exists());
+    roots
+        .min_by_key(|it| it.ends_with(PLANS))
+        .map(Path::to_owned)
+}
+
+/// The root of the project of the plan at `path`, whose `project` is `file`.
+pub(super) fn find_root(path: &Path, file: &str) -> Option<PathBuf> {
+    find_root_from(&work_dir(), &dir_of(path), file)
+}
+
+fn find_root_from(work_dir: &Path, dir: &Path, file: &str) -> Option<PathBuf> {
+    let Some(saved) = Project::load(dir) else {
+        return root_above(dir, file)
+            .or_else(|| root_above(work_dir, file).filter(|_| repository(dir).is_none()));
+    };
+    // A saved run belongs to no checkout. Where it was made, the commands that it printed repeat it.
+    let recorded = Some(saved.root).filter(|it| it.join(file).exists());
+    let is_unmoved = saved.work_dir == work_dir
+        && root_above(dir.parent()?, file)
+            .is_none_or(|own| own == work_dir || Some(own) == recorded);
+    let elsewhere = || root_above(work_dir, file).or_else(|| root_above(dir.parent()?, file));
+    recorded
+        .clone()
+        .filter(|_| is_unmoved)
+        .or_else(elsewhere)
+        .or(recorded)
+}
+
+/// Warns if a plan tests another directory than its location or the working directory suggests.
+pub(super) fn lint(plan: &Plan) -> Option<Lint> {
+    let (source, dir, work_dir) = (yaml::source_of(plan)?, dir_of(&plan.path), work_dir());
+    if let Some(node) = source.value_of("project") {
+        let root = find_root(&plan.path, node.text()?)?;
+        let is_obvious = root_above(&work_dir, node.text()?)
+            .map_or(dir.starts_with(&root), |current| current == root);
+        return (!is_obvious).then(|| Lint {
+            line: node.span.line,
+            message: format!("this plan tests the project in {}", root.display()),
+            help: "to test another checkout, copy the plan into it".to_owned(),
+        });
+    }
+    let node = source.value_of("system")?.value_of("here")?;
+    let here = Path::new(node.text()?);
+    // Built-in systems have `/`.
+    if here.is_relative() || here.parent().is_none() {
+        return None;
+    }
+    let folder = dir
+        .ancestors()
+        .find(|it| it.ends_with(PLANS) || it.ends_with(".paxosctl"));
+    let current = Some(work_dir.as_path()).filter(|it| dir.starts_with(it));
+    let own = repository(&dir)
+        .or(folder.and_then(Path::parent))
+        .or(current)
+        .unwrap_or(&dir);
+    (!resolved(here).starts_with(own)).then(|| Lint {
+        line: node.span.line,
+        message: format!(
+            "`here` is {}, outside this plan's project, so the plan tests the programs there",
+            here.display()
+        ),
+        help: "refer to the description by a relative path: system: ../kv.yaml".to_owned(),
+    })
+}

@@ -1,0 +1,284 @@
+//! Rewrites a plan's `system` so that its paths start at the root of the project.
+
+use std::path::{Path, PathBuf};
+
+use super::{PLANS, Project, dir_of, find_root, repository, resolved, work_dir};
+use crate::fault::FaultEffect;
+use crate::plan::emit::{quoted, scalar};
+use crate::plan::raw::entries;
+use crate::plan::yaml::{self, Content, YamlNode};
+use crate::plan::{Plan, load_description, shell};
+use crate::system::{Description, builtin};
+
+impl Project {
+    /// The project of a plan that was loaded from the working directory. `None` if the plan needs none of its files.
+    pub fn of(plan: &Plan) -> Option<Project> {
+        let (description, source) = (plan.system.description()?, yaml::source_of(plan)?);
+        let source = match source.value_of("system") {
+            Some(_) => source,
+            None => reference_to_description(plan)?,
+        };
+        let base = match source.value_of("project") {
+            Some(file) => find_root(&plan.path, file.text()?)?,
+            None => dir_of(&plan.path),
+        };
+        let (system, work_dir) = (source.value_of("system")?, work_dir());
+        let current =
+            Some(work_dir.as_path()).filter(|it| base.starts_with(it) && it.parent().is_some());
+        let outermost = repository(&base).or(current).unwrap_or(&base);
+        // An absolute path to another place, such as /opt, means the same in every checkout.
+        let own = |path: &str| {
+            Some(resolved(&base.join(path)))
+                .filter(|it| Path::new(path).is_relative() || it.starts_with(outermost))
+        };
+
+        let mut files = Vec::new();
+        let is_inline = system.is_map() && system.value_of("use").is_none();
+        match is_inline {
+            true => {
+                mentioned_files(system, &description.here, &mut files);
+                let here = relative(&resolved(&description.here), &base);
+                files
+                    .iter_mut()
+                    .for_each(|file| *file = format!("{here}/{file}"));
+            }
+            false => drop(flow(system, Position::System, &mut |path| {
+                files.push(path.to_owned());
+                String::new()
+            })),
+        }
+        files.extend(upgrades(plan));
+        let mut files = files.iter().filter_map(|path| own(path));
+        let uses_here = is_inline && plan.source.contains("{here}");
+        let anchor = files.next().or(uses_here.then(|| resolved(&plan.path)));
+        if anchor.as_ref().is_some_and(|it| !it.exists()) {
+            return None;
+        }
+        let root = anchor
+            .as_ref()
+            .map_or(base.clone(), |it| choose_root(&base, it, outermost));
+        let rebase = &mut |path: &str| own(path).map_or(path.to_owned(), |it| relative(&it, &root));
+        let here = anchor
+            .as_ref()
+            .map(|_| relative(&resolved(&description.here), &root));
+        let system = match description.maelstrom {
+            Some(_) => maelstrom(system, &here?, rebase)?,
+            None if is_inline => inline(system, description, here),
+            None if anchor.is_none() && description.here.parent().is_none() => return None,
+            None => format!(" {}", flow(system, Position::System, rebase)),
+        };
+        let project = anchor.map(|it| {
+            format!(
+                "project: {}\n",
+                scalar(relative(&it, &root).trim_start_matches("./"))
+            )
+        });
+        let reference = format!("{}system:{system}\n", project.unwrap_or_default());
+        Some(Project {
+            root,
+            work_dir,
+            reference,
+        })
+    }
+
+    /// The text of a plan that was derived from this project's, with a reference in place of its description.
+    pub fn portable(&self, plan: &Plan) -> String {
+        let lines = || plan.source.split_inclusive('\n');
+        let is_before = |line: &&str| !line.starts_with("system:");
+        let before: String = lines().take_while(is_before).collect();
+        let mut after: String = lines()
+            .skip_while(is_before)
+            .skip(1)
+            .skip_while(|line| line.starts_with(' '))
+            .collect();
+        // The default workload of the description may change.
+        if !after.starts_with("workload:") {
+            after.insert_str(0, &format!("workload: {}\n", plan.workload.as_str()));
+        }
+        for program in upgrades(plan) {
+            let path = resolved(Path::new(&program));
+            if path.starts_with(&self.root) {
+                after = after.replace(&program, &relative(&path, &self.root));
+            }
+        }
+        before + &self.reference + &after
+    }
+}
+
+/// The `system` of a default plan, whose path is that of a description.
+fn reference_to_description(plan: &Plan) -> Option<YamlNode> {
+    load_description(&plan.path).ok()?;
+    let file = format!("./{}", plan.path.file_name()?.display());
+    let source = format!("system: {}", quoted(&file));
+    yaml::source_of(&Plan {
+        source,
+        ..plan.clone()
+    })
+}
+
+/// The paths of the programs to which a plan upgrades.
+fn upgrades(plan: &Plan) -> impl Iterator<Item = String> {
+    plan.faults
+        .iter()
+        .filter_map(|fault| match fault.spec.effect() {
+            FaultEffect::Upgrade(program) if program.starts_with('/') => Some(program),
+            _ => None,
+        })
+}
+
+/// The nearest directory above both the plan and its file that has `plans/`, or else `outermost`.
+fn choose_root(base: &Path, file: &Path, outermost: &Path) -> PathBuf {
+    let mut common = base.ancestors().filter(|it| file.starts_with(it));
+    if !file.starts_with(outermost) && repository(base).is_none() {
+        return common.next().unwrap_or(base).to_owned();
+    }
+    common
+        .find(|it| it.starts_with(outermost) && it.join(PLANS).is_dir())
+        .unwrap_or(outermost)
+        .to_owned()
+}
+
+/// The path from `root`. It has a slash, so that it is never taken for a name.
+fn relative(path: &Path, root: &Path) -> String {
+    let mut levels = root.ancestors().enumerate();
+    match levels
+        .find_map(|(up, dir)| Some((up, path.strip_prefix(dir).ok()?)))
+        .unwrap_or((0, path))
+    {
+        (0, rest) => format!("./{}", rest.display()),
+        (up, rest) => format!("{}{}", "../".repeat(up), rest.display()),
+    }
+}
+
+/// Collects the files that the words of an inline description name, relative to `here`.
+fn mentioned_files(node: &YamlNode, here: &Path, files: &mut Vec<String>) {
+    match &node.content {
+        Content::List(items) => items.iter().for_each(|it| mentioned_files(it, here, files)),
+        Content::Map(entries) => entries
+            .iter()
+            .for_each(|(_, it)| mentioned_files(it, here, files)),
+        _ => {
+            let text = node.text().unwrap_or_default().replace("{here}/", "./");
+            let words = text
+                .split(|it: char| it.is_whitespace() || "\"'=:;,@{}".contains(it))
+                .chain([text.as_str()]);
+            let is_named = |word: &&str| {
+                !word.starts_with('/')
+                    && Path::new(word).file_name().is_some()
+                    && (here.join(word).is_file()
+                        || (word.contains('/') && here.join(word).is_dir()))
+            };
+            files.extend(words.filter(is_named).map(str::to_owned));
+        }
+    }
+}
+
+/// The place of a value within `system`, which decides whether it is a path.
+#[derive(Clone, Copy, PartialEq)]
+enum Position {
+    System,
+    Program,
+    Image,
+    Tls,
+    Needs,
+    Path,
+    Other,
+}
+
+impl Position {
+    fn of_value(self, key: &str) -> Position {
+        match (self, key) {
+            (Position::System, "use") => Position::System,
+            (Position::System, "program") | (Position::Program, _) => Position::Program,
+            (Position::System, "image") => Position::Image,
+            (Position::System, "tls") => Position::Tls,
+            (Position::System, "needs") => Position::Needs,
+            (Position::Tls, "ca" | "cert" | "key") => Position::Path,
+            _ => Position::Other,
+        }
+    }
+
+    fn is_path(self, text: &str) -> bool {
+        match self {
+            Position::System => builtin(text).is_none(),
+            Position::Program | Position::Needs => text.contains('/') && !text.starts_with('{'),
+            Position::Image => {
+                text.starts_with('.') || text.contains(".tar") || text.ends_with(".tgz")
+            }
+            Position::Path => true,
+            Position::Tls | Position::Other => false,
+        }
+    }
+}
+
+/// A node in flow style, with each path replaced.
+fn flow(node: &YamlNode, position: Position, rebase: &mut dyn FnMut(&str) -> String) -> String {
+    match &node.content {
+        Content::Empty => "~".to_owned(),
+        Content::Text(it) if position.is_path(it.text.trim()) => {
+            quoted(&rebase(it.text.trim().trim_start_matches("{here}/")))
+        }
+        Content::Text(it) if !it.is_plain => quoted(&it.text),
+        Content::Text(it) if node.json().is_string() => scalar(&it.text),
+        Content::Text(it) => it.text.clone(),
+        Content::List(items) => format!(
+            "[{}]",
+            Vec::from_iter(items.iter().map(|it| flow(it, position, rebase))).join(", ")
+        ),
+        Content::Map(entries) => {
+            let of_key = if position == Position::Needs {
+                position
+            } else {
+                Position::Other
+            };
+            let entries = entries.iter().map(|(key, value)| {
+                let of_value = position.of_value(key.text().unwrap_or_default());
+                format!(
+                    "{}: {}",
+                    flow(key, of_key, rebase),
+                    flow(value, of_value, rebase)
+                )
+            });
+            format!("{{{}}}", Vec::from_iter(entries).join(", "))
+        }
+    }
+}
+
+/// The entries of a map as a block, with these values in place of its own.
+fn block(map: &YamlNode, replaced: &[(&str, Option<String>)]) -> String {
+    let new = replaced
+        .iter()
+        .filter_map(|(key, value)| Some((*key, quoted(value.as_ref()?))));
+    let kept = entries(map).filter(|(key, _)| replaced.iter().all(|it| it.0 != *key));
+    let kept =
+        kept.map(|(key, entry)| (key, flow(entry.value, Position::Other, &mut str::to_owned)));
+    new.chain(kept)
+        .map(|(key, value)| format!("\n  {key}: {value}"))
+        .collect()
+}
+
+fn inline(system: &YamlNode, description: &Description, here: Option<String>) -> String {
+    block(
+        system,
+        &[("name", Some(description.name.clone())), ("here", here)],
+    )
+}
+
+fn maelstrom(
+    system: &YamlNode,
+    here: &str,
+    rebase: &mut dyn FnMut(&str) -> String,
+) -> Option<String> {
+    let command = system.value_of("maelstrom")?.text()?;
+    let mut words = shell::split(command).ok()?;
+    for word in &mut words {
+        *word = word.replace("{here}", &format!("{{here}}/{here}"));
+    }
+    if let Some(program) = words.first_mut().filter(|it| Position::Program.is_path(it)) {
+        *program = rebase(program);
+    }
+    Some(block(
+        system,
+        &[("maelstrom", Some(shell::join_words(&words)))],
+    ))
+}

@@ -1,0 +1,45 @@
+//! Kills all processes of one program. Runs in a host's init, whose `/proc` lists only that host.
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+/// Each process is stopped first, so that it neither forks nor orphans a child while the others are found.
+pub(super) fn kill_tree(root: i32, marker: &str) {
+    let (mut members, mut found) = (BTreeSet::new(), vec![root]);
+    while !found.is_empty() {
+        for pid in found.drain(..) {
+            let _ = kill(Pid::from_raw(pid), Signal::SIGSTOP);
+            members.insert(pid);
+        }
+        let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+        let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+        let others = pids.filter(|pid| *pid != 1 && !members.contains(pid));
+        found.extend(others.filter(|&pid| is_related(pid, &members) || has_variable(pid, marker)));
+    }
+    for pid in members {
+        let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
+    }
+}
+
+/// Whether the parent of a process, or the leader of its group or session, is among `members`.
+fn is_related(pid: i32, members: &BTreeSet<i32>) -> bool {
+    let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
+    let stat = String::from_utf8_lossy(&stat);
+    // The name may contain anything. The state follows it, and then the three ids.
+    let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ');
+    fields
+        .skip(1)
+        .take(3)
+        .any(|id| id.parse().is_ok_and(|id| members.contains(&id)))
+}
+
+fn has_variable(pid: i32, entry: &str) -> bool {
+    let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
+    !entry.is_empty()
+        && environment
+            .split(|&byte| byte == 0)
+            .any(|it| it == entry.as_bytes())
+}

@@ -1,0 +1,88 @@
+//! Collects the exits of a server's processes.
+
+use std::path::PathBuf;
+
+use paxosctl_engine::under_test::{Crash, ExitStatus, ExpectedExit};
+
+use super::{NodeMap, Server, ServerProcess};
+use crate::program::backend::common::output_capture::last_lines_from;
+
+/// Lines of output kept from a process that exited.
+const LAST_LINES: usize = 60;
+
+/// An exit that was not requested.
+#[derive(Debug)]
+pub struct UnexpectedExit {
+    /// `s1`, or `s1/redis` for a server with several processes.
+    pub node: String,
+    pub status: ExitStatus,
+    pub log: PathBuf,
+    /// The end of its output, without that of the server's earlier processes.
+    pub last_lines: Vec<String>,
+}
+
+impl Server {
+    /// Collects exits, and returns the unexpected ones.
+    pub fn pump(&mut self, map: &NodeMap) -> Vec<UnexpectedExit> {
+        self.sandbox.collect_ends();
+        let mut unexpected = Vec::new();
+        for index in 0..self.programs.len() {
+            let running = &self.programs[index];
+            if running.ended.is_some() || running.is_daemon {
+                continue;
+            }
+            let Some(status) = self.sandbox.take_exit(running.pid) else {
+                continue;
+            };
+            // A command that exits with 0 may have left a daemon, as many servers do.
+            let is_daemon = status.is_success()
+                && running.ending == ExpectedExit::Unasked
+                && !self.sandbox.host.alive().is_empty();
+            let running = &mut self.programs[index];
+            if is_daemon {
+                running.is_daemon = true;
+                continue;
+            }
+            running.ended = Some(status.clone());
+            if !status.is_expected(running.ending) {
+                unexpected.push(self.exit_record(index, status, map));
+            } else if status != ExitStatus::Signal(9) && self.fault_hits.is_empty() {
+                let exit = self.exit_record(index, status, map);
+                if exit.status.crash(&exit.last_lines) == Some(Crash::Fault) {
+                    self.shutdown_crashes.push(exit);
+                }
+            }
+        }
+        let daemon = |running: &ServerProcess| running.is_daemon && running.ended.is_none();
+        if let Some(index) = self.programs.iter().position(daemon)
+            && self.sandbox.host.alive().is_empty()
+        {
+            let running = &mut self.programs[index];
+            running.ended = Some(ExitStatus::DaemonGone);
+            if running.ending == ExpectedExit::Unasked {
+                unexpected.push(self.exit_record(index, ExitStatus::DaemonGone, map));
+            }
+        }
+        self.advance_hooks(map);
+        unexpected
+    }
+
+    fn exit_record(&self, index: usize, status: ExitStatus, map: &NodeMap) -> UnexpectedExit {
+        let running = &self.programs[index];
+        running.output.drain();
+        let log = self.output_log(&running.name, map);
+        UnexpectedExit {
+            node: self.node_name(&running.name),
+            status,
+            last_lines: last_lines_from(&log, running.log_offset, LAST_LINES),
+            log,
+        }
+    }
+
+    pub(super) fn node_name(&self, process: &str) -> String {
+        match process {
+            "" => self.name.clone(),
+            process => format!("{}/{process}", self.name),
+        }
+    }
+}
