@@ -203,7 +203,6 @@ survives: [power_off]
     let mut checks = result["checks"].as_array().expect("checks").iter();
     let check = checks.find(|check| check["property"] == finding["signature"]);
     assert_eq!(check.expect("a check")["outcome"], "violated");
-    let text = fs::read_to_string(workdir.path().join(&plan)).expect("a plan");
-    workdir.write_file(&plan, &text.replace("no-sync", "sync"));
+    workdir.write_file("store.yaml", &description.replace("no-sync", "sync"));
     workdir.run(&["run", &plan]).expect_code(0);
 }

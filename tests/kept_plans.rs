@@ -33,8 +33,13 @@ fn the_plan_of_a_finding_tests_the_checkout_that_holds_it() {
             "search",
         ])
         .expect_code(1);
-    let plan =
-        fs::read_to_string(origin.path().join("search/finding-1/plan.yaml")).expect("a plan");
+    let read =
+        |path: &str| fs::read_to_string(origin.path().join("search").join(path)).expect(path);
+    let report: serde_json::Value = serde_json::from_str(&read("exploration.json")).expect("JSON");
+    let run = report["findings"][0]["runs"][0]
+        .as_str()
+        .expect("a saved run");
+    let plan = read(&format!("{run}/plan.yaml"));
     for (appendonly, code) in [("no", 1), ("yes", 0)] {
         let other = checkout(appendonly);
         fs::create_dir(other.path().join("plans")).expect("a directory");

@@ -23,7 +23,7 @@ fn runs_are_reported_and_checked_as_before() {
         ("replay", 1),
     ] {
         let dir = format!("runs/{run}");
-        let saved = stored_json(&workdir, &format!("{dir}/result.json"));
+        let mut saved = stored_json(&workdir, &format!("{dir}/result.json"));
         for (command, code) in [("report", 0), ("check", code)] {
             let current = json_report(&workdir, &[command, &dir], code);
             assert_has_every_field(&saved, &current, run);
@@ -32,6 +32,16 @@ fn runs_are_reported_and_checked_as_before() {
                 run != "watch" || (*name != "linearizable" && *name != "watch-stall")
             });
             assert_eq!(known, checks(&saved), "{command} {run}");
+            if (command, run) == ("check", "operator") {
+                // That release took a later fault's restart for the end of the upgrade.
+                for (field, us) in [
+                    ("healed_at_us", 2_047_426),
+                    ("ready_us", 247_266),
+                    ("recovery_us", 170_762),
+                ] {
+                    saved["faults"][1][field] = us.into();
+                }
+            }
             for field in ["verdict", "faults", "simulation"] {
                 assert_eq!(current[field], saved[field], "{command} {run}: {field}");
             }

@@ -39,7 +39,7 @@ fn a_derived_plan_means_the_same_files_of_its_own_checkout() {
         "../deploy/kv.yaml",
         "{use: ../deploy/kv.yaml, program: ../deploy/kv2, env: {A: 007, B: 'x, y'}}",
         "{use: etcd, program: ../deploy/kv}",
-        "etcd\nfaults: [{at: 1s, restart: {node: s1, program: ../deploy/kv2}}]",
+        "etcd\ntraffic: [{at: 0s, for: 3s, load: {clients: 1}}]\nfaults: [{at: 1s, restart: {node: s1, program: ../deploy/kv2}}]",
         &format!("{{here: ../deploy, {DESCRIPTION}}}"),
         "{maelstrom: ../deploy/kv}",
     ] {

@@ -439,8 +439,9 @@ impl Search<'_> {
             (self.progress)("measuring the failure rate on fresh runs");
             rate = self.measure(&plan);
         }
+        let entry = &self.entries[best];
         let fails_with_own_seed =
-            self.entries[best].is_certain || self.entries[best].failed >= CONFIRMING_FAILURES;
+            entry.is_certain || entry.failed >= entry.runs.max(CONFIRMING_FAILURES);
         if rate.runs >= MIN_FRESH_RUNS && rate.failed == 0 && !fails_with_own_seed {
             self.entries[best].runs += rate.runs;
             let safest = self

@@ -33,7 +33,8 @@ do:
   defrag: {run: "paxosctl operate etcd defrag {ip}:2379", safe: any}
   transfer-leader: {run: "paxosctl operate etcd transfer-leader {ip}:2379", safe: leader}
   # etcd refuses a membership change until its members have been connected for five seconds.
-  remove: {run: "paxosctl operate etcd remove {ip}:2379 {others:2379}", membership: remove, safe: any}
+  # A removed member of etcd 3.4 panics ("failed to find local ID") if a request arrives before it has stopped.
+  remove: {run: "paxosctl operate etcd remove {ip}:2379 {others:2379}", membership: remove, safe: any, may_abort: true}
   add:
     run: "paxosctl operate etcd add {ip}:2379 {others:2379}"
     membership: add
