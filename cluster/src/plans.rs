@@ -221,6 +221,16 @@ pub fn unknown_plan_hint(arg: &Path) -> String {
     }
 }
 
+/// Warns, even without progress output, if a plan may test another checkout than the user expects.
+pub fn warn_about_checkout(plan: &Plan) {
+    if let Some(lint) = paxosctl_engine::plan::checkout_lint(plan) {
+        crate::program::output::note(&paxosctl_text::sanitize(&format!(
+            "warning: {}; {}",
+            lint.message, lint.help
+        )));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;

@@ -92,7 +92,7 @@ fn the_setup_after_a_wipe_survives_a_power_loss() {
 #[apply(simulated!)]
 fn the_children_of_an_action_end_at_its_timeout() {
     // A child that survived the first attempt would stop the server after it has rejoined.
-    let remove = r#"if mkdir attempted; then setsid -w sh -c "sleep 35; redis-cli -h $1 -p 7000 shutdown nosave"; fi"#;
+    let remove = r#"if mkdir attempted; then env -i setsid -f sh -c "sleep 35; redis-cli -h $1 -p 7000 shutdown nosave"; sleep 99; fi"#;
     let rest = "traffic: [{at: 0s, for: 38s, load: {clients: 1, rate: 4/s}}]\n\
         faults: [{at: 1s, for: 500ms, do: {remove: s3}}]\n";
     redis_plan(remove, rest)

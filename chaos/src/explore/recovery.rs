@@ -5,6 +5,7 @@
 //! expectation that acknowledgements resume. Repetitions are long, so they get only a small share of the search,
 //! unless the evidence is strong: the final reads failed, no write has ever been acknowledged after a restart, or
 //! several runs were silent for most of their time. Saturating runs are rare, so one that ends in silence is enough.
+//! So is the first run whose writes stop after an operator action, which a restart would hide in other runs.
 //!
 //! In the search, a later restart often clears such a failure. A calibration run of a single fault kind has no such
 //! restart, so its silence is repeated regardless of that share: first with a little more traffic, which clears most
@@ -13,7 +14,7 @@
 //! Strong evidence is entered into the report as a *suspicion*, which only a repetition removes. A repetition that does
 //! not fit into the time, cannot be started or is cancelled therefore leaves the search inconclusive.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::modes::Mode;
@@ -59,6 +60,8 @@ pub(super) struct RecoveryProbes {
     forced: u32,
     /// Whether the writes of a saturating run have stopped.
     has_silent_saturation: bool,
+    /// The operator actions after which writes have stopped.
+    silent_actions: BTreeSet<String>,
     /// Repetitions of calibration runs, which wait so that they do not delay the search.
     deferred: VecDeque<Trial>,
 }
@@ -233,7 +236,9 @@ impl Explorer {
         let is_mostly_silent = is_silent_before(result, trial.length / 2);
         let is_first_saturated = trial.saturated.is_some() && !self.probes.has_silent_saturation;
         self.probes.has_silent_saturation |= is_first_saturated;
-        if is_first_saturated || (is_unreadable && self.probes.unreadable == 0) {
+        let follows_action = matches!(&trial.actions[..], [action] if stalls_without_outage(result) && self.probes.silent_actions.insert(action.clone()));
+        let is_strong = is_first_saturated || follows_action;
+        if is_strong || (is_unreadable && self.probes.unreadable == 0) {
             self.suspect(trial, symptom, Some(probe));
         }
         let (probes, length) = (&mut self.probes, probe.length);
@@ -246,7 +251,7 @@ impl Explorer {
             true => probes.unreadable <= MAX_UNREADABLE,
             false => !probes.is_running && (!is_optional || probes.budget >= length),
         };
-        if !is_due && !is_first_saturated {
+        if !is_due && !is_strong {
             if !is_unreadable {
                 self.report.add_note(UNREPEATED.to_owned());
             }
@@ -278,6 +283,16 @@ impl Explorer {
 /// after an indeterminate acquisition.
 fn may_fall_silent(trial: &Trial, result: &RunResult) -> bool {
     result.is_chat() || trial.workload == Model::Mutex
+}
+
+/// Whether the last fault before the writes stopped neither restarted a server nor cut a link.
+fn stalls_without_outage(result: &RunResult) -> bool {
+    let earlier = result.faults.iter().filter(|row| {
+        !row.never_fired() && Some(row.fired_at_us) <= result.write_stall.map(|it| it.from_us)
+    });
+    earlier
+        .max_by_key(|row| row.fired_at_us)
+        .is_some_and(|row| row.ready_us.is_none() && row.links.is_empty())
 }
 
 /// Whether the final reads were incomplete.

@@ -51,7 +51,9 @@ impl Passwords {
         let is_dir = |value: &String| value.starts_with('/') && Path::new(value).is_dir();
         for value in values.filter(|it| !is_dir(it)).chain(sources.literals) {
             self.insert(&value);
-            passwords_in(&value).iter().for_each(|it| self.insert(it));
+            sources::passwords_in_secret(&value)
+                .iter()
+                .for_each(|it| self.insert(it));
         }
         for text in sources.files.iter().filter_map(|file| secret(file)) {
             let settings = text

@@ -219,6 +219,41 @@ fn passwords_in_parameters(text: &str) -> Vec<String> {
     found
 }
 
+/// Like [`passwords_in`], for the value of a secret. That is no script, so no character in it is syntax.
+pub(super) fn passwords_in_secret(text: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    for separators in [&['?', '&', '#'][..], &[';'], &[',']] {
+        let parameters = text.split(separators).filter_map(|it| it.split_once('='));
+        let secret = parameters.filter(|(name, value)| {
+            is_secret_variable(name.trim(), value) || name.trim().eq_ignore_ascii_case("pwd")
+        });
+        found.extend(secret.map(|(_, value)| {
+            value
+                .strip_prefix('{')
+                .and_then(|it| it.strip_suffix('}'))
+                .unwrap_or(value)
+        }));
+    }
+    let authority = text
+        .split_once("://")
+        .map_or(text, |it| it.1)
+        .split(['/', '?', '\n'])
+        .next()
+        .unwrap_or_default();
+    found.extend(
+        authority
+            .rsplit_once('@')
+            .and_then(|(login, _)| login.split_once(':'))
+            .map(|it| it.1),
+    );
+    found
+        .into_iter()
+        .filter(|it| !it.is_empty())
+        .flat_map(|it| [it.to_owned(), percent_decode(it)])
+        .chain(passwords_in(text))
+        .collect()
+}
+
 /// Like [`passwords_in`], and the values of entries such as `password: x` and `API_KEY=x`.
 pub(super) fn passwords_in_source(line: &str) -> Vec<String> {
     /// Bound on the work for a very long line.
@@ -279,6 +314,22 @@ mod tests {
             let found = passwords_in(text);
             assert!(
                 found.contains(&"Vb8/q2".to_owned()) && !found.contains(&"app".to_owned()),
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_password_inside_a_secret_may_have_any_characters() {
+        for text in [
+            "x://h?password=$a(b&u=a",
+            "x://:$a(b@h?user=a@b",
+            "u:$a(b@tcp(h:1)/db",
+            "h;PWD={$a(b};a=b",
+            "h:1,password=$a(b,ssl=true",
+        ] {
+            assert!(
+                passwords_in_secret(text).contains(&"$a(b".to_owned()),
                 "{text}"
             );
         }

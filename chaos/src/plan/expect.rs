@@ -113,7 +113,7 @@ impl Expect {
     }
 
     /// Whether the plan expects violations, but not of this check.
-    pub(crate) fn omits(&self, check: &str) -> bool {
+    pub fn omits(&self, check: &str) -> bool {
         !self.violated.is_empty() && !self.accepts(check)
     }
 }

@@ -26,6 +26,16 @@ pub(super) fn absolute(path: &Path) -> PathBuf {
         false => path,
     };
     let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    // `a/./b` is `a/b`.
-    absolute.components().collect()
+    // A simulation depends on the spelling of its paths, so `a/./b` and `a/c/../b` are `a/b`, unless `c` is a link.
+    let mut normal = PathBuf::new();
+    for component in absolute.components() {
+        match component == std::path::Component::ParentDir
+            && normal.file_name().is_some()
+            && !normal.is_symlink()
+        {
+            true => drop(normal.pop()),
+            false => normal.push(component),
+        }
+    }
+    normal
 }

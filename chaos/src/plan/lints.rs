@@ -51,7 +51,6 @@ pub fn lints(plan: &Plan) -> Vec<Lint> {
         }
     };
     lints.extend(lint_may_violate(plan));
-    lints.extend(super::project::lint(plan));
     lints
 }
 

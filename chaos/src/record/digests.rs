@@ -91,13 +91,21 @@ impl ShardDigests {
             && !self.printed.iter().any(|(_, it)| it.starts_with(REPLICAS))
     }
 
+    /// The servers without a replica, if nothing says how many should have one.
+    pub(crate) fn unexplained_absences(&self) -> impl Iterator<Item = &String> {
+        let is_known =
+            !self.initial.is_empty() || self.printed.iter().any(|(_, it)| it.starts_with(REPLICAS));
+        self.printed
+            .iter()
+            .filter(move |(_, it)| !is_known && it == NO_REPLICA)
+            .map(|it| &it.0)
+    }
+
     /// Whether the command fails on a server on which it is known to work. A built-in command works on all or none.
     pub(crate) fn has_broken_replica(&self, is_built_in: bool) -> bool {
-        !self.printed.is_empty()
-            && self
-                .failed
-                .iter()
-                .any(|(server, _)| is_built_in || self.initial.contains(server))
+        self.failed.iter().any(|(server, _)| {
+            (is_built_in && !self.printed.is_empty()) || self.initial.contains(server)
+        })
     }
 
     pub(crate) fn differ(&self) -> bool {

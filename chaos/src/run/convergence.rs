@@ -10,12 +10,14 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use paxosctl_judge::workloads::{
     self, Context, FinalReads, Findings, History, NEVER, NO_SERVER, Operation, Process, Verdict,
 };
+use serde_json::Value as Json;
 
 use crate::check_spec::{CheckSpec, Subject, Timing};
 use crate::plan::Plan;
 use crate::schedule;
 use crate::system::Claim;
 use crate::workload::interner::ValueId;
+use crate::workload::watch::Snapshot;
 use crate::workload::{Call, Model, OpKind, Outcome, Return, Workload};
 
 /// The writes of a run, and the current round of final reads.
@@ -168,7 +170,7 @@ impl Convergence {
         let mut checks = violated(found);
         if self.model == Model::Stream {
             // A partition's new leader may report an end that lags. No other check depends on that end.
-            return checks.contains(&"lost").then(|| Lag {
+            return (checks.contains(&"lost") && !checks.contains(&"invented")).then(|| Lag {
                 checks: vec!["lost"],
                 is_indeterminate: false,
                 digest: self.sum_of_ends(),
@@ -200,18 +202,66 @@ impl Convergence {
         })
     }
 
-    /// The lag of a round of the `watch` workload: a read is behind an acknowledged revision.
+    /// The lag of a round of the `watch` workload: a read is behind a change that was acknowledged or that another read shows.
     fn revision_lag(&self) -> Option<Lag> {
-        let operations = &self.history.operations;
-        let value = |operation: &Operation| self.history.values.json(operation.value);
-        let acks = operations
+        let (operations, values) = (&self.history.operations, &self.history.values);
+        // By key: the acknowledged values by revision, and the indeterminate values.
+        let mut writes: BTreeMap<String, (BTreeMap<u64, Json>, Vec<Json>)> = BTreeMap::new();
+        for send in operations
             .iter()
-            .filter(|it| it.function == OpKind::Send && it.is_ok());
-        let acked = acks.filter_map(|send| value(send)[0].as_u64()).max()?;
-        let reads = self.round.iter().map(|&index| &operations[index as usize]);
-        let revisions = reads.filter_map(|read| value(read)["revision"].as_u64());
-        let behind = revisions.filter(|&revision| revision < acked);
-        behind.reduce(u64::wrapping_add).map(|digest| Lag {
+            .filter(|it| it.function == OpKind::Send && it.outcome != Outcome::Fail)
+        {
+            let (acked, indeterminate) = writes
+                .entry(values.json(send.key).as_str()?.to_owned())
+                .or_default();
+            let value = values.json(send.value);
+            match send.is_ok() {
+                true => acked.extend(
+                    value[0]
+                        .as_u64()
+                        .map(|revision| (revision, value[1].clone())),
+                ),
+                false => indeterminate.push(value),
+            }
+        }
+        let reads = self
+            .round
+            .iter()
+            .map(|&index| values.json(operations[index as usize].value));
+        let reads: Vec<Snapshot> = reads
+            .filter_map(|it| serde_json::from_value(it).ok())
+            .collect();
+        let is_past_state = |read: &Snapshot| {
+            let shown: BTreeMap<_, _> = read
+                .events
+                .iter()
+                .map(|(_, key, value)| (key, value))
+                .collect();
+            shown.keys().all(|&key| writes.contains_key(key))
+                && writes.iter().all(|(key, (acked, indeterminate))| {
+                    let value = shown.get(key).copied().unwrap_or(&Json::Null);
+                    let mut later = acked
+                        .range(read.revision..)
+                        .map(|it| it.1)
+                        .chain(indeterminate);
+                    acked
+                        .range(..=read.revision)
+                        .next_back()
+                        .map_or(&Json::Null, |it| it.1)
+                        == value
+                        || later.any(|it| it == value)
+                })
+        };
+        let acked = writes.values().flat_map(|(acked, _)| acked.keys().copied());
+        let due = acked
+            .chain(reads.iter().flat_map(|read| &read.events).map(|it| it.0))
+            .max()?;
+        let digest = reads
+            .iter()
+            .map(|it| it.revision)
+            .filter(|&revision| revision < due)
+            .reduce(u64::wrapping_add)?;
+        reads.iter().all(is_past_state).then(|| Lag {
             checks: vec!["lost"],
             is_indeterminate: false,
             digest,

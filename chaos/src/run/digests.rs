@@ -9,7 +9,6 @@ use super::{Progress, Run, RunAbort, SHORT_TICK, TimeLimit};
 use crate::history::micros;
 use crate::record::{Digests, NO_REPLICA, ShardDigests};
 use crate::system::DigestProbe;
-use crate::under_test::CommandId;
 
 const STABLE: Duration = Duration::from_micros(ShardDigests::STABLE_US);
 /// Time for which an optional command that fails is repeated.
@@ -29,27 +28,10 @@ impl<'a> Run<'a> {
             .filter(|_| !self.plan.expect.omits("converged"))
     }
 
-    /// Starts the command on every server, to learn which hold a replica before any fault. A built-in command says how many must.
-    pub(super) fn start_initial_digests(&mut self) -> Vec<(String, CommandId)> {
-        if self.digest_probe().is_none_or(DigestProbe::is_built_in) || self.plan.faults.is_empty() {
-            return Vec::new();
-        }
-        let servers = self.shards(&[]).0.into_iter().flatten();
-        servers
-            .map(|server| {
-                (
-                    server.clone(),
-                    self.operator_backend().start_digest(&server),
-                )
-            })
-            .collect()
-    }
-
     /// `None` if there is nothing to compare, or the result could not affect the run.
     pub(super) fn compare_digests(
         &mut self,
         settle: TimeLimit,
-        mut initial: Vec<(String, CommandId)>,
     ) -> Result<Option<Digests>, RunAbort> {
         let Some(probe) = self
             .digest_probe()
@@ -57,13 +39,13 @@ impl<'a> Run<'a> {
         else {
             return Ok(None);
         };
-        initial.retain(|&(_, command)| {
-            let result = self.operator_backend().take_result(command);
-            self.operator_backend().cancel(command);
-            matches!(result, Some(Ok(digest)) if digest != NO_REPLICA)
+        let initial = self.operator_backend().initial_digests().into_iter();
+        let holders = initial.filter(|(_, result)| {
+            result
+                .as_ref()
+                .is_ok_and(|digest| digest != NO_REPLICA && !digest.is_empty())
         });
-        let (replicas, mut shards) =
-            self.shards(&Vec::from_iter(initial.into_iter().map(|it| it.0)));
+        let (replicas, mut shards) = self.shards(&Vec::from_iter(holders.map(|it| it.0)));
         let own_limit = self
             .plan
             .expect
@@ -122,7 +104,7 @@ impl<'a> Run<'a> {
         let shards = groups
             .filter(|group| group.serves_clients)
             .map(|mut group| {
-                let initial = initial
+                let initial: Vec<String> = initial
                     .iter()
                     .filter(|it| group.contains(it))
                     .cloned()
@@ -132,6 +114,7 @@ impl<'a> Run<'a> {
                     .extract_if(.., |it| {
                         self.tracker.down().contains(it) || self.is_absent(it)
                     })
+                    .filter(|it| initial.is_empty() || initial.contains(it) || !self.is_absent(it))
                     .count();
                 (
                     group.servers,

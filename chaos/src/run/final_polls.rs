@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Progress, Run, RunAbort, TICK, TimeLimit};
+use crate::fault::FaultEffect;
 use crate::history::Line;
 use crate::workload::watch::LastAcks;
 use crate::workload::{Model, OpKind, Outcome};
 
 /// The least time for which watches are polled, if the final reads have used up `settle`.
 const MIN_TIME: Duration = Duration::from_secs(2);
+const MAX_RETRANSMISSION_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The revisions that watches must reach.
 #[derive(Default)]
@@ -40,6 +42,24 @@ impl WatchTargets {
 }
 
 impl Run<'_> {
+    /// After a network fault, TCP may wait as long as the fault lasted before it retransmits a stream's events.
+    fn longest_backoff(&self, healed_at: Duration) -> Duration {
+        let faults = self
+            .plan
+            .faults
+            .iter()
+            .filter(|it| matches!(it.spec.effect(), FaultEffect::Links(_)));
+        let outage: Duration = faults
+            .map(|it| {
+                it.lasts
+                    .unwrap_or(healed_at)
+                    .saturating_mul(it.times.max(1))
+                    .min(healed_at)
+            })
+            .sum();
+        outage.min(healed_at).min(MAX_RETRANSMISSION_TIMEOUT)
+    }
+
     pub(super) fn final_polls(&mut self, settle: TimeLimit) -> Result<(), RunAbort> {
         // A system that did not settle violates `settled`.
         if self.plan.workload != Model::Watch
@@ -50,7 +70,10 @@ impl Run<'_> {
         }
         let least = TimeLimit {
             from: self.backend.now(),
-            length: MIN_TIME + self.backend.client_startup(),
+            length: MIN_TIME
+                + (settle.from + self.longest_backoff(settle.from))
+                    .saturating_sub(self.backend.now())
+                + self.backend.client_startup(),
         };
         let mut is_reported = false;
         loop {

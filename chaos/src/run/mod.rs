@@ -246,7 +246,6 @@ impl Run<'_> {
     }
 
     fn phases(&mut self) -> Result<(), RunAbort> {
-        let initial_digests = self.start_initial_digests();
         let ended = self.traffic_and_faults();
         self.end_watches();
         ended?;
@@ -263,7 +262,7 @@ impl Run<'_> {
         self.settle(limit)?;
         self.abandon_reconfigs();
         self.final_reads(limit)?;
-        self.digests = self.compare_digests(limit, initial_digests)?;
+        self.digests = self.compare_digests(limit)?;
         self.final_polls(limit)
     }
 

@@ -81,7 +81,7 @@ pub struct DigestProbe {
 }
 
 impl DigestProbe {
-    pub(crate) fn is_built_in(&self) -> bool {
+    pub fn is_built_in(&self) -> bool {
         self.run.0.iter().take(2).eq(["paxosctl", "operate"])
     }
 }

@@ -237,7 +237,7 @@ impl Command {
         }
     }
 
-    /// Whether this is a `sh -c` command that loses appended arguments. The first word after the script is `/// The values of an option in a built-in`.
+    /// Whether this is a `sh -c` command that loses appended arguments. The first word after the script is `$0`.
     pub(super) fn drops_arguments(&self) -> bool {
         let is_shell = |word: &String| word.ends_with("sh") && is_launcher(word);
         let mut rest = self.0.iter().skip_while(|word| !is_shell(word)).skip(1);
@@ -249,7 +249,7 @@ impl Command {
                 rest.next();
             }
             if option.contains('c')
-                && let Some(script) = rest.next()
+                && let Some(script) = rest.find(|word| !word.starts_with('-'))
             {
                 let uses = |name: char| {
                     [
@@ -260,8 +260,7 @@ impl Command {
                     .iter()
                     .any(|it| script.contains(it))
                 };
-                return !(['@', '*', '1'].into_iter().any(uses)
-                    && (rest.next().is_some() || uses('0')));
+                return !(['@', '*'].into_iter().any(uses) && (rest.next().is_some() || uses('0')));
             }
         }
         false

@@ -31,28 +31,54 @@ const FAULT_SIGNALS: [i32; 5] = [4, 7, 8, 11, 31];
 /// SIGTRAP and SIGABRT.
 const ABORT_SIGNALS: [i32; 2] = [5, 6];
 
-/// Whether the last output of a process that failed shows a panic or an uncaught exception. A program may log an exception and go
-/// on, so a traceback of Python counts only at the very end.
-fn shows_panic(output: &[String]) -> bool {
-    let prefixes = [
-        "panic: ",
-        "fatal error: ",
-        "Exception in thread \"main\"",
-        "Unhandled exception. ",
-    ];
-    let is_panic = |line: &String| {
-        prefixes.iter().any(|it| line.starts_with(it)) || line.contains(" panicked at ")
+/// The lines that a process may print between a fatal error and its exit, besides indented ones.
+const MAX_LAST_LINES: usize = 4;
+
+/// Whether a process that failed was ended by a panic or an uncaught exception. A program may also log one and go on.
+fn shows_panic(status: &ExitStatus, output: &[String]) -> bool {
+    let is_fatal = |(index, line): (usize, &String)| {
+        let rest = &output[index + 1..];
+        let last_lines = rest
+            .iter()
+            .filter(|it| {
+                !it.starts_with([' ', '\t'])
+                    && !it.starts_with("note: ")
+                    && *it != "stack backtrace:"
+            })
+            .count();
+        if line.starts_with("panic: ") || line.starts_with("fatal error: ") {
+            *status == ExitStatus::Code(2) || rest.iter().any(|it| it.starts_with("goroutine "))
+        } else if line.contains(" panicked at ") {
+            *status == ExitStatus::Code(101) || last_lines <= 1
+        } else if line.ends_with("Traceback (most recent call last):") {
+            // The traceback of an exception that was caught begins at the frame that caught it.
+            let is_outermost = |frame: &String| {
+                frame.ends_with("in <module>") || frame.ends_with("in _run_module_as_main")
+            };
+            rest.first().is_some_and(is_outermost) && last_lines <= MAX_LAST_LINES
+        } else {
+            line.starts_with("Exception in thread \"main\"")
+                || line.starts_with("Unhandled exception. ")
+                || (line.starts_with("Node.js v") && rest.is_empty())
+        }
     };
-    let before_frames = output
+    output.iter().enumerate().any(is_fatal)
+}
+
+/// Whether a runtime reports a fault that it caught, as those of Go and Java and the sanitizers do.
+pub fn reports_fault(line: &str) -> bool {
+    let signal = ["[signal ", "#  "]
         .iter()
-        .rev()
-        .skip(1)
-        .find(|line| !line.starts_with(' '));
-    output.iter().any(is_panic)
-        || output
-            .last()
-            .is_some_and(|line| line.starts_with("Node.js v"))
-        || before_frames.is_some_and(|line| line.starts_with("Traceback (most recent call last)"))
+        .find_map(|it| line.strip_prefix(it))
+        .or(line
+            .split_once(": ")
+            .map(|it| it.0)
+            .filter(|it| !it.contains(' ')));
+    signal.is_some_and(|name| {
+        ["SIGSEGV", "SIGBUS", "SIGILL", "SIGFPE"]
+            .iter()
+            .any(|it| name.starts_with(it))
+    }) || line.contains("==ERROR: AddressSanitizer")
 }
 
 impl ExitStatus {
@@ -65,16 +91,11 @@ impl ExitStatus {
             ExitStatus::Signal(signal) => signal,
             _ => 0,
         };
-        // The runtimes of Go and Java catch the signal, and then exit or abort.
-        let reports_fault = |line: &String| {
-            ["[signal SIGSEGV", "SIGSEGV: ", "#  SIGSEGV "]
-                .iter()
-                .any(|it| line.starts_with(it))
-        };
-        if FAULT_SIGNALS.contains(&signal) || output.iter().any(reports_fault) {
+
+        if FAULT_SIGNALS.contains(&signal) || output.iter().any(|line| reports_fault(line)) {
             return Some(Crash::Fault);
         }
-        (ABORT_SIGNALS.contains(&signal) || shows_panic(output)).then_some(Crash::Abort)
+        (ABORT_SIGNALS.contains(&signal) || shows_panic(self, output)).then_some(Crash::Abort)
     }
 
     pub fn is_success(&self) -> bool {
@@ -98,7 +119,7 @@ mod tests {
     #[test]
     fn only_signals_of_errors_and_uncaught_panics_are_crashes() {
         let (fault, abort) = (Some(Crash::Fault), Some(Crash::Abort));
-        let traceback = "Traceback (most recent call last):\n  File \"kv.py\"\nKeyError: 3";
+        let traceback = "Traceback (most recent call last):\n  File \"kv.py\", line 9, in <module>\nKeyError: 3";
         for (status, output, expected) in [
             ("signal 11", "", fault),
             ("exit 139", "", fault),
@@ -119,7 +140,23 @@ mod tests {
             ("exit 1", "Exception in thread \"main\" X", abort),
             ("exit 1", "Exception in thread \"pool-1\" X", None),
             ("exit 1", traceback, abort),
-            ("exit 1", &format!("{traceback}\nremoved; exiting"), None),
+            ("exit 1", &format!("{traceback}\nclosing"), abort),
+            ("exit 1", &format!("{traceback}\na\nb\nc\nremoved"), None),
+            ("exit 1", &traceback.replace("<module>", "serve"), None),
+            ("exit 1", "fatal error: not yet a member", None),
+            (
+                "exit 1",
+                "thread 'a' panicked at a.rs:1:1:\nindex\nremoved",
+                None,
+            ),
+            ("exit 1", "thread 'a' panicked at a.rs:1:1:\nindex", abort),
+            (
+                "exit 2",
+                "fatal error: fault\n[signal SIGBUS: bus error]",
+                fault,
+            ),
+            ("exit 1", "==7==ERROR: AddressSanitizer: SEGV", fault),
+            ("exit 1", "SIGSEGV handler: installed", None),
         ] {
             let lines = Vec::from_iter(output.lines().map(str::to_owned));
             assert_eq!(

@@ -53,7 +53,7 @@ impl HostFaultTables {
     }
 
     /// Id of the rule that crashed the server.
-    fn fatal_rule(&self, node: &str, hit_rules: &[String]) -> Option<String> {
+    pub fn fatal_rule(&self, node: &str, hit_rules: &[String]) -> Option<String> {
         let rules = self.fatal_rules(node);
         rules
             .map(|rule| &rule.id)

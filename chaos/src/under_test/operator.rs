@@ -15,6 +15,9 @@ pub trait OperatorBackend {
     /// Starts the digest command on a server. Its output is all of its stdout.
     fn start_digest(&mut self, server: &str) -> CommandId;
 
+    /// The result of the digest command on each server before the run began. Empty for a built-in command.
+    fn initial_digests(&self) -> Vec<(String, CommandResult)>;
+
     /// Takes the result of a command that has ended. Every command ends, at the latest by a timeout.
     fn take_result(&mut self, command: CommandId) -> Option<CommandResult>;
 

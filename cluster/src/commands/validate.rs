@@ -16,7 +16,10 @@ pub fn validate(paths: &[PathBuf]) -> Result<Exit, Failure> {
         let display_path = sanitize(&path.display().to_string());
         match plans::load(path) {
             Ok(plan) => {
-                for lint in plan::lints(&plan) {
+                for lint in plan::lints(&plan)
+                    .into_iter()
+                    .chain(plan::checkout_lint(&plan))
+                {
                     note(&format!(
                         "warning: {}\n --> {display_path}:{}\n  = help: {}",
                         lint.message, lint.line, lint.help

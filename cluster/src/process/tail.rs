@@ -90,19 +90,18 @@ impl Tail {
 
 /// The last `count` non-blank lines of a text file. Empty if it cannot be read.
 pub fn last_lines(path: &Path, count: usize) -> Vec<String> {
-    let mut lines = lines_from(path, 0);
+    let mut lines = lines_from(path, 0, 64 << 10);
     lines.split_off(lines.len().saturating_sub(count))
 }
 
 /// The non-blank lines near the end of a text file, from `offset` on unless the file has become shorter.
-pub fn lines_from(path: &Path, offset: u64) -> Vec<String> {
-    const MAX_BYTES: u64 = 64 * 1024;
+pub fn lines_from(path: &Path, offset: u64, max_bytes: u64) -> Vec<String> {
     let read = || -> io::Result<Vec<u8>> {
         let mut file = File::open(path)?;
         let length = file.metadata()?.len();
         let offset = if offset > length { 0 } else { offset };
         file.seek(SeekFrom::Start(
-            length.saturating_sub(MAX_BYTES).max(offset),
+            length.saturating_sub(max_bytes).max(offset),
         ))?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;

@@ -98,16 +98,31 @@ fn is_one_collection(context: &Context) -> bool {
     }
     let has_server =
         |read: &Operation| read.server != NO_SERVER || context.history.header.servers.len() == 1;
-    let finals = merged.operations.iter().filter(|it| {
-        it.function == OpKind::Read && it.is_ok() && context.workload.is_final(it) && has_server(it)
-    });
-    let mut states: Vec<(u16, HashSet<&ValueId>)> = finals
-        .map(|read| (read.server, returned_by(context, read).iter().collect()))
-        .collect();
-    states.sort_unstable_by_key(|(server, elements)| (*server, elements.len()));
-    states
-        .windows(2)
-        .all(|pair| pair[0].0 != pair[1].0 || pair[0].1.is_subset(&pair[1].1))
+    // A fault may roll a replica back, so the reads between the first fault and the final reads are left out.
+    let first_fault_us = context
+        .injections
+        .iter()
+        .map(|it| it.begun_us())
+        .min()
+        .unwrap_or(u64::MAX);
+    let reads = merged
+        .operations
+        .iter()
+        .filter(|it| it.function == OpKind::Read && it.is_ok() && has_server(it));
+    let mut last = HashMap::new();
+    reads
+        .filter(|it| it.returned_us < first_fault_us || context.workload.is_final(it))
+        .all(|read| {
+            let state: HashSet<&ValueId> = returned_by(context, read).iter().collect();
+            let previous = last.insert(
+                (read.server, context.workload.is_final(read)),
+                (read.returned_us, state.clone()),
+            );
+            previous.is_none_or(|(returned_us, before)| {
+                before.is_subset(&state)
+                    || (read.called_us <= returned_us && state.is_subset(&before))
+            })
+        })
 }
 
 fn returned_by<'a>(context: &'a Context, read: &'a Operation) -> &'a [ValueId] {

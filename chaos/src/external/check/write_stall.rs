@@ -9,7 +9,7 @@ use paxosctl_text::{count, time, timestamp};
 use super::context::Context;
 use super::{error_rate, rows};
 use crate::check::Findings;
-use crate::history::{Phase, micros};
+use crate::history::{Injection, Phase, micros};
 use crate::result::{CheckResult, Outcome, WriteStall};
 use crate::workload::{Model, OpKind};
 
@@ -18,6 +18,7 @@ const MIN_ATTEMPTS: usize = 3;
 const MIN_LENGTH_US: u64 = 500_000;
 /// Writes that fail for this long after a fault, and until the end, prevent a pass.
 const MIN_SUSPICIOUS_US: u64 = 1_000_000;
+const MAX_ACTION_OUTAGE_US: u64 = 3_000_000;
 /// The failed writes after the last heal that violate `recovered`. A few may all have gone to one faulty server.
 const MIN_CONCLUSIVE: usize = 20;
 
@@ -42,23 +43,42 @@ pub(super) fn after_fault(context: &Context) -> Option<String> {
         .service_ops()
         .filter(|(_, it)| it.is_ok() && is_write(context, it));
     let last_acked_us = acked.next_back().map(|(_, write)| write.called_us);
-    let faults_us = context.history.fault_intervals_us();
-    let all_healed_us = faults_us.iter().map(|span| span.1).max()?;
+    let stalled_from = |calls_us: Vec<u64>, length_us| {
+        let (&from_us, &to_us) = calls_us.first().zip(calls_us.last())?;
+        (calls_us.len() >= MIN_ATTEMPTS && to_us >= from_us + length_us).then_some(from_us)
+    };
+    let stalled_us = stalled_from(undisturbed_failures(context, |_| true), MIN_SUSPICIOUS_US)
+        .or_else(|| {
+            // An operator action may take long, but is no reason for writes to fail throughout.
+            stalled_from(
+                undisturbed_failures(context, |it| !it.is_operator_action()),
+                MAX_ACTION_OUTAGE_US,
+            )
+        });
+    if let Some(from_us) = stalled_us
+        && let Some(fault) = context
+            .injections
+            .iter()
+            .rfind(|it| it.was_attempted() && it.begun_us() <= from_us)
+            .filter(|it| !context.is_late_firing(it))
+    {
+        return Some(format!(
+            "no write was acknowledged from {} on, after {}",
+            timestamp(from_us),
+            fault.describe()
+        ));
+    }
     let injections = context.injections.iter().rev();
     injections
         .filter(|it| it.was_attempted() && !context.is_late_firing(it))
         .find_map(|injection| {
-            let healed_us = injection.healed_us()?;
+            let healed_us = injection
+                .healed_us()
+                .filter(|&at_us| last_acked_us < Some(at_us))?;
             let later = Vec::from_iter(failures.iter().filter(|it| it.returned_us > healed_us));
             let (first, last) = (later.last()?, later.first()?);
             let from_us = first.called_us.max(healed_us);
-            let has_resumed = last_acked_us >= Some(healed_us);
-            let to_us = match has_resumed {
-                // Another fault, or one slow server, may be the cause.
-                true if healed_us < all_healed_us || later.len() < MIN_ATTEMPTS => return None,
-                true => last.called_us,
-                false => last.returned_us.min(context.history.phase(Phase::Heal)?),
-            };
+            let to_us = last.returned_us.min(context.history.phase(Phase::Heal)?);
             (to_us >= from_us + MIN_SUSPICIOUS_US).then(|| {
                 let (fault, from) = (injection.describe(), timestamp(from_us));
                 format!("no write was acknowledged from {from} on, although {fault} had ended")
@@ -72,10 +92,7 @@ pub(super) fn refine_recovered(context: &Context, check: CheckResult) -> CheckRe
     let Some(limit_us) = limit_us.filter(|_| check.outcome != Outcome::Violated) else {
         return check;
     };
-    let faults_us = context.history.fault_intervals_us();
-    let healed_us = faults_us.iter().map(|span| span.1).max().unwrap_or(0);
-    let calls = last_failures(context).into_iter().map(|it| it.called_us);
-    let calls_us: Vec<u64> = calls.filter(|&at_us| at_us >= healed_us).collect();
+    let calls_us = undisturbed_failures(context, |_| true);
     let Some((&from_us, &to_us)) = calls_us.iter().min().zip(calls_us.iter().max()) else {
         return check;
     };
@@ -86,6 +103,8 @@ pub(super) fn refine_recovered(context: &Context, check: CheckResult) -> CheckRe
     if findings.excuse_starved((from_us, to_us), limit_us) {
         return findings.finish(1, String::new());
     }
+    let heals = context.injections.iter().filter_map(Injection::healed_us);
+    let healed_us = heals.filter(|&at_us| at_us <= from_us).max().unwrap_or(0);
     findings.extent.add(None, Some((healed_us, to_us)));
     findings.violate_with(Some(from_us), || {
         format!(
@@ -98,6 +117,32 @@ pub(super) fn refine_recovered(context: &Context, check: CheckResult) -> CheckRe
     let predicate = format!("of writes exceeded the limit of {}", time(limit_us));
     findings.count_as(None, "outage", &predicate);
     findings.finish(1, String::new())
+}
+
+/// The invocation times of the longest series of [`last_failures`] during which none of the selected faults was active.
+fn undisturbed_failures(context: &Context, disturbs: impl Fn(&Injection) -> bool) -> Vec<u64> {
+    let faults = context
+        .injections
+        .iter()
+        .filter(|it| it.was_attempted() && disturbs(it));
+    let spans: Vec<(u64, u64)> = faults
+        .map(|it| (it.begun_us(), it.healed_us().unwrap_or(u64::MAX)))
+        .collect();
+    let is_quiet = |from_us: &u64, to_us: &u64| {
+        spans
+            .iter()
+            .all(|span| span.1 <= *from_us || *to_us < span.0)
+    };
+    let calls_us: Vec<u64> = last_failures(context)
+        .iter()
+        .rev()
+        .map(|it| it.called_us)
+        .filter(|it| is_quiet(it, it))
+        .collect();
+    let longest = calls_us
+        .chunk_by(is_quiet)
+        .max_by_key(|series| series[series.len() - 1] - series[0]);
+    longest.unwrap_or_default().to_vec()
 }
 
 /// The writes that were invoked after the last acknowledged write, and failed although a response was required.

@@ -271,7 +271,8 @@ fn only_an_overdue_watch_that_is_behind_has_stalled() {
         (9, Some(r#"{"events":[[9,"k0",3]]}"#), true, Holds),
         (6, Some(r#"{"events":[[6,"k1",2]]}"#), true, Inconclusive),
         (7, Some(r#"{"events":[[8]]}"#), true, Violated),
-        (7, Some(r#"{"events":[],"compacted":7}"#), true, Holds),
+        (7, Some(r#"{"events":[],"compacted":8}"#), true, Holds),
+        (7, Some(r#"{"events":[],"compacted":7}"#), true, Violated),
         (7, Some(r#"{"events":[],"compacted":6}"#), true, Violated),
     ] {
         let run = final_poll(from, batch, overdue);

@@ -8,6 +8,7 @@ mod portable;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -26,11 +27,32 @@ pub struct Project {
     work_dir: PathBuf,
     /// The lines of `project` and `system`.
     reference: String,
+    /// The path from the root of each program to which the plan upgrades, by its absolute path.
+    #[serde(default)]
+    upgrades: BTreeMap<String, String>,
 }
 
 impl Project {
     /// The file in a saved run.
     pub const FILE: &str = "project.json";
+
+    pub fn root(&self) -> &Path {
+        &self.root
+    }
+
+    /// A saved run's plan as it applies to the checkout in use, with that checkout. `None` if that is the run's own.
+    pub fn rebased(&self, plan: &Plan, run_dir: &Path) -> Option<(Plan, PathBuf)> {
+        let source = self.portable(&Plan {
+            source: super::emit::yaml(plan),
+            ..plan.clone()
+        });
+        let moved = super::parse(&run_dir.join("plan.yaml"), &source).ok()?;
+        let root = find_root(
+            &moved.path,
+            yaml::source_of(&moved)?.value_of("project")?.text()?,
+        )?;
+        (root != self.root).then_some((moved, root))
+    }
 
     pub fn load(run_dir: &Path) -> Option<Project> {
         serde_json::from_slice(&std::fs::read(run_dir.join(Project::FILE)).ok()?).ok()
@@ -64,14 +86,19 @@ fn repository(dir: &Path) -> Option<&Path> {
     (std::env::home_dir().as_deref() != Some(root)).then_some(root)
 }
 
-/// The nearest directory from `dir` up that has this file. One named `plans` comes last, as it may hold a plan of the same name.
+/// The nearest directory from `dir` up that has this file. Those in `plans/` come last, as they may hold a plan of the same name.
 fn root_above(dir: &Path, file: &str) -> Option<PathBuf> {
     let limit = repository(dir).unwrap_or(Path::new("/"));
     let roots = dir
         .ancestors()
         .filter(|it| it.starts_with(limit) && it.join(file).exists());
     roots
-        .min_by_key(|it| it.ends_with(PLANS))
+        .min_by_key(|it| {
+            (
+                it.iter().filter(|name| *name == PLANS).count(),
+                it.join(file).is_dir(),
+            )
+        })
         .map(Path::to_owned)
 }
 
@@ -83,13 +110,17 @@ pub(super) fn find_root(path: &Path, file: &str) -> Option<PathBuf> {
 fn find_root_from(work_dir: &Path, dir: &Path, file: &str) -> Option<PathBuf> {
     let Some(saved) = Project::load(dir) else {
         return root_above(dir, file)
-            .or_else(|| root_above(work_dir, file).filter(|_| repository(dir).is_none()));
+            .or_else(|| root_above(work_dir, file).filter(|_| repository(dir).is_none()))
+            // The file may be yet to be built.
+            .or_else(|| repository(dir).map(Path::to_owned));
     };
     // A saved run belongs to no checkout. Where it was made, the commands that it printed repeat it.
     let recorded = Some(saved.root).filter(|it| it.join(file).exists());
-    let is_unmoved = saved.work_dir == work_dir
-        && root_above(dir.parent()?, file)
-            .is_none_or(|own| own == work_dir || Some(own) == recorded);
+    let is_inside = |root: &PathBuf| dir.starts_with(root) && repository(work_dir) == Some(root);
+    let is_unmoved = recorded.as_ref().is_some_and(is_inside)
+        || saved.work_dir == work_dir
+            && root_above(dir.parent()?, file)
+                .is_none_or(|own| own == work_dir || Some(own) == recorded);
     let elsewhere = || root_above(work_dir, file).or_else(|| root_above(dir.parent()?, file));
     recorded
         .clone()
@@ -99,7 +130,7 @@ fn find_root_from(work_dir: &Path, dir: &Path, file: &str) -> Option<PathBuf> {
 }
 
 /// Warns if a plan tests another directory than its location or the working directory suggests.
-pub(super) fn lint(plan: &Plan) -> Option<Lint> {
+pub fn lint(plan: &Plan) -> Option<Lint> {
     let (source, dir, work_dir) = (yaml::source_of(plan)?, dir_of(&plan.path), work_dir());
     if let Some(node) = source.value_of("project") {
         let root = find_root(&plan.path, node.text()?)?;
@@ -111,12 +142,7 @@ pub(super) fn lint(plan: &Plan) -> Option<Lint> {
             help: "to test another checkout, copy the plan into it".to_owned(),
         });
     }
-    let node = source.value_of("system")?.value_of("here")?;
-    let here = Path::new(node.text()?);
-    // Built-in systems have `/`.
-    if here.is_relative() || here.parent().is_none() {
-        return None;
-    }
+    let system = source.value_of("system")?;
     let folder = dir
         .ancestors()
         .find(|it| it.ends_with(PLANS) || it.ends_with(".paxosctl"));
@@ -125,7 +151,39 @@ pub(super) fn lint(plan: &Plan) -> Option<Lint> {
         .or(folder.and_then(Path::parent))
         .or(current)
         .unwrap_or(&dir);
-    (!resolved(here).starts_with(own)).then(|| Lint {
+    let is_foreign = |path: &Path| {
+        let real = resolved(path);
+        // Built-in systems have `/`.
+        path.is_absolute()
+            && path.parent().is_some()
+            && (!real.starts_with(own) || repository(&real).is_some_and(|it| it != own))
+    };
+    let Some(node) = system.value_of("here") else {
+        let node = system.value_of("program")?;
+        let mut programs = node
+            .text()
+            .into_iter()
+            .chain(super::raw::entries(node).filter_map(|it| it.1.value.text()))
+            .map(Path::new);
+        let has_twin = |path: &Path| {
+            path.ancestors()
+                .skip(1)
+                .filter_map(|it| path.strip_prefix(it).ok())
+                .any(|rest| own.join(rest).is_file())
+        };
+        return programs
+            .find(|it| is_foreign(it) && has_twin(it))
+            .map(|program| Lint {
+                line: node.span.line,
+                message: format!(
+                    "the plan tests {}, outside this plan's project",
+                    program.display()
+                ),
+                help: "to test this checkout, write a relative path".to_owned(),
+            });
+    };
+    let here = Path::new(node.text()?);
+    is_foreign(here).then(|| Lint {
         line: node.span.line,
         message: format!(
             "`here` is {}, outside this plan's project, so the plan tests the programs there",

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use super::{PLANS, Project, dir_of, find_root, repository, resolved, work_dir};
 use crate::fault::FaultEffect;
 use crate::plan::emit::{quoted, scalar};
+use crate::plan::files::absolute;
 use crate::plan::raw::entries;
 use crate::plan::yaml::{self, Content, YamlNode};
 use crate::plan::{Plan, load_description, shell};
@@ -28,7 +29,7 @@ impl Project {
         let outermost = repository(&base).or(current).unwrap_or(&base);
         // An absolute path to another place, such as /opt, means the same in every checkout.
         let own = |path: &str| {
-            Some(resolved(&base.join(path)))
+            Some(absolute(&base.join(path)))
                 .filter(|it| Path::new(path).is_relative() || it.starts_with(outermost))
         };
 
@@ -36,6 +37,10 @@ impl Project {
         let is_inline = system.is_map() && system.value_of("use").is_none();
         match is_inline {
             true => {
+                // A plan that tests another checkout keeps its absolute `here`, and with that its warning.
+                if let Some(here) = system.value_of("here") {
+                    own(here.text()?)?;
+                }
                 mentioned_files(system, &description.here, &mut files);
                 let here = relative(&resolved(&description.here), &base);
                 files
@@ -47,7 +52,10 @@ impl Project {
                 String::new()
             })),
         }
-        files.extend(upgrades(plan));
+        let upgrades = Vec::from_iter(
+            upgrades(plan).filter(|it| own(it).is_some() || !plan.source.contains(it)),
+        );
+        files.extend(upgrades.iter().map(|it| relative(Path::new(it), &base)));
         let mut files = files.iter().filter_map(|path| own(path));
         let uses_here = is_inline && plan.source.contains("{here}");
         let anchor = files.next().or(uses_here.then(|| resolved(&plan.path)));
@@ -75,6 +83,10 @@ impl Project {
         });
         let reference = format!("{}system:{system}\n", project.unwrap_or_default());
         Some(Project {
+            upgrades: upgrades
+                .into_iter()
+                .map(|it| (it.clone(), relative(Path::new(&it), &root)))
+                .collect(),
             root,
             work_dir,
             reference,
@@ -95,11 +107,8 @@ impl Project {
         if !after.starts_with("workload:") {
             after.insert_str(0, &format!("workload: {}\n", plan.workload.as_str()));
         }
-        for program in upgrades(plan) {
-            let path = resolved(Path::new(&program));
-            if path.starts_with(&self.root) {
-                after = after.replace(&program, &relative(&path, &self.root));
-            }
+        for (program, path) in self.upgrades.iter().rev() {
+            after = after.replace(program, path);
         }
         before + &self.reference + &after
     }
@@ -128,6 +137,10 @@ fn upgrades(plan: &Plan) -> impl Iterator<Item = String> {
 
 /// The nearest directory above both the plan and its file that has `plans/`, or else `outermost`.
 fn choose_root(base: &Path, file: &Path, outermost: &Path) -> PathBuf {
+    // A path from a subdirectory would mean another file, or none, in the repository's own `plans/`.
+    if repository(base).is_some() && outermost.join(PLANS).is_dir() {
+        return outermost.to_owned();
+    }
     let mut common = base.ancestors().filter(|it| file.starts_with(it));
     if !file.starts_with(outermost) && repository(base).is_none() {
         return common.next().unwrap_or(base).to_owned();

@@ -16,6 +16,7 @@ fn checkouts() -> (tempfile::TempDir, [PathBuf; 2]) {
         for folder in [".git", "plans", "deploy", "tests", "runs/1"] {
             fs::create_dir_all(root.join(folder)).expect("a directory");
         }
+        std::os::unix::fs::symlink(roots[0].join("deploy"), root.join("out")).expect("a link");
         for file in ["kv.yaml", "kv", "kv2"] {
             fs::write(
                 root.join("deploy").join(file),
@@ -39,6 +40,7 @@ fn a_derived_plan_means_the_same_files_of_its_own_checkout() {
         "../deploy/kv.yaml",
         "{use: ../deploy/kv.yaml, program: ../deploy/kv2, env: {A: 007, B: 'x, y'}}",
         "{use: etcd, program: ../deploy/kv}",
+        "{use: etcd, program: ../out/kv}",
         "etcd\ntraffic: [{at: 0s, for: 3s, load: {clients: 1}}]\nfaults: [{at: 1s, restart: {node: s1, program: ../deploy/kv2}}]",
         &format!("{{here: ../deploy, {DESCRIPTION}}}"),
         "{maelstrom: ../deploy/kv}",
@@ -54,7 +56,7 @@ fn a_derived_plan_means_the_same_files_of_its_own_checkout() {
             .unwrap_or_else(|errors| panic!("{errors}"));
         assert_eq!(
             emit::yaml(&copy),
-            emit::yaml(&original(&branch, system)).replace("tests/../", ""),
+            emit::yaml(&original(&branch, system)),
             "{text}"
         );
         assert_eq!(lint(&copy), None);
@@ -82,7 +84,7 @@ fn a_saved_run_follows_the_working_directory_and_a_kept_plan_its_location() {
     assert_eq!(root(&branch, "plans").as_ref(), Some(&main));
     // A nested checkout that lacks the file does not borrow it.
     fs::create_dir(main.join("tests/.git")).expect("a directory");
-    assert_eq!(root(&main, "tests"), None);
+    assert_eq!(root(&main, "tests"), Some(main.join("tests")));
 }
 
 #[test]
@@ -91,4 +93,10 @@ fn an_absolute_here_is_reported_only_outside_the_project() {
     let system = format!("{{here: {}/deploy, {DESCRIPTION}}}", main.display());
     assert_eq!(lint(&original(&main, &system)), None);
     assert!(lint(&original(&branch, &system)).is_some());
+    assert_eq!(Project::of(&original(&branch, &system)), None);
+    let system = format!("{{use: etcd, program: {}/deploy/kv}}", main.display());
+    assert_eq!(
+        [main, branch].map(|it| lint(&original(&it, &system)).is_some()),
+        [false, true]
+    );
 }

@@ -305,7 +305,9 @@ impl Run<'_> {
         let exit = ExitStatus::parse(&status);
         let is_excused = match exit.crash(&last_lines) {
             // The command that removes a server may kill it.
-            None => joining.is_none() || exit != ExitStatus::Signal(9),
+            None => {
+                joining.is_none() || !matches!(exit, ExitStatus::Signal(9) | ExitStatus::Code(137))
+            }
             Some(Crash::Fault) => false,
             Some(Crash::Abort) => {
                 self.removal(server)

@@ -254,6 +254,13 @@ impl OperatorBackend for Store {
         self.start(self.digest, server, 1)
     }
 
+    fn initial_digests(&self) -> Vec<(String, CommandResult)> {
+        let servers = ["s1", "s2", "s3"].into_iter();
+        servers
+            .filter_map(|it| Some((it.to_owned(), self.digest?(0, it))))
+            .collect()
+    }
+
     fn take_result(&mut self, command: CommandId) -> Option<CommandResult> {
         let (due, result) = &self.commands[command as usize];
         (self.now >= *due).then(|| result.clone())

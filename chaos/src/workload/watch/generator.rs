@@ -2,7 +2,10 @@
 //!
 //! The first watch of each session covers all keys and stays open until an error ends it, so it lives through partitions
 //! and snapshots. The others are replaced now and then by a watch that must catch up: from the position of another
-//! session, which usually has another server, from a recent revision, or from around the compaction revision.
+//! session, which usually has another server, from a recent revision, or from around the compaction revision. One session
+//! also keeps a watch of a single key open.
+//!
+//! Some puts go to a key that is never changed again, so that later writes cannot hide a loss.
 
 use std::collections::BTreeMap;
 
@@ -73,6 +76,8 @@ pub struct WatchGenerator {
     /// The highest revision that a watch delivered, and the highest compaction revision that one reported.
     latest: u64,
     compacted: u64,
+    keys: u64,
+    puts: u64,
 }
 
 impl WatchGenerator {
@@ -91,6 +96,8 @@ impl WatchGenerator {
             streams: BTreeMap::new(),
             latest: 0,
             compacted: 0,
+            keys: work.keys.into(),
+            puts: 0,
         }
     }
 
@@ -101,6 +108,14 @@ impl WatchGenerator {
             OpKind::Poll => operation.value = Some(json!(self.poll(session))),
             OpKind::Send if self.rng.random_ratio(1, DELETE_ONE_IN) => {
                 operation.value = Some(Json::Null)
+            }
+            OpKind::Send => {
+                // Every read returns these keys, so they become rarer.
+                self.puts += 1;
+                if self.puts.is_power_of_two() {
+                    operation.key =
+                        Some(format!("k{}", self.keys + self.source.fresh_number()).into());
+                }
             }
             _ => {}
         }
@@ -150,11 +165,19 @@ impl WatchGenerator {
     fn poll(&mut self, session: u32) -> Poll {
         let stream = self.streams.remove(&session);
         let mut stream = stream.unwrap_or_else(|| vec![self.open(self.latest, None)]);
+        let lasting = if session == 0 && self.options.watches > 2 {
+            2
+        } else {
+            1
+        };
+        if stream.len() < lasting {
+            stream.push(self.open(self.latest, Some("k0".to_owned())));
+        }
         while stream.len() < self.options.watches as usize {
             stream.push(self.resume_somewhere());
         }
         if stream.len() > 1 {
-            let index = self.rng.random_range(1..stream.len());
+            let index = self.rng.random_range(lasting..stream.len());
             let one_in = match stream[index].has_delivered {
                 true => REPLACE_ONE_IN,
                 false => REPLACE_SILENT_ONE_IN,

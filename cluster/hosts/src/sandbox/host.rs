@@ -83,6 +83,7 @@ pub struct Host {
     exits: File,
     /// Whether `ends` is at its end of file: the first process is gone.
     has_ended: bool,
+    orphan_crash: Option<i32>,
     /// Programs whose exit has not been reported yet, by their PID inside the host.
     programs: BTreeMap<i32, Pid>,
     /// Processes found by the last [`Host::alive`], with their PID inside the host.
@@ -218,6 +219,7 @@ impl Host {
             channel,
             exits: exits.into(),
             has_ended: false,
+            orphan_crash: None,
             programs: BTreeMap::new(),
             others: BTreeMap::new(),
         })
@@ -300,6 +302,7 @@ impl Host {
                 Ok(ProgramExit::BYTES) => {
                     let end = ProgramExit::from_bytes(bytes);
                     let pid = self.programs.remove(&end.pid);
+                    self.orphan_crash = self.orphan_crash.or((end.pid == 0).then_some(-end.status));
                     ended.extend(pid.map(|pid| (pid, end.to_string())));
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return ended,
@@ -374,14 +377,17 @@ impl Host {
         }
     }
 
-    /// Kills a running program with its session, its process group and their descendants. That includes the daemons that it
-    /// started, if their environment has the entry `marker`, such as `JOB=7`.
-    pub fn kill_tree(&mut self, pid: Pid, marker: &str) {
+    /// Kills a running program with all processes that it started, also those that have left its session.
+    pub fn kill_tree(&mut self, pid: Pid) {
         if let Some((&pid, _)) = self.programs.iter().find(|(_, outside)| **outside == pid) {
-            let marker = marker.to_owned();
             // A host that was killed has no processes.
-            let _ = self.request(&Request::KillTree { pid, marker }, &[]);
+            let _ = self.request(&Request::KillTree { pid }, &[]);
         }
+    }
+
+    /// The signal by which a daemon or another orphan crashed, if [`Host::ended`] has seen one since the last call.
+    pub fn take_orphan_crash(&mut self) -> Option<i32> {
+        self.orphan_crash.take()
     }
 
     /// Signals every process of the host.

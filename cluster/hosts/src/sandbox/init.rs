@@ -178,6 +178,11 @@ impl Init<'_> {
             if self.programs.remove(&pid) {
                 let pid = pid.as_raw();
                 self.unreported.push_back(ProgramExit { pid, status: how });
+            } else if CRASH_SIGNALS.contains(&-how) {
+                self.unreported.push_back(ProgramExit {
+                    pid: 0,
+                    status: how,
+                });
             }
         }
     }
@@ -238,7 +243,7 @@ impl Init<'_> {
                     .map_err(|errno| SetupFailure::new(SetupStep::Channel, "", errno))?;
                 let _ = kill(Pid::from_raw(pid), signal);
             }
-            Request::KillTree { pid, marker } => super::kill_tree::kill_tree(pid, &marker),
+            Request::KillTree { pid } => super::kill_tree::kill_tree(pid),
             Request::Pause => {
                 self.paused = true;
                 let _ = kill(ALL, Signal::SIGSTOP);
@@ -266,6 +271,7 @@ impl Init<'_> {
         command.stdin(input).stdout(output).stderr(errors);
         // SAFETY: `detach_terminal` only makes system calls.
         unsafe { command.pre_exec(detach_terminal) };
+        super::kill_tree::mark(&mut command);
         let pid = program::spawn(command, start)?;
         self.programs.insert(pid);
         if self.paused {
@@ -275,7 +281,7 @@ impl Init<'_> {
     }
 
     /// Sends one reply per running process, then `Done`.
-    fn list_processes(&self) -> Result<(), RequestError> {
+    fn list_processes(&mut self) -> Result<(), RequestError> {
         let all = fs::read_dir("/proc")
             .map_err(|error| SetupFailure::io(SetupStep::Proc, "/proc", &error))?;
         let pids = all
@@ -296,6 +302,9 @@ impl Init<'_> {
                 result => result?,
             }
         }
+        // The owner may ask at once how those ended that are not listed.
+        self.reap();
+        let _ = self.report_exits();
         Ok(self.channel.send(&Reply::Done, &[])?)
     }
 
@@ -319,6 +328,16 @@ impl Init<'_> {
         Ok(self.channel.send(&Reply::Connecting, &[socket.as_fd()])?)
     }
 }
+
+/// The exit of an orphan is reported, with the PID 0, only if it is by one of these.
+const CRASH_SIGNALS: [i32; 6] = [
+    libc::SIGSEGV,
+    libc::SIGBUS,
+    libc::SIGILL,
+    libc::SIGFPE,
+    libc::SIGSYS,
+    libc::SIGABRT,
+];
 
 /// Asks the owner to serve a FUSE mount.
 fn hand_over(channel: &Channel, fuse: fs::File) -> io::Result<()> {

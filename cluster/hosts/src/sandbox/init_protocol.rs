@@ -60,7 +60,6 @@ pub(crate) enum Request {
     /// Kills a program by its PID inside the host, with all its processes.
     KillTree {
         pid: i32,
-        marker: String,
     },
     /// Stops all processes, and those that are started until [`Request::Resume`].
     Pause,

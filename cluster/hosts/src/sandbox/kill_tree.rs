@@ -2,12 +2,17 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use std::sync::atomic::{AtomicU64, Ordering};
 
+use nix::sys::resource::{RLIM_INFINITY, Resource, setrlimit};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 /// Each process is stopped first, so that it neither forks nor orphans a child while the others are found.
-pub(super) fn kill_tree(root: i32, marker: &str) {
+pub(super) fn kill_tree(root: i32) {
+    let marker = marker_of(root).filter(|own| Some(own) != marker_of(1).as_ref());
     let (mut members, mut found) = (BTreeSet::new(), vec![root]);
     while !found.is_empty() {
         for pid in found.drain(..) {
@@ -17,7 +22,9 @@ pub(super) fn kill_tree(root: i32, marker: &str) {
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
         let others = pids.filter(|pid| *pid != 1 && !members.contains(pid));
-        found.extend(others.filter(|&pid| is_related(pid, &members) || has_variable(pid, marker)));
+        found.extend(others.filter(|&pid| {
+            is_related(pid, &members) || (marker.is_some() && marker_of(pid) == marker)
+        }));
     }
     for pid in members {
         let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
@@ -36,10 +43,21 @@ fn is_related(pid: i32, members: &BTreeSet<i32>) -> bool {
         .any(|id| id.parse().is_ok_and(|id| members.contains(&id)))
 }
 
-fn has_variable(pid: i32, entry: &str) -> bool {
-    let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
-    !entry.is_empty()
-        && environment
-            .split(|&byte| byte == 0)
-            .any(|it| it == entry.as_bytes())
+/// Gives a program its own limit on file locks. Linux ignores that limit, and unlike a variable or a session, every descendant keeps it.
+pub(super) fn mark(command: &mut Command) {
+    static NEXT: AtomicU64 = AtomicU64::new(1 << 32);
+    let marker = NEXT.fetch_add(1, Ordering::Relaxed);
+    // SAFETY: the closure only makes a system call.
+    unsafe {
+        command
+            .pre_exec(move || setrlimit(Resource::RLIMIT_LOCKS, marker, RLIM_INFINITY).or(Ok(())))
+    };
+}
+
+fn marker_of(pid: i32) -> Option<String> {
+    let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
+    limits
+        .lines()
+        .find(|line| line.starts_with("Max file locks"))
+        .map(str::to_owned)
 }

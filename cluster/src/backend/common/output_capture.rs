@@ -18,6 +18,7 @@ use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::pipe2;
 use paxosctl_engine::history::output_index::starts_stack_trace;
+use paxosctl_engine::under_test::reports_fault;
 
 use super::output_timestamps::TimestampIndex;
 use crate::program::clock::monotonic;
@@ -258,7 +259,11 @@ pub fn last_lines(log: &Path, count: usize) -> Vec<String> {
 
 /// Like [`last_lines`], without the bytes before `offset`. The cause of a panic is kept, however long its stack trace is.
 pub fn last_lines_from(log: &Path, offset: u64, count: usize) -> Vec<String> {
-    let all = process::lines_from(log, offset);
+    // Go prints the stack of every goroutine.
+    let mut all = process::lines_from(log, offset, 64 << 10);
+    if all.iter().any(|line| line.starts_with("goroutine ")) {
+        all = process::lines_from(log, offset, 16 << 20);
+    }
     let last = |count: usize| all[all.len().saturating_sub(count)..].to_vec();
     let is_frame =
         |line: &str| line.starts_with([' ', '\t']) && line.trim_start().starts_with("at ");
@@ -269,14 +274,21 @@ pub fn last_lines_from(log: &Path, offset: u64, count: usize) -> Vec<String> {
         lines.drain(..lines.len().saturating_sub(count));
     }
     let is_indented = |line: &String| line.starts_with([' ', '\t']);
-    if let Some(cause) = all
-        .iter()
-        .rposition(|line| starts_stack_trace(line) || line.starts_with("Traceback ("))
+    let is_cause = |line: &String| {
+        starts_stack_trace(line)
+            || line.starts_with("Traceback (")
+            || (reports_fault(line) && !line.starts_with('['))
+    };
+    if let Some(cause) = all.iter().rposition(is_cause)
         && !lines.contains(&all[cause])
         && all[cause..].iter().filter(|it| is_indented(it)).count() * 3 > all.len() - cause
-        && let Some(first) = lines.first_mut()
     {
-        first.clone_from(&all[cause]);
+        // The next line has the signal, or the outermost frame.
+        lines
+            .iter_mut()
+            .zip(&all[cause..])
+            .take(2)
+            .for_each(|(line, kept)| line.clone_from(kept));
     }
     if let Some(mut cause) = until_crash_cause(all) {
         lines = cause.split_off(cause.len().saturating_sub(count));

@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 use paxosctl_engine::fault::{DiskDamage, FilePattern, LogRegion, UnsyncedPolicy};
 use paxosctl_engine::record::CutWrite;
 use paxosctl_engine::under_test::{
-    Flipped, LinkHits, LostData, NodeChange, Observation, ServerDisks, format_file_list,
+    Crash, Flipped, LinkHits, LostData, NodeChange, Observation, ServerDisks, format_file_list,
 };
 use paxosctl_hosts::Disk;
 use paxosctl_tables::host::{FaultHit, HostFaultRule, HostFaults};
@@ -113,6 +113,18 @@ impl ExternalBackend {
         }
     }
 
+    /// Whether a fault that is still active has returned an error to the server.
+    pub(super) fn has_disk_error(&self, index: usize) -> bool {
+        let server = &self.servers[index];
+        let active: Vec<String> = server
+            .fault_hits
+            .iter()
+            .filter(|it| *it.1 > 0)
+            .map(|it| it.0.clone())
+            .collect();
+        self.host_faults.fatal_rule(&server.name, &active).is_some()
+    }
+
     /// The observation for a server exit that its disk faults explain, if they do. Also kills the server's remaining
     /// processes.
     pub(super) fn expected_crash(
@@ -120,6 +132,13 @@ impl ExternalBackend {
         index: usize,
         ended: &UnexpectedExit,
     ) -> Option<Observation> {
+        // A membership change is a likelier cause than a fault that has been healed.
+        if self.map.absent.contains(&self.servers[index].name)
+            && ended.status.crash(&ended.last_lines) == Some(Crash::Fault)
+            && !self.has_disk_error(index)
+        {
+            return None;
+        }
         let server = &mut self.servers[index];
         let struck: Vec<String> = server.fault_hits.keys().cloned().collect();
         let fell =

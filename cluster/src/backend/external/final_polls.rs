@@ -48,6 +48,17 @@ impl ExternalBackend {
                 )));
                 worker.client.allow_restart();
             }
+            if let OpSource::FinalPolls(polls) = &worker.source {
+                let is_gone = |session| {
+                    worker
+                        .client
+                        .session_server(session, &self.map)
+                        .is_some_and(|it| gone.contains(&&it))
+                };
+                self.has_member_stream |= !polls.due(now).into_iter().all(is_gone);
+            }
+        }
+        for worker in &mut self.clients {
             let OpSource::FinalPolls(polls) = &mut worker.source else {
                 continue;
             };
@@ -58,10 +69,13 @@ impl ExternalBackend {
                     worker.client.session_server(session, &self.map),
                     worker.client.accepts(session),
                 );
-                if server.as_ref().is_some_and(|it| gone.contains(&it)) {
+                let is_gone = server.as_ref().is_some_and(|it| gone.contains(&it));
+                // Without any other stream, the run has evidence only if this one fails over.
+                if is_gone && self.has_member_stream {
                     polls.exempt(session);
                 } else if is_ready || gives_up {
                     let is_on_member = is_ready
+                        && !is_gone
                         && (gone.is_empty() || server.is_some_and(|it| self.map.is_server(&it)));
                     begun.push((session, polls.begin(session, is_on_member), is_ready));
                 }

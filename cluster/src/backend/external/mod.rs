@@ -122,6 +122,8 @@ pub struct ExternalBackend {
     final_reads: FinalReads,
     /// Monotonic time at which the time limit of the final polls passed.
     polls_late_since: Option<Duration>,
+    /// Whether some stream of the final polls is on a running member.
+    has_member_stream: bool,
     /// The longest time that a client has taken to become ready.
     client_startup: Duration,
     inbox: Vec<Observation>,
@@ -226,6 +228,11 @@ impl ExternalBackend {
                     node: ended.node,
                     status: ended.status.to_string(),
                 });
+            }
+        }
+        for index in 0..self.servers.len() {
+            if !self.servers[index].shutdown_crashes.is_empty() && self.has_disk_error(index) {
+                self.servers[index].shutdown_crashes.clear();
             }
         }
         let at_us = self.now_us();

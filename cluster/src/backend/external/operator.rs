@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, io};
 
+use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::{JOIN_PLACEHOLDER, Rejoin};
 use paxosctl_engine::under_test::{CommandId, CommandResult, NodeChange, OperatorBackend};
 use paxosctl_hosts::{Program, remove_all};
@@ -31,6 +32,7 @@ pub(super) struct Operations {
     host: Option<Sandbox>,
 
     joins: u64,
+    initial_digests: Vec<(String, CommandResult)>,
 }
 
 #[derive(Debug)]
@@ -82,6 +84,30 @@ impl ExternalBackend {
                 None => self.wait(FAST_POLL_INTERVAL),
             }
         }
+    }
+
+    /// Learns which servers hold a replica. The command may disturb them, so it ends before the traffic begins.
+    pub(super) fn read_initial_digests(&mut self, plan: &Plan) -> Result<(), StartError> {
+        let probe = self.map.description.operator.digest.as_ref();
+        if probe.is_none_or(|it| it.is_built_in())
+            || plan.traffic.is_empty()
+            || plan.expect.omits("converged")
+        {
+            return Ok(());
+        }
+        let mut servers = plan.servers();
+        servers.retain(|it| self.map.layout.serves_clients(it));
+        let commands: Vec<CommandId> = servers.iter().map(|it| self.start_digest(it)).collect();
+        while !self.operations.running.is_empty() {
+            self.check_interrupt()?;
+            self.wait(FAST_POLL_INTERVAL);
+        }
+        self.operations.initial_digests = servers
+            .into_iter()
+            .zip(commands)
+            .filter_map(|(server, it)| Some((server, self.take_result(it)?)))
+            .collect();
+        Ok(())
     }
 
     /// Collects the output and the results of the running commands.
@@ -187,6 +213,10 @@ impl OperatorBackend for ExternalBackend {
     fn start_digest(&mut self, server: &str) -> CommandId {
         let spawned = self.spawn_digest(server);
         self.register(spawned)
+    }
+
+    fn initial_digests(&self) -> Vec<(String, CommandResult)> {
+        self.operations.initial_digests.clone()
     }
 
     fn take_result(&mut self, command: CommandId) -> Option<CommandResult> {

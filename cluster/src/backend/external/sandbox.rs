@@ -26,9 +26,8 @@ pub struct Sandbox {
     pub(super) creations: CreationLog,
     exits: BTreeMap<Pid, String>,
     state: FaultState,
-    /// The running commands, each with its value of [`COMMAND_ENV`].
-    commands: BTreeMap<Pid, (u64, Weak<()>)>,
-    last_command: u64,
+    /// The running commands, each with its handle.
+    commands: BTreeMap<Pid, Weak<()>>,
 }
 
 /// A program other than a server. Dropping the handle before its exit kills it, with all its processes.
@@ -37,9 +36,6 @@ pub struct CommandHandle {
     pub pid: Pid,
     _owner: Arc<()>,
 }
-
-/// The variable that marks the processes of one command, also if they have left its session.
-const COMMAND_ENV: &str = "PAXOSCTL_COMMAND";
 
 /// Current effect of a fault on a node's processes. Whether they are alive is observed, not stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,7 +89,7 @@ impl Sandbox {
             creations: map.creations.clone(),
             exits: BTreeMap::new(),
             commands: BTreeMap::new(),
-            last_command: 0,
+
             state: FaultState::Unaffected,
         })
     }
@@ -101,23 +97,18 @@ impl Sandbox {
     /// Starts a command with one of the host's `run` methods.
     pub fn run(
         &mut self,
-        mut program: Program,
+        program: Program,
         run: impl FnOnce(&mut Host, Program) -> Result<Pid, HostError>,
     ) -> Result<CommandHandle, HostError> {
-        self.last_command += 1;
-        program
-            .env
-            .push((COMMAND_ENV.into(), self.last_command.to_string().into()));
         let (pid, owner) = (self.spawn(|host| run(host, program))?, Arc::new(()));
-        self.commands
-            .insert(pid, (self.last_command, Arc::downgrade(&owner)));
+        self.commands.insert(pid, Arc::downgrade(&owner));
         Ok(CommandHandle { pid, _owner: owner })
     }
 
     /// Kills a running command with all its processes.
     pub fn kill(&mut self, pid: Pid) {
-        if let Some((number, _)) = self.commands.remove(&pid) {
-            self.host.kill_tree(pid, &format!("{COMMAND_ENV}={number}"));
+        if self.commands.remove(&pid).is_some() {
+            self.host.kill_tree(pid);
         }
     }
 
@@ -148,7 +139,7 @@ impl Sandbox {
         while let Some((&pid, _)) = self
             .commands
             .iter()
-            .find(|(_, (_, owner))| owner.strong_count() == 0)
+            .find(|(_, owner)| owner.strong_count() == 0)
         {
             self.kill(pid);
         }

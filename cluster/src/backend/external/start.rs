@@ -165,6 +165,7 @@ impl ExternalBackend {
         cluster.find_group_leaders(progress)?;
         notes.extend(partition_warning(plan, &cluster.sidecars));
         notes.iter().for_each(|note| report(note));
+        cluster.read_initial_digests(plan)?;
         // Model a system that has been running for a while: only what the run writes can be lost.
         for server in &cluster.servers {
             server.sync_disk(&cluster.map)?;
@@ -249,6 +250,7 @@ impl ExternalBackend {
             reads: FinalReadOps::new(plan.workload),
             final_reads: FinalReads::default(),
             polls_late_since: None,
+            has_member_stream: false,
             client_startup: Duration::ZERO,
             inbox: Vec::new(),
             ready: None,

@@ -39,6 +39,7 @@ const MAX_DEFAULT_SHRINK_TIME: Duration = Duration::from_secs(600);
 pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     let mut subject = subject(args)?;
     subject.is_simulated = args.sim;
+    crate::program::plans::warn_about_checkout(subject.base());
     let seed = match args.seed {
         Some(seed) => seed,
         // Short enough to retype.

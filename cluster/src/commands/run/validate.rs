@@ -126,6 +126,7 @@ fn first_runs(args: &RunArgs) -> Result<Vec<PlannedRun>, Failure> {
     for (_, loaded) in load_plans(&paths) {
         match loaded {
             Ok(mut plan_as_written) => {
+                plans::warn_about_checkout(&plan_as_written);
                 if !args.dry_run && problems.is_empty() {
                     pin_images(&mut plan_as_written, &args.images)?;
                 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use paxosctl_engine::plan::{self, Plan, Project, emit};
 use paxosctl_engine::result::RunResult;
+use paxosctl_engine::run::image_options;
 use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::shrink::flaky::{self, ClaimGuard, Limits, Runner, Signature, Trial};
 use paxosctl_engine::shrink::{FailureRate, StopReason};
@@ -148,6 +149,20 @@ pub(in crate::program::commands) fn minimize_run(
         let run = dir.path().display();
         return Err(Failure::Usage(format!("{run} does not show the violation")));
     };
+    let project = Project::load(dir.path()).or_else(|| Project::of(&plan));
+    let images = image_options(&plan);
+    let rebased = project
+        .as_ref()
+        .filter(|_| images.is_empty())
+        .and_then(|it| it.rebased(&plan, dir.path()));
+    let (plan, own_project) = match rebased {
+        Some((plan, root)) => {
+            progress(&format!("testing the project in {}", root.display()));
+            let project = Project::of(&plan);
+            (plan, project)
+        }
+        None => (plan, project.clone()),
+    };
     // Two clusters cannot share fixed ports.
     let has_ports = plan
         .cluster
@@ -230,14 +245,25 @@ pub(in crate::program::commands) fn minimize_run(
         Some(_) => without_traffic_minimums(small),
         None => small,
     };
-    if let Some(project) = Project::load(dir.path()).or_else(|| Project::of(&plan)) {
-        save_project(dir, &project)?;
+    let (mut flags, mut remarks) = (result.world.option().to_owned(), String::new());
+    if let Some((saved, project)) = project.zip(own_project) {
+        save_project(dir, &saved)?;
         small.source = project.portable(&small);
+        if !images.is_empty() {
+            flags += &images;
+            remarks += &format!("# It ran with{}\n", paxosctl_text::sanitize(&images));
+        }
+    }
+    if limits.is_deterministic
+        && !plan.system.has_simulator()
+        && found.rate.failed < found.rate.runs.max(1)
+    {
+        remarks += "# In another directory or after a rebuild, this seed has another schedule: use `--runs`.\n";
     }
     let path = dir.path().join(SHRUNK_FILE);
     dir.save(
         &path,
-        &format!("# Violates `{check}`: {rate}.\n{}", small.source),
+        &format!("# Violates `{check}`: {rate}.\n{remarks}{}", small.source),
     )?;
     let status = match found.ending {
         StopReason::Minimal => "no smaller plan fails about as often",
@@ -247,14 +273,14 @@ pub(in crate::program::commands) fn minimize_run(
         StopReason::OutOfRuns => "it may shrink further: raise `--for`",
         StopReason::Stopped | StopReason::NotReproduced => "stopped early: it may shrink further",
     };
-    let flags = result.world.option();
+
     let outcome = format!("still {check} (after {runs}; {status})");
     let measured = match found.rate.runs {
         runs if runs == 0 || depends_on_seed => rate.clone(),
         _ => found.rate.to_string(),
     };
     let plan = expand_random(&plan, result.seed);
-    minimized.text = describe_plan(&plan, &small, &outcome, &path, flags)
+    minimized.text = describe_plan(&plan, &small, &outcome, &path, &flags)
         + &format!("{others}the saved plan {measured}\n{caveat}");
     let faults = count(small.faults.len(), "fault");
     minimized.summary = match is_smaller(&small, &plan) {

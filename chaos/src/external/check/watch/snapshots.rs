@@ -24,6 +24,17 @@ pub(super) fn check<'a>(
     // By revision: a lost change, and the first read that lacks it.
     let mut lost = BTreeMap::new();
     let (mut comparisons, mut final_reads) = (0, 0);
+    // An indeterminate write that had taken effect before the final reads must be in all of them, or in none.
+    let finals = feed
+        .snapshots
+        .iter()
+        .filter(|(read, _)| workload.is_final(workload.operation(*read)));
+    let kept = finals
+        .flat_map(|(_, snapshot)| &snapshot.events)
+        .map(|it| it.0);
+    let kept = kept
+        .filter(|revision| feed.first_seen[revision].0 < workload.end.last_reads_us)
+        .max();
     for (read, snapshot) in &feed.snapshots {
         let covered = 0..snapshot.revision.saturating_add(1);
         let latest = keys
@@ -46,6 +57,10 @@ pub(super) fn check<'a>(
             let due = feed.acks.iter().filter(is_due);
             comparisons += due.clone().count() as u64;
             missing.extend(due.filter(|ack| ack.revision > snapshot.revision));
+            missing.extend(
+                kept.filter(|&it| it > snapshot.revision)
+                    .and_then(|it| feed.range(None, it..it.saturating_add(1)).next()),
+            );
         }
         for change in missing {
             lost.entry(change.revision)
@@ -63,6 +78,9 @@ pub(super) fn check<'a>(
     }
     for (change, operation, revision) in lost.into_values() {
         let message = match change.revision > revision {
+            true if !change.is_ack() => {
+                format!("one final read has {change}, but another is at revision {revision}")
+            }
             true => {
                 format!("{change} was acknowledged, but a final read is at revision {revision}")
             }

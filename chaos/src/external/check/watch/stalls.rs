@@ -53,6 +53,8 @@ pub(super) fn check(context: &Context, feed: &Feed) -> CheckResult {
                 );
                 // Any fault of the run may be the cause.
                 findings.extent.add(None, Some((0, poll.called_us)));
+            } else if mark.overdue {
+                findings.undecided(format!("a watch of {keys} was still catching up after `settle`, and has not reached {owed}"));
             } else {
                 findings.undecided(format!("{message}; it is not known to have been polled on a running member until `settle` was over"));
             }
@@ -60,6 +62,24 @@ pub(super) fn check(context: &Context, feed: &Feed) -> CheckResult {
     }
     if watches == 0 {
         return findings.skipped("no watch was polled after healing");
+    }
+    let current = feed
+        .snapshots
+        .iter()
+        .filter(|(read, _)| context.workload.is_final(context.workload.operation(*read)))
+        .map(|it| it.1.revision)
+        .max();
+    let compacted = feed
+        .deliveries
+        .iter()
+        .filter_map(|(_, Delivery(_, batch))| batch.compacted)
+        .max();
+    if let Some((compacted, current)) = compacted
+        .zip(current)
+        .filter(|&(compacted, current)| compacted > current.saturating_add(1))
+        && findings.is_silent()
+    {
+        findings.undecided(format!("a watch was ended by a compaction up to revision {compacted}, but the final reads are at {current}"));
     }
     findings.count_as(watches, "watcher", "did not catch up within `settle`");
     findings.finish(watches, count(watches, "watcher"))

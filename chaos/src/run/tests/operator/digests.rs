@@ -32,7 +32,19 @@ fn a_server_needs_no_digest_only_while_no_replica_is_missing() {
     fn unless(is_missing: bool, digest: &str) -> CommandResult {
         Ok(if is_missing { "-" } else { digest }.to_owned())
     }
-    let cases: [(Script, Judged); 7] = [
+    let cases: [(Script, Judged); 10] = [
+        (
+            |second, server| unless(second == 0 || server == "s2", "7"),
+            Judged::Inconclusive,
+        ),
+        (
+            |second, server| unless(second == 0 || server == "s3", "7"),
+            Judged::Holds,
+        ),
+        (
+            |second, _| (second == 0).then(|| "7".into()).ok_or("exit 1".into()),
+            Judged::Inconclusive,
+        ),
         (|_, server| unless(server == "s2", "7"), Judged::Holds),
         (
             |second, server| unless(server == if second > 1 { "s2" } else { "s3" }, "7"),

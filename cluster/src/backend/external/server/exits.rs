@@ -46,25 +46,51 @@ impl Server {
             running.ended = Some(status.clone());
             if !status.is_expected(running.ending) {
                 unexpected.push(self.exit_record(index, status, map));
-            } else if status != ExitStatus::Signal(9) && self.fault_hits.is_empty() {
-                let exit = self.exit_record(index, status, map);
-                if exit.status.crash(&exit.last_lines) == Some(Crash::Fault) {
-                    self.shutdown_crashes.push(exit);
-                }
+            } else {
+                self.note_shutdown(index, status, map);
             }
         }
         let daemon = |running: &ServerProcess| running.is_daemon && running.ended.is_none();
         if let Some(index) = self.programs.iter().position(daemon)
             && self.sandbox.host.alive().is_empty()
         {
-            let running = &mut self.programs[index];
-            running.ended = Some(ExitStatus::DaemonGone);
-            if running.ending == ExpectedExit::Unasked {
-                unexpected.push(self.exit_record(index, ExitStatus::DaemonGone, map));
+            self.sandbox.collect_ends();
+            let status = self.take_orphan_crash().unwrap_or(ExitStatus::DaemonGone);
+            self.programs[index].ended = Some(status.clone());
+            match self.programs[index].ending {
+                ExpectedExit::Unasked => unexpected.push(self.exit_record(index, status, map)),
+                _ => self.note_shutdown(index, status, map),
             }
+        }
+        // A stop signal ends a wrapper script at once, and orphans the server.
+        if !self.programs.iter().any(daemon)
+            && let Some(status) = self.take_orphan_crash()
+            && let Some(index) = self
+                .programs
+                .iter()
+                .position(|it| it.ending != ExpectedExit::Unasked)
+        {
+            self.note_shutdown(index, status, map);
         }
         self.advance_hooks(map);
         unexpected
+    }
+
+    fn take_orphan_crash(&mut self) -> Option<ExitStatus> {
+        self.sandbox
+            .host
+            .take_orphan_crash()
+            .map(ExitStatus::Signal)
+    }
+
+    /// Records a requested exit if it is a crash.
+    fn note_shutdown(&mut self, index: usize, status: ExitStatus, map: &NodeMap) {
+        if status != ExitStatus::Signal(9) {
+            let exit = self.exit_record(index, status, map);
+            self.shutdown_crashes.extend(
+                (exit.status.crash(&exit.last_lines) == Some(Crash::Fault)).then_some(exit),
+            );
+        }
     }
 
     fn exit_record(&self, index: usize, status: ExitStatus, map: &NodeMap) -> UnexpectedExit {
