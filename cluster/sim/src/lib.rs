@@ -33,7 +33,7 @@ pub const UNSUPPORTED: Option<&str> = match cfg!(target_arch = "x86_64") {
 };
 
 /// The parameters of one simulation.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Options {
     /// The arguments with which this program is executed again as the harness. It must call [`guest::run`] first.
     pub harness: Vec<OsString>,

@@ -1,0 +1,11 @@
+//! Differential tests: runs generated programs on Linux and under the supervisor, and compares the result of every step.
+//!
+//! `PROGRAMS=0..20000` selects the seeds. Both sides run in namespaces with only a loopback network.
+
+#[cfg(target_arch = "x86_64")]
+mod suite;
+
+fn main() {
+    #[cfg(target_arch = "x86_64")]
+    suite::main();
+}
