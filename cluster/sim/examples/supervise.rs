@@ -26,6 +26,7 @@ fn main() -> std::io::Result<ExitCode> {
             .unwrap_or(0),
         epoch: Duration::from_secs(1_767_225_600),
         trace: env::var_os("TRACE").map(File::create).transpose()?,
+        ..Options::default()
     };
     let summary = Supervisor::isolate(false)?.run(options);
     summary.gaps.iter().for_each(|gap| eprintln!("{gap:?}"));

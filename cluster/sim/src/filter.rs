@@ -20,7 +20,7 @@ const NATIVE: &[Sysno] = &[
     sched_getparam, sched_getscheduler, sched_get_priority_max, sched_get_priority_min, sched_rr_get_interval,
     ioprio_get, ioprio_set, clock_getres, pidfd_open, setsid,
     // Credentials.
-    getuid, geteuid, getresuid, getgid, getegid, getresgid, getgroups, setuid, setreuid, setresuid, setfsuid, setgid,
+    getuid, geteuid, getresuid, getgid, getegid, getresgid, setuid, setreuid, setresuid, setfsuid, setgid,
     setregid, setresgid, setfsgid, setgroups, capget, capset,
     // Refused in a user namespace.
     settimeofday, clock_settime, syslog,
@@ -30,17 +30,15 @@ const NATIVE: &[Sysno] = &[
     pipe, pipe2, socketpair, dup, eventfd, eventfd2, epoll_create, epoll_create1, epoll_ctl, inotify_init,
     inotify_init1, inotify_add_watch, inotify_rm_watch,
     // Files.
-    pread64, preadv, lseek, getdents, getdents64, fadvise64, readahead, access, faccessat, faccessat2, getcwd, chdir,
-    fchdir, umask, copy_file_range, chmod, fchmod, fchmodat, chown, fchown, lchown, fchownat, utime, utimes,
-    utimensat, futimesat, getxattr, lgetxattr, fgetxattr, setxattr, lsetxattr, fsetxattr, listxattr, llistxattr,
-    flistxattr, removexattr, lremovexattr, fremovexattr, sync_file_range, fchmodat2,
+    pread64, preadv, lseek, getdents, fadvise64, readahead, access, faccessat, faccessat2, getcwd, chdir,
+    fchdir, umask, getxattr, lgetxattr, fgetxattr, listxattr, llistxattr, flistxattr, sync_file_range,
 ];
 
 /// Calls that fail with `ENOSYS` unreported. Older kernels or container runtimes refuse them too, so programs have a
 /// fallback.
 #[rustfmt::skip]
 const OPTIONAL: &[Sysno] = &[
-    clone3, openat2, epoll_pwait2, futex_waitv, io_uring_setup, io_setup,
+    clone3, openat2, epoll_pwait2, futex_waitv,
     perf_event_open, userfaultfd, bpf, keyctl, add_key, request_key, landlock_create_ruleset, sched_getattr,
 ];
 
@@ -60,6 +58,8 @@ const NATIVE_WITH: &[(Sysno, u32, u32)] = &[
 const INTERCEPTED_WITH: &[(Sysno, u32, u32)] = &[
     (mmap, 2, (libc::PROT_READ | libc::PROT_EXEC) as u32),
     (rt_sigaction, 0, libc::SIGSEGV as u32),
+    (rt_sigaction, 0, libc::SIGCHLD as u32),
+    (mmap, 3, libc::MAP_SHARED as u32),
 ];
 
 /// Listed only so that the filter ends early.
@@ -139,4 +139,17 @@ pub fn install() -> nix::Result<()> {
     // SAFETY: the kernel copies the program, which is valid for its length.
     Errno::result(unsafe { libc::syscall(libc::SYS_seccomp, mode, flags, &raw const program) })
         .map(drop)
+}
+
+/// A further filter, which also intercepts positional reads. Each word is a `struct sock_filter`.
+pub fn for_positional_reads() -> [u64; 5] {
+    let word =
+        |code: u32, skipped: u64, k: u32| u64::from(code) | skipped << 16 | u64::from(k) << 32;
+    [
+        word(BPF_LD | BPF_W | BPF_ABS, 0, NUMBER),
+        word(BPF_JMP | BPF_JEQ, 2, pread64 as u32),
+        word(BPF_JMP | BPF_JEQ, 1, preadv as u32),
+        word(BPF_RET, 0, libc::SECCOMP_RET_ALLOW),
+        word(BPF_RET, 0, libc::SECCOMP_RET_TRACE),
+    ]
 }

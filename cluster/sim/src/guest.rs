@@ -11,7 +11,7 @@ use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError, mpsc};
 use std::thread;
 use std::time::Duration;
 
@@ -59,9 +59,13 @@ pub fn run<T: Send>(harness: impl FnOnce() -> T + Send) -> io::Result<T> {
     // The supervisor detaches from the first thread, which also precedes the filter. Devices inherit both properties.
     SigSet::all().thread_set_mask()?;
     thread::Builder::new().spawn(|| {
+        let mut threads = Vec::new();
         while wakeup.read().is_ok() {
+            threads
+                .extract_if(.., DeviceThread::is_done)
+                .for_each(DeviceThread::join);
             let mut next = NEXT_DEVICE.lock().unwrap_or_else(PoisonError::into_inner);
-            next.take().into_iter().for_each(start_thread);
+            threads.extend(next.take().and_then(DeviceThread::start));
             drop(next);
             IS_DEVICE_PENDING.store(false, SeqCst);
         }
@@ -78,19 +82,40 @@ pub fn run<T: Send>(harness: impl FnOnce() -> T + Send) -> io::Result<T> {
     })
 }
 
-/// Starts a thread that never exits, and waits until it runs. The start and the exit of a thread take locks of the C
-/// library, for which a traced thread must not contend: it would miss the wake-up.
-fn start_thread(device: Device) {
-    let (started, start) = std::sync::mpsc::channel();
-    let spawned = thread::Builder::new().spawn(move || {
-        let _ = started.send(());
-        device();
-        loop {
-            thread::park();
-        }
-    });
-    if spawned.is_ok() {
-        let _ = start.recv();
+/// The start and the exit of a thread take locks of the C library, for which a traced thread must not contend: it would miss the
+/// wake-up. Both therefore happen only while the harness waits in [`spawn_device`].
+struct DeviceThread {
+    handle: thread::JoinHandle<()>,
+    /// Gets a message when the device starts, and another when it ends.
+    progress: mpsc::Receiver<()>,
+    exit: mpsc::Sender<()>,
+}
+
+impl DeviceThread {
+    fn start(device: Device) -> Option<DeviceThread> {
+        let ((report, progress), (exit, may_exit)) = (mpsc::channel(), mpsc::channel());
+        let spawned = thread::Builder::new().spawn(move || {
+            let _ = report.send(());
+            device();
+            let _ = report.send(());
+            let _ = may_exit.recv();
+        });
+        let handle = spawned.ok()?;
+        let _ = progress.recv();
+        Some(DeviceThread {
+            handle,
+            progress,
+            exit,
+        })
+    }
+
+    fn is_done(&mut self) -> bool {
+        self.progress.try_recv().is_ok()
+    }
+
+    fn join(self) {
+        drop(self.exit);
+        let _ = self.handle.join();
     }
 }
 
@@ -164,11 +189,18 @@ pub struct Caller {
     pub thread: i32,
     /// Whether it is in a call of the `write` family.
     pub is_writing: bool,
+    /// The duration of a sync. The supervisor makes the caller wait that long, unless it is writing or is held.
+    pub sync_time: Duration,
 }
 
 pub fn caller() -> Option<Caller> {
     let (thread, is_writing) = (page().caller.load(SeqCst), page().is_writing.load(SeqCst));
-    (thread != 0).then_some(Caller { thread, is_writing })
+    let sync_time = Duration::from_nanos(page().sync_time.load(SeqCst).unsigned_abs());
+    (thread != 0).then_some(Caller {
+        thread,
+        is_writing,
+        sync_time,
+    })
 }
 
 /// Parks the caller when it leaves the kernel, until `limit` has passed or `token` is [released](release). A call that

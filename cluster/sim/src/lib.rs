@@ -9,6 +9,7 @@
 //! can therefore print progress or read the machine's mount table without changing the execution.
 
 pub mod guest;
+mod placement;
 mod summary;
 
 #[cfg(target_arch = "x86_64")]
@@ -17,11 +18,17 @@ mod page;
 #[cfg(target_arch = "x86_64")]
 mod supervisor;
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
+use std::path::PathBuf;
 use std::time::Duration;
 
-pub use summary::{CHECKPOINT_INTERVAL, Gap, GapKind, StoppedProcess, Summary, Throttling};
+pub use placement::{Placement, place};
+pub use summary::{
+    CHECKPOINT_INTERVAL, Gap, GapKind, Listing, StoppedProcess, Summary, Throttling, checksum,
+    short_checksum,
+};
 
 /// An empty tmpfs inside a simulation. Its inode numbers and directory order repeat, unlike those of a real disk.
 pub const PRIVATE_DIR: &str = "/dev/shm";
@@ -42,6 +49,10 @@ pub struct Options {
     pub epoch: Duration,
     /// Receives one line for each intercepted system call.
     pub trace: Option<File>,
+    /// The canonical path of the checkout under test. Programs see its files without what differs between two clones.
+    pub project: Option<PathBuf>,
+    /// The entries that the project's directories appear to have, by path.
+    pub listings: BTreeMap<String, Listing>,
 }
 
 #[cfg(target_arch = "x86_64")]

@@ -33,11 +33,15 @@ pub struct Page {
     pub elapsed: AtomicI64,
     /// The time that one clock read takes.
     pub step: AtomicI64,
+    /// The core on which the thread appears to run.
+    pub core: AtomicI32,
 
     /// The subject's thread that is running, or 0. The fields from here on are used only in the harness's page.
     pub caller: AtomicI32,
     /// Whether its last intercepted call writes data.
     pub is_writing: AtomicBool,
+    /// The duration of the sync that this call causes, if it causes one.
+    pub sync_time: AtomicI64,
     /// A device's request to hold the caller: its longest duration, or 0 without a request.
     pub hold_for: AtomicI64,
     pub hold_token: AtomicU64,

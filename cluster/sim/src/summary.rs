@@ -1,6 +1,9 @@
 //! A supervisor's report on a finished simulation.
 
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufReader};
+use std::path::Path;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -23,6 +26,15 @@ pub struct Summary {
     pub checkpoints: Vec<u32>,
     /// CRC-32C of executables, of the files that their arguments name, and of their libraries, by path.
     pub programs: BTreeMap<String, u32>,
+    /// The [`short_checksum`] of each other file of the machine that was read.
+    #[serde(default)]
+    pub files: BTreeMap<String, u16>,
+    /// The paths that were executed, each with its canonical form.
+    #[serde(default)]
+    pub commands: BTreeMap<String, String>,
+    /// The directories of the project that were listed.
+    #[serde(default)]
+    pub listings: BTreeMap<String, Listing>,
     pub gaps: Vec<Gap>,
     /// The number of times that a thread was stalled.
     #[serde(default)]
@@ -69,6 +81,24 @@ pub struct Gap {
 pub enum GapKind {
     /// This system call failed because it is not modelled.
     Call(String),
+    /// This interface is missing, as in many containers. Programs then use another.
+    Fallback(String),
     /// A thread that made no system call for long was preempted at an arbitrary instruction.
     Preemption,
+}
+
+/// The `d_type` of each entry of a directory, by name.
+pub type Listing = BTreeMap<String, u8>;
+
+/// The CRC-32C of a regular file.
+pub fn checksum(path: &Path) -> Option<u32> {
+    let file = path.is_file().then(|| File::open(path))?.ok()?;
+    let mut sum = crc32c::Crc32cWriter::new(io::sink());
+    io::copy(&mut BufReader::with_capacity(128 << 10, file), &mut sum).ok()?;
+    Some(sum.crc32c())
+}
+
+/// Twelve bits of the [`checksum`]: enough to notice a change, and too few to recover a password from.
+pub fn short_checksum(path: &Path) -> Option<u16> {
+    checksum(path).map(|sum| sum as u16 >> 4)
 }

@@ -132,6 +132,10 @@ impl Descriptors {
         opened(unsafe { libc::syscall(libc::SYS_pidfd_getfd, self.process.as_raw_fd(), fd, 0) })
     }
 
+    pub fn cached(&self, fd: RawFd) -> Option<&Descriptor> {
+        self.known.get(&fd)
+    }
+
     pub fn forget(&mut self, fds: impl RangeBounds<RawFd>) {
         let closed: Vec<RawFd> = self.known.range(fds).map(|(fd, _)| *fd).collect();
         closed.iter().for_each(|fd| _ = self.known.remove(fd));
@@ -200,9 +204,8 @@ impl Objects {
         pairs.map(|(&inode, &object)| (object, inode)).collect()
     }
 
-    /// Detaches a descriptor from its object, which has a new one.
-    pub fn disown(&mut self, handle: &Handle) {
-        let _ = fstat(&handle.fd).map(|stat| self.by_inode.remove(&stat.st_ino));
+    pub fn by_inode(&self, inode: u64) -> Option<Object> {
+        self.by_inode.get(&inode).copied()
     }
 
     pub fn watch(&mut self, thread: ThreadId, handle: &Handle, events: i16) {
@@ -311,7 +314,7 @@ impl Machine {
             .add(&ours, EpollEvent::new(EpollFlags::empty(), BEACON | inode))?;
         let mut beacon = Beacon::new(ours, theirs.as_fd());
         match object {
-            Object::Socket(socket) => beacon.show(self.network.readiness(socket), theirs.as_fd()),
+            Object::Socket(socket) => beacon.show(self.network.publish(socket), theirs.as_fd()),
             _ => beacon.show(Readiness::default(), theirs.as_fd()),
         }
         self.objects.by_inode.insert(inode, object);
@@ -324,7 +327,7 @@ impl Machine {
         self.network.advance(self.now);
         while let Some(socket) = self.network.changed_sockets.pop_first() {
             self.objects
-                .raise(Object::Socket(socket), self.network.readiness(socket));
+                .raise(Object::Socket(socket), self.network.publish(socket));
         }
         while let Some(node) = self.network.changed_wires.pop_first() {
             self.objects

@@ -27,8 +27,11 @@ const MAPPING_BYTES: u64 = 4 * PAGE_SIZE;
 
 /// The virtual time of one clock read, so that a loop which waits for the clock ends.
 pub const CLOCK_READ: Nanos = 100;
+/// Every seventh read in a row lasts until the next multiple of this time. Runtimes calibrate themselves by doubling a loop until it
+/// takes a microsecond, which a computation never does.
+const SLOW_READ_PERIOD: Nanos = 2048;
 /// After this much time in clock reads, the next one is a system call, at which the thread can be preempted.
-const READ_BUDGET: Nanos = 25 * MICROSECOND;
+const READ_BUDGET: Nanos = 70 * MICROSECOND;
 
 /// The vDSO's functions with their system calls, in the order of their replacements.
 const FUNCTIONS: [(&CStr, Sysno); 5] = [
@@ -50,7 +53,13 @@ std::arch::global_asm!(
     "    syscall",
     "    ret",
     "9:  add rax, qword ptr [{step}]",
-    "    mov qword ptr [{elapsed}], rax",
+    "    mov edx, eax",
+    "    and edx, {period} - 1",
+    "    cmp edx, 7 * {read}",
+    "    jb 7f",
+    "    or rax, {period} - 1",
+    "    inc rax",
+    "7:  mov qword ptr [{elapsed}], rax",
     "    add rax, qword ptr [r8]",
     "    mov r8d, 1000000000",
     "    cqo",
@@ -105,7 +114,8 @@ std::arch::global_asm!(
     "    xor eax, eax",
     "    test rdi, rdi",
     "    jz 2f",
-    "    mov [rdi], eax",
+    "    mov ecx, dword ptr [{core}]",
+    "    mov [rdi], ecx",
     "2:  test rsi, rsi",
     "    jz 3f",
     "    mov [rsi], eax",
@@ -122,6 +132,9 @@ std::arch::global_asm!(
     elapsed = const ADDRESS as usize + offset_of!(Page, elapsed),
     step = const ADDRESS as usize + offset_of!(Page, step),
     budget = const READ_BUDGET,
+    period = const SLOW_READ_PERIOD,
+    read = const CLOCK_READ,
+    core = const ADDRESS as usize + offset_of!(Page, core),
     size = const FUNCTION_BYTES,
     enosys = const libc::ENOSYS,
 );

@@ -11,7 +11,9 @@ use super::calls::Wake;
 use super::descriptors::Descriptors;
 use super::image::{Mapping, OWN_PROGRAM, Start};
 use super::instructions::CodeMapping;
-use super::machine::{Machine, NodeId, Process, ProcessId, ROOT, State, Thread, ThreadId};
+use super::machine::{
+    Machine, NodeId, Process, ProcessId, ROOT, Scheduling, State, Thread, ThreadId,
+};
 use super::tracee::{self, Stop, Tid, field};
 use crate::page::MARK;
 
@@ -21,7 +23,7 @@ impl Machine {
         start.set(libc::AT_FLAGS, MARK)?;
         let page = self.vdso.replace(&start, &Descriptors::new(pid))?;
         let process = self.add_process(pid, ROOT, true, Rc::new(page));
-        self.add_thread(pid, process, vec![pid.0]);
+        self.add_thread(pid, process, vec![pid.0], Scheduling::default());
         self.recorder.program_at("paxosctl", OWN_PROGRAM);
         Ok(())
     }
@@ -41,6 +43,8 @@ impl Machine {
             descriptors: Descriptors::new(pid),
             page,
             is_stopped: false,
+            job_status: None,
+            inherited: Default::default(),
             vfork_parent: None,
             fault_action: None,
             has_emulated: false,
@@ -49,7 +53,7 @@ impl Machine {
         })
     }
 
-    fn add_thread(&mut self, tid: Tid, process: ProcessId, ids: Vec<i32>) {
+    fn add_thread(&mut self, tid: Tid, process: ProcessId, ids: Vec<i32>, scheduling: Scheduling) {
         let id = self.threads.add(Thread {
             tid,
             ids,
@@ -62,6 +66,7 @@ impl Machine {
             idle_fd: None,
 
             spins: 0,
+            scheduling,
         });
         self.processes[process].threads.push(id);
         self.enqueue(id);
@@ -81,15 +86,20 @@ impl Machine {
         let status = child.proc_file("status");
         if field(&status, "Tgid") == field(&status, "Pid") {
             let from = &self.processes[process];
-            let inherited = (from.fault_action, from.has_emulated);
+            let inherited = (from.fault_action, from.has_emulated, from.inherited);
             process = self.add_process(child, from.node, from.is_harness, from.page.clone());
             let new = &mut self.processes[process];
-            (new.fault_action, new.has_emulated) = inherited;
+            (new.fault_action, new.has_emulated, new.inherited) = inherited;
         }
         let ids = field(&status, "NSpid")
             .split('\t')
             .filter_map(|id| id.parse().ok());
-        self.add_thread(child, process, ids.collect());
+        self.add_thread(
+            child,
+            process,
+            ids.collect(),
+            self.threads[parent].scheduling,
+        );
         if is_vfork {
             self.processes[process].vfork_parent = Some(parent);
             self.suspend(parent, State::Parked, None);
@@ -122,13 +132,17 @@ impl Machine {
 
     fn prepare_program(&mut self, id: ProcessId, pid: Tid) -> io::Result<()> {
         let (start, process) = (Start::read(pid)?, &mut self.processes[id]);
-        let is_own = pid.read_string(start.value(libc::AT_EXECFN)?)? == OWN_PROGRAM.as_bytes();
+        let command = pid.read_string(start.value(libc::AT_EXECFN)?)?;
+        let is_own = command == OWN_PROGRAM.as_bytes();
+        process.inherited.ignores_child_stops = false;
         process.fault_action = None;
         process.is_harness &= is_own && process.node == ROOT;
         process.page = Rc::new(self.vdso.replace(&start, &process.descriptors)?);
         if process.is_harness {
             start.set(libc::AT_FLAGS, MARK)?;
         } else if !is_own {
+            self.recorder
+                .command(pid, &String::from_utf8_lossy(&command));
             let link = format!("/proc/{}/exe", pid.0);
             // An executable that may not be read stays as it is.
             if let (Ok(file), Some(mapping)) = (fs::File::open(&link), first_code_mapping(pid)) {
@@ -207,9 +221,10 @@ impl Machine {
         // SAFETY: the status is not requested.
         while unsafe { libc::waitpid(-1, std::ptr::null_mut(), libc::WNOHANG) } > 0 {}
         nodes.dedup();
-        nodes
-            .iter()
-            .for_each(|&node| self.recheck_shared_futexes(node));
+        for &node in &nodes {
+            self.recheck_shared_futexes(node);
+            self.wake_retriers(node);
+        }
         for survivor in self
             .processes
             .select(|process| process.node == ROOT || nodes.contains(&process.node))
@@ -219,7 +234,7 @@ impl Machine {
         }
     }
 
-    fn notify_exit_waiters(&mut self, process: ProcessId) {
+    pub fn notify_exit_waiters(&mut self, process: ProcessId) {
         for id in self.processes[process].threads.clone() {
             let thread = &self.threads[id];
             if thread.state == State::Blocked

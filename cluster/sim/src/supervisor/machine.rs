@@ -11,11 +11,12 @@ use std::rc::Rc;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::calls::{FileTable, FutexQueue, Pending, Timer};
+use super::calls::{Directories, FileTable, FileTimes, FutexQueue, Pending, Timer};
 use super::clock::{ClockKind, Clocks, Nanos};
 use super::descriptors::{Descriptors, Objects};
 use super::image::{Mapping, Vdso};
 use super::net::Network;
+use super::project::Project;
 use super::recorder::Recorder;
 use super::stalls::Stalls;
 use super::tracee::Tid;
@@ -46,6 +47,9 @@ pub struct Process {
     pub page: Rc<Mapping>,
     /// Stopped by SIGSTOP.
     pub is_stopped: bool,
+    /// The status of a stop or continuation that its parent has not waited for.
+    pub job_status: Option<i32>,
+    pub inherited: Inherited,
     pub vfork_parent: Option<ThreadId>,
     /// The kernel's `struct sigaction` that it last set for SIGSEGV.
     pub fault_action: Option<[u64; 4]>,
@@ -54,6 +58,22 @@ pub struct Process {
     pub started: Nanos,
     /// The virtual time that its calls took.
     pub cpu: Nanos,
+}
+
+/// The state of a process that its children start with.
+#[derive(Clone, Copy, Default)]
+pub struct Inherited {
+    /// `SA_NOCLDSTOP`.
+    pub ignores_child_stops: bool,
+    pub has_traced_pread: bool,
+}
+
+/// The settings of a thread that it can read back. They do not affect the schedule.
+#[derive(Clone, Copy, Default)]
+pub struct Scheduling {
+    pub nice: i32,
+    /// The complement of the affinity mask.
+    pub avoided_cores: u64,
 }
 
 pub struct Thread {
@@ -73,6 +93,7 @@ pub struct Thread {
     pub idle_fd: Option<u64>,
     /// Consecutive preemptions without a system call.
     pub spins: u32,
+    pub scheduling: Scheduling,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -186,6 +207,16 @@ pub struct Machine {
     pub busy_loops: BTreeSet<u64>,
     /// Whether the running thread may have closed an emulated object.
     pub has_closed: bool,
+    /// Whether the running thread gives way at its next stop.
+    pub must_yield: bool,
+    /// The threads that wait for something that raises no event, such as a file lock.
+    pub retriers: BTreeSet<ThreadId>,
+    /// The nodes on which the kernel may send signals for I/O.
+    pub async_nodes: BTreeSet<NodeId>,
+    pub has_fifos: bool,
+    pub file_times: FileTimes,
+    pub directories: Directories,
+    pub project: Option<Project>,
     /// File offsets, by the identity of the file.
     pub random_instructions: BTreeMap<[u64; 4], Vec<u64>>,
     pub vdso: Vdso,
@@ -218,19 +249,23 @@ impl Machine {
             has_devices: false,
             busy_loops: BTreeSet::new(),
             has_closed: false,
+            must_yield: false,
+            retriers: BTreeSet::new(),
+            async_nodes: BTreeSet::new(),
+            has_fifos: false,
+            file_times: FileTimes::new(&nix::sys::stat::stat(crate::PRIVATE_DIR)?),
+            directories: Directories::new(options.seed),
+            project: options.project.take().and_then(Project::new),
             random_instructions: BTreeMap::new(),
             vdso: Vdso::own()?,
-            recorder: Recorder::new(options.trace.take()),
+            recorder: Recorder::new(options.trace.take(), std::mem::take(&mut options.listings)),
         };
-        let private = nix::sys::stat::stat(crate::PRIVATE_DIR)?;
-        machine.add_node(
-            Clocks::new(options.epoch.as_nanos() as Nanos),
-            FileTable::new([private.st_atime, private.st_atime_nsec]),
-        );
+        machine.add_node(Clocks::new(options.epoch.as_nanos() as Nanos));
         Ok(machine)
     }
 
-    pub fn add_node(&mut self, clocks: Clocks, files: FileTable) -> NodeId {
+    pub fn add_node(&mut self, clocks: Clocks) -> NodeId {
+        let files = FileTable::new(clocks.read(ClockKind::Wall, self.now));
         let random = ChaCha8Rng::from_rng(&mut self.random);
         self.nodes.push(Node {
             name: "localhost".into(),

@@ -7,10 +7,12 @@ mod descriptors;
 mod detach;
 mod image;
 mod instructions;
+mod job_control;
 mod lifecycle;
 mod machine;
 mod net;
 mod procfs;
+mod project;
 mod recorder;
 mod scheduler;
 mod signals;
@@ -37,11 +39,17 @@ use machine::Machine;
 use tracee::{Stop, Tid};
 
 /// Limits of all programs, which size their tables and place their mappings by them.
-const LIMITS: [(Resource, u64); 3] = [
+const LIMITS: [(Resource, u64); 6] = [
+    (Resource::RLIMIT_NPROC, 16_384),
+    (Resource::RLIMIT_SIGPENDING, 4096),
+    (Resource::RLIMIT_MEMLOCK, 8 << 20),
     (Resource::RLIMIT_NOFILE, 4096),
     (Resource::RLIMIT_STACK, 8 << 20),
     (Resource::RLIMIT_CORE, 0),
 ];
+
+/// The user and group ID of the simulation, whoever starts it.
+const OWNER: u32 = 1000;
 
 /// Proof that this process is PID 1 of a simulation's namespaces.
 pub struct Supervisor {
@@ -65,8 +73,8 @@ impl Supervisor {
                 | CloneFlags::CLONE_NEWIPC,
         )?;
         fs::write("/proc/self/setgroups", "deny")?;
-        fs::write("/proc/self/uid_map", format!("{user} {user} 1"))?;
-        fs::write("/proc/self/gid_map", format!("{group} {group} 1"))?;
+        fs::write("/proc/self/uid_map", format!("{OWNER} {user} 1"))?;
+        fs::write("/proc/self/gid_map", format!("{OWNER} {group} 1"))?;
         set_pdeathsig((!may_outlive).then_some(Signal::SIGKILL))?;
         // SAFETY: `unshare` has verified that this process has one thread.
         if let ForkResult::Parent { child } = unsafe { fork() }? {
@@ -160,15 +168,20 @@ fn start_harness(options: &Options) -> io::Result<Tid> {
         drop(opener);
         let _ = nix::unistd::read(gate, &mut [0]);
         for (resource, wanted) in LIMITS {
-            let limit = getrlimit(resource).map_or(wanted, |(_, hard)| hard.min(wanted));
-            let _ = setrlimit(resource, limit, limit);
+            let hard = getrlimit(resource).map_or(wanted, |(_, hard)| hard);
+            let may_rise = matches!(resource, Resource::RLIMIT_STACK | Resource::RLIMIT_CORE);
+            let _ = setrlimit(
+                resource,
+                hard.min(wanted),
+                if may_rise { hard } else { hard.min(wanted) },
+            );
         }
         // SAFETY: the calls take no pointers, and install no handler.
         unsafe {
             libc::personality(libc::ADDR_NO_RANDOMIZE as _);
             libc::umask(0o022);
             libc::setpgid(0, 0);
-            (1..32).for_each(|signal| _ = libc::signal(signal, libc::SIG_DFL));
+            (1..=64).for_each(|signal| _ = libc::signal(signal, libc::SIG_DFL));
         }
         let mut command = Command::new(image::OWN_PROGRAM);
         let _ = command

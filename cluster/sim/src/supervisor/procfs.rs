@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::fs::read_link;
 
 use super::calls::Call;
 use super::clock::{ClockKind, MILLISECOND, SECOND, UPTIME};
 use super::descriptors::Object;
+use super::image::OWN_PROGRAM;
 use super::machine::{Machine, NodeId, Process};
 
 /// The machine that programs see.
@@ -19,7 +21,8 @@ pub const TICK: i64 = 10 * MILLISECOND;
 #[rustfmt::skip]
 const STABLE_OF_PROCESS: &[&str] = &[
     "auxv", "children", "cmdline", "comm", "coredump_filter", "environ", "gid_map", "limits", "loginuid", "mem", "mounts",
-    "oom_adj", "oom_score_adj", "setgroups", "uid_map", "net/if_inet6", "net/ipv6_route", "net/route",
+    "oom_adj", "oom_score_adj", "setgroups", "uid_map", "net/if_inet6", "net/ipv6_route", "net/route", "net/arp",
+    "net/snmp", "net/snmp6", "net/netstat",
 ];
 #[rustfmt::skip]
 const STABLE_PREFIXES: &[&str] = &[
@@ -50,6 +53,13 @@ impl Machine {
                     View::Text(self.ip_sockets(call, node, name))
                 }
                 "net/unix" => View::Text(self.unix_listeners(call, &real())),
+                // The harness needs the machine's mounts to build hosts.
+                name @ ("mountinfo" | "mounts") if !call.is_harness && !is_own_program(call) => {
+                    View::Text(mount_table(
+                        &call.tid.proc_file("mountinfo"),
+                        name == "mounts",
+                    ))
+                }
                 name => self.process_view(process, name, real),
             };
         }
@@ -64,7 +74,8 @@ impl Machine {
                 _ => Some(0),
             }),
             "/proc/vmstat" => map_numbers(&real(), |_| Some(0)),
-            "/proc/diskstats" | "/proc/swaps" => String::new(),
+            "/proc/diskstats" | "/proc/swaps" | "/proc/locks" => String::new(),
+            "/proc/partitions" | "/proc/cgroups" => header(&real(), 1),
             "/proc/cpuinfo" => cpu_info(&real()),
             "/proc/stat" => {
                 let line = |name: &str, cores| {
@@ -167,6 +178,7 @@ impl Machine {
                 });
                 let lines = text.lines().map(|line| match line.split(':').next() {
                     Some("State") => format!("State:\t{state}\n"),
+                    Some("Groups") => "Groups:\t\n".into(),
                     Some("SigQ") => "SigQ:\t0/65536\n".into(),
                     Some("Cpus_allowed_list") => format!("Cpus_allowed_list:\t0-{}\n", CORES - 1),
                     _ => format!("{line}\n"),
@@ -176,7 +188,10 @@ impl Machine {
             "io" => map_numbers(&real(), |_| Some(0)),
             "cgroup" => "0::/\n".into(),
             // Mount IDs, and the numbers of virtual devices and their inodes, are shared with the whole machine.
-            "maps" => replace_columns(&real(), |_| [(3, "00:00".into()), (4, "0".into())]),
+            "maps" | "smaps" | "smaps_rollup" => memory_map(&real()),
+            "oom_score" => "0\n".into(),
+            "schedstat" => format!("{} 0 0\n", process.map_or(0, |it| it.cpu)),
+            _ if name.starts_with("fdinfo/") => header(&real(), 2) + "mnt_id:\t1\n",
             "mountinfo" => replace_columns(&real(), |line| {
                 [
                     (0, (line + 2).to_string()),
@@ -193,11 +208,7 @@ impl Machine {
                 });
                 format!("TCP{suffix}: inuse {tcp}\nUDP{suffix}: inuse {udp}\n")
             }
-            "net/dev" => real()
-                .lines()
-                .take(2)
-                .map(|line| format!("{line}\n"))
-                .collect(),
+            "net/dev" => header(&real(), 2),
             _ if STABLE_OF_PROCESS.contains(&name) => return View::Real,
             _ => return View::Missing,
         })
@@ -275,4 +286,49 @@ fn cpu_info(real: &str) -> String {
         text.push('\n');
     }
     text
+}
+
+fn header(text: &str, lines: usize) -> String {
+    text.split_inclusive('\n').take(lines).collect()
+}
+
+fn is_own_program(call: &Call) -> bool {
+    read_link(format!("/proc/{}/exe", call.tid.0)).ok() == read_link(OWN_PROGRAM).ok()
+}
+
+/// `maps` or `smaps`, without the location of paxosctl, the identities of files and the use of memory.
+fn memory_map(real: &str) -> String {
+    let own = read_link(OWN_PROGRAM).unwrap_or_else(|_| OWN_PROGRAM.into());
+    let real = real.replace(
+        &format!(" {}\n", own.display()),
+        &format!(" {OWN_PROGRAM}\n"),
+    );
+    let line = |line: &str| match line.split(' ').next().unwrap_or_default() {
+        "Size:" | "KernelPageSize:" | "MMUPageSize:" | "VmFlags:" => format!("{line}\n"),
+        name if name.ends_with(':') => map_numbers(line, |_| Some(0)),
+        _ => replace_columns(line, |_| [(3, "00:00".into()), (4, "0".into())]),
+    };
+    real.lines().map(line).collect()
+}
+
+/// The mounts that every node has, and those of the run's own files. The others depend on the machine.
+fn mount_table(mountinfo: &str, is_short: bool) -> String {
+    let mut mounts = BTreeMap::from([("/", "ext4"), ("/proc", "proc"), ("/sys", "sysfs")]);
+    mounts.extend(["/dev", "/run", "/tmp", "/var/tmp"].map(|path| (path, "tmpfs")));
+    let run = nix::sys::stat::stat(crate::PRIVATE_DIR).map_or(0, |it| it.st_dev);
+    let run = format!("{}:{}", libc::major(run), libc::minor(run));
+    for line in mountinfo.lines() {
+        match line.split(' ').collect::<Vec<_>>()[..] {
+            [_, _, _, _, path, .., kind @ "fuse.paxosctl", _, _] => _ = mounts.insert(path, kind),
+            [_, _, device, _, path, ..] if device == run => {
+                _ = mounts.entry(path).or_insert("tmpfs")
+            }
+            _ => {}
+        }
+    }
+    let line = |((path, kind), id)| match is_short {
+        true => format!("{kind} {path} {kind} rw,noatime 0 0\n"),
+        false => format!("{id} 1 0:1 / {path} rw,noatime - {kind} {kind} rw\n"),
+    };
+    mounts.into_iter().zip(2..).map(line).collect()
 }

@@ -2,19 +2,39 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Arguments;
-use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Write};
+use std::fs::{self, File};
+use std::io::{BufWriter, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 
 use super::clock::{MICROSECOND, Nanos, SECOND};
 use super::tracee::Tid;
-use crate::{CHECKPOINT_INTERVAL, Gap, GapKind, Summary, Throttling};
+use crate::{
+    CHECKPOINT_INTERVAL, Gap, GapKind, Listing, Summary, Throttling, checksum, short_checksum,
+};
 
 const MAX_GAPS: usize = 100;
+const MAX_FILES: usize = 20_000;
 /// About a day of virtual time.
 const MAX_CHECKPOINTS: usize = 1 << 20;
 
 /// Directories whose files belong to the run, rather than to its programs.
 const TRANSIENT_DIRS: [&str; 4] = ["/run/", "/dev/", "/proc/", "/sys/"];
+
+/// Whether an absolute path means the same file to the thread and to the supervisor.
+fn is_of_machine(thread: Tid, path: &str) -> bool {
+    let identity = |path: &str| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
+    path.starts_with('/')
+        && !TRANSIENT_DIRS.iter().any(|dir| path.starts_with(dir))
+        && identity(path)
+            .is_some_and(|own| Some(own) == identity(&format!("/proc/{}/root{path}", thread.0)))
+}
+
+/// A bijection that spreads each bit over the word.
+pub fn scramble(word: u64) -> u64 {
+    let product = word.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    product ^ (product >> 32)
+}
 
 pub struct Recorder {
     summary: Summary,
@@ -23,9 +43,12 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    pub fn new(trace: Option<File>) -> Recorder {
+    pub fn new(trace: Option<File>, listings: BTreeMap<String, Listing>) -> Recorder {
         Recorder {
-            summary: Summary::default(),
+            summary: Summary {
+                listings,
+                ..Summary::default()
+            },
             throttled: BTreeMap::new(),
             trace: trace.map(BufWriter::new),
         }
@@ -33,8 +56,7 @@ impl Recorder {
 
     pub fn mix(&mut self, word: u64) {
         // Each step is a bijection, so a difference in one word never cancels.
-        let product = (self.summary.digest ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        self.summary.digest = product ^ (product >> 32);
+        self.summary.digest = scramble(self.summary.digest ^ word);
     }
 
     pub fn call(&mut self, now: Nanos, words: [u64; 4]) {
@@ -82,17 +104,39 @@ impl Recorder {
     }
 
     pub fn program_at(&mut self, name: &str, path: &str) {
-        if self.summary.programs.contains_key(name) || !std::path::Path::new(path).is_file() {
-            return;
+        if !self.summary.programs.contains_key(name) {
+            self.summary
+                .programs
+                .extend(checksum(Path::new(path)).map(|sum| (name.to_owned(), sum)));
         }
-        let mut sum = crc32c::Crc32cWriter::new(io::sink());
-        let file = File::open(path).map(|file| BufReader::with_capacity(128 << 10, file));
-        if file
-            .and_then(|mut file| io::copy(&mut file, &mut sum))
-            .is_ok()
+    }
+
+    /// Records a file that `thread` is about to read, if it is one of the machine's.
+    pub fn input(&mut self, thread: Tid, path: &str) {
+        if self.summary.files.len() < MAX_FILES
+            && !self.summary.files.contains_key(path)
+            && is_of_machine(thread, path)
         {
-            self.summary.programs.insert(name.to_owned(), sum.crc32c());
+            self.summary
+                .files
+                .extend(short_checksum(Path::new(path)).map(|sum| (path.to_owned(), sum)));
         }
+    }
+
+    pub fn command(&mut self, thread: Tid, path: &str) {
+        if !self.summary.commands.contains_key(path)
+            && is_of_machine(thread, path)
+            && let Ok(real) = fs::canonicalize(path)
+        {
+            let real = real.to_string_lossy().into_owned();
+            self.program_at(&real, &real);
+            self.summary.commands.insert(path.to_owned(), real);
+        }
+    }
+
+    /// The first listing of a directory of the project. Later ones would show the files of concurrent runs.
+    pub fn listing(&mut self, path: String, read: impl FnOnce() -> Listing) -> &Listing {
+        self.summary.listings.entry(path).or_insert_with(read)
     }
 
     pub fn gap(&mut self, now: Nanos, kind: GapKind, node: &str, program: &str) {

@@ -9,6 +9,7 @@ use super::calls::{Call, Next, Pending, Wake};
 use super::clock::{ClockKind, MICROSECOND, MILLISECOND, Nanos};
 use super::image::CLOCK_READ;
 use super::machine::{Event, Machine, ROOT, State, ThreadId};
+use super::signals::{SignalSets, bit};
 use super::tracee::{self, Frame, Stop, Tid};
 use super::watchdog::{self, Finding, Watchdog};
 use crate::GapKind;
@@ -44,6 +45,7 @@ impl Machine {
             }
             self.fire_due_events();
             self.collect_readiness();
+            self.note_async_signals();
             if let Some(thread) = self.pick() {
                 self.run_slice(thread)?;
                 continue;
@@ -132,6 +134,7 @@ impl Machine {
 
     fn run_slice(&mut self, id: ThreadId) -> Result<(), String> {
         let (mut signal, mut stops) = (0, 0);
+        self.must_yield = false;
         loop {
             let call = self.threads[id]
                 .pending
@@ -168,7 +171,9 @@ impl Machine {
             stops += 1;
             let may_preempt = signal == 0 && !self.processes[thread.process].is_harness;
             if may_preempt
-                && (stops >= MAX_SLICE || self.random.random_ratio(1, self.preemption_odds))
+                && (std::mem::take(&mut self.must_yield)
+                    || stops >= MAX_SLICE
+                    || self.random.random_ratio(1, self.preemption_odds))
             {
                 break;
             }
@@ -224,6 +229,11 @@ impl Machine {
     ) -> Result<Option<Stop>, String> {
         let (tid, process) = (self.threads[id].tid, self.threads[id].process);
         self.publish_time(process);
+        let core = self.threads[id].scheduling.avoided_cores.trailing_ones();
+        self.processes[process]
+            .page
+            .core
+            .store(core as i32, Relaxed);
         tid.resume(signal);
         let mut watchdog = Watchdog::new(tid, !self.processes[process].is_harness);
         let stop = loop {
@@ -327,10 +337,15 @@ impl Machine {
                 self.suspend(id, State::Held(token), Some(self.now + limit));
                 return 0;
             }
-            libc::SIGCHLD => {
-                tid.set_signal_info(&super::signals::without_cpu_times(tid.signal_info()))
+            libc::SIGTSTP | libc::SIGTTIN | libc::SIGTTOU => {
+                let sets = SignalSets::read(tid);
+                if (sets.caught | sets.ignored) & bit(signal) == 0 {
+                    self.stop_or_continue(process, signal, id);
+                    self.must_yield = true;
+                    return 0;
+                }
             }
-            _ => {}
+            _ => tid.set_signal_info(&self.delivered(tid.signal_info())),
         }
         signal
     }

@@ -25,7 +25,7 @@ pub struct SignalSets {
     pub pending: u64,
     pub caught: u64,
     blocked: u64,
-    ignored: u64,
+    pub ignored: u64,
 }
 
 impl SignalSets {
@@ -106,14 +106,20 @@ impl Machine {
         sets.pending & sets.blocked
     }
 
-    /// Emulates SIGSTOP and SIGCONT. `running` is in no queue, and stays out.
-    pub fn set_stopped(&mut self, process: ProcessId, is_stopped: bool, running: ThreadId) {
-        self.processes[process].is_stopped = is_stopped;
-        for id in self.processes[process].threads.clone() {
-            if id != running && self.threads[id].state == State::Runnable {
-                self.dequeue(id);
-                self.enqueue(id);
+    /// Looks for the signals of `O_ASYNC`, which the kernel sends unseen.
+    pub fn note_async_signals(&mut self) {
+        if !self.async_nodes.is_empty() {
+            for process in self
+                .processes
+                .select(|it| !it.is_harness && self.async_nodes.contains(&it.node))
+            {
+                self.note_signal(process);
             }
         }
+    }
+
+    /// Completes the `siginfo_t` of a signal that a thread takes.
+    pub fn delivered(&mut self, info: [i32; 32]) -> [i32; 32] {
+        self.with_overrun(super::job_control::unwrap_info(without_cpu_times(info)))
     }
 }

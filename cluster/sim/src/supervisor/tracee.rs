@@ -283,6 +283,21 @@ impl Tid {
         self.scatter(&[[address, size_of_val(values) as u64]], values)
     }
 
+    /// The canonical path of a descriptor, or of the working directory for `AT_FDCWD`, as the thread sees it.
+    pub fn path_of(self, fd: i32) -> String {
+        let link =
+            |name: &str| std::fs::read_link(format!("/proc/{}/{name}", self.0)).unwrap_or_default();
+        let path = link(&if fd == libc::AT_FDCWD {
+            "cwd".to_owned()
+        } else {
+            format!("fd/{fd}")
+        });
+        std::path::Path::new("/")
+            .join(path.strip_prefix(link("root")).unwrap_or(&path))
+            .to_string_lossy()
+            .into_owned()
+    }
+
     /// The text of a file in the thread's `/proc` directory; empty if the thread is gone.
     pub fn proc_file(self, name: &str) -> String {
         let bytes = std::fs::read(format!("/proc/{0}/task/{0}/{name}", self.0)).unwrap_or_default();

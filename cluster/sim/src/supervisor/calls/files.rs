@@ -1,137 +1,236 @@
-//! Opening, mapping, syncing and locking files.
+//! Opening, mapping, reading and writing files.
 
 use std::fs::{self, File};
-use std::io::Read;
-use std::ops::Range;
-use std::os::unix::fs::FileExt;
+use std::io::{Read, Seek};
+use std::os::fd::AsFd;
 
 use nix::errno::Errno;
-use rand::RngExt;
 use syscalls::Sysno;
 
-use super::{Answer, Call, OnSignal, Outcome, SUCCESS};
-use crate::supervisor::clock::{MICROSECOND, Nanos};
+use super::changes::Target;
+use super::file_times::{Change, Identity};
+use super::message::Message;
+use super::{Answer, Call, Outcome};
+use crate::supervisor::descriptors::poll_now;
 use crate::supervisor::image::SCRATCH;
 use crate::supervisor::instructions::CodeMapping;
 use crate::supervisor::machine::Machine;
-use crate::supervisor::procfs::View;
 
-/// The duration of a sync, during which other threads run.
-const SYNC_TIME: Range<Nanos> = 200 * MICROSECOND..2000 * MICROSECOND;
+/// The alignment that `O_DIRECT` needs on a disk, although not on tmpfs.
+const SECTOR: u64 = 512;
 
 /// Files of `/proc` that programs open relative to a directory.
 const RELATIVE_PROC_FILES: [&str; 5] = ["stat", "statm", "status", "maps", "mountinfo"];
 
-/// As in Linux, longer cycles of waiters go unnoticed.
-const MAX_LOCK_CHAIN: usize = 10;
-
 impl Machine {
-    /// Adds the paths in these arguments to the digest, and leaves the call to the kernel.
-    pub(super) fn change_paths(&mut self, call: &Call, arguments: &[usize]) -> Answer {
-        for &index in arguments.iter().filter(|_| !call.is_harness) {
-            self.recorder
-                .data(self.now, &call.tid.read_string(call.args[index])?);
-        }
-        Ok(Outcome::Native)
+    pub(super) fn file(&self, call: &Call, fd: u64) -> nix::Result<File> {
+        self.processes[call.process]
+            .descriptors
+            .duplicate(fd as i32)
+            .map(File::from)
     }
 
     pub(super) fn open(&mut self, call: &Call) -> Answer {
-        let path_index = usize::from(call.name == Sysno::openat);
-        let (path, flags) = (
-            call.tid.read_string(call.args[path_index])?,
-            call.int(path_index + 1),
-        );
+        if let Some(fd) = self.pending(call).fifo {
+            return self.await_writer(call, fd);
+        }
+        let (target, flags, mode) = match call.name {
+            Sysno::openat => (Target::at(call, 0), call.int(2), call.args[3]),
+            Sysno::open => (Target::path(call, 0), call.int(1), call.args[2]),
+            _ => (
+                Target::path(call, 0),
+                libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC,
+                call.args[1],
+            ),
+        };
+        let has = |wanted| flags & wanted == wanted;
+        let path = call.tid.read_string(target.path)?;
         let path = String::from_utf8_lossy(&path);
-        if flags & (libc::O_PATH | libc::O_DIRECTORY) != 0 {
+        if has(libc::O_PATH) || (has(libc::O_DIRECTORY) && !has(libc::O_TMPFILE)) {
             return Ok(Outcome::Native);
         }
         let name = path.rsplit('/').next().unwrap_or_default();
-        let is_read_only = flags & libc::O_ACCMODE == libc::O_RDONLY;
-        if is_read_only
+        let only_reads = flags & (libc::O_ACCMODE | libc::O_CREAT) == libc::O_RDONLY;
+        if only_reads
             && (path.starts_with("/proc/")
                 || path.starts_with("/sys/")
                 || RELATIVE_PROC_FILES.contains(&name))
         {
             return self.open_view(call, flags);
         }
-        if !call.is_harness {
-            self.recorder.trace(self.now, format_args!("  {path:?}"));
-            if is_read_only && name.ends_with(".jar") {
-                self.recorder.program(call.tid, &path);
-            }
-        }
-        if !self.nodes[call.node].files.has_fifos || flags & libc::O_NONBLOCK != 0 {
+        if call.is_harness && !self.has_fifos {
             return Ok(Outcome::Native);
         }
-        // The writer of a FIFO waits here for a reader. The reader waits in its first read.
-        match self.execute(
-            call,
-            call.name,
-            &call.with(path_index + 1, flags | libc::O_NONBLOCK),
-        ) {
-            Err(Errno::ENXIO)
-                if flags & libc::O_ACCMODE == libc::O_WRONLY && !path.starts_with("/dev/tty") =>
-            {
-                self.retry_soon(call)
+        if !call.is_harness {
+            self.note_open(call, target, &path, flags)?;
+        }
+        if !(self.has_fifos || has(libc::O_CREAT) || has(libc::O_TRUNC) || has(libc::O_TMPFILE)) {
+            return Ok(Outcome::Native);
+        }
+        let before = self.status(call, target);
+        if before.is_some_and(|it| it.st_mode & libc::S_IFMT == libc::S_IFIFO) {
+            return self.open_fifo(
+                call,
+                [
+                    target.dir,
+                    target.path,
+                    (flags | libc::O_NONBLOCK) as u64,
+                    mode,
+                ],
+                flags,
+            );
+        }
+        let fd = self.execute(call, call.name, &[])?;
+        match before {
+            _ if call.is_harness => {}
+            Some(_) if has(libc::O_TMPFILE) => {
+                self.touch_target(call, Target::fd(fd), Change::Creation)
             }
-            fd => {
-                self.execute(
-                    call,
-                    Sysno::fcntl,
-                    &[fd?, libc::F_SETFL as u64, flags as u64],
-                )?;
-                fd.map(Outcome::Return)
+            Some(file) if has(libc::O_TRUNC) => {
+                _ = self.touch(call, [file.st_dev, file.st_ino], Change::Contents)
+            }
+            Some(_) => {}
+            None => {
+                self.touch_target(call, Target::fd(fd), Change::Creation);
+                // The path may have been a link.
+                self.touch_parent_of(call, target.dir, call.tid.path_of(fd as i32).as_bytes())?;
             }
         }
+        Ok(Outcome::Return(fd))
     }
 
-    /// Opens a file that may belong to `/proc` or `/sys`, and replaces it by a snapshot if its contents vary.
-    fn open_view(&mut self, call: &Call, flags: i32) -> Answer {
-        let fd = self.execute(call, call.name, &[])?;
-        let link =
-            |name: &str| fs::read_link(format!("/proc/{}/{name}", call.tid.0)).unwrap_or_default();
-        let (path, root) = (link(&format!("fd/{fd}")), link("root"));
-        let path = std::path::Path::new("/").join(path.strip_prefix(root).unwrap_or(&path));
-        let mut file = File::from(
-            self.processes[call.process]
-                .descriptors
-                .duplicate(fd as i32)?,
-        );
-        if !(path.starts_with("/proc") || path.starts_with("/sys"))
-            || !file.metadata().is_ok_and(|found| found.is_file())
+    /// Records the file as an input of the run, and prepares for its kind of I/O.
+    fn note_open(
+        &mut self,
+        call: &Call,
+        target: Target,
+        path: &str,
+        flags: i32,
+    ) -> nix::Result<()> {
+        self.recorder.trace(self.now, format_args!("  {path:?}"));
+        if self.is_hidden(path) {
+            return Err(Errno::ENOENT);
+        }
+        match flags & libc::O_ACCMODE {
+            libc::O_RDONLY if !path.starts_with('/') => self.recorder.input(
+                call.tid,
+                &format!("{}/{path}", call.tid.path_of(target.dir as i32)),
+            ),
+            libc::O_RDONLY if path.ends_with(".jar") => self.recorder.program(call.tid, path),
+            libc::O_RDONLY => self.recorder.input(call.tid, path),
+            _ => {}
+        }
+        if flags & libc::O_DIRECT != 0 {
+            self.trace_positional_reads(call)?;
+        }
+        Ok(())
+    }
+
+    /// Each end waits for the other. `attempt` has the arguments of an `openat` that does not.
+    fn open_fifo(&mut self, call: &Call, attempt: [u64; 4], flags: i32) -> Answer {
+        let may_block = flags & libc::O_NONBLOCK == 0;
+        let fd = match self.execute(call, Sysno::openat, &attempt) {
+            Err(Errno::ENXIO) if may_block => return self.retry_soon(call),
+            fd => fd?,
+        };
+        // A waiting writer must exist before the reader's first `read`.
+        let waiters = self.retriers.clone();
+        self.wake_retriers(call.node);
+        for id in waiters {
+            if self.dequeue(id) {
+                self.must_yield = self.urgent.insert(id);
+            }
+        }
+        // A pipe that is opened through `/dev/fd` does not wait.
+        if may_block
+            && flags & libc::O_ACCMODE == libc::O_RDONLY
+            && !call.tid.path_of(fd as i32).starts_with("/pipe:")
         {
-            return Ok(Outcome::Return(fd));
+            return self.await_writer(call, fd);
         }
-        let real = || {
-            let mut bytes = Vec::new();
-            let _ = file.read_to_end(&mut bytes);
-            String::from_utf8_lossy(&bytes).into_owned()
-        };
-        if !call.is_harness {
-            self.recorder.trace(self.now, format_args!("  {path:?}"));
-        }
-        let text = match self.view(call, &path.to_string_lossy(), real) {
-            View::Real => return Ok(Outcome::Return(fd)),
-            View::Missing => Err(Errno::ENOENT),
-            View::Text(text) => Ok(text),
-        };
-        self.execute(call, Sysno::close, &[fd])?;
-        let text = text?;
-        call.tid.write(SCRATCH, 0_u8)?;
-        let fd = self.execute(
+        self.execute(
             call,
-            Sysno::memfd_create,
-            &[SCRATCH, (flags & libc::O_CLOEXEC != 0).into()],
-        )?;
-        let snapshot = File::from(
-            self.processes[call.process]
-                .descriptors
-                .duplicate(fd as i32)?,
-        );
-        snapshot
-            .write_all_at(text.as_bytes(), 0)
-            .expect("memory for a small file");
-        Ok(Outcome::Return(fd))
+            Sysno::fcntl,
+            &[fd, libc::F_SETFL as u64, flags as u64],
+        )
+        .map(|_| Outcome::Return(fd))
+    }
+
+    fn await_writer(&mut self, call: &Call, fd: u64) -> Answer {
+        let mut fifo = self.file(call, fd)?;
+        // Reading an empty FIFO fails only if it has a writer.
+        if poll_now(fifo.as_fd(), libc::POLLIN) != 0 || fifo.read(&mut [0]).is_err() {
+            return self
+                .execute(call, Sysno::fcntl, &[fd, libc::F_SETFL as u64, 0])
+                .map(|_| Outcome::Return(fd));
+        }
+        self.pending(call).fifo = Some(fd);
+        if self.has_signal(call.thread) {
+            self.execute(call, Sysno::close, &[fd])?;
+        }
+        self.retry_soon(call)
+    }
+
+    /// `pread` is frequent, and is intercepted only in the processes in which it matters.
+    pub(super) fn trace_positional_reads(&mut self, call: &Call) -> nix::Result<()> {
+        if !call.is_harness
+            && !std::mem::replace(
+                &mut self.processes[call.process].inherited.has_traced_pread,
+                true,
+            )
+        {
+            let code = crate::filter::for_positional_reads();
+            call.tid.write_all(
+                SCRATCH,
+                &[&[code.len() as u64, SCRATCH + 16], &code[..]].concat(),
+            )?;
+            let flags = libc::SECCOMP_FILTER_FLAG_TSYNC | libc::SECCOMP_FILTER_FLAG_SPEC_ALLOW;
+            // A program's own filter may forbid this.
+            let _ = self.execute(
+                call,
+                Sysno::seccomp,
+                &[libc::SECCOMP_SET_MODE_FILTER.into(), flags, SCRATCH],
+            );
+        }
+        Ok(())
+    }
+
+    /// A subject's read or write of a file that never blocks.
+    pub(super) fn transfer_file(&mut self, call: &Call, file: Identity) -> Answer {
+        if self.processes[call.process].inherited.has_traced_pread
+            && !self.is_on_disk(call.node, file)
+        {
+            self.check_alignment(call)?;
+        }
+        if !call.writes() {
+            self.threads[call.thread].polls = 0;
+            if file[0] == self.nodes[call.node].files.memory_device {
+                self.refresh_view(call);
+            }
+        } else if call.name == Sysno::sendfile || call.args[2] > 0 {
+            self.digest_write(call, true)?;
+            self.touch(call, file, Change::Contents);
+            self.draw_sync_time();
+        }
+        Ok(Outcome::Native)
+    }
+
+    fn check_alignment(&self, call: &Call) -> nix::Result<()> {
+        let mut file = self.file(call, call.args[0])?;
+        if call.name == Sysno::sendfile
+            || nix::fcntl::fcntl(&file, nix::fcntl::F_GETFL)? & libc::O_DIRECT == 0
+        {
+            return Ok(());
+        }
+        let offset = call
+            .offset()
+            .or_else(|| file.stream_position().ok())
+            .unwrap_or(0);
+        let is_at_end = !call.writes() && file.metadata().is_ok_and(|it| offset >= it.len());
+        // The alignment of the buffer depends on the device.
+        (is_at_end || (offset | Message::of(call)?.len() as u64).is_multiple_of(SECTOR))
+            .then_some(())
+            .ok_or(Errno::EINVAL)
     }
 
     /// A mapping that is readable and executable, as that of a library.
@@ -161,87 +260,5 @@ impl Machine {
             },
         );
         Ok(Outcome::Return(address))
-    }
-
-    pub(super) fn mknod(&mut self, call: &Call) -> Answer {
-        self.nodes[call.node].files.has_fifos = true;
-        Ok(Outcome::Native)
-    }
-
-    pub(super) fn sync(&mut self, call: &Call) -> Answer {
-        if !call.is_harness && call.wake.is_none() {
-            let duration = self.random.random_range(SYNC_TIME);
-            self.set_timeout(call, duration);
-        }
-        if self.time_left(call).is_some_and(|left| left > 0) {
-            return Ok(Outcome::Block(OnSignal::Ignore));
-        }
-        if !matches!(call.name, Sysno::sync | Sysno::syncfs) {
-            return Ok(Outcome::Native);
-        }
-        if let Some(hook) = self.nodes[call.node].files.sync_hook.clone() {
-            call.tid.write_all(
-                SCRATCH,
-                &[&hook.attribute[..], b"\0", &hook.path, b"\0"].concat(),
-            )?;
-            let path = SCRATCH + hook.attribute.len() as u64 + 1;
-            let Ok(dir) = self.execute(call, Sysno::open, &[path, libc::O_DIRECTORY as u64]) else {
-                return self.unmodelled(call, format!("{} in an image", call.name), Errno::EIO);
-            };
-            // The first call writes back mapped pages.
-            let _ = self.execute(call, Sysno::syncfs, &[dir]);
-            let _ = self.execute(call, Sysno::fsetxattr, &[dir, SCRATCH, 0, 0, 0]);
-            self.execute(call, Sysno::close, &[dir])?;
-        }
-        SUCCESS
-    }
-
-    /// Turns a wait for a file lock into repeated attempts.
-    pub(super) fn lock(&mut self, call: &Call) -> Answer {
-        let attempt = match (call.name, call.int(1)) {
-            (Sysno::flock, kind @ (libc::LOCK_SH | libc::LOCK_EX)) => kind | libc::LOCK_NB,
-            (Sysno::fcntl, libc::F_SETLKW) => libc::F_SETLK,
-            (Sysno::fcntl, libc::F_OFD_SETLKW) => libc::F_OFD_SETLK,
-            _ => return Ok(Outcome::Native),
-        };
-        match self.execute(call, call.name, &call.with(1, attempt)) {
-            Err(Errno::EAGAIN) if call.int(1) == libc::F_SETLKW && self.is_deadlock(call)? => {
-                Err(Errno::EDEADLK)
-            }
-            Err(Errno::EAGAIN) => self.retry_soon(call),
-            result => result.map(Outcome::Return),
-        }
-    }
-
-    /// Whether the holder of the wanted record lock waits, directly or not, for one of the caller's.
-    fn is_deadlock(&mut self, call: &Call) -> nix::Result<bool> {
-        call.tid.write(
-            SCRATCH,
-            call.tid
-                .read::<[u8; size_of::<libc::flock>()]>(call.args[2])?,
-        )?;
-        self.execute(
-            call,
-            Sysno::fcntl,
-            &[call.args[0], libc::F_GETLK as u64, SCRATCH],
-        )?;
-        let pid = call
-            .tid
-            .read(SCRATCH + std::mem::offset_of!(libc::flock, l_pid) as u64)?;
-        let holder = self
-            .find_thread(call, pid)
-            .map(|id| self.threads[id].process);
-        self.pending(call).lock_holder = holder;
-        let awaited = |&process: &usize| {
-            let mut threads = self.processes.get(process)?.threads.iter();
-            threads.find_map(|&id| self.threads[id].pending.as_ref()?.lock_holder)
-        };
-        let is_cycle = std::iter::successors(holder, awaited)
-            .take(MAX_LOCK_CHAIN)
-            .any(|process| process == call.process);
-        // Another waiter's holder may be out of date until that waiter has tried again.
-        let attempts = &mut self.pending(call).attempts_in_cycle;
-        *attempts = if is_cycle { *attempts + 1 } else { 0 };
-        Ok(*attempts > MAX_LOCK_CHAIN)
     }
 }

@@ -5,9 +5,10 @@ use std::rc::Rc;
 
 use nix::errno::Errno;
 
+use super::changes::Target;
 use super::io::MAX_TRANSFER;
 use super::message::Message;
-use super::stat::SyncHook;
+use super::sync::Disk;
 use super::{Answer, Call, Outcome, SUCCESS, Wake};
 use crate::page::request;
 use crate::supervisor::beacon::Readiness;
@@ -67,7 +68,14 @@ impl Machine {
             request::ON_SYNC => {
                 let (path, attribute) =
                     (call.tid.read_string(first)?, call.tid.read_string(second)?);
-                self.nodes[call.node].files.sync_hook = Some(SyncHook { path, attribute });
+                let [device, _] = self
+                    .identify(call, Target::path(call, 1))
+                    .ok_or(Errno::ENOENT)?;
+                self.nodes[call.node].files.disk = Some(Disk {
+                    device,
+                    path,
+                    attribute,
+                });
             }
             request::RELEASE => {
                 for id in self

@@ -1,6 +1,5 @@
 //! Calls on a descriptor: their routing by its kind, and blocking I/O on pipes and other kernel objects.
 
-use std::os::fd::AsRawFd;
 use std::rc::Rc;
 
 use libc::{POLLIN, POLLOUT};
@@ -11,8 +10,9 @@ use syscalls::Sysno;
 
 use super::message::Message;
 use super::{Answer, Call, OnSignal, Outcome};
-use crate::supervisor::clock::{ClockKind, MICROSECOND, MILLISECOND};
+use crate::supervisor::clock::{MICROSECOND, MILLISECOND};
 use crate::supervisor::descriptors::{Descriptor, Handle, Object};
+use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::Machine;
 
 /// The most that the supervisor copies in one step.
@@ -29,14 +29,25 @@ impl Call {
         )
     }
 
+    /// A call that has blocked is not affected by a later `O_NONBLOCK`.
     pub(super) fn may_block(&self, handle: &Handle) -> bool {
-        !self.has_message_flag(libc::MSG_DONTWAIT) && handle.flags() & libc::O_NONBLOCK == 0
+        !self.has_message_flag(libc::MSG_DONTWAIT)
+            && (self.wake.is_some() || handle.flags() & libc::O_NONBLOCK == 0)
     }
 }
 
 impl Machine {
     pub(super) fn descriptor_call(&mut self, call: &Call) -> Answer {
+        let is_pread = matches!(call.name, Sysno::pread64 | Sysno::preadv);
         match self.descriptor(call, call.args[0])? {
+            Descriptor::Emulated(..) | Descriptor::Kernel(_) if call.offset().is_some() => {
+                Err(Errno::ESPIPE)
+            }
+            Descriptor::Emulated(Object::Socket(_), _)
+                if matches!(call.name, Sysno::sendmmsg | Sysno::recvmmsg) && call.int(2) != 1 =>
+            {
+                self.transfer_messages(call)
+            }
             Descriptor::Emulated(Object::Socket(id), handle) => self.socket_call(call, id, &handle),
             Descriptor::Emulated(Object::Timer(id), handle) => self.timerfd_call(call, id, &handle),
             Descriptor::Emulated(Object::Signals(id), handle) => {
@@ -47,15 +58,10 @@ impl Machine {
                 let message = Message::of(call)?;
                 message.fill(&self.random_bytes(call.process, message.len().min(MAX_RANDOM)))
             }
-            Descriptor::Plain(identity) if call.writes() && !call.is_harness => {
-                self.digest_write(call, true)?;
-                let now = self.read_clock(call.process, ClockKind::Wall);
-                self.nodes[call.node].files.touch(identity, now);
-                Ok(Outcome::Native)
-            }
-            Descriptor::Plain(_) if call.reads() && !call.is_harness => {
-                self.threads[call.thread].polls = 0;
-                Ok(Outcome::Native)
+            Descriptor::Plain(file)
+                if (call.writes() || call.reads() || is_pread) && !call.is_harness =>
+            {
+                self.transfer_file(call, file)
             }
             Descriptor::Kernel(handle) if call.writes() => self.write_to_kernel(call, &handle),
             Descriptor::Kernel(handle) if call.name == Sysno::connect => {
@@ -70,7 +76,32 @@ impl Machine {
         }
     }
 
-    fn digest_write(&mut self, call: &Call, is_file: bool) -> nix::Result<()> {
+    /// `sendmmsg` and `recvmmsg`, one message at a time.
+    fn transfer_messages(&mut self, call: &Call) -> Answer {
+        loop {
+            let (done, mut one) = (self.pending(call).messages, *call);
+            if done == u64::from(call.args[2] as u32).min(libc::UIO_MAXIOV as u64) {
+                return Ok(Outcome::Return(done));
+            }
+            (one.args[1], one.args[2]) =
+                (call.args[1] + done * size_of::<libc::mmsghdr>() as u64, 1);
+            if done > 0
+                && call.reads()
+                && (call.has_flag(3, libc::MSG_WAITFORONE) || call.args[4] != 0)
+            {
+                one.args[3] |= libc::MSG_DONTWAIT as u64;
+            }
+            match self.descriptor_call(&one) {
+                Ok(Outcome::Return(_)) => {
+                    (self.pending(call).messages, self.pending(call).progress) = (done + 1, 0)
+                }
+                Err(_) if done > 0 => return Ok(Outcome::Return(done)),
+                answer => return answer,
+            }
+        }
+    }
+
+    pub(super) fn digest_write(&mut self, call: &Call, is_file: bool) -> nix::Result<()> {
         if !call.is_harness && call.wake.is_none() && call.name != Sysno::sendfile {
             let mut rest = Message::of(call)?;
             while rest.len() > 0 {
@@ -105,7 +136,7 @@ impl Machine {
             return given_up;
         }
         let timeout = match events {
-            _ if !handle.is_socket => Err(Errno::ENOTSOCK),
+            _ if !handle.is_socket || call.wake.is_some() => Err(Errno::ENOTSOCK),
             POLLIN => getsockopt(&handle.fd, sockopt::ReceiveTimeout),
             _ => getsockopt(&handle.fd, sockopt::SendTimeout),
         };
@@ -116,9 +147,10 @@ impl Machine {
             self.set_timeout(call, timeout);
         }
         self.pending(call).handles.push((handle.clone(), events));
+        let has_timeout = self.pending(call).deadline.is_some();
         self.block_or(
             call,
-            if timeout > 0 {
+            if has_timeout {
                 OnSignal::Fail
             } else {
                 OnSignal::Restart
@@ -139,23 +171,89 @@ impl Machine {
         if !call.may_block(handle) || (call.name == Sysno::read && call.args[2] == 0) {
             return Ok(Outcome::Native);
         }
-        let mut is_ready =
-            handle.is_ready(POLLIN) || handle.flags() & libc::O_ACCMODE == libc::O_WRONLY;
         if call.has_message_flag(libc::MSG_WAITALL)
+            && !call.has_message_flag(libc::MSG_PEEK)
+            && call.name != Sysno::recvmmsg
             && getsockopt(&handle.fd, sockopt::SockType) == Ok(SockType::Stream)
         {
-            let mut queued = 0;
-            // SAFETY: the request stores an `int`.
-            unsafe { libc::ioctl(handle.fd.as_raw_fd(), libc::FIONREAD, &raw mut queued) };
-            is_ready =
-                queued as usize >= Message::of(call)?.len() || handle.is_ready(libc::POLLRDHUP);
+            return self.receive_all(call, handle);
         }
-        match is_ready {
+        match handle.is_ready(POLLIN) || handle.flags() & libc::O_ACCMODE == libc::O_WRONLY {
+            // An eventfd refuses a short buffer at once.
+            false
+                if call.name == Sysno::read
+                    && call.args[2] < 8
+                    && !handle.is_socket
+                    && call.wake.is_none() =>
+            {
+                match self.execute_nonblocking(call, handle) {
+                    Err(Errno::EAGAIN) => self.await_handle(call, handle, POLLIN),
+                    result => result.map(Outcome::Return),
+                }
+            }
             true if call.name == Sysno::recvmmsg => {
                 self.execute_nonblocking(call, handle).map(Outcome::Return)
             }
+            // A datagram socket that was shut down reports that only to a blocking call.
+            true if call.wake.is_some()
+                && handle.is_socket
+                && handle.flags() & libc::O_NONBLOCK != 0 =>
+            {
+                match self.execute(call, call.name, &[]) {
+                    Err(Errno::EAGAIN) => call.transferred(0),
+                    result => result.map(Outcome::Return),
+                }
+            }
             true => Ok(Outcome::Native),
             false => self.await_handle(call, handle, POLLIN),
+        }
+    }
+
+    /// `MSG_WAITALL` on a Unix socket. The data is taken as it arrives, because it may exceed the socket's buffer.
+    fn receive_all(&mut self, call: &Call, handle: &Rc<Handle>) -> Answer {
+        const SPAN: u64 = SCRATCH + size_of::<libc::msghdr>() as u64;
+        let flags =
+            call.args[if call.name == Sysno::recvmsg { 2 } else { 3 }] | libc::MSG_DONTWAIT as u64;
+        // `msg_controllen` and `msg_flags`.
+        let mut ending = [0_u64; 2];
+        loop {
+            let done = self.pending(call).progress;
+            let message = Message::of(call)?.skip(done);
+            // Ancillary data ends the call.
+            if let Some([address, length]) = message.first_span().filter(|_| ending[0] == 0) {
+                call.tid.write(
+                    SCRATCH,
+                    [
+                        0,
+                        0,
+                        SPAN,
+                        1,
+                        message.control[0],
+                        message.control[1],
+                        0,
+                        address,
+                        length,
+                    ],
+                )?;
+                match self.execute(call, Sysno::recvmsg, &[call.args[0], SCRATCH, flags]) {
+                    Err(Errno::EAGAIN) => return self.await_handle(call, handle, POLLIN),
+                    Err(errno) if done == 0 => return Err(errno),
+                    Ok(0) | Err(_) => {}
+                    Ok(bytes) => {
+                        self.pending(call).progress += bytes as usize;
+                        ending = call.tid.read(SPAN - 16)?;
+                        continue;
+                    }
+                }
+            }
+            call.write_address(message.name, None, false)?;
+            call.tid.write(
+                message
+                    .header
+                    .map_or(0, |header| header + (SPAN - 16 - SCRATCH)),
+                ending,
+            )?;
+            return call.transferred(done);
         }
     }
 
@@ -190,9 +288,20 @@ impl Machine {
             Ok(bytes) => self.pending(call).progress += bytes,
             Err(Errno::EAGAIN) => {}
             Err(errno) if done == 0 => return Err(errno),
-            Err(_) => return Ok(Outcome::Return(done as u64)),
+            Err(errno) => {
+                if errno == Errno::EPIPE && !handle.is_socket {
+                    self.raise_sigpipe(call);
+                }
+                return Ok(Outcome::Return(done as u64));
+            }
         }
         self.await_handle(call, handle, POLLOUT)
+    }
+
+    pub(super) fn raise_sigpipe(&mut self, call: &Call) {
+        // SAFETY: the call takes no pointers.
+        unsafe { libc::syscall(libc::SYS_tkill, call.tid.0, libc::SIGPIPE) };
+        self.threads[call.thread].may_have_signal = true;
     }
 
     /// A Unix socket waits while the listener's backlog is full.
@@ -201,27 +310,5 @@ impl Machine {
             Err(Errno::EAGAIN) if call.may_block(handle) => self.retry_soon(call),
             result => result.map(Outcome::Return),
         }
-    }
-
-    pub(super) fn retry_soon(&mut self, call: &Call) -> Answer {
-        let interval = &mut self.pending(call).retry_after;
-        *interval =
-            Some(interval.map_or(100 * MICROSECOND, |last| (2 * last).min(10 * MILLISECOND)));
-        Ok(Outcome::Block(OnSignal::Restart))
-    }
-
-    pub(super) fn close(&mut self, call: &Call) -> Answer {
-        self.has_closed = true;
-        self.threads[call.thread].idle_fd = None;
-        let [first, second] =
-            [0, 1].map(|index| (call.args[index] as u32).min(i32::MAX as u32) as i32);
-        self.processes[call.process]
-            .descriptors
-            .forget(match call.name {
-                Sysno::close => first..=first,
-                Sysno::close_range => first..=second.max(first),
-                _ => second..=second,
-            });
-        Ok(Outcome::Native)
     }
 }

@@ -10,16 +10,16 @@ use super::ancillary::ControlMessage;
 use super::{Answer, Call, Outcome};
 use crate::supervisor::tracee::{Span, Tid};
 
-/// Of `sendmmsg` and `recvmmsg`, which may transfer fewer messages than asked, this is the first.
+/// Of `sendmmsg` and `recvmmsg`, this is the first.
 pub struct Message {
     tid: Tid,
     spans: Vec<Span>,
     /// The socket address: with its length when sending, and with the address of its length when receiving.
     pub name: Span,
     /// The address of the `struct msghdr`.
-    header: Option<u64>,
+    pub header: Option<u64>,
     /// The buffer for ancillary data.
-    control: Span,
+    pub control: Span,
 }
 
 impl Call {
@@ -31,6 +31,15 @@ impl Call {
             preadv2 | pwritev2 => flags == libc::MSG_DONTWAIT && self.has_flag(5, libc::RWF_NOWAIT),
             _ => false,
         }
+    }
+
+    /// The file offset, unless the call uses the descriptor's.
+    pub(super) fn offset(&self) -> Option<u64> {
+        let is_positional = matches!(
+            self.name,
+            pread64 | preadv | preadv2 | pwrite64 | pwritev | pwritev2
+        );
+        Some(self.args[3]).filter(|&offset| is_positional && offset != u64::MAX)
     }
 
     /// The result of a call that has transferred this many bytes.
@@ -116,7 +125,7 @@ impl Message {
         };
         let mut control = [0; 2];
         let (spans, name, header) = match call.name {
-            readv | preadv2 | writev | pwritev | pwritev2 => {
+            readv | preadv | preadv2 | writev | pwritev | pwritev2 => {
                 (vector(buffer, count, Errno::EINVAL)?, [0; 2], None)
             }
             sendto | recvfrom => (vec![[buffer, count]], [name, length], None),
@@ -154,6 +163,10 @@ impl Message {
             (*address, *length, left) = (*address + skipped, *length - skipped, left - skipped);
         }
         self
+    }
+
+    pub fn first_span(&self) -> Option<Span> {
+        self.spans.iter().copied().find(|[_, length]| *length > 0)
     }
 
     pub fn data(&self, limit: usize) -> nix::Result<Vec<u8>> {

@@ -4,10 +4,15 @@
 //! again after each wake-up.
 
 mod ancillary;
+mod changes;
+mod closing;
+mod directory;
+mod file_times;
 mod files;
 mod futex;
 mod hypercall;
 mod io;
+mod lock;
 mod message;
 mod poll;
 mod process;
@@ -16,8 +21,10 @@ mod signal;
 mod socket;
 mod sockopt;
 mod stat;
+mod sync;
 mod time;
 mod timer;
+mod views;
 
 use std::rc::Rc;
 
@@ -29,6 +36,8 @@ use super::descriptors::Handle;
 use super::machine::{Machine, NodeId, Process, ProcessId, State, ThreadId};
 use super::tracee::{Frame, Tid};
 use crate::GapKind;
+pub use directory::Directories;
+pub use file_times::FileTimes;
 pub use futex::FutexQueue;
 pub use sockopt::raise_loopback;
 pub use stat::FileTable;
@@ -133,10 +142,30 @@ pub struct Pending {
     progress: usize,
     /// The process whose record lock it waits for.
     lock_holder: Option<ProcessId>,
-    attempts_in_cycle: usize,
+    /// The messages of `sendmmsg` or `recvmmsg` that have been transferred.
+    messages: u64,
+    on_signal: OnSignal,
+    /// The result, if only time has to pass until the call returns it.
+    result: Option<nix::Result<u64>>,
+    /// The rest of a timeout that does not run while the process is stopped.
+    suspended_timeout: Option<Nanos>,
+    /// The file of the first argument, if another thread has closed that descriptor during the wait.
+    closed_file: Option<std::os::fd::OwnedFd>,
+    /// The descriptor that the `open` of a FIFO returns once there is a writer.
+    fifo: Option<u64>,
+    lingering: Option<super::net::SocketId>,
 }
 
 impl Pending {
+    /// The result of the call if it ends early.
+    fn transferred(&self) -> u64 {
+        if self.messages > 0 {
+            self.messages
+        } else {
+            self.progress as u64
+        }
+    }
+
     pub fn new(call: Call, frame: Frame) -> Pending {
         Pending {
             call,
@@ -149,7 +178,13 @@ impl Pending {
             awaits_exit: false,
             progress: 0,
             lock_holder: None,
-            attempts_in_cycle: 0,
+            messages: 0,
+            on_signal: OnSignal::Ignore,
+            result: None,
+            suspended_timeout: None,
+            closed_file: None,
+            fifo: None,
+            lingering: None,
         }
     }
 }
@@ -170,8 +205,8 @@ enum Outcome {
     /// Returns 0, and lets other threads run first.
     Yield,
     Block(OnSignal),
-    /// The call killed its own process.
-    Died,
+    /// The thread has been parked, or the call killed its own process.
+    Suspended,
 }
 
 type Answer = nix::Result<Outcome>;
@@ -189,32 +224,83 @@ impl Machine {
         if self.has_closed {
             self.collect_readiness();
         }
-        let (result, next) = match self.dispatch(call) {
+        if let Some(rest) = self.pending(call).suspended_timeout.take() {
+            self.set_timeout(call, rest);
+        }
+        let pending = self.pending(call);
+        let answer = match pending.result {
+            Some(result) => result.map(Outcome::Return),
+            None if pending.closed_file.is_some() => self.dispatch_on_closed_file(call),
+            None => self.dispatch(call),
+        };
+        if self.is_hold_requested() {
+            // An injected call may have discarded the device's signal.
+            // SAFETY: the call takes no pointers.
+            unsafe { libc::syscall(libc::SYS_tkill, call.tid.0, libc::SIGSTOP) };
+        }
+        let (result, next) = match answer {
             Ok(Outcome::Native) => (None, Next::Run),
             Ok(Outcome::Return(value)) => (Some(value as i64), Next::Run),
             Ok(Outcome::Yield) => (Some(0), Next::Yield),
             Err(errno) => (Some(-(errno as i64)), Next::Run),
-            Ok(Outcome::Died) => return Next::Wait,
+            Ok(Outcome::Suspended) => return Next::Wait,
             Ok(Outcome::Block(on_signal))
                 if on_signal != OnSignal::Ignore && self.has_signal(call.thread) =>
             {
                 (Some(self.interrupt(call, on_signal)), Next::Run)
             }
-            Ok(Outcome::Block(_)) => {
+            Ok(Outcome::Block(on_signal)) => {
+                self.pending(call).on_signal = on_signal;
                 self.begin_wait(call.thread);
                 return Next::Wait;
             }
         };
-        let frame = self.threads[call.thread]
+        let Pending {
+            frame, closed_file, ..
+        } = self.threads[call.thread]
             .pending
             .take()
-            .expect("a pending call")
-            .frame;
+            .expect("a pending call");
+        if closed_file.is_some() {
+            self.has_closed = true;
+            self.wake_retriers(call.node);
+        }
         match result {
             Some(result) => frame.finish(result),
             None => frame.pass(call.name),
         }
         next
+    }
+
+    fn is_hold_requested(&self) -> bool {
+        let harness = self.processes.get(super::machine::ROOT);
+        harness.is_some_and(|it| it.page.hold_for.load(std::sync::atomic::Ordering::Relaxed) > 0)
+    }
+
+    /// Ends a wait as a stop signal does. Most calls are restarted; signal(7) lists those that fail.
+    pub fn interrupt_by_stop(&mut self, id: ThreadId) {
+        let call = self.threads[id]
+            .pending
+            .as_ref()
+            .expect("a pending call")
+            .call;
+        if self.pending(&call).on_signal == OnSignal::Ignore {
+            return;
+        }
+        self.wake(id, Wake::Signal);
+        let left = self.time_left(&call);
+        let pending = self.pending(&call);
+        pending.closed_file = None;
+        match call.name {
+            _ if pending.transferred() > 0 => pending.result = Some(Ok(pending.transferred())),
+            _ if pending.on_signal == OnSignal::Restart => pending.call.wake = None,
+            select | pselect6 | ppoll => {
+                (pending.deadline, pending.suspended_timeout) = (None, left)
+            }
+            poll | futex | nanosleep | clock_nanosleep | pause | rt_sigsuspend | msgsnd
+            | msgrcv | close => {}
+            _ => pending.result = Some(Err(Errno::EINTR)),
+        }
     }
 
     fn pending(&mut self, call: &Call) -> &mut Pending {
@@ -236,7 +322,9 @@ impl Machine {
             Some(mask) => self.execute(call, rt_sigsuspend, &[mask, 8]),
             None => self.execute(call, gettid, &[]),
         };
-        match self.pending(call).progress {
+        match self.pending(call).transferred() {
+            // A signal only ends the lingering.
+            _ if call.name == close => 0,
             0 => -(on_signal as i64),
             bytes => bytes as i64,
         }
@@ -255,6 +343,7 @@ impl Machine {
             .into_iter()
             .chain(pending.retry_after.map(|after| self.now + after))
             .min();
+        self.retriers.extend(pending.retry_after.map(|_| id));
         self.threads[id].polls = 0;
         self.threads[id].idle_fd = None;
         self.suspend(id, State::Blocked, until.filter(|&at| at < Nanos::MAX / 2));
@@ -267,6 +356,7 @@ impl Machine {
             self.objects.unwatch(id, &handle, events);
         }
         self.futexes.remove(id);
+        self.retriers.remove(&id);
     }
 
     /// Fails a call that is not modelled, and reports it.
@@ -282,27 +372,37 @@ impl Machine {
             poll | ppoll => self.poll(call),
             select | pselect6 => self.select(call),
 
-            read | readv | preadv2 | recvfrom | recvmsg | recvmmsg | accept | accept4 | write
-            | writev | pwrite64 | pwritev | pwritev2 | sendto | sendmsg | sendmmsg | sendfile
-            | bind | listen | connect | shutdown | getsockname | getpeername | getsockopt
-            | setsockopt | ioctl | timerfd_settime | timerfd_gettime => self.descriptor_call(call),
+            read | readv | pread64 | preadv | preadv2 | recvfrom | recvmsg | recvmmsg | accept
+            | accept4 | write | writev | pwrite64 | pwritev | pwritev2 | sendto | sendmsg
+            | sendmmsg | sendfile | bind | listen | connect | shutdown | getsockname
+            | getpeername | getsockopt | setsockopt | ioctl | timerfd_settime | timerfd_gettime => {
+                self.descriptor_call(call)
+            }
             close | close_range | dup2 | dup3 => self.close(call),
             socket => self.socket(call),
             // Callers take this for a kind of file that cannot be spliced, and copy instead.
             splice | tee | vmsplice => Err(Errno::EINVAL),
 
-            open | openat => self.open(call),
+            open | openat | creat => self.open(call),
+            getdents64 => self.list_directory(call),
+            mmap if call.has_flag(3, libc::MAP_SHARED) => self.map_shared(call),
             mmap => self.map_code(call),
             readlink | readlinkat => self.readlink(call),
-            mknod | mknodat => self.mknod(call),
-            creat | mkdir | rmdir | unlink | truncate => self.change_paths(call, &[0]),
-            mkdirat | unlinkat => self.change_paths(call, &[1]),
-            link | symlink | rename => self.change_paths(call, &[0, 1]),
-            symlinkat => self.change_paths(call, &[0, 2]),
-            linkat | renameat | renameat2 => self.change_paths(call, &[1, 3]),
-            ftruncate | fallocate => Ok(Outcome::Native),
+            mknod | mknodat | mkdir | mkdirat | rmdir | unlink | unlinkat | link | linkat
+            | symlink | symlinkat | rename | renameat | renameat2 => self.change_entries(call),
+            truncate | ftruncate | fallocate | copy_file_range => self.change_contents(call),
+            chmod | fchmod | fchmodat | fchmodat2 | chown | fchown | lchown | fchownat
+            | setxattr | lsetxattr | fsetxattr | removexattr | lremovexattr | fremovexattr => {
+                self.change_attributes(call)
+            }
+            utime | utimes | futimesat | utimensat => self.set_file_times(call),
+            io_uring_setup | io_setup => {
+                self.report(call.process, GapKind::Fallback(call.name.to_string()));
+                Err(Errno::ENOSYS)
+            }
             fsync | fdatasync | msync | sync | syncfs => self.sync(call),
-            flock | fcntl => self.lock(call),
+            flock => self.flock(call),
+            fcntl => self.fcntl(call),
             stat | lstat | fstat | newfstatat => self.stat(call),
             statx => self.statx(call),
             statfs | fstatfs => self.statfs(call),
@@ -320,7 +420,7 @@ impl Machine {
             kill | tkill | tgkill | rt_sigqueueinfo | rt_tgsigqueueinfo | pidfd_send_signal => {
                 self.kill(call)
             }
-            rt_sigaction => self.set_fault_action(call),
+            rt_sigaction => self.sigaction(call),
             pause | rt_sigsuspend => self.pause(call),
             rt_sigtimedwait => self.sigtimedwait(call),
             signalfd | signalfd4 => self.signalfd(call),
@@ -332,10 +432,13 @@ impl Machine {
             sethostname => self.sethostname(call),
             semop | semtimedop | msgsnd | msgrcv => self.system_v(call),
 
-            getrandom | getcpu | sched_getaffinity | getrusage | times | sysinfo | getpriority
-            | mincore => self.describe_resources(call),
-            sched_setaffinity | sched_setattr | sched_setparam | sched_setscheduler
-            | setpriority => SUCCESS,
+            getrandom | getcpu | getrusage | times | sysinfo | getgroups | mincore => {
+                self.describe_resources(call)
+            }
+            sched_getaffinity | sched_setaffinity | getpriority | setpriority => {
+                self.scheduling_call(call)
+            }
+            sched_setattr | sched_setparam | sched_setscheduler => Ok(Outcome::Native),
 
             // It reveals the real core. The harness registered before its filter, so its threads must be able to.
             rseq if call.is_harness => Ok(Outcome::Native),

@@ -9,7 +9,7 @@ use syscalls::Sysno;
 use super::time::{TIMESPEC, TIMEVAL, encode};
 use super::{Answer, Call, OnSignal, Outcome, SUCCESS};
 use crate::supervisor::clock::MILLISECOND;
-use crate::supervisor::descriptors::{Descriptor, poll_all};
+use crate::supervisor::descriptors::{Descriptor, Object, poll_all};
 use crate::supervisor::machine::Machine;
 
 /// The limit on open files of all programs.
@@ -34,7 +34,10 @@ impl Machine {
             return Err(Errno::EINVAL);
         };
         if call.int(3) == 0 || call.int(2) <= 0 || handle.is_ready(POLLIN) {
-            return Ok(Outcome::Native);
+            return match self.network.hosts[call.node].approximated.is_empty() {
+                true => Ok(Outcome::Native),
+                false => self.corrected_epoll_wait(call),
+            };
         }
         if call.name == Sysno::epoll_pwait {
             self.set_mask(call, call.args[4]);
@@ -42,6 +45,37 @@ impl Machine {
         self.set_timeout_ms(call, call.int(3));
         self.pending(call).handles.push((handle, POLLIN));
         self.block_or(call, OnSignal::Fail, SUCCESS)
+    }
+
+    /// Takes the ready events, and corrects those of the sockets whose beacons only approximate their state.
+    fn corrected_epoll_wait(&mut self, call: &Call) -> Answer {
+        let interests = call.tid.proc_file(&format!("fdinfo/{}", call.int(0)));
+        let count = self.execute(call, call.name, &call.with(3, 0))?;
+        let mut ready = call
+            .tid
+            .read_all::<[u32; 3]>(call.args[1], count as usize)?;
+        for [wanted, data, inode] in interests.lines().filter_map(epoll_interest) {
+            if let Some(Object::Socket(id)) = self.objects.by_inode(inode)
+                && self.network.hosts[call.node].approximated.contains(&id)
+                && wanted as i16 != 0
+            {
+                let own = ready
+                    .iter_mut()
+                    .find(|event| event[1..] == [data as u32, (data >> 32) as u32]);
+                own.into_iter().for_each(|event| {
+                    event[0] = self.network.sockets[id].poll_events() as u32 & wanted as u32
+                });
+            }
+        }
+        call.tid
+            .write_all(call.args[1], &ready)
+            .map(|()| Outcome::Return(count))
+    }
+
+    /// Whether a call without a ready descriptor waits, or takes a signal that its mask lets in.
+    fn must_wait(&mut self, call: &Call) -> bool {
+        self.time_left(call) != Some(0)
+            || (self.pending(call).mask.is_some() && self.has_signal(call.thread))
     }
 
     /// Fills in `revents` for descriptors of the caller, and prepares to wait for them.
@@ -56,7 +90,21 @@ impl Machine {
         ];
         for (theirs, own) in fds.iter_mut().zip(&mut own) {
             theirs.revents = 0;
-            match (theirs.fd >= 0).then(|| self.descriptor(call, theirs.fd as u64)) {
+            let descriptor = (theirs.fd >= 0).then(|| self.descriptor(call, theirs.fd as u64));
+            if let Some(Ok(Descriptor::Emulated(Object::Signals(id), handle))) = &descriptor {
+                self.refresh_signalfd(call, *id, handle);
+            }
+            match descriptor {
+                Some(Ok(Descriptor::Emulated(Object::Socket(id), handle))) => {
+                    theirs.revents = self.network.sockets[id].poll_events()
+                        & (theirs.events | POLLERR | POLLHUP);
+                    let output = if theirs.events & (POLLOUT | libc::POLLWRNORM) == 0 {
+                        0
+                    } else {
+                        POLLOUT
+                    };
+                    self.pending(call).handles.push((handle, POLLIN | output));
+                }
                 None => {}
                 Some(Err(_)) => theirs.revents = POLLNVAL,
                 Some(Ok(Descriptor::Kernel(handle) | Descriptor::Emulated(_, handle))) => {
@@ -92,7 +140,7 @@ impl Machine {
         }
         self.poll_descriptors(call, &mut fds);
         let ready = fds.iter().filter(|fd| fd.revents != 0).count();
-        if ready == 0 && self.time_left(call) != Some(0) {
+        if ready == 0 && self.must_wait(call) {
             return Ok(Outcome::Block(OnSignal::Fail));
         }
         call.tid
@@ -128,12 +176,13 @@ impl Machine {
             }));
         }
         self.poll_descriptors(call, &mut fds);
-        if fds.iter().any(|fd| fd.revents == POLLNVAL) {
+        // A descriptor that is closed during the wait counts as ready.
+        if call.wake.is_none() && fds.iter().any(|fd| fd.revents == POLLNVAL) {
             return Err(Errno::EBADF);
         }
-        fds.retain(|fd| fd.revents & fd.events != 0);
+        fds.retain(|fd| fd.revents & (fd.events | POLLNVAL) != 0);
         let left = self.time_left(call);
-        let blocks = fds.is_empty() && left != Some(0);
+        let blocks = fds.is_empty() && self.must_wait(call);
         if let Some(left) = left.filter(|_| !blocks || self.has_signal(call.thread)) {
             // As in Linux, a timeout in read-only memory is no error.
             let _ = call.tid.write(call.args[4], encode(left, unit));
@@ -150,4 +199,11 @@ impl Machine {
         }
         Ok(Outcome::Return(fds.len() as u64))
     }
+}
+
+/// The events, the user's data and the inode number in a line of an epoll set's `fdinfo`.
+fn epoll_interest(line: &str) -> Option<[u64; 3]> {
+    let hex =
+        |name| u64::from_str_radix(line.split_once(name)?.1.split_whitespace().next()?, 16).ok();
+    Some([hex("events:")?, hex("data:")?, hex("ino:")?])
 }

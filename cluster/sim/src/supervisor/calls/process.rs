@@ -30,11 +30,49 @@ impl Machine {
         if has_child {
             call.tid
                 .write(args[options + 1], [0_u8; size_of::<libc::rusage>()])?;
+        } else if let Some(answer) = self.wait_for_job(call, call.int(options)) {
+            return answer;
         } else if !call.has_flag(options, libc::WNOHANG) {
             self.pending(call).awaits_exit = true;
             return Ok(Outcome::Block(OnSignal::Restart));
         }
         Ok(Outcome::Return(result))
+    }
+
+    /// Reports a child that has stopped or continued, which the kernel knows nothing of.
+    fn wait_for_job(&mut self, call: &Call, options: i32) -> Option<Answer> {
+        let selector = match (call.name, call.int(0) as u32) {
+            (Sysno::wait4, _) => call.int(0),
+            (_, libc::P_PID) => call.int(1),
+            (_, libc::P_PGID) => call.int(1).wrapping_neg(),
+            _ => -1,
+        };
+        let is_wanted = |status| {
+            options
+                & if libc::WIFSTOPPED(status) {
+                    libc::WUNTRACED
+                } else {
+                    libc::WCONTINUED
+                }
+                != 0
+        };
+        let changed = self
+            .processes
+            .select(|it| it.job_status.is_some_and(is_wanted));
+        let child = changed.into_iter().find(|&it| {
+            self.parent(it) == Some(call.process) && self.selected(call, selector).contains(&it)
+        })?;
+        let (info, status) = (self.job_info(child), self.processes[child].job_status?);
+        self.processes[child]
+            .job_status
+            .take_if(|_| options & libc::WNOWAIT == 0);
+        Some(match call.name {
+            Sysno::wait4 => call
+                .tid
+                .write(call.args[1], status)
+                .map(|()| Outcome::Return(info[4] as u64)),
+            _ => call.tid.write(call.args[2], info).and(SUCCESS),
+        })
     }
 
     /// A main thread waits for the others, because the kernel would not report its exit before theirs.
@@ -62,10 +100,7 @@ impl Machine {
         }
         self.execute(call, call.name, &[])?;
         if call.has_flag(0, libc::CLONE_NEWNET) {
-            self.processes[call.process].node = self.add_node(
-                self.nodes[ROOT].clocks,
-                self.nodes[ROOT].files.for_new_node(),
-            );
+            self.processes[call.process].node = self.add_node(self.nodes[ROOT].clocks);
         }
         SUCCESS
     }
@@ -114,7 +149,10 @@ impl Machine {
                 self.retry_soon(call)?;
                 self.block_or(call, OnSignal::Fail, Err(errno))
             }
-            result => result.map(Outcome::Return),
+            result => {
+                self.wake_retriers(call.node);
+                result.map(Outcome::Return)
+            }
         }
     }
 }

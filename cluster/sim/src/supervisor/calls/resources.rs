@@ -12,9 +12,41 @@ use crate::supervisor::procfs::{CORES, MEMORY_BYTES, RESIDENT_KB, TICK};
 use crate::supervisor::tracee::PAGE_SIZE;
 
 /// The kernel's encoding of the nice value 0.
-const DEFAULT_PRIORITY: u64 = 20;
+const DEFAULT_PRIORITY: i32 = 20;
 
 impl Machine {
+    pub(super) fn scheduling_call(&mut self, call: &Call) -> Answer {
+        const ALL_CORES: u64 = (1 << CORES) - 1;
+        let is_priority = matches!(call.name, Sysno::getpriority | Sysno::setpriority);
+        let thread = match call.int(usize::from(is_priority)) {
+            _ if is_priority && call.int(0) as u32 > libc::PRIO_USER => return Err(Errno::EINVAL),
+            tid if tid == 0 || (is_priority && call.int(0) as u32 != libc::PRIO_PROCESS) => {
+                call.thread
+            }
+            tid => self.find_thread(call, tid).ok_or(Errno::ESRCH)?,
+        };
+        let settings = &mut self.threads[thread].scheduling;
+        match call.name {
+            Sysno::getpriority => {
+                return Ok(Outcome::Return((DEFAULT_PRIORITY - settings.nice) as u64));
+            }
+            Sysno::setpriority if call.int(2) < settings.nice => return Err(Errno::EACCES),
+            Sysno::setpriority => settings.nice = call.int(2).min(19),
+            Sysno::sched_getaffinity if call.int(1) < 8 => return Err(Errno::EINVAL),
+            Sysno::sched_getaffinity => {
+                return call
+                    .tid
+                    .write(call.args[2], ALL_CORES & !settings.avoided_cores)
+                    .and(Ok(Outcome::Return(8)));
+            }
+            _ => match u64::from(call.tid.read::<u8>(call.args[2])?) & ALL_CORES {
+                0 => return Err(Errno::EINVAL),
+                cores => settings.avoided_cores = !cores,
+            },
+        }
+        super::SUCCESS
+    }
+
     pub(super) fn describe_resources(&mut self, call: &Call) -> Answer {
         let ([first, second, third, ..], tid) = (call.args, call.tid);
         let (cpu, uptime) = (
@@ -26,9 +58,18 @@ impl Machine {
                 let bytes = self.random_bytes(call.process, MAX_RANDOM.min(second as usize));
                 (tid.write_all(first, &bytes), bytes.len() as u64)
             }
-            Sysno::getcpu => (tid.write(first, 0_u32).and(tid.write(second, 0_u32)), 0),
-            Sysno::sched_getaffinity if call.int(1) < 8 => return Err(Errno::EINVAL),
-            Sysno::sched_getaffinity => (tid.write(third, (1_u64 << CORES) - 1), 8),
+            Sysno::getcpu => (
+                tid.write(
+                    first,
+                    self.threads[call.thread]
+                        .scheduling
+                        .avoided_cores
+                        .trailing_ones(),
+                )
+                .and(tid.write(second, 0_u32)),
+                0,
+            ),
+
             Sysno::getrusage => {
                 let mut usage = [[0; 2]; size_of::<libc::rusage>() / 16];
                 if call.int(0) != libc::RUSAGE_CHILDREN {
@@ -73,7 +114,8 @@ impl Machine {
                     0,
                 )
             }
-            _ => (Ok(()), DEFAULT_PRIORITY),
+            // `getgroups` would reveal the groups of the user who started the run.
+            _ => (Ok(()), 0),
         };
         written.map(|()| Outcome::Return(result))
     }

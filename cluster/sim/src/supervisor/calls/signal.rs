@@ -13,7 +13,7 @@ use crate::supervisor::beacon::Readiness;
 use crate::supervisor::descriptors::{Descriptor, Handle, Object};
 use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::{Machine, ProcessId, ThreadId};
-use crate::supervisor::signals::{SignalSets, without_cpu_times};
+use crate::supervisor::signals::SignalSets;
 use crate::supervisor::tracee::field;
 
 impl Machine {
@@ -42,12 +42,17 @@ impl Machine {
             .parse();
             return self.processes.select(|process| Ok(process.pid.0) == pid);
         }
+        self.selected(call, call.int(0))
+    }
+
+    /// The processes that a PID selects, or 0, -1 or a negated process group.
+    pub(super) fn selected(&self, call: &Call, selector: i32) -> Vec<ProcessId> {
         let depth = self.threads[call.thread].ids.len() - 1;
         let group = |tid: i32| getpgid(Some(Pid::from_raw(tid)));
         let selected = self
             .visible_threads(call)
             .map(|(id, tid)| (&self.threads[id], tid))
-            .filter(|(thread, tid)| match call.int(0) {
+            .filter(|(thread, tid)| match selector {
                 pid @ 1.. => *tid == pid,
                 _ if thread.tid != self.processes[thread.process].pid => false,
                 0 => group(thread.tid.0) == group(call.tid.0),
@@ -106,9 +111,7 @@ impl Machine {
                     );
                     self.bury_dead();
                 }
-                libc::SIGSTOP | libc::SIGCONT => {
-                    self.set_stopped(target, signal == libc::SIGSTOP, call.thread)
-                }
+                libc::SIGSTOP | libc::SIGCONT => self.stop_or_continue(target, signal, call.thread),
                 _ => {}
             }
             match thread {
@@ -118,16 +121,22 @@ impl Machine {
             }
         }
         Ok(match self.processes.get(call.process) {
-            None => Outcome::Died,
+            None => Outcome::Suspended,
             Some(process) if process.is_stopped || !self.urgent.is_empty() => Outcome::Yield,
             Some(_) => Outcome::Return(0),
         })
     }
 
-    pub(super) fn set_fault_action(&mut self, call: &Call) -> Answer {
-        if let Ok(action) = call.tid.read(call.args[1]) {
-            let process = &mut self.processes[call.process];
-            (process.fault_action, process.has_emulated) = (Some(action), false);
+    pub(super) fn sigaction(&mut self, call: &Call) -> Answer {
+        let process = &mut self.processes[call.process];
+        match (call.int(0), call.tid.read::<[u64; 4]>(call.args[1])) {
+            (libc::SIGSEGV, Ok(action)) => {
+                (process.fault_action, process.has_emulated) = (Some(action), false)
+            }
+            (libc::SIGCHLD, Ok([_, flags, ..])) => {
+                process.inherited.ignores_child_stops = flags as i32 & libc::SA_NOCLDSTOP != 0
+            }
+            _ => {}
         }
         Ok(Outcome::Native)
     }
@@ -142,7 +151,7 @@ impl Machine {
         let (timeout, info) = (SCRATCH + 8, SCRATCH + 24);
         call.tid.write(SCRATCH, [set, 0, 0])?;
         self.execute(call, Sysno::rt_sigtimedwait, &[SCRATCH, info, timeout, 8])?;
-        call.tid.read(info).map(without_cpu_times)
+        call.tid.read(info).map(|info| self.delivered(info))
     }
 
     pub(super) fn sigtimedwait(&mut self, call: &Call) -> Answer {
@@ -188,20 +197,47 @@ impl Machine {
         if !call.reads() || message.len() < size_of::<libc::signalfd_siginfo>() {
             return Err(Errno::EINVAL);
         }
-        self.objects.signalfds[id].0 = call.process;
-        let set = self.objects.signalfds[id].1;
-        let taken = self.take_signal(call, set);
-        let has_more = taken.is_ok() && SignalSets::read(call.tid).pending & set != 0;
-        self.objects
-            .show(Object::Signals(id), Readiness::input(has_more, 0), handle);
-        let Ok([signal, errno, code, _, pid, uid, low, high, ..]) = taken else {
-            return self.await_handle(call, handle, libc::POLLIN);
-        };
-        // The status of a child and the value of a queued signal share their place in `siginfo_t`.
-        let mut record = [0; 32];
-        record[..14].copy_from_slice(&[
-            signal, errno, code, pid, uid, 0, 0, 0, 0, 0, low, low, low, high,
-        ]);
-        message.fill(record.map(i32::to_ne_bytes).as_flattened())
+        let (set, room) = (
+            self.objects.signalfds[id].1,
+            message.len() / size_of::<libc::signalfd_siginfo>(),
+        );
+        let taken = std::iter::from_fn(|| self.take_signal(call, set).ok()).take(room);
+        let records: Vec<u8> = taken
+            .flat_map(signalfd_record)
+            .flat_map(i32::to_ne_bytes)
+            .collect();
+        self.refresh_signalfd(call, id, handle);
+        match records.is_empty() {
+            true => self.await_handle(call, handle, libc::POLLIN),
+            false => message.fill(&records),
+        }
     }
+
+    /// Makes a signalfd show the caller's signals.
+    pub(super) fn refresh_signalfd(&mut self, call: &Call, id: usize, handle: &Handle) {
+        self.objects.signalfds[id].0 = call.process;
+        let is_readable = SignalSets::read(call.tid).pending & self.objects.signalfds[id].1 != 0;
+        self.objects.show(
+            Object::Signals(id),
+            Readiness::input(is_readable, 0),
+            handle,
+        );
+    }
+}
+
+/// Converts a `siginfo_t` to a `struct signalfd_siginfo`.
+fn signalfd_record([signal, errno, code, _, first, second, low, high, ..]: [i32; 32]) -> [i32; 32] {
+    let mut record = [0; 32];
+    record[..14].copy_from_slice(&match (signal, code) {
+        (_, libc::SI_TIMER) => [
+            signal, errno, code, 0, 0, 0, first, 0, second, 0, 0, low, low, high,
+        ],
+        (libc::SIGCHLD, 1..) => [
+            signal, errno, code, first, second, 0, 0, 0, 0, 0, low, 0, 0, 0,
+        ],
+        _ => [
+            signal, errno, code, first, second, 0, 0, 0, 0, 0, 0, low, low, high,
+        ],
+    });
+    record
 }

@@ -4,13 +4,15 @@ use std::rc::Rc;
 
 use libc::{POLLIN, POLLOUT};
 use nix::errno::Errno;
+use nix::sys::socket::sockopt::{ReceiveTimeout, SendTimeout};
+use nix::sys::socket::{getsockopt, setsockopt};
 use nix::unistd::{Whence, lseek};
 use syscalls::Sysno;
 
 use super::message::Message;
 use super::{Answer, Call, Outcome, SUCCESS};
 use crate::supervisor::descriptors::{Handle, Object};
-use crate::supervisor::image::SCRATCH;
+
 use crate::supervisor::machine::Machine;
 use crate::supervisor::net::{Socket, SocketId};
 
@@ -55,37 +57,17 @@ impl Machine {
         let object = Object::Socket(id);
         let is_reused = call.name == Sysno::connect && self.network.sockets[id].is_unconnected();
         if is_reused && self.objects.beacons[&object].is_hung_up() {
-            self.renew_beacon(call, object, handle)?;
-            return self.descriptor_call(call);
+            return self.unmodelled(
+                call,
+                "connect on a socket whose connection has ended",
+                Errno::EISCONN,
+            );
         }
         let answer = self.operate_socket(call, id, handle);
         // The state is shown before loopback delivers, so that a refill or a drain makes an edge.
-        self.objects
-            .show(object, self.network.readiness(id), handle);
+        self.objects.show(object, self.network.publish(id), handle);
         self.advance_network();
         answer
-    }
-
-    /// Replaces the descriptor of a socket that connects again after a failure.
-    fn renew_beacon(&mut self, call: &Call, object: Object, handle: &Handle) -> nix::Result<()> {
-        let closes_on_exec =
-            self.execute(call, Sysno::fcntl, &[call.args[0], libc::F_GETFD as u64])?;
-        let interests = epoll_interests(call);
-        let fd = self.open_object(call, handle.flags() as u64, |_| object)?;
-        self.objects.disown(handle);
-        self.processes[call.process].descriptors.forget(..);
-        self.execute(
-            call,
-            Sysno::dup3,
-            &[fd, call.args[0], closes_on_exec * libc::O_CLOEXEC as u64],
-        )?;
-        for (epoll, event) in interests {
-            call.tid.write_all(SCRATCH, &event)?;
-            let add = libc::EPOLL_CTL_ADD as u64;
-            // This fails for a second descriptor of the same set.
-            let _ = self.execute(call, Sysno::epoll_ctl, &[epoll, add, call.args[0], SCRATCH]);
-        }
-        self.execute(call, Sysno::close, &[fd]).map(drop)
     }
 
     fn operate_socket(&mut self, call: &Call, id: SocketId, handle: &Rc<Handle>) -> Answer {
@@ -124,7 +106,7 @@ impl Machine {
             Sysno::getsockopt => return self.get_option(call, id),
             Sysno::setsockopt => return self.set_option(call, id),
             Sysno::ioctl => return self.socket_ioctl(call, id),
-            Sysno::pwrite64 | Sysno::pwritev => return Err(Errno::ESPIPE),
+
             _ if call.has_message_flag(libc::MSG_OOB) => {
                 return self.unmodelled(call, "MSG_OOB", Errno::EOPNOTSUPP);
             }
@@ -163,11 +145,25 @@ impl Machine {
         let take = |machine: &mut Machine| {
             Object::Socket(machine.network.accept(id).expect("a queued connection"))
         };
-        self.open_object(call, flags, take).map(Outcome::Return)
+        let fd = self.open_object(call, flags, take)?;
+        // The timeouts are inherited like all options, but the beacons hold them.
+        let accepted = self.descriptor(call, fd)?;
+        let accepted = &accepted.handle().ok_or(Errno::EBADF)?.fd;
+        setsockopt(
+            accepted,
+            ReceiveTimeout,
+            &getsockopt(&handle.fd, ReceiveTimeout)?,
+        )?;
+        setsockopt(accepted, SendTimeout, &getsockopt(&handle.fd, SendTimeout)?)?;
+        Ok(Outcome::Return(fd))
     }
 
     fn send(&mut self, call: &Call, id: SocketId, handle: &Rc<Handle>) -> Answer {
         let done = self.pending(call).progress;
+        // The error is left for the next call.
+        if done > 0 && self.network.sockets[id].error.is_some() {
+            return call.transferred(done);
+        }
         let sent = if call.name == Sysno::sendfile {
             self.send_file(call, id, done)
         } else {
@@ -179,10 +175,11 @@ impl Machine {
             Err(Errno::EAGAIN) => {}
             Err(_) if done > 0 => return call.transferred(done),
             Err(errno) => {
-                if errno == Errno::EPIPE && !call.has_message_flag(libc::MSG_NOSIGNAL) {
-                    // SAFETY: the call takes no pointers.
-                    unsafe { libc::syscall(libc::SYS_tkill, call.tid.0, libc::SIGPIPE) };
-                    self.threads[call.thread].may_have_signal = true;
+                if errno == Errno::EPIPE
+                    && !call.has_message_flag(libc::MSG_NOSIGNAL)
+                    && self.network.sockets[id].is_tcp()
+                {
+                    self.raise_sigpipe(call);
                 }
                 return Err(errno);
             }
@@ -235,16 +232,27 @@ impl Machine {
             self.pending(call).progress,
             call.has_message_flag(libc::MSG_PEEK),
         );
+        // A peek starts again from the first byte.
+        let done = if peeks { 0 } else { done };
         let message = Message::of(call)?.skip(done);
         if message.len() == 0 && matches!(call.name, Sysno::read | Sysno::readv) {
             return SUCCESS;
         }
+        let (error, is_tcp) = (
+            self.network.sockets[id].error,
+            self.network.sockets[id].is_tcp(),
+        );
         let (data, envelope) = match self.network.receive(id, message.len(), peeks) {
             Err(Errno::EAGAIN) => return self.await_handle(call, handle, POLLIN),
-            Err(_) if done > 0 => return call.transferred(done),
+            Ok((_, None)) if !is_tcp && !call.may_block(handle) => return Err(Errno::EAGAIN),
+            Err(_) if done > 0 => {
+                self.network.sockets[id].error = error;
+                return call.transferred(done);
+            }
             received => received?,
         };
-        message.fill(&data)?;
+        let discards = is_tcp && call.has_message_flag(libc::MSG_TRUNC);
+        message.fill(if discards { &[] } else { &data })?;
         if !peeks && !data.is_empty() && !call.is_harness {
             self.threads[call.thread].polls = 0;
         }
@@ -261,7 +269,10 @@ impl Machine {
                 self.pending(call).progress += data.len();
                 return self.receive(call, id, handle);
             }
-            if call.may_block(handle) && !self.network.readiness(id).is_at_end {
+            if call.may_block(handle)
+                && self.network.sockets[id].poll_events() & libc::POLLRDHUP == 0
+            {
+                self.pending(call).progress = data.len();
                 return self.await_handle(call, handle, POLLIN);
             }
         }
@@ -273,28 +284,4 @@ impl Machine {
             },
         )
     }
-}
-
-/// The caller's epoll sets that watch the call's descriptor, each with its `struct epoll_event`.
-fn epoll_interests(call: &Call) -> Vec<(u64, Vec<u8>)> {
-    let event = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
-        ["tfd:", fd, "events:", events, "data:", data, ..] if fd.parse() == Ok(call.int(0)) => {
-            let events = u32::from_str_radix(events, 16).ok()?.to_ne_bytes();
-            Some(
-                [
-                    &events[..],
-                    &u64::from_str_radix(data, 16).ok()?.to_ne_bytes(),
-                ]
-                .concat(),
-            )
-        }
-        _ => None,
-    };
-    let entries = std::fs::read_dir(format!("/proc/{}/fdinfo", call.tid.0));
-    let interests = entries.into_iter().flatten().filter_map(|entry| {
-        let fd = entry.ok()?.file_name().to_str()?.parse().ok()?;
-        let info = call.tid.proc_file(&format!("fdinfo/{fd}"));
-        Some((fd, info.lines().find_map(event)?))
-    });
-    interests.collect()
 }

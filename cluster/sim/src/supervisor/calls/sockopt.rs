@@ -11,9 +11,29 @@ use super::{Answer, Call, Outcome, SUCCESS};
 use crate::supervisor::clock::{MILLISECOND, SECOND};
 use crate::supervisor::descriptors::opened;
 use crate::supervisor::machine::Machine;
-use crate::supervisor::net::{Socket, SocketId};
+use crate::supervisor::net::{MSS, Socket, SocketId};
 
 const MAX_OPTION: usize = 1024;
+const MTU: u32 = 1500;
+
+/// A `struct tcp_info` with the socket's state, and otherwise the values of a new connection.
+fn tcp_info(socket: &Socket) -> Vec<u8> {
+    let mut info = vec![0; 232];
+    info[0] = socket.state();
+    // The timeout, both segment sizes, the MTU, the round trip, the window and the advertised segment size.
+    for (offset, value) in [
+        (8, 200_000),
+        (16, MSS as u32),
+        (20, MSS as u32),
+        (60, MTU),
+        (68, 300),
+        (80, 10),
+        (84, MSS as u32),
+    ] {
+        info[offset..][..4].copy_from_slice(&u32::to_ne_bytes(value));
+    }
+    info
+}
 
 /// Brings up the loopback interface of this network namespace, so that programs find it.
 pub fn raise_loopback() -> nix::Result<()> {
@@ -138,8 +158,12 @@ impl Machine {
                 i32::from(socket.is_listening()).to_ne_bytes().to_vec()
             }
             (SOL_SOCKET, libc::SO_COOKIE) => id.to_ne_bytes().to_vec(),
-            (IPPROTO_TCP, libc::TCP_INFO) if socket.is_tcp() => {
-                [&[socket.state()][..], &[0; 231]].concat()
+            (IPPROTO_TCP, libc::TCP_INFO) if socket.is_tcp() => tcp_info(socket),
+            (libc::IPPROTO_IP, libc::IP_MTU) | (libc::IPPROTO_IPV6, libc::IPV6_MTU) => {
+                socket.peer().map(|_| MTU.to_ne_bytes().to_vec())?
+            }
+            (IPPROTO_TCP, libc::TCP_MAXSEG) if socket.is_tcp() && socket.peer().is_ok() => {
+                (MSS as u32).to_ne_bytes().to_vec()
             }
             (IPPROTO_TCP, libc::TCP_ZEROCOPY_RECEIVE) | (libc::IPPROTO_UDP, _) => {
                 return Err(Errno::ENOPROTOOPT);
@@ -176,6 +200,9 @@ impl Machine {
     pub(super) fn socket_ioctl(&mut self, call: &Call, id: SocketId) -> Answer {
         let ((unread, unsent), argument) = (self.network.sockets[id].queued(), call.args[2]);
         match u64::from(call.args[1] as u32) {
+            libc::FIONREAD | libc::TIOCOUTQ if self.network.sockets[id].is_listening() => {
+                Err(Errno::EINVAL)
+            }
             libc::FIONREAD => call.tid.write(argument, unread as i32).and(SUCCESS),
             libc::TIOCOUTQ | libc::SIOCOUTQNSD => {
                 call.tid.write(argument, unsent as i32).and(SUCCESS)

@@ -3,14 +3,18 @@
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixDatagram;
 
+use nix::errno::Errno;
 use nix::sys::memfd::{MFdFlags, memfd_create};
-use nix::time::{ClockId, clock_gettime};
 use syscalls::Sysno;
 
+use super::changes::Target;
+use super::file_times::{Identity, Timestamp};
+use super::sync::Disk;
 use super::time::{TIMESPEC, encode};
 use super::{Answer, Call, Outcome, SUCCESS};
-use crate::supervisor::clock::{ClockKind, Nanos};
+use crate::supervisor::clock::{ClockKind, Nanos, SECOND};
 use crate::supervisor::machine::{Machine, ROOT};
+use crate::supervisor::project::inode_of;
 
 /// Only procfs has this block size.
 const PROC_BLOCK: i64 = 1024;
@@ -19,67 +23,52 @@ const FIRST_TRANSIENT_INODE: u64 = 1 << 30;
 /// Every file system appears to have this size, and to be nine tenths empty.
 const DISK_BYTES: u64 = 100 << 30;
 
-/// The extended attribute by which a node's disk learns of `sync`.
-#[derive(Clone)]
-pub struct SyncHook {
-    pub path: Vec<u8>,
-    pub attribute: Vec<u8>,
-}
+/// The ID of every user and group but the one that runs the simulation.
+const OVERFLOW_ID: u32 = 65_534;
+/// The device numbers of the run's directory and of the project. Others follow in the order in which they are seen.
+const RUN_DEVICE: u64 = 1;
+const PROJECT_DEVICE: u64 = 2;
+/// The age of the project's files, in seconds.
+const PROJECT_AGE: i64 = 3600;
 
-/// The file metadata that one node has seen. Files are identified by device and inode number.
+/// The file metadata that one node has seen.
 #[derive(Default)]
 pub struct FileTable {
-    /// The real time at which the simulation started.
-    started: [i64; 2],
+    /// The wall clock at the node's creation. The files that the harness provides have this time.
+    created: Nanos,
     /// The device of memfds, whose inode numbers the whole machine shares.
-    memory_device: u64,
+    pub(super) memory_device: u64,
     socket_device: u64,
     devices: BTreeMap<u64, u64>,
-    inodes: BTreeMap<[u64; 2], u64>,
-    /// The virtual modification time, and the size at the last `stat`.
-    changes: BTreeMap<[u64; 2], (Nanos, Option<i64>)>,
-    pub has_fifos: bool,
-    pub sync_hook: Option<SyncHook>,
+    inodes: BTreeMap<Identity, u64>,
+    /// For the files that no subject wrote: their size, and when the harness first saw it.
+    observed: BTreeMap<Identity, (i64, Timestamp)>,
+    pub(super) disk: Option<Disk>,
 }
 
 /// The fields that `stat` and `statx` have in common.
 struct Metadata {
-    identity: [u64; 2],
+    identity: Identity,
     mode: u32,
+    links: u64,
+    owner: [u32; 2],
     size: i64,
     block: i64,
-    modified: [i64; 2],
-}
-
-impl Metadata {
-    /// The link count of `/proc` includes the processes of the whole machine.
-    fn is_proc_root(&self) -> bool {
-        self.block == PROC_BLOCK && self.identity[1] == 1
-    }
-}
-
-fn real_time() -> [i64; 2] {
-    clock_gettime(ClockId::CLOCK_REALTIME).map_or([0; 2], |time| [time.tv_sec(), time.tv_nsec()])
+    sectors: i64,
+    /// Of access, modification, change and birth.
+    times: [Timestamp; 4],
 }
 
 impl FileTable {
-    pub fn new(started: [i64; 2]) -> FileTable {
+    pub fn new(created: Nanos) -> FileTable {
         let memory = memfd_create(c"", MFdFlags::empty()).and_then(nix::sys::stat::fstat);
         let socket = UnixDatagram::unbound().and_then(|it| Ok(nix::sys::stat::fstat(it)?));
         FileTable {
-            started,
+            created,
             socket_device: socket.map_or(0, |stat| stat.st_dev),
             memory_device: memory.map_or(0, |stat| stat.st_dev),
             ..FileTable::default()
         }
-    }
-
-    pub fn for_new_node(&self) -> FileTable {
-        FileTable::new(self.started)
-    }
-
-    pub fn touch(&mut self, identity: [u64; 2], now: Nanos) {
-        self.changes.insert(identity, (now, None));
     }
 
     /// The number by which `stat`, `/proc/PID/fd` and `/proc/net` all show a socket.
@@ -87,114 +76,213 @@ impl FileTable {
         self.renumber([self.socket_device, real])
     }
 
-    fn renumber(&mut self, identity: [u64; 2]) -> u64 {
+    fn renumber(&mut self, identity: Identity) -> u64 {
         let next = FIRST_TRANSIENT_INODE + self.inodes.len() as u64;
         *self.inodes.entry(identity).or_insert(next)
-    }
-
-    /// A time that the kernel stamped during the simulation becomes that of the last intercepted write, or of the
-    /// `stat` that first saw the present size. Older times, and those that a program set, stay: caches compare them.
-    fn normalize(&mut self, mut file: Metadata, now: Nanos, is_harness: bool) -> Metadata {
-        let (kind, [device, inode]) = (file.mode & libc::S_IFMT, file.identity);
-        let simulation = self.started..=real_time();
-        let is_transient = matches!(kind, 0 | libc::S_IFIFO | libc::S_IFSOCK)
-            || file.block == PROC_BLOCK
-            || device == self.memory_device;
-        if is_transient || kind == libc::S_IFCHR {
-            file.modified = encode(now, TIMESPEC);
-        } else if simulation.contains(&file.modified) {
-            let (time, size) = self.changes.entry(file.identity).or_insert((now, None));
-            if size
-                .replace(file.size)
-                .is_some_and(|before| before != file.size)
-            {
-                *time = now;
-            }
-            file.modified = encode(*time, TIMESPEC);
-        }
-        // The harness compares these numbers with those that its devices see.
-        if !is_harness {
-            let next_device = self.devices.len() as u64 + 1;
-            let inode = if is_transient {
-                self.renumber(file.identity)
-            } else {
-                inode
-            };
-            file.identity = [*self.devices.entry(device).or_insert(next_device), inode];
-        }
-        file
     }
 }
 
 impl Machine {
-    fn normalize(&mut self, call: &Call, file: Metadata) -> Metadata {
-        let now = self.read_clock(call.process, ClockKind::Wall);
-        self.nodes[call.node]
-            .files
-            .normalize(file, now, call.is_harness)
+    fn normalize(&mut self, call: &Call, target: Target, mut file: Metadata) -> Metadata {
+        let (kind, identity @ [device, inode]) = (file.mode & libc::S_IFMT, file.identity);
+        let is_of_run = device == self.file_times.run_device;
+        let is_transient = (matches!(kind, 0 | libc::S_IFIFO | libc::S_IFSOCK) && !is_of_run)
+            || file.block == PROC_BLOCK
+            || device == self.nodes[call.node].files.memory_device;
+        let now = encode(self.read_clock(call.process, ClockKind::Wall), TIMESPEC);
+        let (times, of_project) = (
+            self.times_of(call, identity).unwrap_or_default(),
+            self.project_inode(call, target, identity),
+        );
+        let epoch = self.nodes[ROOT].files.created / SECOND;
+        let files = &mut self.nodes[call.node].files;
+        // The times from before the simulation stay, because caches compare them.
+        let unstamped = match file.times[1] {
+            _ if is_transient || matches!(kind, libc::S_IFCHR | libc::S_IFSOCK) => now,
+            _ if of_project.is_some() => [epoch - PROJECT_AGE, 0],
+            old if !self.file_times.is_recent(old) => old,
+            _ if !call.is_harness => encode(files.created, TIMESPEC),
+            _ => {
+                let seen = files.observed.entry(identity).or_insert((file.size, now));
+                *seen = if seen.0 == file.size {
+                    *seen
+                } else {
+                    (file.size, now)
+                };
+                seen.1
+            }
+        };
+        let modified = if call.is_harness {
+            times.truly_modified
+        } else {
+            times.modified
+        };
+        file.times = [times.accessed, modified, times.changed, times.born]
+            .map(|time| time.unwrap_or(unstamped));
+        // The link count of `/proc` includes the processes of the whole machine.
+        if file.block == PROC_BLOCK && inode == 1 {
+            file.links = 1;
+        }
+        // The harness compares the other fields with those that its devices see.
+        if call.is_harness {
+            return file;
+        }
+        let next_device = PROJECT_DEVICE + 1 + files.devices.len() as u64;
+        file.identity = match of_project {
+            Some(inode) => [PROJECT_DEVICE, inode],
+            None if is_of_run => [RUN_DEVICE, inode],
+            None => [
+                *files.devices.entry(device).or_insert(next_device),
+                if is_transient {
+                    files.renumber(identity)
+                } else {
+                    inode
+                },
+            ],
+        };
+        if of_project.is_some() && times.changed.is_none() {
+            file.size = if kind == libc::S_IFDIR {
+                4096
+            } else {
+                file.size
+            };
+            (file.mode, file.links, file.block, file.sectors) =
+                (file.mode & !0o022, 1, 4096, (file.size + 4095) / 4096 * 8);
+        }
+        // The machine's files have an owner here only if root runs the simulation. Every user sees what root does.
+        for (id, map) in file
+            .owner
+            .iter_mut()
+            .zip(["uid_map", "gid_map"])
+            .filter(|(id, _)| **id == OVERFLOW_ID)
+        {
+            *id = call
+                .tid
+                .proc_file(map)
+                .split_whitespace()
+                .next()
+                .and_then(|own| own.parse().ok())
+                .unwrap_or(*id);
+        }
+        file
+    }
+
+    /// The inode number that subjects see, if the file belongs to the project.
+    fn project_inode(
+        &mut self,
+        call: &Call,
+        target: Target,
+        [device, inode]: Identity,
+    ) -> Option<u64> {
+        let project = self
+            .project
+            .as_ref()
+            .filter(|it| it.device == device && !call.is_harness)?;
+        if let Some(&known) = project.inodes.get(&inode) {
+            return known;
+        }
+        let path = if call.tid.read::<u8>(target.path).unwrap_or(0) == 0 {
+            call.tid.path_of(target.dir as i32)
+        } else {
+            let flags = libc::O_PATH
+                | if target.flags & libc::AT_SYMLINK_NOFOLLOW == 0 {
+                    0
+                } else {
+                    libc::O_NOFOLLOW
+                };
+            let fd = self
+                .execute(
+                    call,
+                    Sysno::openat,
+                    &[target.dir, target.path, flags as u64],
+                )
+                .ok()?;
+            let path = call.tid.path_of(fd as i32);
+            self.execute(call, Sysno::close, &[fd])
+                .ok()
+                .and(Some(path))?
+        };
+        let project = self.project.as_mut()?;
+        let shown = project.contains(&path).then(|| inode_of(&path));
+        *project.inodes.entry(inode).or_insert(shown)
+    }
+
+    fn execute_stat(&mut self, call: &Call, target: Target) -> nix::Result<()> {
+        self.execute(call, call.name, &[])?;
+        let path = call.tid.read_string(target.path).unwrap_or_default();
+        if self.is_hidden(&String::from_utf8_lossy(&path)) {
+            Err(Errno::ENOENT)
+        } else {
+            Ok(())
+        }
     }
 
     pub(super) fn stat(&mut self, call: &Call) -> Answer {
-        let address = call.args[if call.name == Sysno::newfstatat { 2 } else { 1 }];
-        self.execute(call, call.name, &[])?;
+        let (target, address) = match call.name {
+            Sysno::newfstatat => (Target::at(call, 0).with(call.int(3)), call.args[2]),
+            Sysno::fstat => (Target::fd(call.args[0]), call.args[1]),
+            Sysno::lstat => (
+                Target::path(call, 0).with(libc::AT_SYMLINK_NOFOLLOW),
+                call.args[1],
+            ),
+            _ => (Target::path(call, 0), call.args[1]),
+        };
+        self.execute_stat(call, target)?;
         let mut stat: libc::stat = call.tid.read(address)?;
         let file = Metadata {
             identity: [stat.st_dev, stat.st_ino],
             mode: stat.st_mode,
+            links: stat.st_nlink,
+            owner: [stat.st_uid, stat.st_gid],
             size: stat.st_size,
             block: stat.st_blksize,
-            modified: [stat.st_mtime, stat.st_mtime_nsec],
+            sectors: stat.st_blocks,
+            times: [[stat.st_mtime, stat.st_mtime_nsec]; 4],
         };
-        if file.is_proc_root() {
-            stat.st_nlink = 1;
-        }
-        let file = self.normalize(call, file);
-        [stat.st_dev, stat.st_ino] = file.identity;
-        [stat.st_atime, stat.st_atime_nsec] = file.modified;
-        [stat.st_mtime, stat.st_mtime_nsec] = file.modified;
-        [stat.st_ctime, stat.st_ctime_nsec] = file.modified;
+        let file = self.normalize(call, target, file);
+        ([stat.st_dev, stat.st_ino], [stat.st_uid, stat.st_gid]) = (file.identity, file.owner);
+        (stat.st_mode, stat.st_nlink, stat.st_size) = (file.mode, file.links, file.size);
+        (stat.st_blksize, stat.st_blocks) = (file.block, file.sectors);
+        [
+            [stat.st_atime, stat.st_atime_nsec],
+            [stat.st_mtime, stat.st_mtime_nsec],
+            [stat.st_ctime, stat.st_ctime_nsec],
+            _,
+        ] = file.times;
         call.tid.write(address, stat).and(SUCCESS)
     }
 
     pub(super) fn statx(&mut self, call: &Call) -> Answer {
-        self.execute(call, call.name, &[])?;
+        let target = Target::at(call, 0).with(call.int(2));
+        self.execute_stat(call, target)?;
         let mut stat: libc::statx = call.tid.read(call.args[4])?;
-        let modified = [stat.stx_mtime.tv_sec, stat.stx_mtime.tv_nsec.into()];
-        let identity = [
-            libc::makedev(stat.stx_dev_major, stat.stx_dev_minor),
-            stat.stx_ino,
-        ];
-        let (mode, size, block) = (
-            stat.stx_mode.into(),
-            stat.stx_size as i64,
-            stat.stx_blksize.into(),
-        );
         let file = Metadata {
-            identity,
-            mode,
-            size,
-            block,
-            modified,
+            identity: [
+                libc::makedev(stat.stx_dev_major, stat.stx_dev_minor),
+                stat.stx_ino,
+            ],
+            mode: stat.stx_mode.into(),
+            links: stat.stx_nlink.into(),
+            owner: [stat.stx_uid, stat.stx_gid],
+            size: stat.stx_size as i64,
+            block: stat.stx_blksize.into(),
+            sectors: stat.stx_blocks as i64,
+            times: [[stat.stx_mtime.tv_sec, stat.stx_mtime.tv_nsec.into()]; 4],
         };
-        if file.is_proc_root() {
-            stat.stx_nlink = 1;
-        }
-        let file = self.normalize(call, file);
+        let file = self.normalize(call, target, file);
         let [device, inode] = file.identity;
         (stat.stx_dev_major, stat.stx_dev_minor) = (libc::major(device), libc::minor(device));
-        (stat.stx_ino, stat.stx_mnt_id) = (inode, device);
-        let born = encode(self.nodes[ROOT].clocks.wall.reading, TIMESPEC);
+        (stat.stx_ino, stat.stx_mnt_id, [stat.stx_uid, stat.stx_gid]) = (inode, device, file.owner);
+        (stat.stx_mode, stat.stx_nlink, stat.stx_size) =
+            (file.mode as u16, file.links as u32, file.size as u64);
+        (stat.stx_blksize, stat.stx_blocks) = (file.block as u32, file.sectors as u64);
         let fields = [
             &mut stat.stx_atime,
             &mut stat.stx_mtime,
             &mut stat.stx_ctime,
             &mut stat.stx_btime,
         ];
-        for (field, [seconds, nanos]) in
-            fields
-                .into_iter()
-                .zip([file.modified, file.modified, file.modified, born])
-        {
+        for (field, [seconds, nanos]) in fields.into_iter().zip(file.times) {
             (field.tv_sec, field.tv_nsec) = (seconds, nanos as u32);
         }
         call.tid.write(call.args[4], stat).and(SUCCESS)

@@ -12,6 +12,7 @@ use crate::supervisor::beacon::Readiness;
 use crate::supervisor::clock::{ClockKind, Deadline, Nanos, SECOND};
 use crate::supervisor::descriptors::{Handle, Object};
 use crate::supervisor::machine::{Event, Machine, ProcessId, ThreadId};
+use crate::supervisor::signals::{SignalSets, bit};
 
 pub struct Timer {
     process: ProcessId,
@@ -22,8 +23,10 @@ pub struct Timer {
     interval: Nanos,
     /// Its entry in the agenda.
     due: Option<Nanos>,
-    /// Expirations that have not been read.
+    /// Expirations that have not been read, or whose signal has not been taken.
     expirations: u64,
+    /// The further expirations that the last signal stood for.
+    overrun: i32,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,6 +52,7 @@ impl Machine {
             interval: 0,
             due: None,
             expirations: 0,
+            overrun: 0,
         })
     }
 
@@ -100,6 +104,7 @@ impl Machine {
                 .unwrap_or(0);
         let timer = &mut self.timers[id];
         timer.next = (interval > 0).then(|| Deadline(clock, at.saturating_add(count * interval)));
+        let was_queued = timer.expirations > 0;
         timer.expirations += count as u64;
         self.schedule_timer(id);
         match kind {
@@ -107,6 +112,9 @@ impl Machine {
                 .objects
                 .raise(Object::Timer(id), Readiness::input(true, 0)),
             Kind::Interval(_) => self.send_signal(process, libc::SIGALRM),
+            // A timer has at most one signal in the queue.
+            Kind::Posix { signal, thread, .. }
+                if signal == 0 || (was_queued && self.is_pending(process, thread, signal)) => {}
             Kind::Posix {
                 signal,
                 value: [low, high],
@@ -135,6 +143,26 @@ impl Machine {
         }
     }
 
+    fn is_pending(&self, process: ProcessId, thread: Option<ThreadId>, signal: i32) -> bool {
+        let thread = thread.and_then(|id| self.threads.get(id));
+        SignalSets::read(thread.map_or(self.processes[process].pid, |it| it.tid)).pending
+            & bit(signal)
+            != 0
+    }
+
+    /// Fills in `si_overrun` if the signal is a timer's.
+    pub fn with_overrun(&mut self, mut info: [i32; 32]) -> [i32; 32] {
+        if info[2] == libc::SI_TIMER && self.timers.get(info[4] as usize).is_some() {
+            let timer = &mut self.timers[info[4] as usize];
+            timer.overrun = std::mem::take(&mut timer.expirations)
+                .saturating_sub(1)
+                .try_into()
+                .unwrap_or(i32::MAX);
+            info[5] = timer.overrun;
+        }
+        info
+    }
+
     fn arm(&mut self, id: usize, value: Nanos, interval: Nanos, is_absolute: bool) {
         let now = self.read_clock(self.timers[id].process, ClockKind::Monotonic);
         let timer = &mut self.timers[id];
@@ -144,6 +172,7 @@ impl Machine {
         };
         (timer.next, timer.interval, timer.expirations) =
             ((value > 0).then_some(next), interval, 0);
+        timer.overrun = 0;
         self.schedule_timer(id);
     }
 
@@ -193,7 +222,9 @@ impl Machine {
             _ => {
                 let left = self.remaining(id) as u64;
                 self.arm(id, i64::from(call.args[0] as u32) * SECOND, 0, false);
-                Ok(Outcome::Return(left.div_ceil(SECOND as u64)))
+                Ok(Outcome::Return(
+                    ((left + SECOND as u64 / 2) / SECOND as u64).max(left.min(1)),
+                ))
             }
         }
     }
@@ -206,10 +237,10 @@ impl Machine {
         };
         let thread = (notify == libc::SIGEV_THREAD_ID)
             .then(|| self.find_thread(call, target).ok_or(Errno::EINVAL));
-        let signal = if notify == libc::SIGEV_NONE {
-            0
-        } else {
-            signal
+        let signal = match signal {
+            _ if notify == libc::SIGEV_NONE => 0,
+            1..=64 => signal,
+            _ => return Err(Errno::EINVAL),
         };
         let kind = Kind::Posix {
             signal,
@@ -232,7 +263,7 @@ impl Machine {
             }
             Sysno::timer_gettime => return self.exchange(call, id, [0, call.args[1]], TIMESPEC),
             Sysno::timer_delete => self.delete_timer(id),
-            _ => {}
+            _ => return Ok(Outcome::Return(self.timers[id].overrun as u64)),
         }
         SUCCESS
     }
@@ -254,10 +285,13 @@ impl Machine {
                 self.exchange(call, id, [call.args[2], call.args[3]], TIMESPEC)
             }
             Sysno::timerfd_gettime => self.exchange(call, id, [0, call.args[1]], TIMESPEC),
-            Sysno::read | Sysno::readv => match std::mem::take(&mut self.timers[id].expirations) {
-                0 => self.await_handle(call, handle, libc::POLLIN),
-                count => Message::of(call)?.fill(&count.to_ne_bytes()),
-            },
+            Sysno::ioctl => Err(Errno::ENOTTY),
+            Sysno::read | Sysno::readv if Message::of(call)?.len() >= 8 => {
+                match std::mem::take(&mut self.timers[id].expirations) {
+                    0 => self.await_handle(call, handle, libc::POLLIN),
+                    count => Message::of(call)?.fill(&count.to_ne_bytes()),
+                }
+            }
             _ => Err(Errno::EINVAL),
         };
         self.objects.show(

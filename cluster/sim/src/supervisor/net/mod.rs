@@ -4,6 +4,7 @@
 //! device. All link faults are the switch's. IPv6 exists only on loopback.
 
 mod packet;
+mod readiness;
 mod socket;
 mod table;
 mod tcp;
@@ -16,8 +17,10 @@ use nix::errno::Errno;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::clock::{MICROSECOND, Nanos};
+use super::clock::{MICROSECOND, Nanos, SECOND};
 use super::machine::{NodeId, Table};
+use super::recorder::scramble;
+pub use packet::MSS;
 use packet::{ACK, Body, FIN, Packet, RST, SYN};
 use socket::Role;
 pub use socket::{Envelope, Socket};
@@ -29,7 +32,10 @@ pub type SocketId = usize;
 const LATENCY: Range<Nanos> = 50 * MICROSECOND..250 * MICROSECOND;
 /// The switch answers for the name server of containers, although this is a loopback address.
 const NAME_SERVER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 11));
-const MAX_QUEUED_DATAGRAMS: usize = 1024;
+/// `net.core.rmem_default`, and the memory that Linux charges for a datagram besides its data.
+const DATAGRAM_BUFFER: usize = 212_992;
+const DATAGRAM_OVERHEAD: usize = 768;
+const TIME_WAIT: Nanos = 60 * SECOND;
 
 #[derive(Default)]
 pub struct Host {
@@ -42,6 +48,10 @@ pub struct Host {
     /// By local and remote address.
     connections: BTreeMap<(SocketAddr, SocketAddr), SocketId>,
     last_port: u16,
+    /// By port, then by address and [`socket::Options::reuse`]: when the last TIME-WAIT ends.
+    time_wait: BTreeMap<u16, BTreeMap<(IpAddr, [bool; 2]), Nanos>>,
+    /// The sockets whose beacons only approximate their state.
+    pub approximated: BTreeSet<SocketId>,
     /// When the last packet from each sender arrives. Latency varies, but does not reorder.
     arrivals: BTreeMap<IpAddr, Nanos>,
 }
@@ -78,11 +88,14 @@ fn is_group(ip: IpAddr) -> bool {
 pub struct Network {
     now: Nanos,
     random: ChaCha8Rng,
+    /// Salts the hash that spreads flows over the sockets of one port.
+    salt: u64,
     pub hosts: Vec<Host>,
     pub sockets: Table<Socket>,
     /// By arrival time, then in order of sending.
     in_flight: BTreeMap<(Nanos, u64), (NodeId, Packet)>,
     packets: u64,
+    binds: u64,
     timeouts: BTreeSet<(Nanos, SocketId)>,
     /// Those whose readiness may have risen.
     pub changed_sockets: BTreeSet<SocketId>,
@@ -94,10 +107,12 @@ impl Network {
         Network {
             now: 0,
             random: ChaCha8Rng::seed_from_u64(seed),
+            salt: seed,
             hosts: Vec::new(),
             sockets: Table::default(),
             in_flight: BTreeMap::new(),
             packets: 0,
+            binds: 0,
             timeouts: BTreeSet::new(),
             changed_sockets: BTreeSet::new(),
             changed_wires: BTreeSet::new(),
@@ -189,7 +204,7 @@ impl Network {
         }
     }
 
-    /// The sockets that are bound to a packet's destination, the most specific first.
+    /// The sockets that are bound to a packet's destination, the one that gets a unicast first.
     fn receivers(&self, node: NodeId, packet: &Packet, is_tcp: bool) -> Vec<SocketId> {
         let accepts = |socket: &Socket| match &socket.role {
             Role::Listener { .. } => is_tcp,
@@ -198,12 +213,24 @@ impl Network {
         };
         let mut found = self.bound_to(node, packet.to.port());
         found.retain(|&id| accepts(&self.sockets[id]) && self.sockets[id].covers(packet.to.ip()));
-        found.sort_by_key(|&id| {
+        let rank = |&id: &SocketId| {
             (
                 self.sockets[id].peer.is_none(),
                 self.sockets[id].local.ip().is_unspecified(),
+                self.sockets[id].is_v6,
             )
-        });
+        };
+        found.sort_by_key(|id| (rank(id), std::cmp::Reverse(self.sockets[*id].bound_as)));
+        let group = found
+            .iter()
+            .take_while(|&id| rank(id) == rank(&found[0]) && self.sockets[*id].options.reuse()[1])
+            .count();
+        if group > 1 {
+            let flow = format!("{} {}", packet.from, packet.to)
+                .bytes()
+                .fold(self.salt, |sum, byte| scramble(sum ^ u64::from(byte)));
+            found.swap(0, flow as usize % group);
+        }
         found
     }
 
@@ -271,8 +298,16 @@ impl Network {
             }
             (Body::Udp(data), _) => {
                 for id in receivers {
+                    let options = &self.sockets[id].options;
+                    let room = options
+                        .number(libc::SOL_SOCKET, libc::SO_RCVBUF, 0)
+                        .map_or(DATAGRAM_BUFFER, |_| options.tcp.receive_buffer);
                     if let Role::Datagram(queue) = &mut self.sockets[id].role
-                        && queue.len() < MAX_QUEUED_DATAGRAMS
+                        && queue
+                            .iter()
+                            .map(|(_, data)| data.len() + DATAGRAM_OVERHEAD)
+                            .sum::<usize>()
+                            < room
                     {
                         let envelope = Envelope {
                             from: packet.from,
@@ -290,7 +325,11 @@ impl Network {
                     error,
                 },
                 Some(&id),
-            ) if self.sockets[id].peer.is_some() => {
+            ) if self.sockets[id].peer.is_some()
+                || self.sockets[id]
+                    .options
+                    .is_on(libc::IPPROTO_IP, libc::IP_RECVERR) =>
+            {
                 self.sockets[id].error = Some(*error);
                 self.note_arrival(id);
             }
@@ -331,29 +370,58 @@ impl Network {
         };
         let (node, local, before) = (socket.node, socket.local, connection.phase);
         connection.settings = socket.options.tcp;
+        let (received, unread) = (connection.received, connection.incoming.len());
         change(connection);
+        // Data that nobody will read resets the connection.
         if socket.is_orphan && !connection.incoming.is_empty() {
             connection.abort();
+        } else if socket.is_read_shut
+            && connection.is_shut_down()
+            && connection.incoming.len() > unread
+        {
+            connection.incoming.truncate(unread);
+            connection.abort();
+            connection.error = Some(Errno::ECONNRESET);
         }
+        let was_open = connection.phase != Phase::Closed;
         connection.flush(self.now);
-        (socket.error, socket.arrivals) = (
-            connection.error.take().or(socket.error),
-            connection.received,
-        );
-        let (output, phase, timeout) = (
-            std::mem::take(&mut connection.output),
-            connection.phase,
-            connection.next_timeout(),
-        );
+        let (output, phase) = (std::mem::take(&mut connection.output), connection.phase);
+        socket.error = connection.error.take().or(socket.error);
+        socket.arrivals += u64::from(connection.received != received || phase != before);
+        if was_open && phase == Phase::Closed && connection.closed_first {
+            self.hosts[node]
+                .time_wait
+                .entry(local.port())
+                .or_default()
+                .insert((local.ip(), socket.options.reuse()), self.now + TIME_WAIT);
+        }
+        if before == Phase::SynReceived && phase == Phase::Established {
+            let delay = socket
+                .options
+                .number(libc::IPPROTO_TCP, libc::TCP_DEFER_ACCEPT, 0);
+            socket.deferred_until = Some(self.now + delay.unwrap_or(0) * SECOND);
+        }
+        let is_acceptable = socket
+            .deferred_until
+            .take_if(|until| {
+                *until <= self.now || connection.received > 1 || phase == Phase::Closed
+            })
+            .is_some()
+            && !socket.is_orphan;
+        let timeout = connection
+            .next_timeout()
+            .into_iter()
+            .chain(socket.deferred_until)
+            .min();
         if let Some(at) = std::mem::replace(&mut socket.timeout, timeout) {
             self.timeouts.remove(&(at, id));
         }
         self.timeouts.extend(timeout.map(|at| (at, id)));
+        // The beacon of an established connection hangs up at its end, and then misses the `close`.
+        let keeps_port = socket.requested.port() != 0 && !connection.was_established();
         let is_unowned =
             socket.is_orphan || (before == Phase::SynReceived && phase == Phase::Closed);
-        if let Some(listener) = socket
-            .listener
-            .filter(|_| before == Phase::SynReceived && phase == Phase::Established)
+        if let Some(listener) = socket.listener.filter(|_| is_acceptable)
             && let Role::Listener { queue, .. } = &mut self.sockets[listener].role
         {
             queue.push_back(id);
@@ -372,7 +440,9 @@ impl Network {
         self.changed_sockets.insert(id);
         if phase == Phase::Closed && before != Phase::Closed {
             self.hosts[node].connections.remove(&(local, peer));
-            self.hosts[node].bound.remove(&(local.port(), id));
+            if !keeps_port {
+                self.hosts[node].bound.remove(&(local.port(), id));
+            }
         }
         if phase == Phase::Closed && is_unowned {
             self.remove(id);
@@ -382,6 +452,7 @@ impl Network {
     fn remove(&mut self, id: SocketId) {
         self.changed_sockets.remove(&id);
         if let Some(socket) = self.sockets.remove(id) {
+            self.hosts[socket.node].approximated.remove(&id);
             self.hosts[socket.node]
                 .bound
                 .remove(&(socket.local.port(), id));

@@ -11,8 +11,8 @@ use nix::errno::Errno;
 use super::packet::{Body, Packet};
 use super::tcp::{Connection, Phase, Settings, copy_range};
 use super::{Network, SocketId, is_group};
-use crate::supervisor::beacon::Readiness;
-use crate::supervisor::clock::Nanos;
+
+use crate::supervisor::clock::{Nanos, SECOND};
 use crate::supervisor::machine::NodeId;
 
 pub const EPHEMERAL_PORTS: Range<u16> = 32768..61000;
@@ -33,12 +33,27 @@ impl Options {
             .is_some_and(|value| value.iter().any(|&byte| byte != 0))
     }
 
-    fn resets_on_close(&self) -> bool {
-        let linger = self.values.get(&(libc::SOL_SOCKET, libc::SO_LINGER));
-        matches!(
-            linger.map(Vec::as_slice),
-            Some([(1..), _, _, _, 0, 0, 0, 0, ..])
-        )
+    /// One of the integers of an option's value.
+    pub(super) fn number(&self, level: i32, name: i32, index: usize) -> Option<i64> {
+        let bytes = self
+            .values
+            .get(&(level, name))?
+            .get(4 * index..)?
+            .first_chunk()?;
+        Some(i32::from_ne_bytes(*bytes).into())
+    }
+
+    /// The time of `SO_LINGER`, if that is on.
+    pub fn linger(&self) -> Option<Nanos> {
+        let field = |index| self.number(libc::SOL_SOCKET, libc::SO_LINGER, index);
+        field(1)
+            .filter(|_| field(0) != Some(0))
+            .map(|seconds| seconds * SECOND)
+    }
+
+    /// `SO_REUSEADDR` and `SO_REUSEPORT`.
+    pub(super) fn reuse(&self) -> [bool; 2] {
+        [libc::SO_REUSEADDR, libc::SO_REUSEPORT].map(|name| self.is_on(libc::SOL_SOCKET, name))
     }
 }
 
@@ -74,10 +89,16 @@ pub struct Socket {
     /// Closed by the program, but still sending.
     pub(super) is_orphan: bool,
     pub(super) arrivals: u64,
+    /// Its place in the order of all `bind` calls.
+    pub(super) bound_as: u64,
     pub(super) timeout: Option<Nanos>,
     /// The address that `bind` was given.
-    requested: SocketAddr,
-    is_read_shut: bool,
+    pub(super) requested: SocketAddr,
+    pub(super) is_read_shut: bool,
+    /// Of a datagram socket.
+    pub(super) is_write_shut: bool,
+    /// The time until which an established connection is kept from its listener, unless data arrives.
+    pub(super) deferred_until: Option<Nanos>,
     /// Whether `connect` has yet to report its result.
     is_connecting: bool,
 }
@@ -104,9 +125,12 @@ impl Socket {
             listener: None,
             is_orphan: false,
             arrivals: 0,
+            bound_as: 0,
             timeout: None,
             requested: (any, 0).into(),
             is_read_shut: false,
+            is_write_shut: false,
+            deferred_until: None,
             is_connecting: false,
         }
     }
@@ -125,7 +149,12 @@ impl Socket {
     }
 
     pub fn is_unconnected(&self) -> bool {
-        matches!(self.role, Role::Unconnected) && !self.is_read_shut
+        matches!(self.role, Role::Unconnected)
+    }
+
+    /// Whether it is closed, and its peer has yet to acknowledge that.
+    pub fn is_draining(&self) -> bool {
+        self.is_orphan && matches!(&self.role, Role::Stream(connection) if !connection.is_flushed())
     }
 
     pub fn is_listening(&self) -> bool {
@@ -200,42 +229,6 @@ impl Socket {
 }
 
 impl Network {
-    pub fn readiness(&self, id: SocketId) -> Readiness {
-        let socket = &self.sockets[id];
-        let (arrivals, has_error, is_at_end) =
-            (socket.arrivals, socket.error.is_some(), socket.is_read_shut);
-        let idle = Readiness {
-            arrivals,
-            has_error,
-            is_at_end,
-            is_writable: true,
-            ..Readiness::default()
-        };
-        match &socket.role {
-            Role::Unconnected => Readiness {
-                is_hung_up: is_at_end,
-                ..idle
-            },
-            Role::Listener { queue, .. } => Readiness::input(!queue.is_empty(), arrivals),
-            Role::Datagram(queue) => Readiness {
-                is_readable: has_error || !queue.is_empty(),
-                ..idle
-            },
-            Role::Stream(connection) => {
-                let has_room = connection.was_established()
-                    && 2 * connection.send_space() >= connection.outgoing.len();
-                Readiness {
-                    is_readable: !connection.incoming.is_empty(),
-                    is_writable: has_room || connection.is_shut_down(),
-                    is_at_end: is_at_end || connection.is_at_end(),
-                    // A beacon that has hung up cannot tell when it is closed, so this waits for the peer's FIN.
-                    is_hung_up: connection.is_at_end() && connection.is_shut_down(),
-                    ..idle
-                }
-            }
-        }
-    }
-
     pub fn bind(&mut self, id: SocketId, address: SocketAddr) -> nix::Result<()> {
         let (socket, ip) = (&mut self.sockets[id], address.ip());
         let is_free = socket.options.is_on(libc::IPPROTO_IP, libc::IP_FREEBIND);
@@ -253,7 +246,8 @@ impl Network {
         let before = std::mem::replace(&mut socket.local, address);
         self.check_port(id)
             .inspect_err(|_| self.sockets[id].local = before)?;
-        self.sockets[id].requested = address;
+        self.binds += 1;
+        (self.sockets[id].requested, self.sockets[id].bound_as) = (address, self.binds);
         self.claim_port(id)
     }
 
@@ -262,7 +256,17 @@ impl Network {
         let mut others = self.bound_to(socket.node, socket.local.port()).into_iter();
         let is_taken =
             others.any(|other| other != id && socket.conflicts_with(&self.sockets[other]));
-        if is_taken {
+        let [address, port] = socket.options.reuse();
+        let mut ended = self.hosts[socket.node]
+            .time_wait
+            .get(&socket.local.port())
+            .into_iter()
+            .flatten();
+        let is_in_time_wait = socket.is_tcp()
+            && ended.any(|(&(ip, reuse), &until)| {
+                until > self.now && socket.covers(ip) && !(address && reuse[0] || port && reuse[1])
+            });
+        if is_taken || is_in_time_wait {
             Err(Errno::EADDRINUSE)
         } else {
             Ok(())
@@ -395,14 +399,14 @@ impl Network {
         self.with_connection(id, Connection::abort);
         self.close_children(id);
         let socket = &mut self.sockets[id];
-        if socket.is_tcp() || socket.requested.port() == 0 {
+        if socket.requested.port() == 0 {
             self.hosts[socket.node]
                 .bound
                 .remove(&(socket.local.port(), id));
         }
         (socket.local, socket.peer) = (socket.requested, None);
         if socket.is_tcp() {
-            socket.role = Role::Unconnected;
+            (socket.role, socket.is_read_shut) = (Role::Unconnected, false);
         }
     }
 
@@ -414,8 +418,12 @@ impl Network {
         to: Option<SocketAddr>,
     ) -> nix::Result<usize> {
         let socket = &mut self.sockets[id];
+        if !socket.is_tcp() && to.or(socket.peer).is_none() {
+            return self.claim_port(id).and(Err(Errno::EDESTADDRREQ));
+        }
         socket.error.take().map_or(Ok(()), Err)?;
         match &mut socket.role {
+            Role::Datagram(_) if socket.is_write_shut => self.claim_port(id).and(Err(Errno::EPIPE)),
             Role::Stream(connection) if !connection.is_shut_down() => {
                 let count = connection.send_space().min(data.len());
                 if !connection.was_established() || (count == 0 && !data.is_empty()) {
@@ -467,6 +475,7 @@ impl Network {
                 return Ok((data, None));
             }
             Role::Stream(connection) => connection.is_at_end(),
+            Role::Datagram(_) if socket.error.is_some() => false,
             Role::Datagram(queue) => match if peeks {
                 queue.front().cloned()
             } else {
@@ -487,7 +496,11 @@ impl Network {
 
     pub fn shut_down(&mut self, id: SocketId, reading: bool, writing: bool) -> nix::Result<()> {
         let socket = &mut self.sockets[id];
-        socket.is_read_shut |= reading && !matches!(socket.role, Role::Unconnected);
+        socket.is_read_shut |=
+            reading && matches!(socket.role, Role::Stream(_) | Role::Datagram(_));
+        socket.is_write_shut |= writing;
+        // Linux wakes every waiter.
+        socket.arrivals += 1;
         match &socket.role {
             Role::Listener { .. } if reading => self.disconnect(id),
             Role::Listener { .. } => {}
@@ -508,8 +521,10 @@ impl Network {
         self.close_children(id);
         let socket = &mut self.sockets[id];
         socket.is_orphan = true;
-        let is_orderly =
-            socket.peer().is_ok() && socket.listener.is_none() && !socket.options.resets_on_close();
+        self.hosts[socket.node].approximated.remove(&id);
+        let is_orderly = socket.peer().is_ok()
+            && socket.listener.is_none()
+            && socket.options.linger() != Some(0);
         match socket.role {
             Role::Stream(_) if is_orderly => self.with_connection(id, Connection::shut_down),
             Role::Stream(_) => self.with_connection(id, Connection::abort),

@@ -1,7 +1,7 @@
 //! One end of a TCP connection (RFC 9293), as a state machine with Linux's default timeouts.
 //!
 //! It has flow control, slow start, NewReno's recovery, keepalive and `TCP_USER_TIMEOUT`. It has no Nagle delay,
-//! delayed or selective acknowledgements, urgent data or TIME-WAIT. Positions count from the SYN, which is 0.
+//! delayed or selective acknowledgements, or urgent data. Positions count from the SYN, which is 0.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -70,6 +70,8 @@ pub struct Connection {
     acknowledged: u64,
     sent: u64,
     own_fin: Option<u64>,
+    /// Whether it sent its FIN before it received one, and so ends in TIME-WAIT.
+    pub closed_first: bool,
     peer_window: u64,
     congestion_window: u64,
     duplicate_acks: u32,
@@ -176,7 +178,13 @@ impl Connection {
         )
     }
 
+    /// Whether everything that was queued has been acknowledged.
+    pub fn is_flushed(&self) -> bool {
+        self.acknowledged == self.end()
+    }
+
     pub fn shut_down(&mut self) {
+        self.closed_first |= !self.is_at_end();
         self.own_fin = self.own_fin.or(Some(self.end()));
     }
 

@@ -10,6 +10,10 @@ use super::descriptors::{HOUR, install, number, pairs, received};
 use super::program::Wait::{Input, Never};
 use super::program::{FDS, Operation, Outcome};
 
+const CLOSED: u8 = 7;
+const CLIENT: i32 = 1;
+const SERVER: i32 = 2;
+
 pub fn address(seed: u64, port: usize) -> SockaddrIn {
     SockaddrIn::new(127, (seed >> 8) as u8, seed as u8, 2, 7000 + port as u16)
 }
@@ -48,12 +52,12 @@ pub fn connect(fd: i32, to: SockaddrIn) -> Outcome {
 pub fn listen(fd: i32, at: SockaddrIn) -> Outcome {
     open(fd, SOCK_STREAM)?;
     bind(fd, at)?;
-    number(call!(listen, fd, 64))
+    in_role(fd, SERVER, || number(call!(listen, fd, 64)))
 }
 
 fn establish(listener: i32, at: SockaddrIn, fds: &[i32]) -> Outcome {
     open(fds[0], SOCK_STREAM)?;
-    connect(fds[0], at)?;
+    in_role(fds[0], CLIENT, || connect(fds[0], at))?;
     install(call!(accept, listener), fds[1])
 }
 
@@ -106,6 +110,32 @@ fn two_messages(transfer: impl FnOnce(*mut [u64; 8]) -> nix::Result<i64>) -> Out
     ))
 }
 
+/// Kernels differ in the state that is left when a TCP socket has stopped listening or connecting. A socket therefore keeps its first
+/// role, which is noted in its priority.
+fn in_role(fd: i32, role: i32, operation: impl FnOnce() -> Outcome) -> Outcome {
+    let earlier = option(fd, SOL_SOCKET, libc::SO_PRIORITY)?;
+    if tcp_state(fd) == Ok(CLOSED) && earlier != "0" && earlier != role.to_string() {
+        return Ok(String::new());
+    }
+    if earlier == "0" {
+        set_option(fd, SOL_SOCKET, libc::SO_PRIORITY, role)?;
+    }
+    operation()
+}
+
+fn tcp_state(fd: i32) -> nix::Result<u8> {
+    let (mut state, mut length) = (0, 1);
+    call!(
+        getsockopt,
+        fd,
+        IPPROTO_TCP,
+        libc::TCP_INFO,
+        &raw mut state,
+        &raw mut length
+    )
+    .map(|_| state)
+}
+
 pub const CONNECTED: &[Operation] = &[
     Operation("send", 3, Never, |it| {
         number(call!(
@@ -148,7 +178,11 @@ pub const CONNECTED: &[Operation] = &[
         })
     }),
     Operation("shutdown", 3, Never, |it| {
-        number(call!(shutdown, it.fd, it.variant))
+        match tcp_state(it.fd) {
+            // The call fails, but Linux remembers it.
+            Ok(CLOSED) => Ok(String::new()),
+            _ => number(call!(shutdown, it.fd, it.variant)),
+        }
     }),
     Operation("timeout", 1, Never, |it| {
         set_option(it.fd, SOL_SOCKET, libc::SO_RCVTIMEO, [HOUR, 0])
@@ -173,10 +207,12 @@ pub const TCP: &[Operation] = &[
 
 pub const ADDRESSING: &[Operation] = &[
     Operation("bind", 2, Never, |it| {
-        bind(it.fd, address(it.seed, it.variant))
+        in_role(it.fd, 0, || bind(it.fd, address(it.seed, it.variant)))
     }),
     Operation("connect", 2, Never, |it| {
-        connect(it.fd, address(it.seed, it.variant))
+        in_role(it.fd, CLIENT, || {
+            connect(it.fd, address(it.seed, it.variant))
+        })
     }),
     Operation("reuse", 1, Never, |it| {
         set_option(it.fd, SOL_SOCKET, libc::SO_REUSEADDR, 1)
@@ -187,7 +223,9 @@ pub const LISTENER: &[Operation] = &[
     Operation("socket", 2, Never, |it| {
         open(it.fd, SOCK_STREAM | [0, libc::SOCK_NONBLOCK][it.variant])
     }),
-    Operation("listen", 1, Never, |it| number(call!(listen, it.fd, 64))),
+    Operation("listen", 1, Never, |it| {
+        in_role(it.fd, SERVER, || number(call!(listen, it.fd, 64)))
+    }),
     Operation("accept", 1, Input, |it| {
         call!(accept, it.fd).map(|_| String::new())
     }),

@@ -1,0 +1,116 @@
+//! The virtual timestamps of files. The kernel's own are in real time, so every call that stamps a file is intercepted.
+//!
+//! The run's directory is one file system, which breakable disks pass through with its inode numbers. Its times therefore outlast a
+//! power loss, after which a server is a new node.
+
+use std::collections::BTreeMap;
+
+use nix::time::ClockId;
+
+use super::Call;
+use super::time::{TIMESPEC, encode};
+use crate::supervisor::clock::ClockKind;
+use crate::supervisor::machine::{Machine, NodeId, ROOT};
+
+/// A device and an inode number.
+pub type Identity = [u64; 2];
+/// A `struct timespec`.
+pub type Timestamp = [i64; 2];
+
+/// The inode number of a FUSE file system's root.
+const DISK_ROOT: u64 = 1;
+
+/// The times that subjects have given a file.
+#[derive(Clone, Copy, Default)]
+pub struct Times {
+    pub accessed: Option<Timestamp>,
+    pub modified: Option<Timestamp>,
+    pub changed: Option<Timestamp>,
+    pub born: Option<Timestamp>,
+    /// `modified` without the node's clock skew, for the harness.
+    pub truly_modified: Option<Timestamp>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Change {
+    Creation,
+    Contents,
+    Attributes,
+}
+
+pub struct FileTimes {
+    /// The real time at which the simulation started.
+    started: Timestamp,
+    pub(super) run_device: u64,
+    /// The kernel reuses the device numbers of a dead node's mounts, so those count only with their node.
+    times: BTreeMap<(Identity, NodeId), Times>,
+}
+
+impl FileTimes {
+    pub fn new(private_dir: &libc::stat) -> FileTimes {
+        FileTimes {
+            started: [private_dir.st_mtime, private_dir.st_mtime_nsec]
+                .min([private_dir.st_atime, private_dir.st_atime_nsec]),
+            run_device: private_dir.st_dev,
+            times: BTreeMap::new(),
+        }
+    }
+
+    /// Whether the kernel stamped this time during the simulation.
+    pub(super) fn is_recent(&self, time: Timestamp) -> bool {
+        time >= self.started
+            && ClockId::CLOCK_REALTIME
+                .now()
+                .is_ok_and(|now| time <= [now.tv_sec(), now.tv_nsec()])
+    }
+}
+
+impl Machine {
+    pub(super) fn is_on_disk(&self, node: NodeId, [device, _]: Identity) -> bool {
+        self.nodes[node]
+            .files
+            .disk
+            .as_ref()
+            .is_some_and(|disk| disk.device == device)
+    }
+
+    fn times_key(&self, node: NodeId, file: Identity) -> (Identity, NodeId) {
+        let run = self.file_times.run_device;
+        match file[0] == run || (self.is_on_disk(node, file) && file[1] != DISK_ROOT) {
+            true => ([run, file[1]], ROOT),
+            false => (file, node),
+        }
+    }
+
+    /// The harness also looks into the mounts of other nodes.
+    pub(super) fn times_of(&self, call: &Call, file: Identity) -> Option<Times> {
+        let times = &self.file_times.times;
+        let is_visible =
+            |node| call.is_harness && self.processes.iter().any(|(_, it)| it.node == node);
+        let elsewhere = || {
+            times
+                .range((file, 0)..=(file, NodeId::MAX))
+                .find(|((_, node), _)| is_visible(*node))
+                .map(|it| it.1)
+        };
+        times
+            .get(&self.times_key(call.node, file))
+            .or_else(elsewhere)
+            .copied()
+    }
+
+    pub(super) fn touch(&mut self, call: &Call, file: Identity, change: Change) -> &mut Times {
+        let [now, truly] = [call.process, ROOT]
+            .map(|process| Some(encode(self.read_clock(process, ClockKind::Wall), TIMESPEC)));
+        let key = self.times_key(call.node, file);
+        let times = self.file_times.times.entry(key).or_default();
+        times.changed = now;
+        if change != Change::Attributes {
+            (times.modified, times.truly_modified) = (now, truly);
+        }
+        if change == Change::Creation {
+            (times.accessed, times.born) = (now, now);
+        }
+        times
+    }
+}

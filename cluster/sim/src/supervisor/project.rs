@@ -1,0 +1,42 @@
+//! The checkout under test, without what differs between two clones: timestamps, inode numbers and Python's bytecode caches.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use super::machine::Machine;
+
+pub struct Project {
+    root: PathBuf,
+    pub device: u64,
+    /// By the real inode number on that device: the number that programs see, if the file belongs to the project.
+    pub inodes: BTreeMap<u64, Option<u64>>,
+}
+
+impl Project {
+    pub fn new(root: PathBuf) -> Option<Project> {
+        Some(Project {
+            device: root.metadata().ok()?.dev(),
+            root,
+            inodes: BTreeMap::new(),
+        })
+    }
+
+    /// Installed Python packages are left out: with other timestamps, every start would compile them again.
+    pub fn contains(&self, path: &str) -> bool {
+        Path::new(path)
+            .strip_prefix(&self.root)
+            .is_ok_and(|inside| !inside.to_string_lossy().contains("lib/python"))
+    }
+}
+
+/// The inode number of the project's file at this canonical path.
+pub fn inode_of(path: &str) -> u64 {
+    u64::from(crc32c::crc32c(path.as_bytes())) << 12 | path.len() as u64
+}
+
+impl Machine {
+    pub fn is_hidden(&self, path: &str) -> bool {
+        path.contains("/__pycache__") && self.project.as_ref().is_some_and(|it| it.contains(path))
+    }
+}
