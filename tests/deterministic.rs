@@ -2,8 +2,11 @@
 #![cfg(target_arch = "x86_64")]
 
 mod cancellation;
+mod elsewhere;
+mod group_commit;
 mod http_probes;
 mod introspection;
+mod prefix;
 
 use std::arch::x86_64::{_rdrand64_step, _rdtsc};
 use std::hash::{BuildHasher, RandomState};

@@ -37,6 +37,45 @@ impl Plan {
         self.cluster.clocks.is_some() || self.effects().any(is_clock_fault)
     }
 
+    /// The operator actions whose `server_args` the servers get.
+    pub fn prepared_actions(&self) -> Vec<String> {
+        let actions = self
+            .system
+            .description()
+            .into_iter()
+            .flat_map(|it| &it.operator.actions);
+        let is_used = |name: &String| {
+            self.prepare_for.contains(name)
+                || self
+                    .faults
+                    .iter()
+                    .any(|it| it.spec.effect() == FaultEffect::Step(name.clone()))
+        };
+        actions
+            .filter(|(name, action)| !action.server_args.is_empty() && is_used(name))
+            .map(|it| it.0.clone())
+            .collect()
+    }
+
+    /// This plan, with the setup that its faults imply written out. A simulated run of a plan that is derived from it by changing
+    /// faults or triggers after some time is identical until that time.
+    #[must_use]
+    pub fn with_fixed_setup(mut self) -> Plan {
+        if self
+            .system
+            .classes()
+            .contains(&crate::fault::SystemClass::InHosts)
+            && self.system.description().is_some()
+        {
+            self.cluster.disk = self
+                .cluster
+                .disk
+                .or(self.needs_disks().then_some(DiskKind::Breakable));
+            self.prepare_for = self.prepared_actions();
+        }
+        self
+    }
+
     /// The texts that faults wait for, each with the server or role that is to print it.
     pub fn awaited_texts(&self) -> Vec<(String, String)> {
         let events = self.faults.iter().filter_map(|fault| fault.when.as_ref());

@@ -66,6 +66,7 @@ faults:
   # - {at: 9s, flip_byte: {node: s2, file: "*.wal"}}         # a disk fault limited to some files
   # - {at: 9s, for: 5s, monotonic_clock: {node: leader, rate: 0.5}}   # with --sim: its timeouts take twice as long
 # stalls: 200ms                   # with --sim: single threads of the servers stall, each time for up to this long
+# prepare_for: [remove]           # the servers get the `server_args` of these actions, even without such a fault
 settle: 15s
 expect:
   recovered_within: 5s

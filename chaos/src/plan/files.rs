@@ -1,8 +1,9 @@
 //! The files that plans name: their paths, and size-limited reading, since a path can name anything.
 
+pub(super) use crate::system::paths::absolute;
 use std::fs::File;
 use std::io::{Error, ErrorKind, Read, Result};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// Plans and scripts are written by hand. A larger file is neither, and may be endless.
 pub(super) const MAX_FILE_BYTES: u64 = 16 << 20;
@@ -16,26 +17,4 @@ pub(super) fn read(path: &Path, limit: u64) -> Result<Vec<u8>> {
         return Err(Error::new(ErrorKind::FileTooLarge, reason));
     }
     Ok(bytes)
-}
-
-/// Makes a path absolute, so that it is valid from any working directory.
-pub(super) fn absolute(path: &Path) -> PathBuf {
-    // `std::path::absolute` rejects an empty path.
-    let path = match path.as_os_str().is_empty() {
-        true => Path::new("."),
-        false => path,
-    };
-    let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    // A simulation depends on the spelling of its paths, so `a/./b` and `a/c/../b` are `a/b`, unless `c` is a link.
-    let mut normal = PathBuf::new();
-    for component in absolute.components() {
-        match component == std::path::Component::ParentDir
-            && normal.file_name().is_some()
-            && !normal.is_symlink()
-        {
-            true => drop(normal.pop()),
-            false => normal.push(component),
-        }
-    }
-    normal
 }

@@ -110,6 +110,7 @@ pub fn load(path: &Path) -> Result<Plan, PlanErrors> {
 pub fn require_released_features(plan: Plan) -> Result<Plan, PlanErrors> {
     let reason = match plan.stalls {
         Some(_) => "`stalls` has no Rust API".to_owned(),
+        None if !plan.prepare_for.is_empty() => "`prepare_for` has no Rust API".to_owned(),
         None if plan.workload.is_released() => return Ok(plan),
         None => format!("the {} workload has no Rust API", plan.workload.as_str()),
     };
@@ -269,6 +270,9 @@ pub struct Plan {
     /// The longest time for which a deterministic run stalls a single thread of a server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stalls: Option<Duration>,
+    /// The operator actions whose `server_args` apply even if no fault runs them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub prepare_for: Vec<String>,
     /// Maximum time after the final heal for all pending requests to complete and all replicas to converge.
     pub settle: Duration,
     pub expect: Expect,

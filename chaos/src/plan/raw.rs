@@ -129,7 +129,7 @@ keys! {
     RawPlan, "a plan", free: true, {
         version: "version", name: "name", seed: "seed", project: "project", system: "system", workload: "workload",
         claims: "claims", cluster: "cluster", script: "script", traffic: "traffic",
-        faults: "faults", stalls: "stalls", settle: "settle", expect: "expect",
+        faults: "faults", stalls: "stalls", prepare_for: "prepare_for", settle: "settle", expect: "expect",
     }
 }
 

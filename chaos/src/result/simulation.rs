@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// Reports mention throttling from this delay on.
 const NOTABLE_THROTTLING_US: u64 = 1_000_000;
+const MAX_NAMED_FILES: usize = 5;
 
 /// The execution of a run whose `world` is `deterministic`. Its times count from the start of the first process.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -22,6 +23,9 @@ pub struct Simulation {
     #[serde(default)]
     pub throttling: Option<Throttling>,
     pub gaps: Vec<SimulationGap>,
+    /// The calls that failed as on a kernel without them, so that programs used another interface.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fallbacks: Vec<String>,
     /// Present if the run repeated a saved one.
     pub replay: Option<Replay>,
 }
@@ -52,8 +56,14 @@ pub struct Throttling {
 pub struct Replay {
     /// The last time at which the two executions agreed. Null if they, and their histories, are identical.
     pub diverged_after_us: Option<u64>,
-    /// Programs and libraries whose contents differ.
+    /// Programs, libraries and other files whose contents differ.
     pub changed_programs: Vec<String>,
+    /// The other inputs that differ, such as the kernel.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<String>,
+    /// The directory of the project that the replay used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub directory: Option<String>,
 }
 
 impl Simulation {
@@ -70,6 +80,7 @@ impl Simulation {
             replay.map(ToString::to_string),
             self.unmodelled_calls(),
             preemption.map(ToString::to_string),
+(!self.fallbacks.is_empty()).then(|| format!("`{}` is not available in a simulation, so the code that needs it was not tested", self.fallbacks.join("`, `"))),
             (self.throttling.as_ref())
                 .filter(|it| it.delay_us >= NOTABLE_THROTTLING_US)
                 .map(ToString::to_string),
@@ -132,9 +143,20 @@ impl fmt::Display for Replay {
                 time(at)
             )?,
         }
-        match self.changed_programs.as_slice() {
-            [] => Ok(()),
-            changed => write!(f, "; changed since then: {}", changed.join(", ")),
+        let mut changed =
+            Vec::from_iter(self.changed_programs.iter().take(MAX_NAMED_FILES).cloned());
+        changed.extend(
+            self.changed_programs
+                .get(MAX_NAMED_FILES..)
+                .filter(|rest| !rest.is_empty())
+                .map(|rest| count(rest.len() as u64, "other file")),
+        );
+        changed.extend(self.differences.iter().cloned());
+        if !changed.is_empty() {
+            write!(f, "; changed since then: {}", changed.join(", "))?;
         }
+        self.directory
+            .iter()
+            .try_for_each(|dir| write!(f, "; it used the project in {dir}"))
     }
 }

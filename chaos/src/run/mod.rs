@@ -303,8 +303,14 @@ impl Run<'_> {
                     return Ok(());
                 }
                 _ => {
-                    let batch = self.waiting.is_empty();
-                    self.poll(due.unwrap_or(timeline.ends_at), batch)?;
+                    let until = due.unwrap_or(timeline.ends_at);
+                    match self.backend.world() {
+                        // Polling is part of the execution, so it must not depend on the triggers that are yet to fire.
+                        ExecutionMode::Deterministic => {
+                            self.poll(until.min(now + SHORT_TICK), false)?
+                        }
+                        _ => self.poll(until, self.waiting.is_empty())?,
+                    }
                 }
             }
             if (self.stop)() {
@@ -476,7 +482,9 @@ impl Run<'_> {
     /// not end the wait.
     fn poll(&mut self, until: Duration, batch: bool) -> Result<(), RunAbort> {
         let now = self.backend.now();
-        let tick = if self.needs_short_tick(now) || self.operations.is_busy() {
+        let awaits_trigger =
+            self.backend.world() != ExecutionMode::Deterministic && self.needs_short_tick(now);
+        let tick = if awaits_trigger || self.operations.is_busy() {
             SHORT_TICK
         } else {
             TICK

@@ -374,9 +374,9 @@ impl Description {
         if !name.contains('/') {
             return name.to_owned();
         }
-        let path = self.here.join(name);
-        let path = std::path::absolute(&path).unwrap_or(path);
-        path.display().to_string()
+        super::paths::absolute(&self.here.join(name))
+            .display()
+            .to_string()
     }
 
     /// Adds the programs of all commands to the required programs.

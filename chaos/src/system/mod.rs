@@ -12,6 +12,7 @@ mod maelstrom;
 mod node_options;
 mod operator;
 mod overrides;
+pub(crate) mod paths;
 mod placeholders;
 mod protocols;
 mod roles;

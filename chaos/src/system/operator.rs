@@ -115,13 +115,11 @@ impl Operator {
 }
 
 impl Description {
-    /// This description, with the `server_args` of the actions among these faults.
-    pub fn for_faults<'a>(&self, faults: impl Iterator<Item = &'a FaultSpec>) -> Description {
-        let effects: Vec<FaultEffect> = faults.map(FaultSpec::effect).collect();
+    /// This description, with the `server_args` of these actions.
+    pub fn for_actions(&self, actions: &[String]) -> Description {
         let mut description = self.clone();
         for (name, action) in &self.operator.actions {
-            if action.server_args.is_empty() || !effects.contains(&FaultEffect::Step(name.clone()))
-            {
+            if action.server_args.is_empty() || !actions.contains(name) {
                 continue;
             }
             let spec = self.server_spec(action.role.as_deref().unwrap_or("s1"));

@@ -30,8 +30,11 @@ pub use summary::{
     short_checksum,
 };
 
-/// An empty tmpfs inside a simulation. Its inode numbers and directory order repeat, unlike those of a real disk.
+/// An empty tmpfs inside a simulation. Its inode numbers repeat, unlike those of a real disk.
 pub const PRIVATE_DIR: &str = "/dev/shm";
+
+/// Increases with each release whose emulation changes executions.
+pub const EMULATION_VERSION: u32 = 2;
 
 /// The reason that this build cannot simulate, if it cannot.
 pub const UNSUPPORTED: Option<&str> = match cfg!(target_arch = "x86_64") {

@@ -1,14 +1,16 @@
 //! `execution.json`: what a deterministic run saves so that a replay can be compared with it.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::{fs, io};
 
+use paxosctl_engine::plan::Project;
 use paxosctl_engine::result::{Replay, Simulation, SimulationGap, Throttling};
 use paxosctl_engine::run::shell_quote;
 use paxosctl_sim::{CHECKPOINT_INTERVAL, GapKind, Summary};
 use serde::{Deserialize, Serialize};
 
-use super::RunDir;
+use super::{Inputs, Platform, RunDir};
 use crate::program::exit::Failure;
 
 const VERSION: u32 = 1;
@@ -26,6 +28,11 @@ pub struct Execution {
     /// An interruption comes in real time, so no replay can match it.
     #[serde(default)]
     pub was_interrupted: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inputs: Option<Inputs>,
+    /// The saved run's `project.json`, which a replay passes on.
+    #[serde(skip)]
+    pub project: Option<Project>,
 }
 
 fn path(dir: &RunDir) -> PathBuf {
@@ -43,6 +50,8 @@ impl Execution {
             summary,
             replay: None,
             was_interrupted: false,
+            inputs: None,
+            project: None,
         }
     }
 
@@ -57,7 +66,12 @@ impl Execution {
             read => read.map_err(|error| Failure::file("read", &path, error))?,
         };
         let problem = match serde_json::from_slice::<Execution>(&bytes) {
-            Ok(execution) if execution.version == VERSION => return Ok(Some(execution)),
+            Ok(execution) if execution.version == VERSION => {
+                return Ok(Some(Execution {
+                    project: Project::load(dir.path()),
+                    ..execution
+                }));
+            }
             Ok(execution) => format!("its version is {}; upgrade paxosctl", execution.version),
             Err(error) => error.to_string(),
         };
@@ -103,10 +117,24 @@ impl Execution {
                         && other.rsplit('/').next() == path.rsplit('/').next()
                 }),
             });
+        let files = new
+            .files
+            .iter()
+            .filter(|&(path, sum)| old.files.get(path).is_some_and(|it| it != sum));
+        let mut changed: Vec<String> = changed
+            .map(|it| it.0)
+            .chain(files.map(|it| it.0))
+            .cloned()
+            .collect();
+        changed.sort();
+        changed.dedup();
         Replay {
+            differences: Platform::current()
+                .changes_since(original.inputs.as_ref().map(|it| &it.platform)),
+            directory: None,
             diverged_after_us: differs
                 .then(|| agreed as u64 * CHECKPOINT_INTERVAL.as_micros() as u64),
-            changed_programs: changed.map(|(path, _)| path.clone()).collect(),
+            changed_programs: changed,
         }
     }
 
@@ -119,16 +147,24 @@ impl Execution {
     }
 
     pub fn into_result(self) -> Simulation {
-        let gaps = self.summary.gaps.into_iter().map(|gap| SimulationGap {
-            node: gap.node,
-            program: gap.program,
-            call: match gap.kind {
+        let (mut gaps, mut fallbacks) = (Vec::new(), BTreeSet::new());
+        for gap in self.summary.gaps {
+            let call = match gap.kind {
                 GapKind::Call(call) => Some(call),
                 GapKind::Preemption => None,
-            },
-            first_us: gap.first_us,
-            times: gap.count,
-        });
+                GapKind::Fallback(call) => {
+                    fallbacks.insert(call);
+                    continue;
+                }
+            };
+            gaps.push(SimulationGap {
+                node: gap.node,
+                program: gap.program,
+                call,
+                first_us: gap.first_us,
+                times: gap.count,
+            });
+        }
         Simulation {
             digest: format!("{:016x}", self.summary.digest),
             calls: self.summary.calls,
@@ -137,7 +173,8 @@ impl Execution {
                 node: it.node,
                 delay_us: it.delay_us,
             }),
-            gaps: gaps.collect(),
+            gaps,
+            fallbacks: Vec::from_iter(fallbacks),
             replay: self.replay,
         }
     }

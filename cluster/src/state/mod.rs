@@ -4,6 +4,7 @@ mod checksummed;
 mod cluster;
 mod execution;
 mod external;
+mod inputs;
 mod lookup;
 mod manual_faults;
 mod pid_space;
@@ -14,6 +15,7 @@ pub use checksummed::ChecksummedFile;
 pub use cluster::{Clusters, Formation, Lock, RunningCluster, RunningNode};
 pub use execution::Execution;
 pub use external::{SOCKET_FILE, StoredSystem, SupervisedCluster};
+pub use inputs::{Checkout, Inputs, Platform};
 pub use lookup::AnyCluster;
 pub use manual_faults::{
     ActiveFaults, ActiveHostFault, ActiveLinkFault, ExternalSystem, FaultRecord, RawFault,

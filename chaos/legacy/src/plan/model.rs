@@ -53,10 +53,10 @@ convert_struct!(Plan = engine::plan::Plan {
     for block in &mut random {
         block.ports = system.random_ports(&block.id);
     }
-    let (system, stalls) = (system.into_engine(), None);
-} from_engine(system, random, stalls) {
-    // Only a saved run gets here with stalls, and its checks do not depend on them.
-    let _ = stalls;
+    let (system, stalls, prepare_for) = (system.into_engine(), None, Vec::new());
+} from_engine(system, random, stalls, prepare_for) {
+    // Only a saved run gets here with these, and its checks do not depend on them.
+    let _ = (stalls, prepare_for);
     let mut system: System = released(system);
     for block in &random {
         system.set_random_ports(&block.id, &block.ports);

@@ -114,14 +114,14 @@ fn is_one_collection(context: &Context) -> bool {
         .filter(|it| it.returned_us < first_fault_us || context.workload.is_final(it))
         .all(|read| {
             let state: HashSet<&ValueId> = returned_by(context, read).iter().collect();
-            let previous = last.insert(
-                (read.server, context.workload.is_final(read)),
-                (read.returned_us, state.clone()),
-            );
-            previous.is_none_or(|(returned_us, before)| {
-                before.is_subset(&state)
-                    || (read.called_us <= returned_us && state.is_subset(&before))
-            })
+            // Each session may have a snapshot of its own.
+            let session = (!context.workload.is_final(read)).then_some(read.process);
+            last.insert((read.server, session), (read, state.clone()))
+                .is_none_or(|(earlier, before)| {
+                    let is_ordered =
+                        earlier.process == read.process && earlier.returned_us <= read.called_us;
+                    before.is_subset(&state) || (!is_ordered && state.is_subset(&before))
+                })
         })
 }
 

@@ -262,6 +262,7 @@ fn plan(model: Model, claim: Claim) -> Plan {
         faults: Vec::new(),
         random: Vec::new(),
         stalls: None,
+        prepare_for: Vec::new(),
         settle: Duration::from_secs(10),
         expect: Expect::default(),
         time_scale: 1.0,

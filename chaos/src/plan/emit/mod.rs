@@ -54,6 +54,9 @@ pub fn yaml_with(plan: &Plan, notes: &PlanComments) -> String {
     text += &format!("cluster:\n{}", cluster(plan).block());
     text += &section("traffic", &traffic::items(plan));
     text += &section("faults", &faults::items(plan, &notes.faults));
+    if !plan.prepare_for.is_empty() {
+        text += &format!("prepare_for: {}\n", text::list(&plan.prepare_for));
+    }
     if let Some(longest) = plan.stalls {
         text += &format!("stalls: {}\n", format_duration(longest));
     }

@@ -220,6 +220,9 @@ impl Lowering {
         let stalls = raw
             .stalls
             .and_then(|longest| self.positive_duration(longest));
+        let prepare_for = raw
+            .prepare_for
+            .map_or(Vec::new(), |entry| self.prepared_actions(entry));
         let expect = self.expect(raw.expect, &faults);
         let plan = Plan {
             path: path.to_owned(),
@@ -234,6 +237,7 @@ impl Lowering {
             faults,
             random,
             stalls,
+            prepare_for,
             settle: settle?,
             expect,
             time_scale: 1.0,

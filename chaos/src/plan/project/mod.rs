@@ -36,8 +36,22 @@ impl Project {
     /// The file in a saved run.
     pub const FILE: &str = "project.json";
 
-    pub fn root(&self) -> &Path {
-        &self.root
+    /// The root of the checkout that a plan tests, and the directory in it that has the description.
+    pub fn checkout(plan: &Plan) -> Option<(PathBuf, PathBuf)> {
+        let (here, work_dir) = (resolved(&plan.system.description()?.here), work_dir());
+        let project = Project::of(plan).map(|it| it.root);
+        let here = Some(here)
+            .filter(|it| it.parent().is_some())
+            .or(project.clone())
+            .unwrap_or(work_dir.clone());
+        let around = project
+            .into_iter()
+            .chain([work_dir, here.clone()])
+            .filter(|it| here.starts_with(it) && it.parent().is_some());
+        Some((
+            repository(&here).map(Path::to_owned).or(around.min())?,
+            here,
+        ))
     }
 
     /// A saved run's plan as it applies to the checkout in use, with that checkout. `None` if that is the run's own.

@@ -64,6 +64,16 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
         ..plan.clone()
     });
     generator.add("without stalls".to_owned(), 2.0, unstalled);
+    let mut plain = Plan {
+        prepare_for: Vec::new(),
+        ..plan.clone()
+    };
+    plain.cluster.disk.take_if(|_| plan.needs_disks());
+    generator.add(
+        "with only the setup that its faults need".to_owned(),
+        1.0,
+        (setup_size(&plain) < setup_size(plan)).then_some(plain),
+    );
     let reductions = generator.found.len();
     generator.rewrites();
     if plan.faults.len() > SMALL {
@@ -74,6 +84,11 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
         generator.variations();
     }
     generator.found
+}
+
+/// The number of facilities that a run sets up.
+pub(super) fn setup_size(plan: &Plan) -> usize {
+    usize::from(plan.needs_disks()) + plan.prepared_actions().len()
 }
 
 struct Generator<'a> {
@@ -94,6 +109,7 @@ impl Generator<'_> {
         };
         let is_smaller = plan.faults.len() < self.plan.faults.len()
             || plan.stalls < self.plan.stalls
+            || setup_size(&plan) < setup_size(self.plan)
             || plan.traffic.len() < self.plan.traffic.len()
             || traffic_end(&plan) < traffic_end(self.plan);
         self.found.push(Candidate {

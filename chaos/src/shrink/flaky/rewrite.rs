@@ -48,6 +48,18 @@ pub(super) fn pruned(plan: &Plan, trace: &Trace) -> Plan {
     }
 }
 
+/// Like [`pruned`], but a simulated run stays identical until its violation. Even a fault without effect changes the schedule, and
+/// the clients of every load start with the cluster.
+pub(super) fn pruned_after_prefix(plan: &Plan, trace: &Trace) -> Plan {
+    let mut trace = trace.clone();
+    trace.has_idle_fault = false;
+    let mut left = pruned(&plan.clone().with_fixed_setup(), &trace);
+    if crate::schedule::clients(&left) != crate::schedule::clients(plan) {
+        left.traffic.clone_from(&plan.traffic);
+    }
+    left
+}
+
 /// The plan with these faults only.
 pub(super) fn with_faults(plan: &Plan, faults: Vec<Fault>) -> Plan {
     let mut plan = Plan {

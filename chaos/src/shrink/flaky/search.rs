@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use paxosctl_text::count;
 
-use super::candidates::{SMALL, candidates};
+use super::candidates::{SMALL, candidates, setup_size};
 use super::repeat::traffic_end;
-use super::rewrite::{pruned, round_up, with_faults};
+use super::rewrite::{pruned, pruned_after_prefix, round_up, with_faults};
 use super::{Limits, Minimization, Runner, Trace, Trial, reseeded};
 use crate::plan::{self, Plan, emit};
 use crate::shrink::{FailureRate, StopReason};
@@ -86,7 +86,10 @@ impl Entry {
         let faults = self.plan.faults.len() as f64;
         let traffic = self.plan.traffic.len() as f64;
         let seconds = traffic_end(&self.plan).as_secs_f64();
-        let size = 1.5 * faults.ln_1p() + 0.15 * faults + 0.5 * traffic.ln_1p();
+        let size = 1.5 * faults.ln_1p()
+            + 0.15 * faults
+            + 0.5 * traffic.ln_1p()
+            + 0.1 * setup_size(&self.plan) as f64;
         let idle = IDLE_PENALTY * f64::from(self.idle) / f64::from(self.failed.max(1));
         rate.min(GOOD_RATE).ln() + 0.1 * rate - size - 0.1 * seconds.ln_1p() - idle
     }
@@ -152,7 +155,10 @@ pub(super) fn run(
         overhead: Duration::ZERO,
         longest: round_up((end * MAX_GROWTH).min(limits.time / 20)).max(end),
     };
-    let first = pruned(&original, trace);
+    let first = match limits.is_deterministic {
+        true => pruned_after_prefix(&original, trace),
+        false => pruned(&original, trace),
+    };
     let (before, after) = (original.faults.len(), first.faults.len());
     if after < before {
         (search.progress)(&format!(
@@ -439,15 +445,19 @@ impl Search<'_> {
             (self.progress)("measuring the failure rate on fresh runs");
             rate = self.measure(&plan);
         }
-        let entry = &self.entries[best];
-        let fails_with_own_seed =
-            entry.is_certain || entry.failed >= entry.runs.max(CONFIRMING_FAILURES);
-        if rate.runs >= MIN_FRESH_RUNS && rate.failed == 0 && !fails_with_own_seed {
+        let mut chosen = best;
+        let always_failed: Vec<bool> = self
+            .entries
+            .iter()
+            .map(|it| it.is_certain || it.failed >= it.runs.max(CONFIRMING_FAILURES))
+            .collect();
+        if rate.runs >= MIN_FRESH_RUNS && rate.failed == 0 && !self.entries[best].is_certain {
             self.entries[best].runs += rate.runs;
             let safest = self
                 .best_by(Entry::safe_rate)
                 .filter(|safest| *safest != best);
-            if let Some(safest) = safest.and_then(|safest| self.parsed(safest)) {
+            if let Some((index, safest)) = safest.and_then(|it| Some((it, self.parsed(it)?))) {
+                chosen = index;
                 (self.progress)("that plan did not fail again; measuring a more reliable one");
                 rate = self.measure(&safest);
                 plan = safest;
@@ -455,7 +465,7 @@ impl Search<'_> {
         }
         Minimization {
             plan: Some(plan),
-            fails_with_own_seed,
+            fails_with_own_seed: always_failed[chosen],
             rate,
             runs: self.runs,
             ending,

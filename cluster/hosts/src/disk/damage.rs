@@ -179,6 +179,8 @@ fn written_length(file: &File, mut length: u64) -> io::Result<u64> {
 /// Copies a tree with `cp -a`, which preserves metadata and holes, unlike the standard library.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     let output = Command::new("cp")
+        .env_clear()
+        .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
         .args(["-a", "--reflink=auto", "--sparse=always", "-T", "--"])
         .args([from, to])
         .stdin(Stdio::null())

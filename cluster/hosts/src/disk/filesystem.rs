@@ -81,6 +81,8 @@ pub struct FileSystem {
     pub(super) observes_writes: bool,
     /// In a simulation, the FUSE descriptor while the disk is mounted.
     pub(super) device: Option<Arc<std::fs::File>>,
+    /// In a simulation, the syncs that have begun, each with the time of its end.
+    pub(super) running_syncs: Vec<(Duration, super::syncs::PendingSync)>,
 }
 
 /// Undo record of a change. Paths are as of just after the change, because later changes are undone first.
@@ -146,6 +148,7 @@ impl FileSystem {
             observer: None,
             observes_writes: false,
             device: None,
+            running_syncs: Vec::new(),
         })
     }
 
@@ -166,6 +169,7 @@ impl FileSystem {
     pub fn turn_off(&mut self, now: Duration) {
         self.set_time(now);
         self.is_off = true;
+        self.running_syncs.clear();
     }
 
     /// Executes a request and writes its response to `out`. Fsyncs, including those of synchronous writes, are slow and

@@ -93,6 +93,7 @@ impl FileSystem {
     /// Resets the model, so that the backing directory's current contents are durable.
     pub(super) fn reset(&mut self) -> io::Result<()> {
         self.inodes.clear();
+        self.running_syncs.clear();
         self.undo.clear();
         self.truncated_bytes = 0;
         self.durability = DurabilityModel::default();

@@ -1,13 +1,14 @@
 //! The FUSE request loop of a simulation, which runs as a [device](paxosctl_sim::guest).
 //!
 //! It answers every request at once. Where the real loop would keep a caller waiting, this one fails the request with
-//! `EINTR` and has the supervisor hold the caller, which then repeats its call.
+//! `EINTR` and has the supervisor hold the caller, which then repeats its call. A sync succeeds at once, but takes effect only
+//! when its caller may continue.
 //!
 //! Lookups, reads, releases and the unmount may arrive at moments that depend on real time. They therefore do not advance
 //! the disk's clock, and the harness uses a disk only after its queue is drained.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
@@ -24,7 +25,6 @@ use paxosctl_tables::monotonic;
 use super::filesystem::{BLOCKED, FileSystem};
 use super::fuse_protocol::{self, FuseOp, Request, Response};
 use super::observer::{FileEvent, Observer};
-use super::syncs::PendingSync;
 
 /// Makes the held caller repeat its call.
 const REPEAT: Errno = Errno::EINTR;
@@ -50,12 +50,13 @@ fn spin_lock(store: &Mutex<FileSystem>) -> MutexGuard<'_, FileSystem> {
 /// Locks the file system for the harness, once no request is queued.
 pub(super) fn lock_drained(store: &Mutex<FileSystem>) -> MutexGuard<'_, FileSystem> {
     loop {
-        let store = spin_lock(store);
+        let mut store = spin_lock(store);
         if !store
             .device
             .as_ref()
             .is_some_and(|fuse| guest::is_readable(fuse.as_fd()))
         {
+            finish_due_syncs(&mut store);
             return store;
         }
         drop(store);
@@ -83,13 +84,8 @@ pub(super) fn serve(store: Arc<Mutex<FileSystem>>, fuse: OwnedFd) -> io::Result<
 
 #[derive(Default)]
 struct Device {
-    /// The progress of each held thread's request.
-    held: BTreeMap<i32, Stage>,
-}
-
-enum Stage {
-    Observed,
-    Syncing(PendingSync, Result<(), Errno>),
+    /// The threads that were held before an operation, and will repeat it.
+    held: BTreeSet<i32>,
 }
 
 impl Device {
@@ -144,6 +140,7 @@ impl Device {
         {
             return store.handle(request, response);
         }
+        finish_due_syncs(store);
         store.set_time(monotonic());
         let (caller, is_sync) = (
             guest::caller(),
@@ -151,15 +148,14 @@ impl Device {
         );
         // A write that has stored its data cannot be repeated. It is held after its sync instead.
         let repeater = caller.filter(|caller| !(is_sync && caller.is_writing));
-        let stage = caller
-            .filter(|_| is_observable)
-            .and_then(|caller| self.held.remove(&caller.thread));
+        let is_repeated =
+            caller.is_some_and(|caller| is_observable && self.held.remove(&caller.thread));
         let mut observed = is_observable.then(|| store.file_event(request)).flatten();
-        if stage.is_none()
+        if !is_repeated
             && notify(&mut observed, false, caller)
             && let Some(caller) = repeater
         {
-            self.held.insert(caller.thread, Stage::Observed);
+            self.held.insert(caller.thread);
             return Err(REPEAT);
         }
         if !is_sync && let Err(errno) = store.handle(request, response) {
@@ -169,10 +165,8 @@ impl Device {
             }
             return Err(if errno == BLOCKED { Errno::EIO } else { errno });
         }
-        if let Some(Stage::Syncing(sync, result)) = stage.filter(|_| is_sync) {
-            store.finish_sync(&sync, result)?;
-        } else if request.needs_sync() {
-            let sync = store.begin_sync(request)?;
+        if request.needs_sync() {
+            let mut sync = store.begin_sync(request)?;
             let result = match sync.is_done {
                 true => Ok(()),
                 false => store
@@ -181,18 +175,36 @@ impl Device {
                     .map_err(super::inodes::errno),
             };
             let delay = DELAY.take();
-            if let Some(caller) = caller.filter(|_| !delay.is_zero()) {
-                guest::hold_caller(caller, delay, 0);
-                if !caller.is_writing {
-                    self.held
-                        .insert(caller.thread, Stage::Syncing(sync, result));
-                    return Err(REPEAT);
-                }
+            let duration = caller
+                .filter(|_| !sync.is_done)
+                .map_or(Duration::ZERO, |it| it.sync_time + delay);
+            if let Some(caller) =
+                caller.filter(|it| !duration.is_zero() && (it.is_writing || !delay.is_zero()))
+            {
+                guest::hold_caller(caller, duration, 0);
             }
-            store.finish_sync(&sync, result)?;
+            // A fault that waits for the end of this sync follows at once.
+            if result.is_err() || notify(&mut observed, true, caller) {
+                return store.finish_sync(&sync, result);
+            }
+            store.release_writer(&mut sync);
+            store.running_syncs.push((monotonic() + duration, sync));
+            return Ok(());
         }
         notify(&mut observed, true, caller);
         Ok(())
+    }
+}
+
+/// Completes the syncs whose callers have waited long enough.
+fn finish_due_syncs(store: &mut FileSystem) {
+    let due: Vec<_> = store
+        .running_syncs
+        .extract_if(.., |(end, _)| *end <= monotonic())
+        .collect();
+    for (_, sync) in due {
+        // This fails only after a power loss, which the caller did not survive.
+        let _ = store.finish_sync(&sync, Ok(()));
     }
 }
 

@@ -91,6 +91,13 @@ impl FileSystem {
         })
     }
 
+    /// Tells the writer's next request that this fsync covers its write, although it has not finished.
+    pub fn release_writer(&mut self, syncing: &mut PendingSync) {
+        if let Some(thread) = syncing.writer.take() {
+            self.sync_writes.synced(thread, syncing.node);
+        }
+    }
+
     /// Records the result of the real fsync. If the power went off meanwhile, the program must not see success.
     pub fn finish_sync(
         &mut self,

@@ -33,7 +33,8 @@ pub(crate) fn spawn_init(has_clock: Option<bool>, has_many_ids: bool) -> i32 {
     let Ok(channel) = take_channel() else {
         return FAILURE;
     };
-    let root = geteuid().is_root();
+    // A simulation hides who started it.
+    let root = geteuid().is_root() || paxosctl_sim::guest::is_simulated();
     if let Err(failure) = unshare_namespaces(has_many_ids) {
         let _ = channel.send(&Reply::Trouble(failure), &[]);
         return FAILURE;

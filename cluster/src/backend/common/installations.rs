@@ -2,9 +2,8 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use super::programs::{find_program, search_path};
+use super::programs::{find_program, search_path, unhosted_command};
 
 /// An entry of `needs` that is not looked up by name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,7 +62,7 @@ impl Installation<'_> {
 
 /// The output of `java --list-modules`, which is empty before Java 9. `None` if there is no `java`.
 fn java_modules() -> Option<String> {
-    let mut java = Command::new(find_program("java", &search_path())?);
+    let mut java = unhosted_command(find_program("java", &search_path())?);
     let output = java.arg("--list-modules").output().ok()?;
     Some(String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use paxosctl_engine::system::{Description, RequiredProgram};
+use paxosctl_sim::guest::is_simulated;
 
 use super::installations::Installation;
 
@@ -20,6 +21,10 @@ const MODULE_PATHS: [&str; 2] = ["PYTHONPATH", "NODE_PATH"];
 /// The caller's `PATH`, followed by the directories in which packages install servers.
 pub fn search_path() -> OsString {
     let path = std::env::var_os("PATH").unwrap_or_default();
+    // A simulation is given the complete list, which a replay must not extend.
+    if is_simulated() {
+        return path;
+    }
     let mut dirs: Vec<PathBuf> = std::env::split_paths(&path).collect();
     let more = SBIN_DIRS.into_iter().map(PathBuf::from);
     for dir in more.chain(newest_version(Path::new(POSTGRESQL))) {
@@ -29,6 +34,18 @@ pub fn search_path() -> OsString {
     }
     // None of these has a colon.
     std::env::join_paths(dirs).unwrap_or(path)
+}
+
+/// A command that runs outside the hosts. In a simulation it is part of the execution, so it gets none of the caller's variables.
+pub fn unhosted_command(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
+    if is_simulated() {
+        command
+            .env_clear()
+            .env("PATH", search_path())
+            .env("HOME", paxosctl_sim::PRIVATE_DIR);
+    }
+    command
 }
 
 /// The `bin` directory of the highest version below `dir`.

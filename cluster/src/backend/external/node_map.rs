@@ -20,7 +20,7 @@ use paxosctl_tables::ServerId;
 
 use super::client_access::tls_files;
 use super::image::Images;
-use crate::program::backend::common::programs::{program_paths, search_path};
+use crate::program::backend::common::programs::{program_paths, search_path, unhosted_command};
 use crate::program::process::nth_address;
 use crate::program::{private_fs, redact};
 use bundled::BundledDir;
@@ -71,7 +71,7 @@ pub fn restore_data(plan: &Plan, nodes: &Path, from: &Path) -> std::io::Result<(
 /// Copies a directory's contents into another, which is created.
 fn copy_into(from: &Path, to: &Path) -> std::io::Result<()> {
     private_fs::make_dir(to)?;
-    let mut copy = std::process::Command::new("cp");
+    let mut copy = unhosted_command("cp");
     let copied = copy
         .args(["-a", "--no-preserve=ownership"])
         .arg(from.join("."))
@@ -195,7 +195,7 @@ impl NodeMap {
             .into_iter()
             .chain(description.sidecars.keys().cloned());
         NodeMap {
-            description: description.for_faults(plan.faults.iter().map(|fault| &fault.spec)),
+            description: description.for_actions(&plan.prepared_actions()),
             layout: description.layout(plan.cluster.servers),
             aliases: nodes
                 .map(|node| (node.clone(), aliases_of(description, &node)))
@@ -207,7 +207,8 @@ impl NodeMap {
             seed,
             workload: plan.workload,
             has_disks: plan.needs_disks(),
-            rolls_back: plan.rolls_back(),
+            // The copy takes virtual time, so a later fault must not decide whether it is made.
+            rolls_back: plan.rolls_back() || paxosctl_sim::guest::is_simulated(),
             clocks: plan.needs_clocks().then(|| {
                 let skews = plan.cluster.clocks.iter().flatten();
                 skews

@@ -5,6 +5,7 @@
 //! guard, even when orphaned. When paxosctl exits in any way, the guard's connection to it closes, and the guard kills
 //! all its descendants before it exits.
 
+use crate::program::backend::common::programs::unhosted_command;
 use std::ffi::{CString, OsString};
 use std::fs;
 use std::io::{self, ErrorKind, Read, Write};
@@ -55,7 +56,7 @@ impl GuardedProcess {
     ) -> io::Result<GuardedProcess> {
         let (control, other) = UnixStream::pair()?;
         let number = other.as_raw_fd();
-        let mut command = Command::new("/proc/self/exe");
+        let mut command = unhosted_command("/proc/self/exe");
         command
             .arg0("paxosctl")
             .args([ROLE, &number.to_string()])

@@ -143,6 +143,7 @@ pub(super) fn plan(
         faults: plan_faults,
         random: Vec::new(),
         stalls: None,
+        prepare_for: Vec::new(),
         settle: Duration::from_secs(20),
         expect: Expect::default(),
         time_scale: 1.0,

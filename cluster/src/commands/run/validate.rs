@@ -180,6 +180,19 @@ fn replay(args: &RunArgs, dir: &RunDir) -> Result<PlannedRun, Failure> {
         ));
     }
     let plan = saved_plan(dir)?;
+    let is_original = |text: &str| {
+        text == plan.source
+            || original
+                .project
+                .as_ref()
+                .is_some_and(|it| it.portable(&plan) == text)
+    };
+    if std::fs::read_to_string(dir.plan()).is_ok_and(|text| !is_original(&text)) {
+        note(&sanitize(&format!(
+            "warning: a replay ignores changes to {}; name that file to run it",
+            dir.plan().display()
+        )));
+    }
     Ok(PlannedRun {
         label: plan.name.as_str().into(),
         written: Arc::new(plan),

@@ -110,6 +110,7 @@ impl TestHistory {
                 faults: Vec::new(),
                 random: Vec::new(),
                 stalls: None,
+                prepare_for: Vec::new(),
                 settle: Duration::from_secs(10),
                 expect: Expect::default(),
                 time_scale: 1.0,

@@ -99,4 +99,25 @@ impl Lowering {
             }
         }
     }
+
+    /// The value of `prepare_for`.
+    pub(in crate::plan::lower) fn prepared_actions(&mut self, entry: RawEntry) -> Vec<String> {
+        let mut names = Vec::new();
+        for node in self.texts(entry) {
+            let name = node.text().unwrap_or_default();
+            if self.system.as_ref().is_some_and(|system| {
+                system
+                    .description()
+                    .is_none_or(|it| !it.steps.contains_key(name))
+            }) {
+                self.errors.error_with_help(
+                    node.span,
+                    format!("the system has no operator action {}", node.describe()),
+                    "name an entry of its description's `do`",
+                );
+            }
+            names.push(name.to_owned());
+        }
+        names
+    }
 }

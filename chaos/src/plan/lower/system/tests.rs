@@ -81,7 +81,7 @@ x-note: mine
 "#,
     );
     assert_eq!(all.about, "two processes a server");
-    assert_eq!(all.here, Path::new("/systems/../programs"));
+    assert_eq!(all.here, Path::new("/programs"));
     let servers = &all.servers;
     let shell = ["sh", "-c", "echo $X | cat"].map(str::to_owned).to_vec();
     assert_eq!(servers.prepare, [command("./init a"), Command(shell)]);

@@ -4,7 +4,7 @@
 //! caller a new descriptor for each further attempt.
 
 use std::io::IoSlice;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, OwnedFd};
 
 use nix::errno::Errno;
 use nix::sys::socket::{ControlMessage, MsgFlags, sendmsg};
@@ -17,6 +17,12 @@ use super::{Answer, Call, OnSignal, Outcome, SUCCESS};
 use crate::supervisor::descriptors::{Descriptor, Object};
 use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::{Machine, State};
+
+pub struct ClosedFile {
+pub fd: OwnedFd,
+/// Watching a new duplicate at each attempt would report its old readiness as an event.
+watched: Option<Descriptor>,
+}
 
 impl Call {
     /// Whether its first argument is a descriptor on which it can block.
@@ -58,7 +64,8 @@ impl Machine {
                 && closed.contains(&pending.call.int(0))
                 && pending.closed_file.is_none()
             {
-                pending.closed_file = process.descriptors.duplicate(pending.call.int(0)).ok();
+                let watched = process.descriptors.cached(pending.call.int(0)).cloned();
+pending.closed_file = process.descriptors.duplicate(pending.call.int(0)).ok().map(|fd| ClosedFile { fd, watched });
             }
         }
         let socket = match process.descriptors.cached(first) {
@@ -98,6 +105,9 @@ impl Machine {
             return self.lock_closed_file(call);
         }
         let fd = self.lend_closed_file(call)?;
+if let Some(watched) = self.pending(call).closed_file.as_ref().and_then(|it| it.watched.clone()) {
+self.processes[call.process].descriptors.remember(fd, watched);
+}
         self.pending(call).frame.registers.rdi = fd as u64;
         let answer = match self.dispatch(&Call {
             args: call.with(0, fd),
@@ -118,8 +128,7 @@ impl Machine {
             .pending(call)
             .closed_file
             .as_ref()
-            .ok_or(Errno::EBADF)?
-            .as_raw_fd()];
+            .ok_or(Errno::EBADF)?.fd.as_raw_fd()];
         self.execute(
             call,
             socketpair,

@@ -150,7 +150,7 @@ pub struct Pending {
     /// The rest of a timeout that does not run while the process is stopped.
     suspended_timeout: Option<Nanos>,
     /// The file of the first argument, if another thread has closed that descriptor during the wait.
-    closed_file: Option<std::os::fd::OwnedFd>,
+    closed_file: Option<closing::ClosedFile>,
     /// The descriptor that the `open` of a FIFO returns once there is a writer.
     fifo: Option<u64>,
     lingering: Option<super::net::SocketId>,

@@ -169,7 +169,7 @@ pub fn run(program: &Program, is_simulated: bool) -> String {
             Action::Call(operation, it) => {
                 actors[id].wait = Some(operation.2);
                 mailbox.set_step(index + 1);
-                if operation.2 == Wait::Never {
+                if operation.2 == Wait::Never && !is_simulated {
                     mailbox.await_change(index + 1);
                 }
                 write!(

@@ -78,15 +78,22 @@ fn supervise(dir: &Path) -> io::Result<Summary> {
     // The simulation's mounts may hide the directory.
     let dir = File::open(dir)?;
     let context = |action| move |error| io::Error::other(format!("cannot {action}: {error}"));
-    let supervisor = Supervisor::isolate(job.stop_at.is_some()).map_err(context(
-        "create namespaces (`paxosctl doctor` checks the machine)",
+    let supervisor =
+        Supervisor::isolate(job.stop_at.is_some()).map_err(context("create namespaces"))?;
+    let surroundings = job.surroundings;
+    paxosctl_sim::place(&supervisor, &surroundings.placements).map_err(context(
+        "show the project and the programs at their recorded paths",
     ))?;
+    std::env::set_current_dir(&surroundings.inputs.work_dir)
+        .or_else(|_| std::env::set_current_dir("/"))?;
     fs::write(JOB_FILE, line)?;
     let mut summary = supervisor.run(Options {
         harness: vec![HARNESS.into()],
         seed: job.seed,
         epoch: Duration::from_secs(job.epoch),
         trace,
+        project: surroundings.inputs.checkout.map(|it| it.root),
+        listings: surroundings.listings,
     });
     if Path::new(RUN_DIR).exists() {
         let outside = PathBuf::from(format!("/proc/self/fd/{}", dir.as_raw_fd()));

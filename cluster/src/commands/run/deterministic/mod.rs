@@ -7,6 +7,7 @@ mod epoch;
 mod export;
 mod inside;
 pub(in crate::program::commands) mod stop_at;
+mod surroundings;
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
@@ -22,6 +23,7 @@ use paxosctl_engine::result::{Reason, Verdict};
 use paxosctl_engine::run as run_loop;
 use paxosctl_engine::system::UidMode;
 use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_hosts::{Disk, Host, HostError, HostSpec, Network};
 use paxosctl_sim::Summary;
 use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
@@ -31,9 +33,11 @@ use crate::program::backend::external;
 use crate::program::commands::check_run::{self, CheckedRun};
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
+use crate::program::process::nth_address;
 use crate::program::progress::{RunProgress, Update};
 use crate::program::state::{Execution, RunDir, RunLocation};
 pub use inside::serve_simulation;
+use surroundings::Surroundings;
 
 /// Real time that an interrupted simulation gets to save its history.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -48,6 +52,7 @@ struct Job {
     traces: bool,
     /// A time of the run at which its processes are left to a debugger.
     stop_at: Option<Duration>,
+    surroundings: Surroundings,
 }
 
 /// A line of the output of the harness or the supervisor.
@@ -83,6 +88,23 @@ pub(in crate::program::commands) fn refusal(plan: &Plan) -> Option<&'static str>
         .or(has_many_ids.then_some("a simulation has one user ID, so it cannot run `ids: many`"))
 }
 
+/// The setting of this machine that keeps the plan's hosts from starting, if there is one.
+fn machine_problem(plan: &Plan) -> Option<HostError> {
+    let root = tempfile::tempdir().ok()?;
+    let dir = root.path().join("s1");
+    fs::create_dir(&dir).ok()?;
+    let mut spec = HostSpec::new("s1", nth_address(0, 0), &dir);
+    spec.disk = plan
+        .needs_disks()
+        .then(|| Disk::new(&dir, &root.path().join("undo")))
+        .transpose()
+        .ok()?;
+    let started = Network::start(0).and_then(|network| Host::start(&network, &spec).map(drop));
+    started
+        .err()
+        .filter(|error| matches!(error, HostError::Machine { .. }))
+}
+
 fn start_failure(error: io::Error) -> Failure {
     Failure::Cluster(format!("cannot start the supervisor: {error}"))
 }
@@ -116,6 +138,15 @@ impl DeterministicRun<'_> {
         let (mut recorded, mut summary) =
             (Err("the simulation ended unexpectedly".to_owned()), None);
         let job = self.job(None);
+        if let Some(project) = self.original.and_then(|it| it.project.as_ref()) {
+            save::save_project(&dir, project)?;
+        }
+        if let Some(directory) = self.original.and(job.surroundings.directory.as_ref()) {
+            display.message(&sanitize(&format!(
+                "replaying with the project in {}",
+                directory.display()
+            )));
+        }
         let supervised = self.supervise(&job, &dir, |message| match message {
             Message::Note(text) => display.message(&text),
             Message::Progress(update) => display.show_update(update),
@@ -132,12 +163,21 @@ impl DeterministicRun<'_> {
         execution.replay = self
             .original
             .filter(|original| !original.was_interrupted && !execution.was_interrupted)
-            .map(|original| execution.compare(original));
+            .map(|original| job.surroundings.explain(execution.compare(original)));
+        execution.inputs = Some(job.surroundings.inputs(plan, &execution.summary));
         execution.save(&dir)?;
         if let Some(failure) = &execution.summary.failure {
             recorded = Err(format!("the simulation failed: {failure}; omit --sim"));
             // Nothing vouches for this history, so `check` must not find it.
             let _ = fs::remove_file(dir.history());
+        }
+        let needs_hosts = execution.summary.failure.is_some() || plan.system.maelstrom().is_none();
+        // Inside its namespaces, the simulation cannot tell what this machine lacks.
+        if recorded.is_err()
+            && needs_hosts
+            && let Some(problem) = machine_problem(plan)
+        {
+            recorded = Err(problem.to_string());
         }
         let checked = match &recorded {
             Ok(_) => check_run::saved_run(&dir, plan)?,
@@ -160,6 +200,7 @@ impl DeterministicRun<'_> {
             epoch: (self.original)
                 .map_or_else(|| epoch::for_plan(self.plan), |original| original.epoch),
             traces: self.traces,
+            surroundings: Surroundings::new(self.plan, self.original),
             stop_at,
         }
     }
@@ -167,6 +208,15 @@ impl DeterministicRun<'_> {
     fn could_not_run(&self, reason: String, execution: Execution) -> CheckedRun {
         let mut result =
             run_loop::could_not_run(self.plan, self.seed, ExecutionMode::Deterministic, reason);
+        if let Some(replay) = execution
+            .replay
+            .as_ref()
+            .filter(|it| it.diverged_after_us.is_some())
+        {
+            result
+                .reasons
+                .push(Reason::Aborted(sanitize(&replay.to_string())));
+        }
         if let Some(calls) = result
             .simulation
             .insert(execution.into_result())
@@ -195,7 +245,8 @@ impl DeterministicRun<'_> {
         command
             .arg0("paxosctl")
             .arg(inside::SUPERVISOR)
-            .arg(dir.path());
+            .arg(dir.path())
+            .env("PATH", &job.surroundings.inputs.path);
         if job.stop_at.is_some() {
             // Our caller may wait for the end of our output.
             command.stderr(Stdio::null());

@@ -71,9 +71,16 @@ pub(in crate::program::commands) fn run(
         });
     };
     let execution = Execution::new(&dir, run.seed, job.epoch, summary);
-    let replay = run
-        .original
-        .map(|original| execution.compare_beginning(original));
+    let replay = run.original.map(|original| {
+        job.surroundings
+            .explain(execution.compare_beginning(original))
+    });
+    if let Some(directory) = replay.as_ref().and_then(|it| it.directory.as_ref()) {
+        note(&format!(
+            "replayed with the project in {}",
+            sanitize(directory)
+        ));
+    }
     match replay {
         Some(replay) if replay.diverged_after_us.is_some() => {
             return Err(Failure::Cluster(replay.to_string()));
