@@ -137,10 +137,10 @@ impl Descriptors {
     }
 
     pub fn remember(&mut self, fd: RawFd, descriptor: Descriptor) {
-self.known.insert(fd, descriptor);
-}
+        self.known.insert(fd, descriptor);
+    }
 
-pub fn forget(&mut self, fds: impl RangeBounds<RawFd>) {
+    pub fn forget(&mut self, fds: impl RangeBounds<RawFd>) {
         let closed: Vec<RawFd> = self.known.range(fds).map(|(fd, _)| *fd).collect();
         closed.iter().for_each(|fd| _ = self.known.remove(fd));
     }

@@ -125,6 +125,14 @@ impl Machine {
             renameat | renameat2 => vec![at(0), at(2)],
             _ => vec![at(0)],
         };
+        if matches!(call.name, link | linkat | symlink | symlinkat) {
+            self.recorder.data(
+                self.now,
+                &call
+                    .tid
+                    .read_string(call.args[usize::from(call.name == linkat)])?,
+            );
+        }
         for entry in &mut entries {
             entry.flags = AT_SYMLINK_NOFOLLOW;
             let path = call.tid.read_string(entry.path)?;

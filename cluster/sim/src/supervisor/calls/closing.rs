@@ -19,9 +19,9 @@ use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::{Machine, State};
 
 pub struct ClosedFile {
-pub fd: OwnedFd,
-/// Watching a new duplicate at each attempt would report its old readiness as an event.
-watched: Option<Descriptor>,
+    pub fd: OwnedFd,
+    /// Watching a new duplicate at each attempt would report its old readiness as an event.
+    watched: Option<Descriptor>,
 }
 
 impl Call {
@@ -65,7 +65,11 @@ impl Machine {
                 && pending.closed_file.is_none()
             {
                 let watched = process.descriptors.cached(pending.call.int(0)).cloned();
-pending.closed_file = process.descriptors.duplicate(pending.call.int(0)).ok().map(|fd| ClosedFile { fd, watched });
+                pending.closed_file = process
+                    .descriptors
+                    .duplicate(pending.call.int(0))
+                    .ok()
+                    .map(|fd| ClosedFile { fd, watched });
             }
         }
         let socket = match process.descriptors.cached(first) {
@@ -105,9 +109,16 @@ pending.closed_file = process.descriptors.duplicate(pending.call.int(0)).ok().ma
             return self.lock_closed_file(call);
         }
         let fd = self.lend_closed_file(call)?;
-if let Some(watched) = self.pending(call).closed_file.as_ref().and_then(|it| it.watched.clone()) {
-self.processes[call.process].descriptors.remember(fd, watched);
-}
+        if let Some(watched) = self
+            .pending(call)
+            .closed_file
+            .as_ref()
+            .and_then(|it| it.watched.clone())
+        {
+            self.processes[call.process]
+                .descriptors
+                .remember(fd, watched);
+        }
         self.pending(call).frame.registers.rdi = fd as u64;
         let answer = match self.dispatch(&Call {
             args: call.with(0, fd),
@@ -128,7 +139,9 @@ self.processes[call.process].descriptors.remember(fd, watched);
             .pending(call)
             .closed_file
             .as_ref()
-            .ok_or(Errno::EBADF)?.fd.as_raw_fd()];
+            .ok_or(Errno::EBADF)?
+            .fd
+            .as_raw_fd()];
         self.execute(
             call,
             socketpair,

@@ -84,7 +84,9 @@ impl Machine {
             .pending(call)
             .closed_file
             .as_ref()
-            .ok_or(Errno::EBADF)?.fd.as_raw_fd();
+            .ok_or(Errno::EBADF)?
+            .fd
+            .as_raw_fd();
         let (attempt, mut record): (_, Record) = match (call.name, call.int(1)) {
             (Sysno::flock, kind) => (kind | libc::LOCK_NB, [0; 4]),
             (_, libc::F_SETLKW) => (libc::F_GETLK, call.tid.read(call.args[2])?),

@@ -419,8 +419,10 @@ impl Network {
         self.timeouts.extend(timeout.map(|at| (at, id)));
         // The beacon of an established connection hangs up at its end, and then misses the `close`.
         let keeps_port = socket.requested.port() != 0 && !connection.was_established();
-        let is_unowned =
-            socket.is_orphan || (before == Phase::SynReceived && phase == Phase::Closed);
+        let is_unowned = socket.is_orphan
+            || (socket.listener.is_some()
+                && before == Phase::SynReceived
+                && phase == Phase::Closed);
         if let Some(listener) = socket.listener.filter(|_| is_acceptable)
             && let Role::Listener { queue, .. } = &mut self.sockets[listener].role
         {

@@ -364,7 +364,11 @@ impl Network {
         let socket = &mut self.sockets[id];
         match &socket.role {
             Role::Listener { .. } => Err(Errno::EISCONN),
-            Role::Stream(connection) if connection.phase == Phase::SynSent => Err(Errno::EALREADY),
+            Role::Stream(connection)
+                if matches!(connection.phase, Phase::SynSent | Phase::SynReceived) =>
+            {
+                Err(Errno::EALREADY)
+            }
             Role::Stream(connection) if connection.was_established() => {
                 std::mem::take(&mut socket.is_connecting)
                     .then_some(())

@@ -290,6 +290,12 @@ impl Connection {
                 (true, false) if segment.has(SYN) => {
                     (self.peer_origin, self.received) = (segment.sequence, 1)
                 }
+                // A simultaneous open, as when a socket connects to its own port.
+                (false, false) if segment.flags == SYN => {
+                    (self.phase, self.peer_origin, self.received) =
+                        (Phase::SynReceived, segment.sequence, 1);
+                    return self.retransmit();
+                }
                 // The peer still has an earlier connection with these ports.
                 (false, false) => return self.output.push(segment.reset()),
                 _ => return,

@@ -54,6 +54,8 @@ struct Actor<'a> {
     process: Option<Pid>,
     mailbox: &'a Mailbox,
     wait: Option<Wait>,
+    /// The descriptor of its last step, if that was `poll` or `select`.
+    polled: Option<i32>,
 }
 
 impl Actor<'_> {
@@ -118,6 +120,7 @@ fn start<'a>(program: &Program, mailboxes: &'a [Mailbox]) -> Vec<Actor<'a>> {
             process: Some(process),
             mailbox,
             wait: None,
+            polled: None,
         }));
     }
     call!(close_range, FDS[0], 99).expect("Linux 5.9");
@@ -156,6 +159,7 @@ pub fn run(program: &Program, is_simulated: bool) -> String {
             process: Some(process),
             mailbox,
             wait,
+            ..
         } = actors[id]
         else {
             continue;
@@ -166,7 +170,17 @@ pub fn run(program: &Program, is_simulated: bool) -> String {
             {
                 continue;
             }
+            // select(2) leaves the result of this unspecified.
+            Action::Call(operation, it)
+                if matches!(operation.0, "close" | "dup2" | "socket")
+                    && actors
+                        .iter()
+                        .any(|other| other.wait.is_some() && other.polled == Some(it.fd)) =>
+            {
+                continue;
+            }
             Action::Call(operation, it) => {
+                actors[id].polled = matches!(operation.0, "poll" | "select").then_some(it.fd);
                 actors[id].wait = Some(operation.2);
                 mailbox.set_step(index + 1);
                 if operation.2 == Wait::Never && !is_simulated {

@@ -110,7 +110,12 @@ pub const POLLING: &[Operation] = &[
         Ok(format!("{count} {sets:x?}"))
     }),
     Operation("epoll-add", 4, Never, |it| {
-        let events = EPOLLIN | EPOLLRDHUP | [0, EPOLLOUT, EPOLLONESHOT, EPOLLET][it.variant];
+        // Linux may report an edge without new input, and does after each send of a datagram.
+        let is_udp = super::sockets::option(it.fd, libc::SOL_SOCKET, libc::SO_PROTOCOL)
+            == Ok(libc::IPPROTO_UDP.to_string());
+        let events = EPOLLIN
+            | EPOLLRDHUP
+            | [0, EPOLLOUT, EPOLLONESHOT, if is_udp { 0 } else { EPOLLET }][it.variant];
         let event = libc::epoll_event {
             events: events as u32,
             u64: it.fd as u64,

@@ -58,7 +58,8 @@ pub fn listen(fd: i32, at: SockaddrIn) -> Outcome {
 fn establish(listener: i32, at: SockaddrIn, fds: &[i32]) -> Outcome {
     open(fds[0], SOCK_STREAM)?;
     in_role(fds[0], CLIENT, || connect(fds[0], at))?;
-    install(call!(accept, listener), fds[1])
+    install(call!(accept, listener), fds[1])?;
+    set_option(fds[1], SOL_SOCKET, libc::SO_PRIORITY, CLIENT)
 }
 
 pub fn connections(seed: u64) -> Outcome {
