@@ -59,7 +59,6 @@ const INTERCEPTED_WITH: &[(Sysno, u32, u32)] = &[
     (mmap, 2, (libc::PROT_READ | libc::PROT_EXEC) as u32),
     (rt_sigaction, 0, libc::SIGSEGV as u32),
     (rt_sigaction, 0, libc::SIGCHLD as u32),
-    (mmap, 3, libc::MAP_SHARED as u32),
 ];
 
 /// Listed only so that the filter ends early.
@@ -105,6 +104,13 @@ pub fn install() -> nix::Result<()> {
             ]);
         }
     }
+    code.extend([
+        skip_unless(mmap as u32, 4),
+        load(ARGUMENTS + 8 * 3),
+        instruction(BPF_JMP | libc::BPF_JSET, libc::MAP_SHARED as u32, 0, 1),
+        intercept,
+        load(NUMBER),
+    ]);
     // Go's scheduler polls its network like this between goroutines, and never in a loop without other calls.
     // The C libraries differ in passing the size of a signal set.
     code.extend([

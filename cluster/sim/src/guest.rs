@@ -189,8 +189,12 @@ pub struct Caller {
     pub thread: i32,
     /// Whether it is in a call of the `write` family.
     pub is_writing: bool,
-    /// The duration of a sync. The supervisor makes the caller wait that long, unless it is writing or is held.
+    /// The duration of a sync.
     pub sync_time: Duration,
+    /// Whether its call is a write or a sync, which the supervisor can resume after a hold.
+    pub is_managed: bool,
+    /// Whether its call only answers [`request_follow_up`].
+    pub is_follow_up: bool,
 }
 
 pub fn caller() -> Option<Caller> {
@@ -200,7 +204,19 @@ pub fn caller() -> Option<Caller> {
         thread,
         is_writing,
         sync_time,
+        is_managed: page().is_managed.load(SeqCst),
+        is_follow_up: page().is_follow_up.load(SeqCst),
     })
+}
+
+/// Whether [`hold_caller`] was used during the current call.
+pub fn is_caller_held() -> bool {
+    page().hold_for.load(SeqCst) > 0
+}
+
+/// Makes a managed caller call `fstatfs`, or repeat its `msync`, after its hold. An error becomes that of the original call.
+pub fn request_follow_up() {
+    page().needs_follow_up.store(true, SeqCst);
 }
 
 /// Parks the caller when it leaves the kernel, until `limit` has passed or `token` is [released](release). A call that
@@ -210,6 +226,9 @@ pub fn hold_caller(caller: Caller, limit: Duration, token: u64) {
         .hold_for
         .fetch_max(nanos(limit).max(1) as i64, SeqCst);
     page().hold_token.store(token, SeqCst);
+    if caller.is_managed {
+        return;
+    }
     // The supervisor suppresses the signal.
     // SAFETY: the call takes no pointers.
     unsafe { libc::syscall(libc::SYS_tkill, caller.thread, libc::SIGSTOP) };

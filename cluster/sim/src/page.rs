@@ -45,4 +45,9 @@ pub struct Page {
     /// A device's request to hold the caller: its longest duration, or 0 without a request.
     pub hold_for: AtomicI64,
     pub hold_token: AtomicU64,
+    /// Whether the supervisor executes the call, and so finds a hold without a signal.
+    pub is_managed: AtomicBool,
+    /// A device's request for a follow-up call after the hold, and whether this is that call.
+    pub needs_follow_up: AtomicBool,
+    pub is_follow_up: AtomicBool,
 }

@@ -20,6 +20,8 @@ pub enum Placement {
     /// This file or directory, as it was before all placements.
     Bind(PathBuf),
     Link(PathBuf),
+    /// The file that is there, with this text.
+    Text(String),
     /// Any directory.
     Directory,
     Nothing,
@@ -48,6 +50,22 @@ fn bind(from: &Path, to: &Path) -> io::Result<()> {
         MsFlags::MS_BIND | MsFlags::MS_REC,
         NONE,
     )?)
+}
+
+fn replace_text(path: &Path, text: &str) -> io::Result<()> {
+    let staging = Path::new(crate::PRIVATE_DIR);
+    mount(
+        Some("tmpfs"),
+        staging,
+        Some("tmpfs"),
+        MsFlags::empty(),
+        NONE,
+    )?;
+    let copy = staging.join("copy");
+    fs::write(&copy, text)?;
+    fs::set_permissions(&copy, path.metadata()?.permissions())?;
+    bind(&copy, path)?;
+    Ok(nix::mount::umount(staging)?)
 }
 
 /// The devices of the covering file systems. Nothing else is written to.
@@ -136,6 +154,7 @@ pub fn place(_: &crate::Supervisor, placements: &[(PathBuf, Placement)]) -> io::
             Placement::Bind(from) => covers.show(&path_of(&sources[from]), path),
             Placement::Link(target) if path.canonicalize().is_ok_and(|it| it == *target) => Ok(()),
             Placement::Link(target) => covers.vacate(path).and_then(|()| symlink(target, path)),
+            Placement::Text(text) => replace_text(path, text),
             Placement::Directory => covers.provide_dir(path),
             Placement::Nothing if !path.exists() => Ok(()),
             Placement::Nothing => covers.vacate(path),

@@ -405,6 +405,25 @@ impl DurabilityModel {
         durable
     }
 
+    /// Records a sync of the file system that began with this [`Self::dir_sync_scope`]. `None` if nothing has changed since.
+    pub fn synced_everything(
+        &mut self,
+        SyncScope { journal, .. }: SyncScope,
+    ) -> Option<Vec<ChangeSeq>> {
+        let scope = (journal != self.last).then_some(SyncScope {
+            contents: journal,
+            journal,
+        })?;
+        let mut files = Vec::from_iter(self.files.keys().copied());
+        files.push(super::fuse_protocol::ROOT);
+        Some(
+            files
+                .into_iter()
+                .flat_map(|file| self.synced(file, scope, &WHOLE_FILE))
+                .collect(),
+        )
+    }
+
     /// Makes all changes so far durable.
     pub fn sync_all(&mut self) {
         self.record(|| RecordedOp::Settled);

@@ -8,7 +8,7 @@
 //! the disk's clock, and the harness uses a disk only after its queue is drained.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
@@ -22,9 +22,12 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_sim::guest::{self, Caller};
 use paxosctl_tables::monotonic;
 
-use super::filesystem::{BLOCKED, FileSystem};
+use super::durability::SyncScope;
+use super::filesystem::{BLOCKED, FileSystem, SYNC_ALL_XATTR};
 use super::fuse_protocol::{self, FuseOp, Request, Response};
 use super::observer::{FileEvent, Observer};
+use super::sync_writes::SyncMode;
+use super::syncs::PendingSync;
 
 /// Makes the held caller repeat its call.
 const REPEAT: Errno = Errno::EINTR;
@@ -82,8 +85,25 @@ pub(super) fn serve(store: Arc<Mutex<FileSystem>>, fuse: OwnedFd) -> io::Result<
     Ok(())
 }
 
+#[derive(Debug)]
+pub(super) enum RunningSync {
+    File(PendingSync),
+    Everything(SyncScope),
+}
+
+type Observed = (Observer, FileEvent);
+
+/// A part of a request that may hold the caller, and so must wait for the end of an earlier hold.
+enum Step {
+    Before(Observed),
+    Sync(PendingSync),
+    After(Observed),
+}
+
 #[derive(Default)]
 struct Device {
+    /// The remaining steps of each thread's call.
+    steps: BTreeMap<i32, VecDeque<Step>>,
     /// The threads that were held before an operation, and will repeat it.
     held: BTreeSet<i32>,
 }
@@ -131,32 +151,64 @@ impl Device {
         request: &Request,
         response: &mut Response,
     ) -> Result<(), Errno> {
-        let is_observable = request.file_operation().is_some();
-        if !is_observable
-            && !matches!(
+        let (caller, is_observable) = (guest::caller(), request.file_operation().is_some());
+        let is_sync = matches!(request.call, FuseOp::Sync { .. } | FuseOp::SyncDir);
+        let is_follow_up = (is_sync || matches!(request.call, FuseOp::StatFs))
+            && caller.is_some_and(|it| it.is_follow_up);
+        let is_global_sync =
+            matches!(request.call, FuseOp::SetXattr { name, .. } if name == SYNC_ALL_XATTR);
+        if !(is_observable
+            || is_follow_up
+            || is_global_sync
+            || matches!(
                 request.call,
-                FuseOp::Write { .. } | FuseOp::Allocate { .. } | FuseOp::SetAttributes(_)
-            )
+                FuseOp::Write { .. } | FuseOp::SetAttributes(_)
+            ))
         {
             return store.handle(request, response);
         }
         finish_due_syncs(store);
         store.set_time(monotonic());
-        let (caller, is_sync) = (
-            guest::caller(),
-            matches!(request.call, FuseOp::Sync { .. } | FuseOp::SyncDir),
-        );
-        // A write that has stored its data cannot be repeated. It is held after its sync instead.
-        let repeater = caller.filter(|caller| !(is_sync && caller.is_writing));
-        let is_repeated =
-            caller.is_some_and(|caller| is_observable && self.held.remove(&caller.thread));
-        let mut observed = is_observable.then(|| store.file_event(request)).flatten();
-        if !is_repeated
-            && notify(&mut observed, false, caller)
-            && let Some(caller) = repeater
+        if is_follow_up {
+            self.advance(store, caller, [])?;
+            return if is_sync {
+                Ok(())
+            } else {
+                store.handle(request, response)
+            };
+        }
+        if let Some(caller) = caller.filter(|_| is_global_sync) {
+            let scope = store.durability.dir_sync_scope();
+            store.running_syncs.push((
+                monotonic() + caller.sync_time,
+                RunningSync::Everything(scope),
+            ));
+            return Ok(());
+        }
+        let is_writing = caller.is_some_and(|it| it.is_writing);
+        let is_held = is_writing && guest::is_caller_held();
+        // The supervisor writes the rest after the hold.
+        if is_held
+            && matches!(
+                request.call,
+                FuseOp::Write {
+                    sync_mode: SyncMode::Buffered | SyncMode::SyncFollows,
+                    ..
+                }
+            )
         {
-            self.held.insert(caller.thread);
             return Err(REPEAT);
+        }
+        let (mut before, after) = (store.file_event(request), store.file_event(request));
+        // A write that has stored its data cannot be repeated.
+        if is_observable && !is_held && !(is_sync && is_writing) {
+            let before = before
+                .take()
+                .filter(|_| !caller.is_some_and(|it| self.held.remove(&it.thread)));
+            if notify(before, false, caller) {
+                self.held.extend(caller.map(|it| it.thread));
+                return Err(REPEAT);
+            }
         }
         if !is_sync && let Err(errno) = store.handle(request, response) {
             // The harness kills the writer of a torn write.
@@ -165,35 +217,72 @@ impl Device {
             }
             return Err(if errno == BLOCKED { Errno::EIO } else { errno });
         }
-        if request.needs_sync() {
-            let mut sync = store.begin_sync(request)?;
-            let result = match sync.is_done {
-                true => Ok(()),
-                false => store
-                    .faults
-                    .sync(sync.path.as_deref())
-                    .map_err(super::inodes::errno),
-            };
-            let delay = DELAY.take();
-            let duration = caller
-                .filter(|_| !sync.is_done)
-                .map_or(Duration::ZERO, |it| it.sync_time + delay);
-            if let Some(caller) =
-                caller.filter(|it| !duration.is_zero() && (it.is_writing || !delay.is_zero()))
-            {
-                guest::hold_caller(caller, duration, 0);
-            }
-            // A fault that waits for the end of this sync follows at once.
-            if result.is_err() || notify(&mut observed, true, caller) {
-                return store.finish_sync(&sync, result);
-            }
-            store.release_writer(&mut sync);
-            store.running_syncs.push((monotonic() + duration, sync));
+        if !request.needs_sync() {
+            notify(after, true, caller);
             return Ok(());
         }
-        notify(&mut observed, true, caller);
+        let mut sync = store.begin_sync(request)?;
+        store.release_writer(&mut sync);
+        // The kernel's own fsync after a direct write has nothing left to cover.
+        let sync = (!(sync.is_done && is_writing)).then_some(Step::Sync(sync));
+        self.advance(
+            store,
+            caller,
+            [before.map(Step::Before), sync, after.map(Step::After)],
+        )
+    }
+
+    /// Takes the caller's remaining steps, and then these, until one holds it.
+    fn advance(
+        &mut self,
+        store: &mut FileSystem,
+        caller: Option<Caller>,
+        new: impl IntoIterator<Item = Option<Step>>,
+    ) -> Result<(), Errno> {
+        let managed = caller.filter(|it| it.is_managed);
+        let mut steps = managed
+            .and_then(|it| self.steps.remove(&it.thread))
+            .unwrap_or_default();
+        steps.extend(new.into_iter().flatten());
+        while let Some(step) = steps.pop_front() {
+            if let Some(caller) = managed.filter(|_| guest::is_caller_held()) {
+                steps.push_front(step);
+                self.steps.insert(caller.thread, steps);
+                guest::request_follow_up();
+                break;
+            }
+            match step {
+                Step::Before(observed) => _ = notify(Some(observed), false, caller),
+                Step::Sync(sync) => start_sync(store, sync, managed)?,
+                Step::After(observed) => _ = notify(Some(observed), true, caller),
+            }
+        }
         Ok(())
     }
+}
+
+/// Without a caller to hold, the sync takes no time.
+fn start_sync(
+    store: &mut FileSystem,
+    sync: PendingSync,
+    caller: Option<Caller>,
+) -> Result<(), Errno> {
+    let result = store
+        .faults
+        .sync(sync.path.as_deref())
+        .map_err(super::inodes::errno);
+    let delay = DELAY.take();
+    if let Some(caller) = caller {
+        let duration = caller.sync_time + delay;
+        guest::hold_caller(caller, duration, 0);
+        if result.is_ok() {
+            store
+                .running_syncs
+                .push((monotonic() + duration, RunningSync::File(sync)));
+            return Ok(());
+        }
+    }
+    store.finish_sync(&sync, result)
 }
 
 /// Completes the syncs whose callers have waited long enough.
@@ -203,22 +292,24 @@ fn finish_due_syncs(store: &mut FileSystem) {
         .extract_if(.., |(end, _)| *end <= monotonic())
         .collect();
     for (_, sync) in due {
-        // This fails only after a power loss, which the caller did not survive.
-        let _ = store.finish_sync(&sync, Ok(()));
+        match sync {
+            // This fails only after a power loss, which the caller did not survive.
+            RunningSync::File(sync) => _ = store.finish_sync(&sync, Ok(())),
+            RunningSync::Everything(scope) => match store.durability.synced_everything(scope) {
+                Some(durable) => store.release_all(durable),
+                None => store.sync_all(),
+            },
+        }
     }
 }
 
 /// Reports an operation to the observer. Returns whether that holds the caller.
-fn notify(
-    observed: &mut Option<(Observer, FileEvent)>,
-    is_done: bool,
-    caller: Option<Caller>,
-) -> bool {
-    let Some((observer, event)) = observed else {
+fn notify(observed: Option<Observed>, is_done: bool, caller: Option<Caller>) -> bool {
+    let Some((observer, mut event)) = observed else {
         return false;
     };
-    (event.is_done, event.gate) = (is_done, Arc::default());
-    observer(event);
+    event.is_done = is_done;
+    observer(&event);
     let held = caller.filter(|_| event.gate.is_held());
     held.inspect(|&caller| guest::hold_caller(caller, event.gate.time_left(), event.gate.token()))
         .is_some()

@@ -214,6 +214,10 @@ pub struct Machine {
     /// The nodes on which the kernel may send signals for I/O.
     pub async_nodes: BTreeSet<NodeId>,
     pub has_fifos: bool,
+    /// Whether a file was opened with `O_SYNC` or `O_DSYNC`.
+    pub has_sync_files: bool,
+    /// The thread whose write to a file was held halfway. In Linux it would keep the lock of the inode.
+    pub split_writers: BTreeMap<[u64; 2], ThreadId>,
     pub file_times: FileTimes,
     pub directories: Directories,
     pub project: Option<Project>,
@@ -253,6 +257,8 @@ impl Machine {
             retriers: BTreeSet::new(),
             async_nodes: BTreeSet::new(),
             has_fifos: false,
+            has_sync_files: false,
+            split_writers: BTreeMap::new(),
             file_times: FileTimes::new(&nix::sys::stat::stat(crate::PRIVATE_DIR)?),
             directories: Directories::new(options.seed),
             project: options.project.take().and_then(Project::new),

@@ -168,6 +168,45 @@ impl Machine {
             .and(SUCCESS)
     }
 
+    /// Binding a Unix socket creates a file, or takes a random abstract name.
+    pub(super) fn bind_in_kernel(&mut self, call: &Call) -> Answer {
+        let address = call.tid.read_all::<u8>(
+            call.args[1],
+            (call.args[2] as u32 as usize).min(size_of::<libc::sockaddr_un>()),
+        )?;
+        match address.strip_prefix(&(libc::AF_UNIX as u16).to_ne_bytes()) {
+            Some([]) => loop {
+                let name = format!(
+                    "\0{:05x}",
+                    rand::RngExt::random_range(&mut self.random, 0..1 << 20)
+                );
+                call.tid
+                    .write_all(PATH, &[&address, name.as_bytes()].concat())?;
+                match self.execute(
+                    call,
+                    bind,
+                    &[call.args[0], PATH, (address.len() + name.len()) as u64],
+                ) {
+                    Err(Errno::EADDRINUSE) => {}
+                    // A socket that has a name keeps it.
+                    Err(Errno::EINVAL) => return SUCCESS,
+                    result => return result.map(Outcome::Return),
+                }
+            },
+            Some(path @ [1..=u8::MAX, ..]) => {
+                self.execute(call, bind, &[])?;
+                call.tid.write_all(PATH, &[path, b"\0"].concat())?;
+                let file = Target {
+                    path: PATH,
+                    ..Target::path(call, 1)
+                };
+                self.touch_target(call, file, Change::Creation);
+                self.touch_parent(call, file).and(SUCCESS)
+            }
+            _ => Ok(Outcome::Native),
+        }
+    }
+
     pub(super) fn change_contents(&mut self, call: &Call) -> Answer {
         if call.is_harness {
             return Ok(Outcome::Native);
@@ -277,6 +316,7 @@ impl Machine {
     pub(super) fn map_shared(&mut self, call: &Call) -> Answer {
         if !call.is_harness
             && call.has_flag(2, libc::PROT_WRITE)
+            && !call.has_flag(3, libc::MAP_ANONYMOUS)
             && let Some(file) = self.identify(call, Target::fd(call.args[4]))
         {
             let address = self.execute(call, mmap, &[])?;

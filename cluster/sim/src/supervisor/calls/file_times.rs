@@ -78,6 +78,10 @@ impl Machine {
         let run = self.file_times.run_device;
         match file[0] == run || (self.is_on_disk(node, file) && file[1] != DISK_ROOT) {
             true => ([run, file[1]], ROOT),
+            false if self.is_on_disk(node, file) => (
+                [0, crc32c::crc32c(self.nodes[node].name.as_bytes()).into()],
+                ROOT,
+            ),
             false => (file, node),
         }
     }

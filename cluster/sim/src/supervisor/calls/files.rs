@@ -120,6 +120,7 @@ impl Machine {
             libc::O_RDONLY => self.recorder.input(call.tid, path),
             _ => {}
         }
+        self.has_sync_files |= flags & libc::O_DSYNC != 0;
         if flags & libc::O_DIRECT != 0 {
             self.trace_positional_reads(call)?;
         }
@@ -209,8 +210,7 @@ impl Machine {
             }
         } else if call.name == Sysno::sendfile || call.args[2] > 0 {
             self.digest_write(call, true)?;
-            self.touch(call, file, Change::Contents);
-            self.draw_sync_time();
+            return self.write_file(call, file);
         }
         Ok(Outcome::Native)
     }

@@ -64,6 +64,11 @@ impl Machine {
                 self.transfer_file(call, file)
             }
             Descriptor::Kernel(handle) if call.writes() => self.write_to_kernel(call, &handle),
+            Descriptor::Kernel(handle)
+                if call.name == Sysno::bind && handle.is_socket && !call.is_harness =>
+            {
+                self.bind_in_kernel(call)
+            }
             Descriptor::Kernel(handle) if call.name == Sysno::connect => {
                 self.connect_in_kernel(call, &handle)
             }

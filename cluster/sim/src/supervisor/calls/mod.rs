@@ -7,6 +7,7 @@ mod ancillary;
 mod changes;
 mod closing;
 mod directory;
+mod disk_call;
 mod file_times;
 mod files;
 mod futex;
@@ -154,6 +155,9 @@ pub struct Pending {
     /// The descriptor that the `open` of a FIFO returns once there is a writer.
     fifo: Option<u64>,
     lingering: Option<super::net::SocketId>,
+    disk_call: Option<disk_call::DiskCall>,
+    /// Whether a stop has ended the wait. A signal that is pending afterwards then precedes the awaited event.
+    was_stopped: bool,
 }
 
 impl Pending {
@@ -185,6 +189,8 @@ impl Pending {
             closed_file: None,
             fifo: None,
             lingering: None,
+            disk_call: None,
+            was_stopped: false,
         }
     }
 }
@@ -227,9 +233,13 @@ impl Machine {
         if let Some(rest) = self.pending(call).suspended_timeout.take() {
             self.set_timeout(call, rest);
         }
+        let is_interrupted =
+            std::mem::take(&mut self.pending(call).was_stopped) && self.has_signal(call.thread);
         let pending = self.pending(call);
         let answer = match pending.result {
             Some(result) => result.map(Outcome::Return),
+            None if is_interrupted => Ok(Outcome::Block(pending.on_signal)),
+            None if pending.disk_call.is_some() => self.advance_disk_call(call),
             None if pending.closed_file.is_some() => self.dispatch_on_closed_file(call),
             None => self.dispatch(call),
         };
@@ -291,6 +301,17 @@ impl Machine {
         let left = self.time_left(&call);
         let pending = self.pending(&call);
         pending.closed_file = None;
+        pending.was_stopped =
+            call.reads() || matches!(call.name, accept | accept4 | nanosleep | clock_nanosleep);
+        let remainder = match call.name {
+            nanosleep => call.args[1],
+            clock_nanosleep if !call.has_flag(1, libc::TIMER_ABSTIME) => call.args[3],
+            _ => 0,
+        };
+        let _ = call.tid.write(
+            remainder,
+            self::time::encode(left.unwrap_or(0), self::time::TIMESPEC),
+        );
         match call.name {
             _ if pending.transferred() > 0 => pending.result = Some(Ok(pending.transferred())),
             _ if pending.on_signal == OnSignal::Restart => pending.call.wake = None,

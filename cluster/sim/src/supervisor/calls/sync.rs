@@ -10,10 +10,10 @@ use nix::errno::Errno;
 use rand::RngExt;
 use syscalls::Sysno;
 
-use super::{Answer, Call, OnSignal, Outcome};
+use super::{Answer, Call, Outcome};
 use crate::supervisor::clock::{MICROSECOND, Nanos};
 use crate::supervisor::image::SCRATCH;
-use crate::supervisor::machine::{Machine, ROOT, State};
+use crate::supervisor::machine::{Machine, ROOT};
 
 const SYNC_TIME: Range<Nanos> = 200 * MICROSECOND..2000 * MICROSECOND;
 
@@ -35,35 +35,22 @@ impl Machine {
     }
 
     pub(super) fn sync(&mut self, call: &Call) -> Answer {
-        let is_global = matches!(call.name, Sysno::sync | Sysno::syncfs);
-        let duration = if call.is_harness {
-            0
-        } else {
-            self.draw_sync_time()
-        };
-        // Syncing a whole file system takes several passes, so it takes effect in the middle.
-        if is_global && duration > 0 && call.wake.is_none() {
-            self.set_timeout(call, duration);
-            return Ok(Outcome::Block(OnSignal::Ignore));
-        }
         if call.name == Sysno::msync {
             self.touch_mapping(call);
         }
-        let result = if is_global {
-            self.sync_disk(call)
-        } else {
-            self.execute(call, call.name, &[])
-        };
-        if duration == 0 || self.is_hold_requested() {
-            return result.map(Outcome::Return);
+        if call.is_harness || (call.name == Sysno::msync && !call.has_flag(2, libc::MS_SYNC)) {
+            return self.execute_sync(call).map(Outcome::Return);
         }
-        self.pending(call).result = Some(result);
-        self.threads[call.thread].polls = 0;
-        self.suspend(call.thread, State::Parked, Some(self.now + duration));
-        Ok(Outcome::Suspended)
+        let duration = self.draw_sync_time();
+        self.begin_disk_call(call, None, duration)
     }
 
-    fn sync_disk(&mut self, call: &Call) -> nix::Result<u64> {
+    pub(super) fn execute_sync(&mut self, call: &Call) -> nix::Result<u64> {
+        match call.name {
+            Sysno::sync => {}
+            Sysno::syncfs => drop(self.descriptor(call, call.args[0])?),
+            _ => return self.execute(call, call.name, &[]),
+        }
         let Some(disk) = self.nodes[call.node].files.disk.clone() else {
             return Ok(0);
         };
