@@ -16,13 +16,13 @@ cluster: {servers: 1, disk: breakable}
 traffic: [{at: 0s, for: 1s, load: {clients: 2, rate: 30/s}}]
 ";
 /// Prints all that differs between two checkouts.
-const SERVER: &str = "#!/bin/sh\nenv; id; stat $0; ls -f ${0%/*}; cat ${0%/*}/settings /proc/mounts\nexec own-store\n";
+const SERVER: &str = "#!/bin/sh\nenv; id; stat $0; ls -f ${0%/*}; cat ${0%/*}/settings ${0%/*}/.env /proc/mounts\nexec own-store\n";
 
 /// A project, and the directory of its program.
 fn checkout() -> [Workdir; 2] {
     let [project, bin] = [Workdir::new(), Workdir::new()];
     project.write_file("plan.yaml", PLAN);
-    project.write_file("settings", "a");
+    project.write_file("settings", &project.path().to_string_lossy());
     project.write_script("server", SERVER);
     bin.write_script(
         "own-store",
@@ -57,6 +57,12 @@ fn a_replay_uses_the_callers_checkout_and_programs_at_their_recorded_paths() {
     drop(ci);
     let identical = serde_json::json!({"diverged_after_us": null, "changed_programs": [], "directory": project.path()});
     assert_eq!(run(&laptop, &["artifact"]), identical);
+
+    let untracked = project.write_file(".env", "A=1");
+    assert_eq!(
+        run(&laptop, &["artifact"])["differences"][0],
+        format!("{} (read only by the replay)", untracked.display())
+    );
 
     let settings = project.write_file("settings", "b");
     let replay = run(&laptop, &["artifact"]);

@@ -1,4 +1,4 @@
-//! The inputs that a deterministic run took from its caller and its machine. No variable but `PATH` is saved.
+//! The inputs that a deterministic run took from its caller and its machine. Only variables that locate programs are saved.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,6 +15,12 @@ pub struct Inputs {
     pub checkout: Option<Checkout>,
     /// The programs that were found in `PATH`, each with its canonical path and its checksum.
     pub commands: BTreeMap<PathBuf, (PathBuf, u32)>,
+    /// The release directories of `needs`, by variable.
+    #[serde(default)]
+    pub releases: BTreeMap<String, PathBuf>,
+    /// The permissions of the project's files that were used.
+    #[serde(default)]
+    pub modes: BTreeMap<PathBuf, u32>,
     pub platform: Platform,
 }
 
@@ -25,6 +31,14 @@ pub struct Checkout {
     pub here: PathBuf,
     /// The plan's file and its checksum.
     pub plan: Option<(PathBuf, u32)>,
+    /// The YAML files in `here`, by which an edited copy is recognized.
+    #[serde(default)]
+    pub markers: Vec<PathBuf>,
+    #[serde(default)]
+    pub is_repository: bool,
+    /// The symbolic link through which the plan reached the project, and its target.
+    #[serde(default)]
+    pub link: Option<(PathBuf, PathBuf)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

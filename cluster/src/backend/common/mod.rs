@@ -2,7 +2,7 @@
 
 pub(crate) mod dequeue;
 pub(crate) mod final_read_ops;
-mod installations;
+pub mod installations;
 pub(crate) mod load;
 pub(crate) mod output_capture;
 pub mod output_timestamps;

@@ -6,6 +6,7 @@
 mod epoch;
 mod export;
 mod inside;
+mod secrets;
 pub(in crate::program::commands) mod stop_at;
 mod surroundings;
 
@@ -159,11 +160,22 @@ impl DeterministicRun<'_> {
             ..Summary::default()
         };
         let mut execution = Execution::new(&dir, seed, job.epoch, summary.unwrap_or_else(killed));
+        if let Some(description) = plan.system.description() {
+            let trace = dir.path().join("calls.txt");
+            secrets::remove(description, &mut execution.summary, &trace)
+                .map_err(|error| Failure::file("write", &trace, error))?;
+        }
         execution.was_interrupted = self.interrupt.is_set();
         execution.replay = self
             .original
             .filter(|original| !original.was_interrupted && !execution.was_interrupted)
-            .map(|original| job.surroundings.explain(execution.compare(original)));
+            .map(|original| {
+                job.surroundings.explain(
+                    execution.compare(original),
+                    plan,
+                    [&original.summary, &execution.summary],
+                )
+            });
         execution.inputs = Some(job.surroundings.inputs(plan, &execution.summary));
         execution.save(&dir)?;
         if let Some(failure) = &execution.summary.failure {
@@ -246,6 +258,7 @@ impl DeterministicRun<'_> {
             .arg0("paxosctl")
             .arg(inside::SUPERVISOR)
             .arg(dir.path())
+            .envs(&job.surroundings.inputs.releases)
             .env("PATH", &job.surroundings.inputs.path);
         if job.stop_at.is_some() {
             // Our caller may wait for the end of our output.

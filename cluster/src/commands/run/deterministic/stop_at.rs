@@ -72,8 +72,11 @@ pub(in crate::program::commands) fn run(
     };
     let execution = Execution::new(&dir, run.seed, job.epoch, summary);
     let replay = run.original.map(|original| {
-        job.surroundings
-            .explain(execution.compare_beginning(original))
+        job.surroundings.explain(
+            execution.compare_beginning(original),
+            run.plan,
+            [&original.summary, &execution.summary],
+        )
     });
     if let Some(directory) = replay.as_ref().and_then(|it| it.directory.as_ref()) {
         note(&format!(

@@ -3,19 +3,24 @@
 //! Paths are part of an execution. A replay therefore takes the caller's checkout and programs, and shows them where the saved run had
 //! its own.
 
+mod checkout;
+mod differences;
+
 use std::collections::BTreeMap;
 use std::env::split_paths;
 use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use paxosctl_engine::plan::{Plan, Project};
-use paxosctl_engine::result::Replay;
+use paxosctl_engine::plan::Plan;
 use paxosctl_sim::{Listing, Placement, Summary, checksum, short_checksum};
 use serde::{Deserialize, Serialize};
 
+use crate::program::backend::common::installations::Installation;
 use crate::program::backend::common::programs::{find_program, search_path};
 use crate::program::state::{Checkout, Execution, Inputs, Platform};
 
+const MAX_RELOCATED_BYTES: u64 = 64 << 10;
 /// Prefixes that hold many installations, and so are never replaced.
 const SHARED_PREFIXES: [&str; 6] = ["/", "/usr", "/usr/local", "/opt", "/tmp", "/var/tmp"];
 
@@ -47,42 +52,51 @@ fn is_unchanged(summary: &Summary, recorded: &str, real: &Path) -> bool {
     }
 }
 
-/// The nearest directory from `work_dir` up that is a copy of the checkout, after the recorded directory that it stands for.
-fn find_copy<'a>(
-    checkout: &'a Checkout,
+/// The recorded text of a file that differs only in the path of its checkout, as the scripts of a Python venv do.
+fn relocated(
     summary: &Summary,
-    work_dir: &'a Path,
-) -> Option<(&'a Path, &'a Path)> {
-    let matches = |recorded: &Path, real: &Path| {
-        let moved = |file: &Path| Some(real.join(file.strip_prefix(recorded).ok()?));
-        let has_plan = checkout
-            .plan
-            .as_ref()
-            .is_some_and(|(file, sum)| moved(file).and_then(|it| checksum(&it)) == Some(*sum));
-        files(summary)
-            .filter_map(moved)
-            .filter(|it| it.is_file())
-            .count()
-            + usize::from(has_plan)
-    };
-    // A saved run has a copy of the plan too.
-    let mut candidates = work_dir
-        .ancestors()
-        .filter(|it| it.parent().is_some() && !it.join("execution.json").exists());
-    let (_, mut recorded, mut real) = candidates.find_map(|real| {
-        let levels = checkout
-            .here
-            .ancestors()
-            .filter(|it| it.starts_with(&checkout.root));
-        levels
-            .map(|recorded| (matches(recorded, real), recorded, real))
-            .max_by_key(|it| it.0)
-            .filter(|it| it.0 > 0)
-    })?;
-    while recorded != checkout.root && recorded.file_name() == real.file_name() {
-        (recorded, real) = recorded.parent().zip(real.parent())?;
-    }
-    Some((recorded, real))
+    name: &str,
+    file: &Path,
+    [real, recorded]: [&Path; 2],
+) -> Option<String> {
+    file.metadata()
+        .ok()
+        .filter(|it| it.is_file() && it.len() <= MAX_RELOCATED_BYTES)?;
+    let text = std::fs::read_to_string(file)
+        .ok()?
+        .replace(real.to_str()?, recorded.to_str()?);
+    let copy = tempfile::NamedTempFile::new().ok()?;
+    std::fs::write(&copy, &text).ok()?;
+    is_unchanged(summary, name, copy.path()).then_some(text)
+}
+
+/// Such a file contains the path at which it was compiled.
+fn is_bytecode(path: &str) -> bool {
+    path.contains("/__pycache__/")
+}
+
+/// The permissions that a simulation shows.
+fn mode(path: &Path) -> Option<u32> {
+    Some(path.metadata().ok()?.mode() & 0o755)
+}
+
+fn releases(plan: &Plan) -> BTreeMap<String, PathBuf> {
+    let needs = plan
+        .system
+        .description()
+        .into_iter()
+        .flat_map(|it| &it.needs);
+    needs
+        .filter_map(|need| match Installation::parse(&need.program)? {
+            release @ Installation::Release { variable, .. } => Some((
+                variable.to_owned(),
+                release
+                    .directory()
+                    .filter(|it| it.is_absolute() && it.is_dir() && it.to_str().is_some())?,
+            )),
+            Installation::Jdk(_) => None,
+        })
+        .collect()
 }
 
 /// The directory in which a program is installed.
@@ -94,18 +108,14 @@ fn prefix(program: &Path) -> &Path {
 
 impl Surroundings {
     pub fn new(plan: &Plan, original: Option<&Execution>) -> Surroundings {
-        let file = plan
-            .path
-            .canonicalize()
-            .ok()
-            .and_then(|path| Some(path.clone()).zip(checksum(&path)));
-        let checkout = Project::checkout(plan).map(|(root, here)| Checkout {
-            root,
-            here,
-            plan: file,
-        });
-        // JSON holds only UTF-8.
-        let checkout = checkout.filter(|it| serde_json::to_string(it).is_ok());
+        let mut checkout = Checkout::of(plan);
+        // The first release with simulations recorded only the description's directory.
+        if let Some(checkout) = checkout
+            .as_mut()
+            .filter(|it| !it.is_repository && original.is_some())
+        {
+            checkout.root.clone_from(&checkout.here);
+        }
         let mut surroundings = Surroundings {
             directory: checkout.as_ref().map(|it| it.root.clone()),
             inputs: Inputs {
@@ -116,6 +126,8 @@ impl Surroundings {
                     .unwrap_or_default(),
                 checkout,
                 commands: BTreeMap::new(),
+                releases: releases(plan),
+                modes: BTreeMap::new(),
                 platform: Platform::current(),
             },
             placements: Vec::new(),
@@ -124,12 +136,19 @@ impl Surroundings {
             differences: Vec::new(),
         };
         if let Some(Execution {
-            inputs: Some(saved),
-            summary,
-            ..
+            inputs, summary, ..
         }) = original
         {
+            let saved = &inputs
+                .clone()
+                .unwrap_or_else(|| surroundings.inputs.clone());
             surroundings.restore_checkout(saved, summary);
+            for (variable, recorded) in &saved.releases {
+                if let Some(real) = surroundings.inputs.releases.get_mut(variable) {
+                    let real = std::mem::replace(real, recorded.clone());
+                    surroundings.bind(recorded, &real);
+                }
+            }
             surroundings.restore_path(saved, summary);
             // Links and gaps go into the bound directories, and those into each other.
             surroundings
@@ -139,8 +158,13 @@ impl Surroundings {
         surroundings
     }
 
+    fn locate(&self, recorded: &Path) -> Option<PathBuf> {
+        self.inputs.checkout.as_ref()?.locate(recorded)
+    }
+
     /// The file that the simulation will see at this path.
     fn real(&self, recorded: &Path) -> PathBuf {
+        let recorded = &self.locate(recorded).unwrap_or(recorded.to_owned());
         let bound = self
             .placements
             .iter()
@@ -169,28 +193,61 @@ impl Surroundings {
         let Some(checkout) = &saved.checkout else {
             return;
         };
-        let (recorded, real) =
-            find_copy(checkout, summary, &work_dir).unwrap_or((&checkout.root, &checkout.root));
+        let (recorded, real) = checkout
+            .find_copy(summary, &work_dir)
+            .unwrap_or((&checkout.root, &checkout.root));
         self.bind(recorded, real);
         self.directory = Some(real.to_owned());
-        let own = files(summary)
-            .filter(|it| it.starts_with(recorded))
-            .filter_map(Path::to_str);
-        self.changed_files = own
-            .filter(|it| !is_unchanged(summary, it, &self.real(Path::new(it))))
-            .map(str::to_owned)
-            .collect();
+        self.inputs.modes.clone_from(&saved.modes);
+        self.placements.extend(
+            checkout
+                .link
+                .clone()
+                .map(|(link, target)| (link, Placement::Link(target))),
+        );
+        let own = files(summary).filter(|it| {
+            checkout
+                .locate(it)
+                .is_some_and(|it| it.starts_with(recorded))
+        });
+        for name in own.filter_map(Path::to_str).filter(|it| !is_bytecode(it)) {
+            let file = self.real(Path::new(name));
+            if is_unchanged(summary, name, &file) {
+                continue;
+            }
+            match relocated(summary, name, &file, [real, recorded]) {
+                Some(text) => self.placements.extend(
+                    checkout
+                        .locate(Path::new(name))
+                        .map(|it| (it, Placement::Text(text))),
+                ),
+                None => self.changed_files.push(name.to_owned()),
+            }
+        }
         // Changed code may need new files.
         if self.changed_files.is_empty() {
             self.listings.clone_from(&summary.listings);
         } else if !real.exists() {
-            self.differences
-                .push("the project (it is gone: start the replay in a copy of it)".to_owned());
+            self.differences.push(
+                "the project (it is gone or unreadable: start the replay in a copy of it)"
+                    .to_owned(),
+            );
         }
     }
 
     fn restore_path(&mut self, saved: &Inputs, summary: &Summary) {
-        let (own, of_project) = (self.inputs.path.clone(), self.placements.len());
+        // The recorded checkout may still be in `PATH`.
+        let is_stale = |dir: &Path| {
+            self.directory
+                .as_ref()
+                .is_some_and(|it| !dir.starts_with(it))
+        };
+        let own = std::env::join_paths(
+            split_paths(&self.inputs.path)
+                .map(|dir| if is_stale(&dir) { self.real(&dir) } else { dir }),
+        )
+        .unwrap_or_default();
+        let of_project = self.placements.len();
         let mut is_replaced = false;
         for (entry, (file, sum)) in &saved.commands {
             let name = entry.file_name().unwrap_or_default().to_string_lossy();
@@ -277,6 +334,9 @@ impl Surroundings {
     /// The inputs of the finished run.
     pub fn inputs(&self, plan: &Plan, summary: &Summary) -> Inputs {
         let mut inputs = self.inputs.clone();
+        inputs.modes = files(summary)
+            .filter_map(|it| self.locate(it).zip(mode(&self.real(it))))
+            .collect();
         if inputs.commands.is_empty() {
             let description = plan.system.description();
             let text = serde_json::to_string(&description).unwrap_or_default();
@@ -306,18 +366,5 @@ impl Surroundings {
                 .collect();
         }
         inputs
-    }
-
-    /// Adds the differences that were known beforehand, and names each file by its real path.
-    pub fn explain(&self, mut replay: Replay) -> Replay {
-        let changed = replay
-            .changed_programs
-            .iter()
-            .chain(&self.changed_files)
-            .map(|it| self.real(Path::new(it)).display().to_string());
-        replay.changed_programs = Vec::from_iter(std::collections::BTreeSet::from_iter(changed));
-        replay.differences.extend(self.differences.iter().cloned());
-        replay.directory = self.directory.as_ref().map(|it| it.display().to_string());
-        replay
     }
 }
