@@ -53,6 +53,11 @@ pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
             }
         });
     }
+    for removal in &base.circumstances.removals {
+        if let Some(action) = &removal.unclear_exit {
+            findings.undecided(format!("{} failed soon after a Python traceback; if it handled that exception, set `may_abort: true` in `{}`", sanitize(&removal.server), sanitize(action)));
+        }
+    }
     findings.count_as(None, "process", "exited unexpectedly");
     let summary = count(processes as u64, "process").replace("processs", "processes");
     findings.finish(processes as u64, summary)

@@ -47,6 +47,9 @@ pub struct Removal {
     /// The time of each abort or panic of the server, with the action that was in progress.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aborts: Vec<(u64, String)>,
+    /// The action during which the server exited in a way that may have been a crash.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unclear_exit: Option<String>,
 }
 
 /// A process that was asked to stop, and died of a signal such as SIGSEGV instead.

@@ -28,6 +28,9 @@ pub struct ShardDigests {
     /// The servers that printed the digest of a replica when the run began.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub initial: Vec<String>,
+    /// Whether all their digests were empty.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub began_empty: bool,
     /// Number of the shard's servers that are down or removed.
     #[serde(default)]
     pub away: usize,

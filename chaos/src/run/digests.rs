@@ -40,12 +40,10 @@ impl<'a> Run<'a> {
             return Ok(None);
         };
         let initial = self.operator_backend().initial_digests().into_iter();
-        let holders = initial.filter(|(_, result)| {
-            result
-                .as_ref()
-                .is_ok_and(|digest| digest != NO_REPLICA && !digest.is_empty())
+        let holders = initial.filter_map(|(server, result)| {
+            Some((server, result.ok().filter(|it| it != NO_REPLICA)?))
         });
-        let (replicas, mut shards) = self.shards(&Vec::from_iter(holders.map(|it| it.0)));
+        let (replicas, mut shards) = self.shards(&Vec::from_iter(holders));
         let own_limit = self
             .plan
             .expect
@@ -99,16 +97,16 @@ impl<'a> Run<'a> {
     }
 
     /// For each shard that serves clients and has at least two running members: those members, and an empty comparison.
-    fn shards(&self, initial: &[String]) -> (Vec<Vec<String>>, Vec<ShardDigests>) {
+    fn shards(&self, initial: &[(String, String)]) -> (Vec<Vec<String>>, Vec<ShardDigests>) {
         let groups = self.plan.layout().groups.into_iter();
         let shards = groups
             .filter(|group| group.serves_clients)
             .map(|mut group| {
-                let initial: Vec<String> = initial
+                let (initial, digests): (Vec<String>, String) = initial
                     .iter()
-                    .filter(|it| group.contains(it))
+                    .filter(|it| group.contains(&it.0))
                     .cloned()
-                    .collect();
+                    .unzip();
                 let away = group
                     .servers
                     .extract_if(.., |it| {
@@ -119,6 +117,7 @@ impl<'a> Run<'a> {
                 (
                     group.servers,
                     ShardDigests {
+                        began_empty: digests.is_empty() && !initial.is_empty(),
                         initial,
                         away,
                         ..ShardDigests::default()

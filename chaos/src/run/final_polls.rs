@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use paxosctl_tables::link::LinkFault;
+
 use super::{Progress, Run, RunAbort, TICK, TimeLimit};
 use crate::fault::FaultEffect;
 use crate::history::Line;
@@ -12,6 +14,8 @@ use crate::workload::{Model, OpKind, Outcome};
 /// The least time for which watches are polled, if the final reads have used up `settle`.
 const MIN_TIME: Duration = Duration::from_secs(2);
 const MAX_RETRANSMISSION_TIMEOUT: Duration = Duration::from_secs(120);
+/// The retransmission timeout is at most about three round trips.
+const DELAYS_PER_TIMEOUT: u32 = 6;
 
 /// The revisions that watches must reach.
 #[derive(Default)]
@@ -44,19 +48,24 @@ impl WatchTargets {
 impl Run<'_> {
     /// After a network fault, TCP may wait as long as the fault lasted before it retransmits a stream's events.
     fn longest_backoff(&self, healed_at: Duration) -> Duration {
-        let faults = self
+        let outages = self
             .plan
             .faults
             .iter()
-            .filter(|it| matches!(it.spec.effect(), FaultEffect::Links(_)));
-        let outage: Duration = faults
-            .map(|it| {
-                it.lasts
+            .map(|fault| match fault.spec.effect() {
+                FaultEffect::Links(LinkFault::Delay {
+                    by_us, jitter_us, ..
+                }) => Duration::from_micros(by_us.saturating_add(jitter_us)) * DELAYS_PER_TIMEOUT,
+                FaultEffect::Links(LinkFault::Reorder { within_us }) => {
+                    Duration::from_micros(within_us) * DELAYS_PER_TIMEOUT
+                }
+                FaultEffect::Links(LinkFault::Drop | LinkFault::Bandwidth { .. }) => fault
+                    .lasts
                     .unwrap_or(healed_at)
-                    .saturating_mul(it.times.max(1))
-                    .min(healed_at)
-            })
-            .sum();
+                    .saturating_mul(fault.times.max(1)),
+                _ => Duration::ZERO,
+            });
+        let outage: Duration = outages.map(|it| it.min(healed_at)).sum();
         outage.min(healed_at).min(MAX_RETRANSMISSION_TIMEOUT)
     }
 

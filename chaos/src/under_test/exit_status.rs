@@ -24,6 +24,8 @@ pub enum Crash {
     Fault,
     /// It aborted or panicked, or did not catch an exception.
     Abort,
+    /// It printed a Python traceback, and then more. A top-level handler and an `atexit` hook look alike.
+    Unclear,
 }
 
 /// SIGILL, SIGBUS, SIGFPE, SIGSEGV and SIGSYS.
@@ -35,7 +37,7 @@ const ABORT_SIGNALS: [i32; 2] = [5, 6];
 const MAX_LAST_LINES: usize = 4;
 
 /// Whether a process that failed was ended by a panic or an uncaught exception. A program may also log one and go on.
-fn shows_panic(status: &ExitStatus, output: &[String]) -> bool {
+fn shows_panic(status: &ExitStatus, output: &[String], max_last_lines: usize) -> bool {
     let is_fatal = |(index, line): (usize, &String)| {
         let rest = &output[index + 1..];
         let last_lines = rest
@@ -49,13 +51,17 @@ fn shows_panic(status: &ExitStatus, output: &[String]) -> bool {
         if line.starts_with("panic: ") || line.starts_with("fatal error: ") {
             *status == ExitStatus::Code(2) || rest.iter().any(|it| it.starts_with("goroutine "))
         } else if line.contains(" panicked at ") {
-            *status == ExitStatus::Code(101) || last_lines <= 1
+            *status == ExitStatus::Code(101)
+                || last_lines <= 1
+                || rest
+                    .last()
+                    .is_some_and(|it| it.contains("panicked") || it.contains("JoinError::Panic"))
         } else if line.ends_with("Traceback (most recent call last):") {
             // The traceback of an exception that was caught begins at the frame that caught it.
             let is_outermost = |frame: &String| {
                 frame.ends_with("in <module>") || frame.ends_with("in _run_module_as_main")
             };
-            rest.first().is_some_and(is_outermost) && last_lines <= MAX_LAST_LINES
+            rest.first().is_some_and(is_outermost) && last_lines <= max_last_lines
         } else {
             line.starts_with("Exception in thread \"main\"")
                 || line.starts_with("Unhandled exception. ")
@@ -95,7 +101,9 @@ impl ExitStatus {
         if FAULT_SIGNALS.contains(&signal) || output.iter().any(|line| reports_fault(line)) {
             return Some(Crash::Fault);
         }
-        (ABORT_SIGNALS.contains(&signal) || shows_panic(self, output)).then_some(Crash::Abort)
+        (ABORT_SIGNALS.contains(&signal) || shows_panic(self, output, 1))
+            .then_some(Crash::Abort)
+            .or_else(|| shows_panic(self, output, MAX_LAST_LINES).then_some(Crash::Unclear))
     }
 
     pub fn is_success(&self) -> bool {
@@ -140,7 +148,16 @@ mod tests {
             ("exit 1", "Exception in thread \"main\" X", abort),
             ("exit 1", "Exception in thread \"pool-1\" X", None),
             ("exit 1", traceback, abort),
-            ("exit 1", &format!("{traceback}\nclosing"), abort),
+            (
+                "exit 1",
+                &format!("{traceback}\nclosing"),
+                Some(Crash::Unclear),
+            ),
+            (
+                "exit 1",
+                "thread 'a' panicked at a.rs:1:1:\nindex\nError: task 7 panicked",
+                abort,
+            ),
             ("exit 1", &format!("{traceback}\na\nb\nc\nremoved"), None),
             ("exit 1", &traceback.replace("<module>", "serve"), None),
             ("exit 1", "fatal error: not yet a member", None),

@@ -69,7 +69,7 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
             findings.undecided(format!("{server} holds no replica after a fault; to state how many servers must, begin the digest with `replicas=N `"));
         }
         match &classes[..] {
-            [("", _)] if !shard.initial.is_empty() => findings.undecided("the digest command no longer prints anything".to_owned()),
+            [("", _)] if !shard.initial.is_empty() && !shard.began_empty => findings.undecided("the digest command no longer prints anything".to_owned()),
 [] | [_] if shard.has_shrunk() => findings.undecided(format!(
     "fewer servers hold a replica than the {} at the start; to state how many must, begin the digest with `replicas=N `",
     shard.initial.len())),

@@ -54,6 +54,19 @@ pub(super) fn after_fault(context: &Context) -> Option<String> {
                 undisturbed_failures(context, |it| !it.is_operator_action()),
                 MAX_ACTION_OUTAGE_US,
             )
+        })
+        .or_else(|| {
+            // A fault under which writes succeeded does not explain why they fail after a later one.
+            let limit_us = micros(context.plan.expect.recovered_within?);
+            let ended = context
+                .injections
+                .iter()
+                .rfind(|it| it.was_attempted() && it.healed_us() > last_acked_us)?;
+            let tolerated_until_us = last_acked_us?.min(ended.begun_us());
+            stalled_from(
+                undisturbed_failures(context, |it| it.begun_us() >= tolerated_until_us),
+                limit_us.max(MIN_SUSPICIOUS_US),
+            )
         });
     if let Some(from_us) = stalled_us
         && let Some(fault) = context

@@ -29,7 +29,7 @@ impl Project {
         let outermost = repository(&base).or(current).unwrap_or(&base);
         // An absolute path to another place, such as /opt, means the same in every checkout.
         let own = |path: &str| {
-            Some(absolute(&base.join(path)))
+            Some(resolved_down_to(outermost, &absolute(&base.join(path))))
                 .filter(|it| Path::new(path).is_relative() || it.starts_with(outermost))
         };
 
@@ -55,7 +55,11 @@ impl Project {
         let upgrades = Vec::from_iter(
             upgrades(plan).filter(|it| own(it).is_some() || !plan.source.contains(it)),
         );
-        files.extend(upgrades.iter().map(|it| relative(Path::new(it), &base)));
+        files.extend(
+            upgrades
+                .iter()
+                .map(|it| relative(&resolved_down_to(outermost, Path::new(it)), &base)),
+        );
         let mut files = files.iter().filter_map(|path| own(path));
         let uses_here = is_inline && plan.source.contains("{here}");
         let anchor = files.next().or(uses_here.then(|| resolved(&plan.path)));
@@ -85,7 +89,12 @@ impl Project {
         Some(Project {
             upgrades: upgrades
                 .into_iter()
-                .map(|it| (it.clone(), relative(Path::new(&it), &root)))
+                .map(|it| {
+                    (
+                        it.clone(),
+                        relative(&resolved_down_to(outermost, Path::new(&it)), &root),
+                    )
+                })
                 .collect(),
             root,
             work_dir,
@@ -123,6 +132,18 @@ fn reference_to_description(plan: &Plan) -> Option<YamlNode> {
         source,
         ..plan.clone()
     })
+}
+
+/// Resolves the links that lead into `root`. Those below it belong to the project, and may differ between checkouts.
+fn resolved_down_to(root: &Path, path: &Path) -> PathBuf {
+    let entry = path
+        .ancestors()
+        .skip(1)
+        .filter(|it| resolved(it).starts_with(root))
+        .last();
+    entry
+        .and_then(|it| Some(absolute(&resolved(it).join(path.strip_prefix(it).ok()?))))
+        .unwrap_or(path.to_owned())
 }
 
 /// The paths of the programs to which a plan upgrades.

@@ -36,6 +36,8 @@ fn original(root: &Path, system: &str) -> Plan {
 #[test]
 fn a_derived_plan_means_the_same_files_of_its_own_checkout() {
     let (_dir, [main, branch]) = checkouts();
+    let link = main.with_file_name("main-link");
+    std::os::unix::fs::symlink(&main, &link).expect("a link");
     for system in [
         "../deploy/kv.yaml",
         "{use: ../deploy/kv.yaml, program: ../deploy/kv2, env: {A: 007, B: 'x, y'}}",
@@ -45,7 +47,7 @@ fn a_derived_plan_means_the_same_files_of_its_own_checkout() {
         &format!("{{here: ../deploy, {DESCRIPTION}}}"),
         "{maelstrom: ../deploy/kv}",
     ] {
-        let plan = original(&main, system);
+        let plan = original(&link, system);
         let derived = Plan {
             source: emit::yaml(&plan),
             ..plan.clone()

@@ -125,6 +125,7 @@ impl Run<'_> {
             to_us: None,
             started_us: None,
             aborts: Vec::new(),
+            unclear_exit: None,
         });
         self.operations.absences.push(Absence {
             server: server.to_owned(),
@@ -309,6 +310,12 @@ impl Run<'_> {
                 joining.is_none() || !matches!(exit, ExitStatus::Signal(9) | ExitStatus::Code(137))
             }
             Some(Crash::Fault) => false,
+            Some(Crash::Unclear) => {
+                if !operator.actions[&action].may_abort {
+                    self.removal(server).unclear_exit = Some(action.clone());
+                }
+                true
+            }
             Some(Crash::Abort) => {
                 self.removal(server)
                     .aborts

@@ -53,6 +53,8 @@ pub struct Server {
     pub hooks: Hooks,
     /// The processes that crashed after they were asked to stop, and have not been reported yet.
     pub shutdown_crashes: Vec<UnexpectedExit>,
+    /// The fatal signal of an orphan, until it is recorded.
+    orphan_crash: Option<i32>,
     /// Remarks on its startup that have not been reported yet.
     pub notes: Vec<String>,
     /// In start order.
@@ -129,6 +131,7 @@ impl Server {
             rootfs,
             hooks: Hooks::default(),
             shutdown_crashes: Vec::new(),
+            orphan_crash: None,
             notes: Vec::new(),
             programs: Vec::new(),
             prepared: 0,
@@ -478,7 +481,7 @@ impl Server {
             .map(|running| running.ended.clone())
             .collect();
         let statuses = statuses?;
-        if process.is_none() && !self.sandbox.host.alive().is_empty() {
+        if process.is_none() && self.has_remains() {
             return None;
         }
         Some(

@@ -3,7 +3,7 @@
 //! Only the last final poll of each stream counts. It accuses a watch only if the run marked it as overdue, so a history
 //! without final polls accuses nobody.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use paxosctl_text::{count, sanitize};
 use serde::Deserialize;
@@ -14,6 +14,9 @@ use crate::check::Findings;
 use crate::result::CheckResult;
 use crate::workload::OpKind;
 use crate::workload::watch::{Batch, Delivery, FinalMark, LastAcks, Poll, RecordedPoll};
+
+/// A watch that was away may meet one compaction, and its successor another.
+const MIN_COMPACTIONS: usize = 3;
 
 pub(super) fn check(context: &Context, feed: &Feed) -> CheckResult {
     let mut findings = Findings::new(context, "watch-stall");
@@ -81,8 +84,32 @@ pub(super) fn check(context: &Context, feed: &Feed) -> CheckResult {
     {
         findings.undecided(format!("a watch was ended by a compaction up to revision {compacted}, but the final reads are at {current}"));
     }
+    if let Some(revision) = endless_compactions(feed).filter(|_| findings.is_silent()) {
+        findings.undecided(format!("from revision {revision} on, every watch was ended by a compaction before it delivered a change"));
+    }
     findings.count_as(watches, "watcher", "did not catch up within `settle`");
     findings.finish(watches, count(watches, "watcher"))
+}
+
+/// The revision from which watches were only ever compacted, again and again.
+fn endless_compactions(feed: &Feed) -> Option<u64> {
+    let deliveries = || {
+        feed.deliveries
+            .iter()
+            .map(|(_, Delivery(watch, batch))| (watch, batch))
+    };
+    let reached = deliveries()
+        .filter(|(watch, batch)| batch.advances(watch))
+        .map(|(watch, batch)| batch.next_revision(watch))
+        .max()
+        .unwrap_or(0);
+    let later = BTreeSet::from_iter(
+        deliveries()
+            .filter(|(watch, _)| watch.from >= reached)
+            .filter_map(|(_, batch)| batch.compacted),
+    );
+    (later.len() >= MIN_COMPACTIONS && feed.acks.iter().any(|it| Some(&it.revision) > later.last()))
+        .then_some(reached)
 }
 
 /// The last final poll of each stream. The watches of a poll that did not succeed have empty batches.

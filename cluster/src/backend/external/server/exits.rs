@@ -63,8 +63,8 @@ impl Server {
             }
         }
         // A stop signal ends a wrapper script at once, and orphans the server.
-        if !self.programs.iter().any(daemon)
-            && let Some(status) = self.take_orphan_crash()
+        // Any other orphan that the server outlives was a helper.
+        if let Some(status) = self.take_orphan_crash()
             && let Some(index) = self
                 .programs
                 .iter()
@@ -77,10 +77,18 @@ impl Server {
     }
 
     fn take_orphan_crash(&mut self) -> Option<ExitStatus> {
-        self.sandbox
-            .host
-            .take_orphan_crash()
+        self.orphan_crash
+            .take()
+            .or(self.sandbox.host.take_orphan_crash())
             .map(ExitStatus::Signal)
+    }
+
+    /// Whether a process is left, or the next [`Server::pump`] has yet to record the crash of one.
+    pub(super) fn has_remains(&mut self) -> bool {
+        let is_empty = self.sandbox.host.alive().is_empty();
+        self.sandbox.collect_ends();
+        self.orphan_crash = self.orphan_crash.or(self.sandbox.host.take_orphan_crash());
+        !is_empty || self.orphan_crash.is_some()
     }
 
     /// Records a requested exit if it is a crash.
