@@ -18,16 +18,16 @@ fn checkout(appendonly: &str) -> Workdir {
     workdir
 }
 
-#[apply(simulated!)]
+#[apply(slow!)]
 fn the_plan_of_a_finding_tests_the_checkout_that_holds_it() {
     let origin = checkout("no");
     origin
         .run(&[
             "explore",
             "kv.yaml",
-            "--sim",
-            "--runs",
-            "1",
+            "--faults=kill",
+            "--seed=1",
+            "--runs=1",
             "--no-shrink",
             "--out",
             "search",

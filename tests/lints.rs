@@ -41,7 +41,12 @@ fn offences(files: &[(String, String)], banned: &[&str]) -> Vec<String> {
     let mut offences = Vec::new();
     for (name, text) in files {
         for (number, line) in text.lines().enumerate() {
-            let code = line.split("//").next().unwrap_or_default();
+            // `unix::` ends like the name of the crate `nix`.
+            let code = line
+                .split("//")
+                .next()
+                .unwrap_or_default()
+                .replace("unix::fs::", "fs::");
             for pattern in banned {
                 if code.contains(pattern) {
                     offences.push(format!("{name}:{}: {pattern}", number + 1));

@@ -151,5 +151,8 @@ fn a_failed_run_is_minimized() {
     let shrunk = workdir.run(&["shrink", "runs/exit", "--runs", "1", "--jobs", "4"]);
     shrunk.expect_code(0);
     let plan = read(&workdir, "runs/exit/shrunk.yaml");
-    assert!(plan.contains("node.py {ip} exits"), "{plan}");
+    assert!(
+        plan.contains("system: \"./exit-system.yaml\"") && !plan.contains("faults:"),
+        "{plan}"
+    );
 }

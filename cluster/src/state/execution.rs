@@ -1,6 +1,6 @@
 //! `execution.json`: what a deterministic run saves so that a replay can be compared with it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::{fs, io};
 
@@ -30,7 +30,10 @@ pub struct Execution {
     pub was_interrupted: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inputs: Option<Inputs>,
-    /// The saved run's `project.json`, which a replay passes on.
+    /// The checksums that the summary omits because their paths contain a password, by masked path.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub masked_files: BTreeMap<String, u32>,
+    /// The saved run's `plan.project.json`, which a replay passes on.
     #[serde(skip)]
     pub project: Option<Project>,
 }
@@ -51,6 +54,7 @@ impl Execution {
             replay: None,
             was_interrupted: false,
             inputs: None,
+            masked_files: BTreeMap::new(),
             project: None,
         }
     }
@@ -121,7 +125,12 @@ impl Execution {
             .files
             .iter()
             .filter(|&(path, sum)| old.files.get(path).is_some_and(|it| it != sum));
+        let masked = self
+            .masked_files
+            .iter()
+            .filter(|&(path, sum)| original.masked_files.get(path).is_some_and(|it| it != sum));
         let mut changed: Vec<String> = changed
+            .chain(masked)
             .map(|it| it.0)
             .chain(files.map(|it| it.0))
             .cloned()

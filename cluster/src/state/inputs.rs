@@ -39,6 +39,9 @@ pub struct Checkout {
     /// The symbolic link through which the plan reached the project, and its target.
     #[serde(default)]
     pub link: Option<(PathBuf, PathBuf)>,
+    /// The symbolic links on that path, each with its text.
+    #[serde(default)]
+    pub link_texts: BTreeMap<PathBuf, PathBuf>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -58,10 +58,12 @@ pub(super) fn after_fault(context: &Context) -> Option<String> {
         .or_else(|| {
             // A fault under which writes succeeded does not explain why they fail after a later one.
             let limit_us = micros(context.plan.expect.recovered_within?);
-            let ended = context
-                .injections
-                .iter()
-                .rfind(|it| it.was_attempted() && it.healed_us() > last_acked_us)?;
+            let ended = context.injections.iter().rfind(|it| {
+                it.was_attempted()
+                    && it
+                        .healed_us()
+                        .is_some_and(|at_us| Some(at_us) < context.history.phase(Phase::Heal))
+            })?;
             let tolerated_until_us = last_acked_us?.min(ended.begun_us());
             stalled_from(
                 undisturbed_failures(context, |it| it.begun_us() >= tolerated_until_us),

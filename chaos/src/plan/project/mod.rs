@@ -33,8 +33,8 @@ pub struct Project {
 }
 
 impl Project {
-    /// The file in a saved run.
-    pub const FILE: &str = "project.json";
+    /// The file in a saved run. Like each `plan.*`, it may hold a literal password.
+    pub const FILE: &str = "plan.project.json";
 
     /// The root of the checkout that a plan tests, and the directory in it that has the description.
     pub fn checkout(plan: &Plan) -> Option<(PathBuf, PathBuf)> {

@@ -15,6 +15,9 @@ use crate::supervisor::clock::{MILLISECOND, Nanos};
 use crate::supervisor::image::SCRATCH;
 use crate::supervisor::machine::{Machine, ROOT, State};
 
+/// The buffers that one call gets through the scratch memory.
+const MAX_SPANS: usize = 128;
+
 #[derive(Clone, Copy)]
 pub struct DiskCall {
     /// The file that it writes.
@@ -33,7 +36,8 @@ impl Machine {
             .split_writers
             .get(&file)
             .and_then(|&id| self.threads.get(id)?.pending.as_ref()?.disk_call);
-        if writer.is_some_and(|it| it.file == Some(file) && it.result.is_none()) {
+        if writer.is_some_and(|it| it.file == Some(file) && it.result.is_none_or(|it| it.is_err()))
+        {
             self.pending(call).retry_after = Some(MILLISECOND);
             return Ok(Outcome::Block(OnSignal::Ignore));
         }
@@ -75,6 +79,18 @@ impl Machine {
         let mut state = self.pending(call).disk_call.expect("a disk call");
         loop {
             if let Some(result) = state.result.filter(|_| !state.needs_follow_up) {
+                // A write that fails leaves the file position alone.
+                if result.is_err() && state.written > 0 && call.offset().is_none() {
+                    self.execute(
+                        call,
+                        Sysno::lseek,
+                        &[
+                            call.args[0],
+                            state.written.wrapping_neg(),
+                            libc::SEEK_CUR as u64,
+                        ],
+                    )?;
+                }
                 return result.map(Outcome::Return);
             }
             let page = &self.processes[ROOT].page;
@@ -124,11 +140,12 @@ impl Machine {
         written: &mut u64,
     ) -> Option<nix::Result<u64>> {
         let rest = |done: u64| {
-            Message::of(call)
+            let message = Message::of(call)
                 .ok()
-                .filter(|_| call.name != Sysno::sendfile)?
-                .skip(done as usize)
-                .first_span()
+                .filter(|_| call.name != Sysno::sendfile);
+            message.map_or(Vec::new(), |it| {
+                it.skip(done as usize).spans().take(MAX_SPANS).collect()
+            })
         };
         let is_split = *written > 0;
         let result = if is_split {
@@ -138,18 +155,20 @@ impl Machine {
             } else {
                 0
             };
-            call.tid
-                .write(SCRATCH, rest(*written).unwrap_or_default())
-                .and_then(|()| {
-                    self.execute(
-                        call,
-                        Sysno::pwritev2,
-                        &[call.args[0], SCRATCH, 1, offset, 0, flags],
-                    )
-                })
+            let spans = rest(*written);
+            call.tid.write_all(SCRATCH, &spans).and_then(|()| {
+                self.execute(
+                    call,
+                    Sysno::pwritev2,
+                    &[call.args[0], SCRATCH, spans.len() as u64, offset, 0, flags],
+                )
+            })
         } else {
             self.execute(call, call.name, &[])
         };
+        if self.is_hold_requested() {
+            self.split_writers.insert(file, call.thread);
+        }
         match result {
             Err(Errno::EINTR) if self.is_hold_requested() => return None,
             Ok(0) | Err(Errno::ENOSPC) if is_split => return Some(Ok(*written)),
@@ -157,8 +176,7 @@ impl Machine {
             Ok(bytes) => *written += bytes,
         }
         self.touch(call, file, Change::Contents);
-        if (is_split || self.is_hold_requested()) && rest(*written).is_some() {
-            self.split_writers.insert(file, call.thread);
+        if (is_split || self.is_hold_requested()) && !rest(*written).is_empty() {
             return None;
         }
         Some(Ok(*written))

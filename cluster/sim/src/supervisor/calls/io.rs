@@ -225,7 +225,7 @@ impl Machine {
             let done = self.pending(call).progress;
             let message = Message::of(call)?.skip(done);
             // Ancillary data ends the call.
-            if let Some([address, length]) = message.first_span().filter(|_| ending[0] == 0) {
+            if let Some([address, length]) = message.spans().next().filter(|_| ending[0] == 0) {
                 call.tid.write(
                     SCRATCH,
                     [

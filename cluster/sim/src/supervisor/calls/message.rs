@@ -165,8 +165,8 @@ impl Message {
         self
     }
 
-    pub fn first_span(&self) -> Option<Span> {
-        self.spans.iter().copied().find(|[_, length]| *length > 0)
+    pub fn spans(&self) -> impl Iterator<Item = Span> {
+        self.spans.iter().copied().filter(|[_, length]| *length > 0)
     }
 
     pub fn data(&self, limit: usize) -> nix::Result<Vec<u8>> {

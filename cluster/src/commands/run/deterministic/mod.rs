@@ -162,7 +162,7 @@ impl DeterministicRun<'_> {
         let mut execution = Execution::new(&dir, seed, job.epoch, summary.unwrap_or_else(killed));
         if let Some(description) = plan.system.description() {
             let trace = dir.path().join("calls.txt");
-            secrets::remove(description, &mut execution.summary, &trace)
+            secrets::remove(description, &mut execution, &trace)
                 .map_err(|error| Failure::file("write", &trace, error))?;
         }
         execution.was_interrupted = self.interrupt.is_set();

@@ -5,24 +5,41 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use paxosctl_engine::system::Description;
-use paxosctl_sim::Summary;
 
 use crate::program::redact::{self, LogMasker};
+use crate::program::state::Execution;
+
+pub(super) fn has_password(path: &str) -> bool {
+    redact::mask(path) != path
+}
 
 pub(super) fn remove(
     description: &Description,
-    summary: &mut Summary,
+    Execution {
+        summary,
+        masked_files,
+        ..
+    }: &mut Execution,
     trace: &Path,
 ) -> io::Result<()> {
     redact::register(description);
     if !redact::has_passwords() {
         return Ok(());
     }
-    let is_clean = |path: &String| redact::mask(path) == *path;
-    summary.files.retain(|path, _| is_clean(path));
+    let mut withhold = |path: &str, sum: u32| {
+        has_password(path)
+            .then(|| masked_files.insert(redact::mask(path), sum))
+            .is_some()
+    };
+    summary.programs.retain(|path, sum| {
+        summary.commands.values().any(|it| it == path) || !withhold(path, *sum)
+    });
+    summary
+        .files
+        .retain(|path, sum| !withhold(path, (*sum).into()));
     summary
         .listings
-        .retain(|path, listing| is_clean(path) && listing.keys().all(is_clean));
+        .retain(|path, listing| !listing.keys().chain([path]).any(|it| has_password(it)));
     let Ok(mut file) = File::options().read(true).write(true).open(trace) else {
         return Ok(());
     };

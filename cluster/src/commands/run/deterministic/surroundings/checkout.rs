@@ -51,6 +51,11 @@ impl Checkout {
             plan: plan.path.canonicalize().ok().zip(checksum(&plan.path)),
             markers: entries.filter(is_yaml).take(MAX_MARKERS).collect(),
             is_repository: is_repository(&root),
+            link_texts: link
+                .iter()
+                .flat_map(|it| it.1.ancestors())
+                .filter_map(|it| Some((it.to_owned(), it.read_link().ok()?)))
+                .collect(),
             link: link.map(|(target, link)| (link.to_owned(), target.to_owned())),
             root,
             here,

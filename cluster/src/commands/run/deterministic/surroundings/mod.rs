@@ -201,8 +201,11 @@ impl Surroundings {
         self.inputs.modes.clone_from(&saved.modes);
         self.placements.extend(
             checkout
-                .link
+                .link_texts
                 .clone()
+                .into_iter()
+                .filter(|(link, text)| link.read_link().ok().as_ref() != Some(text))
+                .chain(checkout.link.clone())
                 .map(|(link, target)| (link, Placement::Link(target))),
         );
         let own = files(summary).filter(|it| {
@@ -334,6 +337,11 @@ impl Surroundings {
     /// The inputs of the finished run.
     pub fn inputs(&self, plan: &Plan, summary: &Summary) -> Inputs {
         let mut inputs = self.inputs.clone();
+        if let Some(checkout) = &mut inputs.checkout {
+            checkout
+                .markers
+                .retain(|it| !super::secrets::has_password(&it.to_string_lossy()));
+        }
         inputs.modes = files(summary)
             .filter_map(|it| self.locate(it).zip(mode(&self.real(it))))
             .collect();
