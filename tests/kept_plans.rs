@@ -25,7 +25,7 @@ fn the_plan_of_a_finding_tests_the_checkout_that_holds_it() {
         .run(&[
             "explore",
             "kv.yaml",
-            "--faults=kill",
+            "--fail-fast",
             "--seed=1",
             "--runs=1",
             "--no-shrink",
