@@ -18,6 +18,7 @@ use crate::supervisor::project::inode_of;
 
 /// Only procfs has this block size.
 const PROC_BLOCK: i64 = 1024;
+const PROC_LINKS: u64 = 100;
 /// Above the numbers of ordinary files, but within the `int` that `netstat` reads.
 const FIRST_TRANSIENT_INODE: u64 = 1 << 30;
 /// Every file system appears to have this size, and to be nine tenths empty.
@@ -119,9 +120,10 @@ impl Machine {
         };
         file.times = [times.accessed, modified, times.changed, times.born]
             .map(|time| time.unwrap_or(unstamped));
-        // The link count of `/proc` includes the processes of the whole machine.
-        if file.block == PROC_BLOCK && inode == 1 {
-            file.links = 1;
+        // The link count of `/proc` includes the processes of the whole machine. Libraries check it, and the inode number.
+        let is_proc_root = file.block == PROC_BLOCK && inode == 1;
+        if is_proc_root {
+            file.links = PROC_LINKS;
         }
         // The harness compares the other fields with those that its devices see.
         if call.is_harness {
@@ -133,7 +135,7 @@ impl Machine {
             None if is_of_run => [RUN_DEVICE, inode],
             None => [
                 *files.devices.entry(device).or_insert(next_device),
-                if is_transient {
+                if is_transient && !is_proc_root {
                     files.renumber(identity)
                 } else {
                     inode

@@ -108,6 +108,8 @@ impl Machine {
                 .and(call.tid.write(second, 0_u64))?,
             Sysno::clock_gettime => {
                 let time = match call.int(0) {
+                    // The clock of a descriptor, which only a PTP device has.
+                    id @ ..0 if id & 7 == 3 => return Err(Errno::EINVAL),
                     ..0 | libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID => {
                         self.processes[call.process].cpu
                     }
