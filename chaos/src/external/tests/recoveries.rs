@@ -198,3 +198,27 @@ fn a_register_that_accepts_only_cas_has_not_recovered() {
     run.plan.expect.recovered_within = Some(Duration::from_secs(2));
     assert_eq!(outcome(&run.check(), "recovered"), Some(Outcome::Violated));
 }
+
+#[test]
+fn a_fault_that_was_tolerated_does_not_excuse_a_later_outage() {
+    for (outage, expected) in [
+        (700..4_000, Outcome::Inconclusive),
+        (3_500..4_000, Outcome::Holds),
+    ] {
+        let mut run = adds(outage, 4_000);
+        // s2 is down from 300 ms on, and s1 from 400 to 600 ms.
+        kill(&mut run);
+        let first = run.lines.iter().find(|it| matches!(it, Line::Action(_)));
+        let lasting =
+            serde_json::from_str(&json!(first).to_string().replace("s1", "s2")).expect("a line");
+        for line in &mut run.lines {
+            if let Line::Action(action) = line {
+                (action.at_us, action.done_us, action.firing) =
+                    (action.at_us + 100_000, action.done_us + 100_000, 2);
+            }
+        }
+        run.lines.insert(0, lasting);
+        run.plan.expect.recovered_within = Some(Duration::from_secs(1));
+        assert_eq!(outcome(&run.check(), "traffic"), Some(expected));
+    }
+}

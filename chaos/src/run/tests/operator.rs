@@ -434,7 +434,7 @@ fn removals_take_turns_and_leave_a_quorum() {
 #[test]
 fn only_a_lasting_difference_violates_converged() {
     use Judged::{Holds, Inconclusive, NotJudged, Violated};
-    let cases: [(Script, Judged, Judged); 7] = [
+    let cases: [(Script, Judged, Judged); 8] = [
         (DIVERGED, Violated, Violated),
         (
             |second, server| Ok((server == "s2" && second < 29).to_string()),
@@ -453,6 +453,11 @@ fn only_a_lasting_difference_violates_converged() {
             Inconclusive,
         ),
         (|_, _| Ok(String::new()), Inconclusive, NotJudged),
+        (
+            |second, _| Ok("7".repeat(usize::from(second == 0))),
+            Inconclusive,
+            Inconclusive,
+        ),
         (FAILS, Inconclusive, NotJudged),
     ];
     for (index, (script, own, inherited)) in cases.into_iter().enumerate() {
@@ -521,4 +526,17 @@ fn contradictory_actions_are_rejected() {
         assert!(errors.contains(error), "{errors}");
     }
     assert!(parse(SYSTEM, "faults: [{at: 1s, do: {defrag: s1}, for: 1s}]").is_err());
+}
+
+#[test]
+fn a_witness_beside_replicas_that_began_empty_may_restart() {
+    let mut store = with_digests(|second, server| {
+        Ok(match (second, server) {
+            (_, "s3") => "-",
+            (0, _) => "",
+            _ => "7",
+        }
+        .to_owned())
+    });
+    expect(&mut store, "{at: 1s, restart: s3}", Verdict::Pass);
 }
