@@ -25,5 +25,5 @@ fn the_link_count_of_proc_hides_the_machines_processes() {
     );
     assert_replays(&workdir, "plan.yaml");
     let output = read(&workdir, "first", "nodes/s1/output.log");
-    assert!(output.contains("links: 1."), "{output}");
+    assert!(output.contains("links: 100."), "{output}");
 }

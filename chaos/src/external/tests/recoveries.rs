@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::faults::kill;
+use super::faults::{add_action, kill};
 use super::{SyntheticRun, outcome, synthetic_run};
-use crate::history::Line;
+use crate::history::{FaultStep, HEAL, Line};
 use crate::record::SidecarState;
 use crate::report::TerminalStyle;
 use crate::result::{Outcome, Verdict};
 use crate::system::Claim;
-use crate::under_test::Readiness;
+use crate::under_test::{Action, NodeChange, Readiness};
 use crate::workload::Model;
 
 /// Adds an element every 10 ms until `end`. The adds fail during `outage`.
@@ -218,7 +218,25 @@ fn a_fault_that_was_tolerated_does_not_excuse_a_later_outage() {
             }
         }
         run.lines.insert(0, lasting);
+        let started = NodeChange::Started {
+            node: "s2".to_owned(),
+            pid: 8,
+        };
+        let start = Action::Start {
+            nodes: vec!["s2".to_owned()],
+        };
+        add_action(&mut run, FaultStep::Heal, 9_000, start, vec![started]);
+        if let Some(Line::Action(last)) = run.lines.last_mut() {
+            last.fault = HEAL.to_owned();
+        }
+        run.lines.push(readiness("s1", 610, true));
         run.plan.expect.recovered_within = Some(Duration::from_secs(1));
-        assert_eq!(outcome(&run.check(), "traffic"), Some(expected));
+        let result = run.check();
+        assert_eq!(
+            outcome(&result, "traffic"),
+            Some(expected),
+            "{:?}",
+            result.reasons
+        );
     }
 }

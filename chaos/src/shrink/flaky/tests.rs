@@ -230,7 +230,12 @@ fn successes(seeds: u64) -> Vec<u64> {
                 continue;
             };
             let fresh = &model.started[model.started.len() - result.rate.runs as usize..];
-            assert!(fresh.iter().all(|run| *run == small) && !fresh.is_empty());
+            assert!(
+                (1..)
+                    .zip(fresh)
+                    .all(|(offset, run)| *run == super::reseeded(&small, offset))
+                    && !fresh.is_empty()
+            );
             let rate = model.true_rate(&small);
             good += u64::from(small.faults.len() <= 4 && rate >= 0.5);
             faults += small.faults.len();

@@ -57,7 +57,8 @@ pub const BUGS: [(Bug, &str, &[&str]); 19] = [
     (Bug::DecreasesRevision, "revisions", &["watch-gap", "lost"]),
     (Bug::MisreportsRevision, "revisions", &["watch-gap", "lost"]),
     (Bug::FailsButApplies, "invented", &["lost"]),
-    (Bug::KeepsDeletedKey, "lost", &[]),
+    // Reads show the key while deletes find it missing.
+    (Bug::KeepsDeletedKey, "lost", &["linearizable"]),
     (Bug::LosesTail, "lost", &["linearizable"]),
     (Bug::StaleRead, "linearizable", &[]),
     (Bug::IgnoresDelete, "linearizable", &[]),
