@@ -215,7 +215,12 @@ impl Counters {
         let delays = by_node.into_iter().map(|(root, [live, new])| {
             let used =
                 Duration::from_secs_f64(self.ticks_since(before, root) as f64 / TICKS_PER_SECOND);
-            let of_exited = used.saturating_sub(live.running + ROUNDING);
+            // The load multiplies the error, and too low an estimate would accuse the system.
+            let of_exited = match used.saturating_sub(live.running) {
+                time if time > ROUNDING => time + ROUNDING,
+                _ if new.waiting.is_zero() => Duration::ZERO,
+                time => time,
+            };
             let of_new = new.waiting.div_duration_f64(new.running + TIME_SLICE);
             (
                 root,
@@ -382,7 +387,7 @@ mod tests {
 
     #[test]
     fn threads_that_exited_waited_as_the_load_implies() {
-        for (load, node_ticks, expected_ms) in [(8.0, 12, 700), (1.0, 12, 0), (8.0, 2, 0)] {
+        for (load, node_ticks, expected_ms) in [(8.0, 8, 700), (1.0, 12, 0), (8.0, 2, 0)] {
             let [mut before, mut after] = one_second(&[(1, 0)], 0, 200);
             (before.load, after.load, after.node_ticks) = (load, load, [(1, node_ticks)].into());
             assert_eq!(after.delays_since(&before)[&1].as_millis(), expected_ms);
