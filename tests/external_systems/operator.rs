@@ -53,7 +53,11 @@ fn a_digest_excludes_stderr_and_removed_servers() {
 fn an_etcd_member_rejoins_while_another_stays_removed() {
     require(&[Need::Hosts, Need::Program("etcd")]);
     let system = "{use: etcd, arguments: --strict-reconfig-check=false}";
-    let report = run_actions(system, 5, &["{remove: s5}", "{remove: s4}, for: 2s"]);
+    let report = run_actions(
+        system,
+        5,
+        &["{remove: follower}", "{remove: follower}, for: 2s"],
+    );
     assert!(report.contains("digests of 4 replicas"), "{report}");
 }
 
