@@ -81,3 +81,35 @@ fn a_replay_uses_the_callers_checkout_and_programs_at_their_recorded_paths() {
         "{differences}"
     );
 }
+
+#[apply(slow!)]
+fn a_run_that_was_started_through_a_link_replays_in_the_moved_project() {
+    require(&[Need::Disks, Need::Program("redis-server")]);
+    let [project, bin] = checkout();
+    let parent = Workdir::new();
+    let [first, link] = ["first", "link"].map(|name| parent.path().join(name));
+    fs::rename(project.path(), &first).expect("a project");
+    std::os::unix::fs::symlink("first", &link).expect("a link");
+    let outside = [parent, bin];
+    run(
+        &outside,
+        &[
+            &link.join("plan.yaml").to_string_lossy(),
+            "--out",
+            "link/run",
+        ],
+    );
+    fs::remove_file(link).expect("a link");
+    fs::rename(first, project.path()).expect("a project");
+
+    assert!(
+        project
+            .run(&["run", "run"])
+            .expect_code(2)
+            .stderr
+            .contains("--sim")
+    );
+    let [_parent, bin] = outside;
+    let identical = serde_json::json!({"diverged_after_us": null, "changed_programs": [], "directory": project.path()});
+    assert_eq!(run(&[project, bin], &["run"]), identical);
+}

@@ -62,7 +62,7 @@ pub(crate) use lower::roles_tests;
 pub use node_names::FaultContext;
 pub(crate) use overrides::overrides;
 pub use path_suggestions::nearest;
-pub use project::{Project, lint as checkout_lint};
+pub use project::{Project, is_repository, lint as checkout_lint};
 pub use shell::{join_words, shell_quote};
 pub use time_scale::{MAX_SCALE, MIN_SCALE};
 pub use trigger::{

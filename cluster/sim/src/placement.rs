@@ -52,15 +52,21 @@ fn bind(from: &Path, to: &Path) -> io::Result<()> {
     )?)
 }
 
-fn replace_text(path: &Path, text: &str) -> io::Result<()> {
+/// An empty file system in which a placement is prepared.
+fn mount_staging() -> io::Result<&'static Path> {
     let staging = Path::new(crate::PRIVATE_DIR);
     mount(
         Some("tmpfs"),
         staging,
         Some("tmpfs"),
         MsFlags::empty(),
-        NONE,
+        Some("mode=755"),
     )?;
+    Ok(staging)
+}
+
+fn replace_text(path: &Path, text: &str) -> io::Result<()> {
+    let staging = mount_staging()?;
     let copy = staging.join("copy");
     fs::write(&copy, text)?;
     fs::set_permissions(&copy, path.metadata()?.permissions())?;
@@ -75,14 +81,7 @@ struct Covers(BTreeSet<u64>);
 impl Covers {
     /// Covers a directory, and leaves out one of its entries.
     fn cover(&mut self, dir: &Path, omitted: &Path) -> io::Result<()> {
-        let staging = Path::new(crate::PRIVATE_DIR);
-        mount(
-            Some("tmpfs"),
-            staging,
-            Some("tmpfs"),
-            MsFlags::empty(),
-            Some("mode=755"),
-        )?;
+        let staging = mount_staging()?;
         // Otherwise the copy of `/dev` would contain it.
         mount(NONE, staging, NONE, MsFlags::MS_UNBINDABLE, NONE)?;
         self.0.insert(staging.metadata()?.dev());

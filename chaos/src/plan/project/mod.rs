@@ -90,13 +90,15 @@ fn work_dir() -> PathBuf {
     resolved(Path::new("."))
 }
 
+pub fn is_repository(dir: &Path) -> bool {
+    [".git", ".hg", ".jj"]
+        .iter()
+        .any(|name| dir.join(name).exists())
+}
+
 /// The root of the repository that holds a directory. A repository of dotfiles is no project.
 fn repository(dir: &Path) -> Option<&Path> {
-    let root = dir.ancestors().find(|it| {
-        [".git", ".hg", ".jj"]
-            .iter()
-            .any(|name| it.join(name).exists())
-    })?;
+    let root = dir.ancestors().find(|it| is_repository(it))?;
     (std::env::home_dir().as_deref() != Some(root)).then_some(root)
 }
 

@@ -8,15 +8,27 @@ use super::machine::Machine;
 
 pub struct Project {
     root: PathBuf,
-    pub device: u64,
-    /// By the real inode number on that device: the number that programs see, if the file belongs to the project.
-    pub inodes: BTreeMap<u64, Option<u64>>,
+    /// The devices of the root, and of the mounts below it. A replay mounts parts of its copy there.
+    pub devices: Vec<u64>,
+    /// By the real device and inode number: the number that programs see, if the file belongs to the project.
+    pub inodes: BTreeMap<[u64; 2], Option<u64>>,
 }
 
 impl Project {
     pub fn new(root: PathBuf) -> Option<Project> {
+        let mounts = std::fs::read("/proc/self/mounts").unwrap_or_default();
+        let mounts = String::from_utf8_lossy(&mounts);
+        let points = mounts
+            .lines()
+            .filter_map(|line| Some(PathBuf::from(line.split(' ').nth(1)?.replace("\\040", " "))));
+        let below = points
+            .filter(|it| it.starts_with(&root))
+            .flat_map(|it| it.metadata());
         Some(Project {
-            device: root.metadata().ok()?.dev(),
+            devices: below
+                .chain([root.metadata().ok()?])
+                .map(|it| it.dev())
+                .collect(),
             root,
             inodes: BTreeMap::new(),
         })

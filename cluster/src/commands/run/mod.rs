@@ -7,6 +7,7 @@ mod matrix;
 mod merged_reports;
 mod overview;
 pub(super) mod pass_counts;
+mod paths;
 mod retry;
 pub(super) mod save;
 mod series_progress;

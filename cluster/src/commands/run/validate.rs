@@ -115,11 +115,11 @@ fn first_runs(args: &RunArgs) -> Result<Vec<PlannedRun>, Failure> {
     let mut firsts = Vec::new();
     let mut problems = PlanProblems::default();
     let open = |path: &Path| RunDir::open(path).or_else(|_| RunDir::open_with_result(path));
-    let (saved, paths): (Vec<_>, Vec<_>) = args
-        .plans
-        .iter()
-        .cloned()
-        .partition(|path| args.sim && open(path).is_ok() && path.is_dir());
+    let (saved, paths): (Vec<_>, Vec<_>) = args.plans.iter().cloned().partition(|path| {
+        open(path).is_ok()
+            && path.is_dir()
+            && (args.sim || (plans::file(path).is_none() && plans::BuiltIn::find(path).is_none()))
+    });
     for path in saved {
         firsts.push(replay(args, &open(&path)?)?);
     }
@@ -174,6 +174,9 @@ fn replay(args: &RunArgs, dir: &RunDir) -> Result<PlannedRun, Failure> {
         ))
     };
     let original = Execution::load(dir)?.ok_or_else(|| refuse("only a simulated run of an external system can be replayed from its directory; its report has the command that runs it again"))?;
+    if !args.sim {
+        return Err(refuse("this is a saved run; replay it with --sim"));
+    }
     if args.seed.is_some() || args.time_scale != 1.0 || !args.images.is_empty() {
         return Err(refuse(
             "a replay has the seed, time scale and images of the saved run; name a plan to change them",

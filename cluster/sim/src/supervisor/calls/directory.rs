@@ -137,7 +137,10 @@ impl Machine {
     }
 
     fn ordered(&mut self, call: &Call, dir: Identity, mut entries: Vec<Entry>) -> Vec<Entry> {
-        if let Some(project) = self.project.as_ref().filter(|it| it.device == dir[0])
+        if let Some(project) = self
+            .project
+            .as_ref()
+            .filter(|it| it.devices.contains(&dir[0]))
             && let Some(path) =
                 Some(call.tid.path_of(call.int(0))).filter(|path| project.contains(path))
             && self.times_of(call, dir).is_none()

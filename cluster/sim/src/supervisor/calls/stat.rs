@@ -179,8 +179,8 @@ impl Machine {
         let project = self
             .project
             .as_ref()
-            .filter(|it| it.device == device && !call.is_harness)?;
-        if let Some(&known) = project.inodes.get(&inode) {
+            .filter(|it| it.devices.contains(&device) && !call.is_harness)?;
+        if let Some(&known) = project.inodes.get(&[device, inode]) {
             return known;
         }
         let path = if call.tid.read::<u8>(target.path).unwrap_or(0) == 0 {
@@ -206,7 +206,7 @@ impl Machine {
         };
         let project = self.project.as_mut()?;
         let shown = project.contains(&path).then(|| inode_of(&path));
-        *project.inodes.entry(inode).or_insert(shown)
+        *project.inodes.entry([device, inode]).or_insert(shown)
     }
 
     fn execute_stat(&mut self, call: &Call, target: Target) -> nix::Result<()> {

@@ -8,6 +8,7 @@ use paxosctl_engine::under_test::ExecutionMode;
 use serde::Deserialize;
 
 use super::PassCounts;
+use crate::program::commands::run::paths::normalize;
 use crate::program::state::RunDir;
 
 /// Depth of a run directory below a directory of artifacts: job, shard, run.
@@ -68,15 +69,7 @@ impl RunPages {
 /// An absolute path without `..`. Symbolic links are not followed, because a browser does not follow them either when it
 /// resolves a link.
 fn resolved(path: &Path) -> PathBuf {
-    let mut resolved = std::env::current_dir().unwrap_or_default();
-    for component in path.components() {
-        match component {
-            Component::ParentDir => _ = resolved.pop(),
-            Component::CurDir => {}
-            other => resolved.push(other),
-        }
-    }
-    resolved
+    normalize(&std::env::current_dir().unwrap_or_default().join(path))
 }
 
 /// The path that leads from the directory `base` to `path`. Both are absolute.

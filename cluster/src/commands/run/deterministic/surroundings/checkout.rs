@@ -1,20 +1,15 @@
 //! Describes the checkout of a run, and recognizes its copies.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
-use paxosctl_engine::plan::{Plan, Project};
+use paxosctl_engine::plan::{Plan, Project, is_repository};
 use paxosctl_sim::{Summary, checksum};
 
 use super::{files, is_unchanged};
+use crate::program::commands::run::paths::normalize;
 use crate::program::state::Checkout;
 
 const MAX_MARKERS: usize = 100;
-
-fn is_repository(dir: &Path) -> bool {
-    [".git", ".hg", ".jj"]
-        .iter()
-        .any(|it| dir.join(it).exists())
-}
 
 /// The outermost pair of directories below which two paths have the same names, up to the limit of the first.
 fn common_root<'a>(
@@ -43,9 +38,7 @@ impl Checkout {
         };
         let link =
             common_root(&here, &plan.system.description()?.here, &root).filter(|(target, link)| {
-                target != link
-                    && link.canonicalize().is_ok_and(|it| it == *target)
-                    && !link.starts_with(&root)
+                target != link && link.canonicalize().is_ok_and(|it| it == *target)
             });
         let checkout = Checkout {
             plan: plan.path.canonicalize().ok().zip(checksum(&plan.path)),
@@ -70,13 +63,7 @@ impl Checkout {
             .link
             .as_ref()
             .and_then(|(link, target)| Some(target.join(path.strip_prefix(link).ok()?)));
-        let mut normal = PathBuf::new();
-        for part in linked.as_deref().unwrap_or(path).components() {
-            match part {
-                Component::ParentDir => _ = normal.pop(),
-                _ => normal.push(part),
-            }
-        }
+        let normal = normalize(linked.as_deref().unwrap_or(path));
         normal.starts_with(&self.root).then_some(normal)
     }
 

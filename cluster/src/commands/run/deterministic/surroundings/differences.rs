@@ -92,10 +92,7 @@ impl Surroundings {
             Some(self.real(path)).filter(|it| mode(it).is_some_and(|new| new != *old))
         });
         let description = serde_json::to_string(&plan.system.description()).unwrap_or_default();
-        let variables = description
-            .split("{secret:")
-            .skip(1)
-            .filter_map(|it| it.split('}').next())
+        let variables = paxosctl_engine::passwords::references(&description)
             .filter(|it| !self.inputs.releases.contains_key(*it));
         [
             list(used.map(|it| self.real(&it)).filter(is_missing), "missing"),
