@@ -17,9 +17,10 @@ use std::collections::VecDeque;
 use std::task::Poll;
 use std::time::Duration;
 
+use super::Explorer;
 use super::kinds::profile;
 use super::modes::Mode;
-use super::{Explorer, Trial};
+use super::trial::Trial;
 
 /// Calibration gets one part in this many of the time.
 pub const CALIBRATION_ONE_IN: u32 = 5;
@@ -65,7 +66,9 @@ impl Agenda {
         let job_time = limit.saturating_mul(jobs as u32);
         let spent = Duration::from_micros(explorer.report.reach.calibration_us);
         let mut trials = explorer.single_trials();
-        let late = trials.extract_if(.., |it| it.mode == Mode::Progress).next();
+        let late = trials
+            .extract_if(.., |it| it.candidate.mode == Mode::Progress)
+            .next();
         let mut agenda = Agenda {
             late,
             limit,
@@ -196,7 +199,7 @@ impl Agenda {
         fits: impl Fn(&Explorer, &Trial) -> bool,
     ) -> Option<Trial> {
         // A simulated run can take far longer than its traffic.
-        let is_saturated = explorer.subject.is_simulated
+        let is_saturated = explorer.profile.subject.is_simulated
             && explorer.running.iter().any(|it| it.saturated.is_some());
         let may_saturate = elapsed >= self.next_saturation && !is_saturated;
         let mut numbers = self.numbers.take()?;
@@ -205,7 +208,7 @@ impl Agenda {
             .find(|trial| fits(explorer, trial))?;
         self.numbers = Some(numbers);
         if trial.saturated.is_some() {
-            self.next_saturation = elapsed + trial.length * SATURATED_ONE_IN;
+            self.next_saturation = elapsed + trial.length() * SATURATED_ONE_IN;
         }
         explorer.running.push(trial.clone());
         Some(trial)

@@ -3,8 +3,8 @@
 use paxosctl_judge::OrderBy;
 
 use super::Explorer;
+use super::summary::KindStatus;
 use crate::fault::{FaultKind, SearchProfile, SelectorKind};
-use crate::report::KindStatus;
 use crate::system::System;
 
 /// Whether the kind destroys synced data. Together with any second fault that can cost a correct system its only copy
@@ -45,12 +45,12 @@ pub(super) fn is_claimed(system: &System, kind: &FaultKind) -> bool {
 impl Explorer {
     /// Enters every kind that can be injected into the report, and the claimed kinds into the search.
     pub(super) fn choose_kinds(&mut self) {
-        let base = &self.subject.base;
+        let base = &self.profile.subject.base;
         let servers = base.cluster.servers;
-        let tolerates_any = self.subject.intolerant(servers).len() < usize::from(servers);
+        let tolerates_any = self.profile.subject.intolerant(servers).len() < usize::from(servers);
         for (kind, _) in FaultKind::explored() {
             let needs_tolerance = is_destructive(kind)
-                || (self.subject.spares_majority() && kind.target != SelectorKind::Links);
+                || (self.profile.subject.spares_majority() && kind.target != SelectorKind::Links);
             let is_claimed = is_claimed(&base.system, kind);
             let is_possible = kind.unsupported_hint(&base.system.classes()).is_none()
                 && kind.is_possible(servers, false)
@@ -58,7 +58,7 @@ impl Explorer {
             if !is_possible || (is_destructive(kind) && !is_claimed) {
                 continue;
             }
-            if kind.needs_simulation && !self.subject.is_simulated {
+            if kind.needs_simulation && !self.profile.subject.is_simulated {
                 if is_claimed {
                     self.report.kind_mut(kind.name).status = KindStatus::Unavailable;
                     (self.report).add_note(format!("`{}` needs `explore --sim`", kind.name));
@@ -70,7 +70,7 @@ impl Explorer {
                 false => KindStatus::Unclaimed,
             };
             self.report.kind_mut(kind.name).status = status;
-            self.kinds.extend(is_claimed.then_some(kind.name));
+            self.profile.kinds.extend(is_claimed.then_some(kind.name));
         }
     }
 }

@@ -6,13 +6,16 @@
 use std::collections::BTreeSet;
 use std::iter::once;
 
-use super::{Attempt, Explorer, Purpose, Recorded, Subject, Trial};
+use super::Explorer;
+use super::profile::Profile;
+use super::review::Recorded;
+use super::subject::Subject;
+use super::summary::evidence::ModeStatus;
+use super::trial::{Attempt, Purpose, Trial};
 use crate::history::Line;
-use crate::report::exploration::evidence::ModeStatus;
-use crate::result::Outcome::NotJudged;
-use crate::result::RunResult;
+use crate::result::{Outcome, RunResult};
 use crate::system::Claim;
-use crate::workload::{Model, OpKind, Outcome};
+use crate::workload::{self, Model, OpKind};
 
 /// A `cas` may fail on a correct system, so fewer failures than this say nothing about its support.
 const MIN_FAILED_CAS: usize = 10;
@@ -23,9 +26,10 @@ const OPTIONAL: [(Model, Mode); 3] = [
     (Model::Watch, Mode::Progress),
 ];
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Mode {
     /// The workload's default load.
+    #[default]
     Plain,
     Transactions,
     Groups,
@@ -86,12 +90,12 @@ impl Explorer {
                     calls.insert(call.id);
                 }
                 Line::Return(response) if calls.contains(&response.id) => {
-                    if response.outcome == Outcome::Ok {
+                    if response.outcome == workload::Outcome::Ok {
                         return;
                     }
                     error = error.or(response.error);
                 }
-                Line::Return(response) => has_others |= response.outcome == Outcome::Ok,
+                Line::Return(response) => has_others |= response.outcome == workload::Outcome::Ok,
                 _ => {}
             }
         }
@@ -102,7 +106,7 @@ impl Explorer {
         if operation != OpKind::Cas || (lacks_cas && trial.purpose == Purpose::Screening) {
             self.unserved.insert(trial.name.clone(), reason);
         } else if lacks_cas {
-            self.uses_cas = false;
+            self.profile.uses_cas = false;
             self.leave_out("register with cas".to_owned(), &reason);
         }
     }
@@ -111,14 +115,14 @@ impl Explorer {
     fn is_probe(&self, trial: &Trial) -> bool {
         (matches!(trial.purpose, Purpose::Baseline | Purpose::Variant)
             || self.screens_workload(trial))
-            && trial.servers == self.sizes[0]
-            && self.subject.base.traffic.is_empty()
+            && trial.candidate.servers == self.profile.sizes[0]
+            && self.profile.subject.base.traffic.is_empty()
     }
 
     fn probed_operation(&self, trial: &Trial) -> Option<OpKind> {
-        match trial.mode {
+        match trial.candidate.mode {
             _ if !self.is_probe(trial) => None,
-            Mode::Plain => (trial.workload == Model::Register).then_some(OpKind::Cas),
+            Mode::Plain => (trial.candidate.workload == Model::Register).then_some(OpKind::Cas),
             Mode::Transactions => Some(OpKind::Txn),
             Mode::Groups => Some(OpKind::Poll),
             Mode::Progress => None,
@@ -132,9 +136,9 @@ impl Explorer {
         result: &RunResult,
     ) -> Option<Recorded> {
         // A client without notifications ignores the request, so its polls succeed.
-        let lacks_progress = trial.mode == Mode::Progress
+        let lacks_progress = trial.candidate.mode == Mode::Progress
             && self.is_probe(trial)
-            && (result.check("watch-progress")).is_some_and(|it| it.outcome == NotJudged);
+            && (result.check("watch-progress")).is_some_and(|it| it.outcome == Outcome::NotJudged);
         let reason = match lacks_progress {
             true => "no progress notification arrived".to_owned(),
             false => self.unserved.remove(&trial.name)?,
@@ -160,8 +164,8 @@ impl Explorer {
             false => ModeStatus::LeftOut,
         };
         self.report.evidence.modes.insert(trial.label(), status);
-        if is_usable && !self.modes.contains(&trial.mode) {
-            self.modes.push(trial.mode);
+        if is_usable && !self.profile.modes.contains(&trial.candidate.mode) {
+            self.profile.modes.push(trial.candidate.mode);
         }
     }
 
@@ -169,7 +173,9 @@ impl Explorer {
         (self.report).add_note(format!("{mode} is left out, because {reason}"));
         self.report.evidence.modes.insert(mode, ModeStatus::LeftOut);
     }
+}
 
+impl Profile {
     /// The modes of a workload that the search uses.
     pub(super) fn modes_of(&self, workload: Model) -> Vec<Mode> {
         let used = (OPTIONAL.into_iter())
@@ -177,18 +183,5 @@ impl Explorer {
         once(Mode::Plain)
             .chain(used.map(|(_, mode)| mode))
             .collect()
-    }
-
-    /// The further entries of a run's main load, each with a leading comma.
-    pub(super) fn load_options(&self, workload: Model, mode: Mode) -> &'static str {
-        match mode {
-            Mode::Plain if workload == Model::Register && !self.uses_cas => {
-                ", mix: {read: 1, write: 1}"
-            }
-            Mode::Plain => "",
-            Mode::Transactions => ", mix: {send: 1, poll: 2, txn: 1}, aborts: 25%",
-            Mode::Groups => ", consumers: subscribe",
-            Mode::Progress => ", progress: true",
-        }
     }
 }

@@ -4,9 +4,11 @@
 //! The final reads must still return all the data within a request's timeout. So the writes of a run have a limit, which
 //! rises while the system keeps up, and falls when it cannot return them.
 
-use super::recovery::is_unreadable;
-use super::schedule::Schedule;
-use super::{Explorer, Trial};
+use super::Explorer;
+use super::generate::schedule::Schedule;
+use super::generate::traffic::MAX_WRITES;
+use super::review::recovery::is_unreadable;
+use super::trial::Trial;
 use crate::fault::kill::KILL;
 use crate::fault::power_off::POWER_OFF;
 use crate::result::RunResult;
@@ -33,12 +35,12 @@ impl Explorer {
     /// the same number with an ordinary load.
     pub(super) fn adapt_saturation(&mut self, trial: &Trial, result: &RunResult) -> Option<Trial> {
         let number = trial.saturated?;
-        let (limit, acked) = (&mut self.write_limit, result.traffic.acked);
+        let (limit, acked) = (&mut self.profile.write_limit, result.traffic.acked);
         if !is_unreadable(result) {
             limit.current = limit.current.max(acked * 3).min(limit.ceiling);
             return None;
         }
-        if acked as f64 <= super::traffic::MAX_WRITES {
+        if acked as f64 <= MAX_WRITES {
             return None;
         }
         limit.ceiling = limit.ceiling.min(acked / 2);

@@ -7,16 +7,18 @@
 
 use std::time::Duration;
 
-use super::decisions::has_open_check;
+use super::Explorer;
 use super::kinds::is_destructive;
 use super::modes::Mode;
+use super::review::decisions::has_open_check;
 use super::subject::weight;
-use super::{Explorer, Purpose, Timing, Trial};
+use super::summary::evidence::ModeStatus;
+use super::timing::Timing;
+use super::trial::{Purpose, Trial};
 use crate::fault::kill::KILL;
 use crate::fault::partition::PARTITION;
 use crate::fault::{FaultKind, HealPolicy};
 use crate::plan::Plan;
-use crate::report::exploration::evidence::ModeStatus;
 use crate::result::RunResult;
 use crate::workload::Model;
 
@@ -57,7 +59,7 @@ impl Explorer {
                 Some(kind) if restarts(kind) => restarting.push(trial),
                 Some(_) => others.push(trial),
                 // The damage of a fault could go unnoticed in this workload.
-                None if weight(trial.workload) < weight(Model::Register) => {
+                None if weight(trial.candidate.workload) < weight(Model::Register) => {
                     separate.push(vec![trial]);
                 }
                 None => combined.push(vec![trial]),
@@ -71,10 +73,11 @@ impl Explorer {
         }
         combined.extend(separate);
         let spent = Duration::from_micros(self.report.reach.calibration_us);
-        let left = job_time.saturating_sub(spent + self.timing.overhead * combined.len() as u32);
+        let left =
+            job_time.saturating_sub(spent + self.profile.timing.overhead * combined.len() as u32);
         let affordable = left.as_secs_f64() / (combined.len() as f64 * PACES_PER_SCREENING);
         let affordable = affordable.max(Timing::MIN_PACE.as_secs_f64());
-        let pace = self.timing.pace().1.min(affordable);
+        let pace = self.profile.timing.pace().1.min(affordable);
         let runs = combined.into_iter().map(|group| match &group[..] {
             [only] if only.single_kind().is_some() => only.clone(),
             _ => self.screening(group, pace),
@@ -88,15 +91,21 @@ impl Explorer {
         let mut kinds: Vec<_> = replaced.iter().filter_map(Trial::single_kind).collect();
         if kinds.is_empty() {
             kinds = vec![&KILL, &PARTITION];
-            kinds.retain(|kind| self.kinds.contains(kind.name));
+            kinds.retain(|kind| self.profile.kinds.contains(kind.name));
         }
-        let mut schedule = self.schedule(self.rng(&name), pace, self.sizes[0]);
+        let mut schedule =
+            self.profile
+                .schedule(self.profile.rng(&name), pace, self.profile.sizes[0]);
         // A server must rejoin before the next fault, or two would be faulty at once.
         let gap = self.rejoin_gap(&schedule).unwrap_or(0.25);
         let mut length = self.tail();
         for kind in kinds {
             if restarts(kind) {
-                length += self.try_kind(&mut schedule, kind, self.timing.restart < SLOW_RESTART);
+                length += self.try_kind(
+                    &mut schedule,
+                    kind,
+                    self.profile.timing.restart < SLOW_RESTART,
+                );
                 continue;
             }
             // The previous fault may have left the cluster without a leader.
@@ -109,7 +118,7 @@ impl Explorer {
         if schedule.is_empty() {
             return replaced[0].clone();
         }
-        let workload = Some((replaced[0].workload, replaced[0].mode));
+        let workload = Some((replaced[0].candidate.workload, replaced[0].candidate.mode));
         self.replaced.insert(name.clone(), replaced);
         self.calibration_trial(name, Purpose::Screening, workload, schedule, length)
     }
@@ -143,10 +152,10 @@ impl Explorer {
                     self.report.evidence.untried_kinds.remove(kind.name);
                 }
                 Some(_) => self.due.push_back(replaced),
-                None if replaced.mode != Mode::Plain => self.record_mode(&replaced, true),
+                None if replaced.candidate.mode != Mode::Plain => self.record_mode(&replaced, true),
                 None => {
                     self.note_tried(&replaced, None);
-                    self.workloads.push(replaced.workload);
+                    self.profile.workloads.push(replaced.candidate.workload);
                 }
             }
         }

@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::schedule::Schedule;
+use super::Explorer;
+use super::candidate::fault::When;
+use super::generate::schedule::Schedule;
+use super::summary::evidence::UndecidedRun;
+use super::trial::Trial;
 use super::vocabulary::Vocabulary;
-use super::{Explorer, Trial};
 use crate::fault::monotonic_clock::MONOTONIC_CLOCK;
 use crate::fault::pause::PAUSE;
-use crate::fault::search::{log_uniform, millis};
-use crate::report::exploration::evidence::UndecidedRun;
+use crate::fault::search::log_uniform;
 use crate::result::{InconclusiveCause, RunResult, Verdict};
 
 /// Shares of the runs.
@@ -31,7 +33,7 @@ impl Explorer {
     /// Whether the search waits for this run at its time limit. A run of an unclaimed kind cannot change the verdict, and
     /// often waits in vain for a recovery. A saturating load can take many minutes to simulate.
     pub fn awaits(&self, trial: &Trial) -> bool {
-        self.is_claimed(trial) && !(self.subject.is_simulated && trial.saturated.is_some())
+        self.is_claimed(trial) && !(self.profile.subject.is_simulated && trial.saturated.is_some())
     }
 
     /// Keeps the search from passing after a run that the simulation could not decide: its violation was withdrawn, or
@@ -42,7 +44,7 @@ impl Explorer {
         result: &RunResult,
         took: Duration,
     ) -> bool {
-        if !self.subject.is_simulated
+        if !self.profile.subject.is_simulated
             || !self.is_claimed(trial)
             || self.report.evidence.undecided_run.is_some()
         {
@@ -77,24 +79,19 @@ impl Explorer {
         self.report.evidence.undecided_run.is_some()
     }
 
-    /// The `stalls` line of a plan. A stall is a pause of one thread, so it needs that claim.
-    pub(super) fn stalls(&self, trial_name: &str, pace: f64) -> Option<String> {
-        let mut rng = self.rng(&format!("{trial_name} stalls"));
-        let applies = self.subject.is_simulated
-            && self.subject.is_observable()
-            && self.kinds.contains(PAUSE.name);
+    /// The longest stall of a plan, in seconds. A stall is a pause of one thread, so it needs that claim.
+    pub(super) fn stalls(&self, trial_name: &str, pace: f64) -> Option<f64> {
+        let mut rng = self.profile.rng(&format!("{trial_name} stalls"));
+        let applies = self.profile.subject.is_simulated
+            && self.profile.subject.is_observable()
+            && self.profile.kinds.contains(PAUSE.name);
         // A stall that a failure detector notices would make a second server faulty.
-        let most = if self.subject.spares_majority() {
+        let most = if self.profile.subject.spares_majority() {
             0.05
         } else {
             3.0
         };
-        (applies && rng.random_bool(STALL_SHARE)).then(|| {
-            format!(
-                "stalls: {}\n",
-                millis(log_uniform(&mut rng, 0.02, most) * pace)
-            )
-        })
+        (applies && rng.random_bool(STALL_SHARE)).then(|| log_uniform(&mut rng, 0.02, most) * pace)
     }
 }
 
@@ -104,11 +101,14 @@ impl Schedule {
     pub(super) fn crash_points(&mut self, vocabulary: &Vocabulary) {
         let operations = vocabulary.file_operations();
         for _ in 0..3 {
-            let Some(event) = self.event(&operations) else {
+            let Some((event, count)) = self.event(&operations) else {
                 return;
             };
-            let percent = (200.0 / event.count.max(1) as f64).clamp(0.01, 50.0);
-            let when = format!("{}, probability: {percent:.2}%", event.on("any"));
+            let percent = (200.0 / count.max(1) as f64).clamp(0.01, 50.0);
+            let when = When {
+                percent: Some(percent),
+                ..event.on("any")
+            };
             let (crash, down) = (self.crash("trigger()"), self.instant());
             self.add_triggered(when, 2, down, crash);
         }

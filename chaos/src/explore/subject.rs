@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use super::candidate::Candidate;
 use super::kinds::is_claimed;
 use crate::plan::emit::{self, quoted};
 use crate::plan::{Expect, Plan, RandomFaults, TrafficAction};
@@ -207,18 +208,12 @@ impl Subject {
         plan.servers()
     }
 
-    /// The plan's text from `system` on. It includes the loads of the user's plan, stretched to `length`, and with
-    /// `own_faults` ends with the list of that plan's faults.
-    pub(super) fn head(
-        &self,
-        workload: Model,
-        servers: u16,
-        length: Duration,
-        own_faults: bool,
-    ) -> String {
+    /// The parts of a candidate's plan that come from the user: the system, the cluster, and the loads and faults of a plan.
+    pub(super) fn parts(&self, candidate: &Candidate) -> emit::Parts {
         let mut plan = self.base.clone();
-        (plan.cluster.servers, plan.stalls) = (servers, None);
-        plan.faults.retain(|_| own_faults);
+        plan.cluster.servers = candidate.servers;
+        plan.faults.retain(|_| candidate.has_own_faults);
+        let length = candidate.rounded_length();
         for item in &mut plan.traffic {
             if let TrafficAction::Load { load, .. } = &mut item.what {
                 (item.at, load.lasts) = (Duration::ZERO, length);
@@ -227,23 +222,18 @@ impl Subject {
                     .filter(|burst| u128::from(burst.every_ms) < length.as_millis());
             }
         }
-        let text = emit::yaml(&plan);
-        let lines = text.lines().skip(2);
-        let lines = lines.take_while(|line| !line.starts_with("settle:"));
-        let lines = lines.map(|line| format!("{line}\n"));
-        let Some(system) = &self.system else {
-            return lines.collect();
-        };
-        let cluster: String = lines
-            .skip_while(|line| !line.starts_with("cluster:"))
-            .collect();
-        match plan.system.description() {
-            Some(_) => format!(
-                "system: {system}\nworkload: {}\n{cluster}",
-                workload.as_str()
-            ),
-            None => cluster,
+        let mut parts = emit::Parts::of(&plan);
+        if let Some(system) = self
+            .system
+            .as_ref()
+            .filter(|_| plan.system.description().is_some())
+        {
+            parts.system = format!(
+                "system: {system}\nworkload: {}\n",
+                candidate.workload.as_str()
+            );
         }
+        parts
     }
 }
 

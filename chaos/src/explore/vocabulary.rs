@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt;
 
-use super::schedule::{Action, Schedule};
+use super::candidate::fault::{Action, When};
+use super::event::Event;
+use super::generate::schedule::Schedule;
 use crate::history::output_index::literal_text;
-use crate::plan::FileActivity;
-use crate::plan::emit::quoted;
 
 /// Bounds on what is remembered, for servers whose every line differs.
 const MAX_EVENTS: usize = 400;
@@ -154,61 +154,44 @@ impl Vocabulary {
     }
 }
 
-/// A kind of output line or file operation.
-#[derive(Debug)]
-pub(super) struct Event<'a> {
-    /// Its `when` key.
-    key: &'a str,
-    /// The text of the line, or the pattern of the files.
-    text: &'a str,
-    /// The highest number of occurrences in one run.
-    pub count: u64,
-}
-
-impl Event<'_> {
-    fn has_stages(&self) -> bool {
-        FileActivity::EVENTS.contains(&self.key)
-    }
-
-    /// The entry of `when` that waits for this event on `server`, which may be `any`.
-    pub fn on(&self, server: &str) -> String {
-        format!("{}: {{{server}: {}}}", self.key, quoted(self.text))
-    }
-}
-
 impl Schedule {
     /// Draws an event; `None` if none is known.
-    pub(super) fn event<'a>(&mut self, vocabulary: &'a Vocabulary) -> Option<Event<'a>> {
+    pub(super) fn event(&mut self, vocabulary: &Vocabulary) -> Option<(Event, u64)> {
         let (lines, files) = (vocabulary.choices(true), vocabulary.choices(false));
         let at_file = lines.is_empty() || (!files.is_empty() && self.chance(0.45));
         let choices = if at_file { &files } else { &lines };
         let (key, text, count) = (!choices.is_empty()).then(|| self.pick(choices))?;
-        Some(Event { key, text, count })
+        Some((Event::new(key, text), count))
     }
 
     /// The entries of `when` for the next occurrence of a random event; `None` if none is known.
-    pub(super) fn crash_point(&mut self, vocabulary: &Vocabulary) -> Option<String> {
-        let event = self.event(vocabulary)?;
+    pub(super) fn crash_point(&mut self, vocabulary: &Vocabulary) -> Option<When> {
+        let (event, _) = self.event(vocabulary)?;
         let is_before = event.has_stages() && self.chance(0.4);
-        Some(event.on("any") + if is_before { ", stage: before" } else { "" })
+        Some(When {
+            is_before,
+            ..event.on("any")
+        })
     }
 
     /// Adds a few faults that wait for events.
     pub(super) fn triggers(&mut self, vocabulary: &Vocabulary) {
         for _ in 0..self.rng.random_range(1..4) {
-            let Some(event) = self.event(vocabulary) else {
+            let Some((event, count)) = self.event(vocabulary) else {
                 return;
             };
-            let at_file = event.key != PRINTS;
+            let at_file = !event.is_line();
             // A frequent event would otherwise use up its firings at the start of the run.
-            let percent =
-                (self.between(600.0, 2500.0) / event.count.max(1) as f64).clamp(0.5, 80.0);
-            let mut when = format!("{}, probability: {percent:.1}%", event.on("any"));
+            let percent = (self.between(600.0, 2500.0) / count.max(1) as f64).clamp(0.5, 80.0);
+            let mut when = When {
+                percent: Some((percent * 10.0).round() / 10.0),
+                ..event.on("any")
+            };
             if event.has_stages() && self.chance(0.5) {
-                when += ", stage: before";
+                when.is_before = true;
             } else if !at_file && self.chance(0.5) {
                 // The server gets to send the message that the line announces.
-                when += &format!(", and: {}", self.duration(0.004, 0.15));
+                when.delay = Some(self.between(0.004, 0.15));
             }
             let (action, lasts) = self.reaction(at_file);
             // A trigger is disarmed while its fault lasts. A second copy catches the successor of a deposed server.

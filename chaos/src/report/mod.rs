@@ -4,7 +4,7 @@
 
 mod annotations;
 mod ascii_timeline;
-pub(crate) mod exploration;
+mod exploration;
 mod footer;
 mod group_failures;
 mod html;
@@ -27,11 +27,11 @@ mod tests;
 mod text;
 pub(crate) mod timeline;
 
-pub use annotations::{Annotation, workflow_commands};
-pub use exploration::{
+pub use crate::explore::summary::{
     CheckCoverage, Confirmation, Ending, Exploration, Finding, KindCoverage, KindStatus, Origin,
     RunCounts, TriggerCounts,
 };
+pub use annotations::{Annotation, workflow_commands};
 pub use footer::verdict_line;
 pub use group_failures::{FailureGroups, describe_repeats, format_seeds};
 pub(crate) use html::escaped;

@@ -3,7 +3,7 @@
 //! Earlier releases stored `isolation` for every anomaly, and described some exits by another line of their output.
 
 use super::result::violation_kind;
-use crate::report::Finding;
+use crate::explore::summary::Finding;
 use crate::result::FailureSignature;
 
 /// Whether two findings, which different releases may have written, have the same signature.
@@ -21,7 +21,7 @@ fn signature_of_example(finding: &Finding) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::Origin;
+    use crate::explore::summary::Origin;
 
     fn finding(check: &str, signature: &str, example: &str) -> Finding {
         let mut finding = Finding::new(check, signature.to_owned(), Origin::Search);

@@ -5,7 +5,7 @@ use std::task::Poll;
 
 use super::*;
 use crate::explore::Agenda;
-use crate::report::exploration::evidence::ModeStatus;
+use crate::explore::summary::evidence::ModeStatus;
 use crate::result::InconclusiveCause;
 use crate::workload::Model;
 
@@ -23,10 +23,10 @@ fn explore(
     let mut explorer = Explorer::new(subject, 1, None);
     let finish = |explorer: &mut Explorer, trial: &Trial| {
         let plan = plan_of(explorer, trial);
-        let recorded = explorer.record(trial, &plan, &run(&plan), trial.length + start, false);
+        let recorded = explorer.record(trial, &plan, &run(&plan), trial.length() + start, false);
         explorer.record_failover(trial, &[failover; 3]);
         explorer.due.extend(recorded.retry);
-        trial.length + start
+        trial.length() + start
     };
     let baseline = explorer.baseline();
     let mut now = finish(&mut explorer, &baseline);
@@ -43,7 +43,7 @@ fn explore(
                 })
         {
             started.push((now, trial.clone()));
-            running.push((now + trial.length + start, trial));
+            running.push((now + trial.length() + start, trial));
         }
         running.sort_by_key(|(end, _)| std::cmp::Reverse(*end));
         let Some((end, trial)) = running.pop() else {
@@ -84,7 +84,7 @@ fn calibration_keeps_its_share_and_slow_systems_still_pass() {
             .rev()
             .take_while(|(_, it)| is_calibration(it));
         let free: Duration = last
-            .map(|(_, it)| it.length + Duration::from_secs(times[1]))
+            .map(|(_, it)| it.length() + Duration::from_secs(times[1]))
             .sum();
         let spent = Duration::from_micros(report.reach.calibration_us) - free;
         assert!(spent <= LIMIT * jobs as u32 / 5, "{name}: {spent:?}");
@@ -159,7 +159,7 @@ fn saturating_runs_do_not_overlap() {
     started.retain(|(_, trial)| trial.saturated.is_some());
     assert!(started.len() > 3);
     for pair in started.windows(2) {
-        assert!(pair[1].0 >= pair[0].0 + pair[0].1.length * 2);
+        assert!(pair[1].0 >= pair[0].0 + pair[0].1.length() * 2);
     }
 }
 
@@ -167,7 +167,7 @@ fn saturating_runs_do_not_overlap() {
 fn without_a_failover_the_pace_ignores_the_restart_time_until_one_is_seen() {
     for restart_ms in [0, 235, 15_000] {
         let mut explorer = Explorer::new(built_in("etcd"), 1, None);
-        explorer.timing.restart = Duration::from_millis(restart_ms);
+        explorer.profile.timing.restart = Duration::from_millis(restart_ms);
         explorer.finish_measurement();
         assert_eq!(explorer.report.pace_us, [500_000, 4_000_000]);
         let longer = explorer.longer_failover_trial().expect("a measurement");
@@ -185,7 +185,7 @@ fn only_a_simulated_search_stalls_threads_and_tries_monotonic_clocks() {
         let searches = |text| {
             started
                 .iter()
-                .any(|(_, trial)| trial.is_search() && trial.body.contains(text))
+                .any(|(_, trial)| trial.is_search() && trial.body().contains(text))
         };
         assert_eq!(searches("\nstalls: "), is_simulated);
         assert_eq!(report.kinds.contains_key("monotonic_clock"), is_simulated);
@@ -207,7 +207,7 @@ fn a_claimed_kind_that_needs_simulation_prevents_a_pass_in_real_time() {
 fn watches_request_progress_only_late_in_the_search() {
     let (_, started) = explore(built_in("etcd"), [1, 3], 4, holds);
     let mut started = started.into_iter();
-    let first = started.find(|(_, trial)| trial.body.contains("progress: true"));
+    let first = started.find(|(_, trial)| trial.body().contains("progress: true"));
     assert!(first.expect("a run requests progress").0 >= LIMIT / 4 * 3);
 }
 
@@ -223,12 +223,12 @@ fn a_search_with_few_runs_tries_progress_and_reports_a_client_without_it() {
         {
             let plan = plan_of(&explorer, &trial);
             let mut result = holds(&plan);
-            if trial.body.contains("progress: true") {
+            if trial.body().contains("progress: true") {
                 let mut check = result.checks[0].clone();
                 (check.property, check.outcome) = ("watch-progress".to_owned(), outcome);
                 result.checks.push(check);
             }
-            let recorded = explorer.record(&trial, &plan, &result, trial.length, false);
+            let recorded = explorer.record(&trial, &plan, &result, trial.length(), false);
             explorer.due.extend(recorded.retry);
         }
         assert_eq!(
@@ -245,14 +245,14 @@ fn infrequent_notifications_are_checked_under_faults() {
     while let Poll::Ready(Some(trial)) = agenda.next(&mut explorer, Duration::ZERO, 0, |_| true) {
         let plan = plan_of(&explorer, &trial);
         let mut result = holds(&plan);
-        if trial.body.contains("progress: true") {
+        if trial.body().contains("progress: true") {
             let outcome = match trial.purpose {
                 Purpose::Screening => Outcome::NotJudged,
                 _ => Outcome::Holds,
             };
             (result.checks).push(CheckResult::new("watch-progress", outcome, String::new()));
         }
-        let recorded = explorer.record(&trial, &plan, &result, trial.length, false);
+        let recorded = explorer.record(&trial, &plan, &result, trial.length(), false);
         explorer.due.extend(recorded.retry);
     }
     let mut decisions = explorer.report.evidence.decisions.iter();
@@ -272,7 +272,7 @@ fn a_short_search_uses_every_strategy() {
 #[test]
 fn concurrent_runs_do_not_all_take_the_workload_that_has_had_no_faults() {
     let mut explorer = calibrated(built_in("etcd"), 1);
-    explorer.workloads = vec![Model::Set, Model::Mutex];
+    explorer.profile.workloads = vec![Model::Set, Model::Mutex];
     explorer.faulted = ["set".to_owned()].into();
     let mut agenda = Agenda::new(&mut explorer, LIMIT, 8, 1..);
     let mut workloads = Vec::new();
@@ -281,7 +281,7 @@ fn concurrent_runs_do_not_all_take_the_workload_that_has_had_no_faults() {
         else {
             panic!("the search has ended");
         };
-        workloads.extend(trial.is_search().then_some(trial.workload));
+        workloads.extend(trial.is_search().then_some(trial.candidate.workload));
     }
     assert_eq!(workloads[0], Model::Mutex);
     assert!(workloads.contains(&Model::Set));
@@ -328,7 +328,7 @@ fn a_cancelled_simulation_is_reported_if_it_seemed_stuck() {
         let plan = plan_of(&explorer, &trial);
         let mut result = holds(&plan);
         result.set_verdict(Verdict::Interrupted);
-        let recorded = explorer.record(&trial, &plan, &result, trial.length * factor, false);
+        let recorded = explorer.record(&trial, &plan, &result, trial.length() * factor, false);
         assert_eq!(recorded.keeps_run, is_stuck);
         assert_eq!(
             explorer.report.reasons().concat().contains("livelocked"),

@@ -32,7 +32,7 @@ fn retry_of(
     make: impl Fn(&Plan) -> RunResult,
 ) -> Option<Trial> {
     let plan = plan_of(explorer, trial);
-    (explorer.record(trial, &plan, &make(&plan), trial.length, false)).retry
+    (explorer.record(trial, &plan, &make(&plan), trial.length(), false)).retry
 }
 
 fn named(explorer: &Explorer, name: &str) -> Trial {
@@ -132,7 +132,7 @@ fn writes_that_stop_under_one_kind_prevent_a_pass_until_a_repetition_clears_them
     let [kill, pause] = &explorer.take_deferred()[..] else {
         panic!("two repetitions");
     };
-    assert!(!explorer.confirm_retry(kill, kill.length / 2));
+    assert!(!explorer.confirm_retry(kill, kill.length() / 2));
     explorer.record_failure(kill, "no memory");
     record(&mut explorer, pause, holds);
     let text = reasons(&explorer);
@@ -192,7 +192,7 @@ fn a_late_recovery_under_overload_stays_open_until_it_is_repeated() {
     let trial = explorer.search(9).expect("kinds are left");
     let plan = plan_of(&explorer, &trial);
     let late = checked(&plan, "settled", Outcome::Violated, "not ready");
-    let recorded = explorer.record(&trial, &plan, &late, trial.length, true);
+    let recorded = explorer.record(&trial, &plan, &late, trial.length(), true);
     assert!(reasons(&explorer).contains("recovered late"));
     record(&mut explorer, &recorded.retry.expect("a repetition"), holds);
     assert_eq!(reasons(&explorer), "");
@@ -201,7 +201,7 @@ fn a_late_recovery_under_overload_stays_open_until_it_is_repeated() {
 #[test]
 fn a_violation_at_another_size_prevents_a_pass_and_is_not_blamed_on_a_kind() {
     let mut explorer = with_workloads("set", "");
-    explorer.subject.sizes.push(5);
+    explorer.profile.subject.sizes.push(5);
     record_search(&mut explorer, 8, holds);
     for trial in [
         named(&explorer, "no-faults-5-servers"),
@@ -268,7 +268,7 @@ fn a_group_that_tolerates_nothing_is_spared() {
         2,
         "survives: {faults: [kill, partition, delay], spare: majority}",
     );
-    assert_eq!(Vec::from_iter(calibrated(pair, 1).kinds), ["delay"]);
+    assert_eq!(Vec::from_iter(calibrated(pair, 1).profile.kinds), ["delay"]);
 }
 
 #[test]
@@ -325,7 +325,7 @@ fn a_cas_that_fails_under_faults_is_tried_without_them() {
         .remove(0);
     explorer.record_history(&screening, &history("cas", "fail"));
     record(&mut explorer, &screening, holds);
-    assert!(explorer.uses_cas);
+    assert!(explorer.profile.uses_cas);
     assert_eq!(explorer.due[0].name, "no-faults-register");
 }
 
@@ -347,11 +347,11 @@ fn the_search_uses_the_kafka_modes_that_the_client_serves() {
         groups = retry_of(&mut explorer, &trial, holds);
     }
     assert!(reasons(&explorer).starts_with("no run of kafka with transactions with faults"));
-    assert!(explorer.search(9).expect("a trial").body.contains("txn"));
+    assert!(explorer.search(9).expect("a trial").body().contains("txn"));
     record_search(&mut explorer, 1, holds);
     assert_eq!(reasons(&explorer), "");
     let trials = (1..=20).filter_map(|number| explorer.search(number));
-    let text: String = trials.map(|trial| trial.body).collect();
+    let text: String = trials.map(|trial| trial.body()).collect();
     assert!(text.contains("txn") && !text.contains("subscribe"));
     assert!(
         explorer
@@ -361,7 +361,7 @@ fn the_search_uses_the_kafka_modes_that_the_client_serves() {
     );
 
     let weaker = with_workloads("kafka", "claims: at-least-once");
-    assert!((weaker.single_trials().iter()).all(|trial| !trial.body.contains("txn")));
+    assert!((weaker.single_trials().iter()).all(|trial| !trial.body().contains("txn")));
 }
 
 #[test]
@@ -370,10 +370,10 @@ fn a_run_is_expected_to_take_its_traffic_and_the_usual_overhead() {
     let trial = explorer.search(1).expect("kinds are left");
     let plan = plan_of(&explorer, &trial);
     for overhead in [20, 90, 19] {
-        let took = trial.length + Duration::from_secs(overhead);
+        let took = trial.length() + Duration::from_secs(overhead);
         explorer.record(&trial, &plan, &holds(&plan), took, false);
     }
-    let expected = trial.length + Duration::from_secs(20);
+    let expected = trial.length() + Duration::from_secs(20);
     assert!(explorer.confirm_retry(&trial, expected));
     assert!(!explorer.confirm_retry(&trial, expected - Duration::from_secs(1)));
 }
@@ -396,8 +396,8 @@ fn writes_that_stop_some_time_after_a_fault_prevent_a_pass() {
     let mut explorer = with_workloads("set", "");
     record_search(&mut explorer, 8, holds);
     let trial = alone(&explorer, "pause");
-    assert!(trial.length > FAILOVER * 6 + Duration::from_secs(3));
-    let to_us = crate::history::micros(trial.length);
+    assert!(trial.length() > FAILOVER * 6 + Duration::from_secs(3));
+    let to_us = crate::history::micros(trial.length());
     let from_us = to_us - 600_000;
     let retry = retry_of(&mut explorer, &trial, |plan| RunResult {
         write_stall: Some(crate::result::WriteStall { from_us, to_us }),
@@ -455,7 +455,7 @@ fn runs_that_one_fault_kind_explains_are_one_finding() {
         .remove(0);
     let searches = (1..).filter_map(|number| explorer.search(number));
     let mut trials: Vec<_> = searches
-        .filter(|it| it.body.contains("kill:"))
+        .filter(|it| it.body().contains("kill:"))
         .take(2)
         .collect();
     trials.splice(1..1, [screening, named(&explorer, "only-kill")]);

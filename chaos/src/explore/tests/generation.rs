@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::explore::reached;
+use crate::explore::review::reached;
 use crate::fault::FaultEffect;
 use crate::history::micros;
 use crate::result::InconclusiveCause;
@@ -83,17 +83,17 @@ fn generated_orders_cover_every_size_and_interleaving() {
 fn data_that_is_too_large_to_read_lowers_the_load_and_is_no_suspicion() {
     let mut explorer = calibrated(described(3, ""), 1);
     let trial = trials_of(&explorer, "crashes", 60).remove(0);
-    assert!(trial.body.contains("mix: {add: 1}"), "{}", trial.body);
+    assert!(trial.body().contains("mix: {add: 1}"), "{}", trial.body());
     let plan = plan_of(&explorer, &trial);
     let mut result = result(&plan, Outcome::Holds);
     result.traffic.acked = 50_000;
-    explorer.record(&trial, &plan, &result, trial.length, false);
-    assert!(explorer.write_limit.current > 100_000);
+    explorer.record(&trial, &plan, &result, trial.length(), false);
+    assert!(explorer.profile.write_limit.current > 100_000);
 
     result.checks[0].outcome = Outcome::Inconclusive;
     result.checks[0].cause = Some(InconclusiveCause::FinalReads);
-    let recorded = explorer.record(&trial, &plan, &result, trial.length, false);
-    assert_eq!(explorer.write_limit.current, 25_000);
+    let recorded = explorer.record(&trial, &plan, &result, trial.length(), false);
+    assert_eq!(explorer.profile.write_limit.current, 25_000);
     assert!(explorer.report.evidence.suspicions.is_empty());
     let lighter = recorded.retry.expect("a repetition");
     record(&mut explorer, &lighter, |_| result.clone());
@@ -104,7 +104,7 @@ fn data_that_is_too_large_to_read_lowers_the_load_and_is_no_suspicion() {
 fn only_safe_actions_run_and_the_others_are_reported() {
     let mut explorer = calibrated(described(3, ACTIONS), 1);
     for trial in (1..=100).filter_map(|number| explorer.search(number)) {
-        for line in trial.body.lines().filter(|line| line.contains(", do: ")) {
+        for line in trial.body().lines().filter(|line| line.contains(", do: ")) {
             assert!(!line.contains("promote") && !line.contains("add"), "{line}");
             assert!(
                 !line.contains("resign") || line.contains("leader"),
@@ -133,17 +133,17 @@ fn crashes_aim_at_the_events_of_their_action() {
     let mut explorer = calibrated(described(3, ACTIONS), 1);
     for trial in trials_of(&explorer, "actions", 200) {
         let mut vocabulary = Vocabulary::default();
-        if trial.actions == ["defrag"] {
+        if trial.candidate.actions() == ["defrag"] {
             vocabulary.add_file_operations("renames", "./db.tmp", 2);
         }
         explorer.learn(&trial, vocabulary);
     }
     let trials = (1..=200).filter_map(|number| explorer.search(number));
-    let aimed: Vec<Trial> = trials.filter(|it| it.body.contains("db.tmp")).collect();
+    let aimed: Vec<Trial> = trials.filter(|it| it.body().contains("db.tmp")).collect();
     assert!(aimed.len() > 2);
     for trial in aimed {
         plan_of(&explorer, &trial);
-        assert_eq!(trial.actions, ["defrag"]);
+        assert_eq!(trial.candidate.actions(), ["defrag"]);
     }
 }
 
@@ -153,7 +153,7 @@ fn actions_stay_within_a_spared_majority() {
     let explorer = calibrated(described(3, &keys), 1);
     for trial in trials_of(&explorer, "actions", 60) {
         let plan = plan_of(&explorer, &trial);
-        assert!(trial.actions != ["remove"] || plan.faults.len() == 1);
+        assert!(trial.candidate.actions() != ["remove"] || plan.faults.len() == 1);
         for (index, kind) in kinds_of(&plan).into_iter().enumerate().skip(1) {
             // A kill accompanies an action, and all else waits for the previous fault.
             let previous = &plan.faults[index - if kind == "kill" { 2 } else { 1 }];
@@ -169,7 +169,7 @@ fn stalls_never_accompany_a_fault_that_destroys_data() {
     subject.is_simulated = true;
     let trials = trials_of(&calibrated(subject, 1), "destructive", 200);
     assert!(trials.len() > 5);
-    assert!(trials.iter().all(|trial| !trial.body.contains("stalls")));
+    assert!(trials.iter().all(|trial| !trial.body().contains("stalls")));
 }
 
 #[test]
@@ -205,7 +205,8 @@ fn a_digest_that_always_fails_after_an_action_prevents_a_pass() {
 fn an_action_that_was_only_ever_interrupted_is_reported() {
     let mut explorer = calibrated(described(3, ACTIONS), 1);
     let mut trials = trials_of(&explorer, "actions", 200).into_iter();
-    let trial = trials.find(|it| it.actions == ["defrag"] && it.body.contains("kill: "));
+    let trial =
+        trials.find(|it| it.candidate.actions() == ["defrag"] && it.body().contains("kill: "));
     // All faults of this result coincide on s1.
     record(&mut explorer, &trial.expect("a run"), |plan| {
         result(plan, Outcome::Holds)
@@ -222,8 +223,8 @@ fn one_silent_saturating_run_is_a_suspicion_until_its_repetition_passes() {
     let plan = plan_of(&explorer, &trial);
     let mut silent = result(&plan, Outcome::Holds);
     silent.faults[0].recovery_us = None;
-    silent.faults[0].healed_at_us = Some(micros(trial.length * 11 / 20));
-    let recorded = explorer.record(&trial, &plan, &silent, trial.length, false);
+    silent.faults[0].healed_at_us = Some(micros(trial.length() * 11 / 20));
+    let recorded = explorer.record(&trial, &plan, &silent, trial.length(), false);
     assert_eq!(explorer.report.evidence.suspicions.len(), 1);
     let repetition = recorded.retry.expect("a repetition");
     record(&mut explorer, &repetition, |plan| {
@@ -242,7 +243,7 @@ fn a_cancelled_saturating_run_is_a_suspicion_if_it_had_long_been_silent() {
         silent.faults[0].recovery_us = None;
         silent.duration_us = cancelled_s * 1_000_000;
         silent.set_verdict(Verdict::Interrupted);
-        explorer.record(&trial, &plan, &silent, trial.length, false);
+        explorer.record(&trial, &plan, &silent, trial.length(), false);
         assert_eq!(explorer.report.evidence.suspicions.len(), suspicions);
     }
 }

@@ -1,8 +1,8 @@
 //! Tests of the verdict of merged shards, which must not depend on their order.
 
 use super::*;
+use crate::explore::summary::evidence::{ModeStatus, Suspicion, Symptom, UndecidedRun};
 use crate::report::Finding;
-use crate::report::exploration::evidence::{ModeStatus, Suspicion, Symptom, UndecidedRun};
 
 /// A change to a shard that passes.
 type Change = fn(&mut Exploration);

@@ -10,7 +10,9 @@ mod verdict;
 use std::path::Path;
 use std::time::Duration;
 
-use super::{Explorer, Purpose, Subject, Trial, Vocabulary, measure_failover};
+use super::candidate::fault::Start;
+use super::trial::Purpose;
+use super::{Explorer, Subject, Trial, Vocabulary, measure_failover};
 use crate::history::output_index::literal_text;
 use crate::plan::{self, Expect, Plan, emit};
 use crate::report::{Ending, Exploration, KindStatus, Origin, TerminalStyle};
@@ -39,8 +41,8 @@ fn built_in(name: &str) -> Subject {
 fn calibrated(subject: Subject, seed: u64) -> Explorer {
     let is_observable = subject.is_observable();
     let mut explorer = Explorer::new(subject, seed, Some(FAILOVER));
-    explorer.workloads = explorer.subject.workloads.clone();
-    explorer.sizes = explorer.subject.sizes.clone();
+    explorer.profile.workloads = explorer.profile.subject.workloads.clone();
+    explorer.profile.sizes = explorer.profile.subject.sizes.clone();
     let mut vocabulary = Vocabulary::default();
     vocabulary.add_output("12:00 s1 became \"leader\": {a: [b]}, at term 3\nsaved a snapshot\n");
     vocabulary.add_output("saved a snapshot\n");
@@ -52,9 +54,17 @@ fn calibrated(subject: Subject, seed: u64) -> Explorer {
     explorer
 }
 
+impl Trial {
+    /// The generated part of the plan.
+    fn body(&self) -> String {
+        static CHAT: std::sync::LazyLock<Subject> = std::sync::LazyLock::new(|| built_in("chat"));
+        self.candidate.yaml(&CHAT)
+    }
+}
+
 fn plan_of(explorer: &Explorer, trial: &Trial) -> Plan {
     let plan = explorer.plan(trial, Path::new("plan.yaml"));
-    plan.unwrap_or_else(|errors| panic!("{errors}\n{}", trial.body))
+    plan.unwrap_or_else(|errors| panic!("{errors}\n{}", trial.body()))
 }
 
 fn search_plans(explorer: &Explorer, runs: u64) -> Vec<Plan> {
@@ -123,7 +133,7 @@ fn checked(plan: &Plan, check: &str, outcome: Outcome, message: &str) -> RunResu
 /// Records a trial with the result that `make` gives its plan.
 fn record(explorer: &mut Explorer, trial: &Trial, make: impl Fn(&Plan) -> RunResult) {
     let plan = plan_of(explorer, trial);
-    explorer.record(trial, &plan, &make(&plan), trial.length, false);
+    explorer.record(trial, &plan, &make(&plan), trial.length(), false);
     explorer.report.ending = Ending::Complete;
 }
 
@@ -159,7 +169,7 @@ fn every_generated_plan_is_valid_and_expects_nothing() {
     ] {
         let mut explorer = calibrated(subject, 7);
         let mut plans = search_plans(&explorer, runs);
-        explorer.timing.after_crash = None;
+        explorer.profile.timing.after_crash = None;
         let mut trials = explorer.failover_trials(0, Duration::MAX);
         trials.extend(explorer.single_trials());
         trials.extend(explorer.unclaimed_trials());
@@ -243,14 +253,14 @@ fn survives_is_validated_and_written_back() {
     let error = with("{spare: all}").expect_err("no such value").to_string();
     assert!(error.contains("`spare` cannot be `all`"), "{error}");
     let explorer = Explorer::new(Subject::plan(with("[pause]").expect("valid")), 1, None);
-    assert_eq!(Vec::from_iter(explorer.kinds), ["pause"]);
+    assert_eq!(Vec::from_iter(explorer.profile.kinds), ["pause"]);
 }
 
 #[test]
 fn a_plan_depends_only_on_the_seed_and_its_number() {
     let body = |seed, number| {
         let trial = calibrated(built_in("etcd"), seed).search(number);
-        trial.expect("kinds are left").body
+        trial.expect("kinds are left").body()
     };
     assert_eq!(body(1, 5), body(1, 5));
     assert_ne!(body(1, 5), body(1, 6));
@@ -269,7 +279,7 @@ fn the_victory_line_is_one_that_only_the_leader_prints() {
     explorer.learn(&explorer.baseline(), vocabulary);
     let trials = (1..30).filter_map(|number| explorer.search(number));
     let elections = trials.filter(|trial| trial.purpose == Purpose::Search("elections"));
-    let text: String = elections.map(|trial| trial.body).collect();
+    let text: String = elections.map(|trial| trial.body()).collect();
     assert!(text.contains("takes charge of term"), "{text}");
     let mut triggers = text.lines().filter(|line| line.contains("when:"));
     assert!(triggers.all(|line| line.contains("takes charge of term")));
@@ -286,29 +296,29 @@ fn consecutive_quorums_share_one_server_and_triggers_aim_at_it() {
     for trial in &trials {
         plan_of(&explorer, trial);
     }
-    let text: String = trials.iter().map(|trial| &*trial.body).collect();
+    let text: String = trials.iter().map(|trial| trial.body()).collect();
     assert!(
         text.contains("when: {renames: {s") && text.contains("file: \"./wal/*\""),
         "{text}"
     );
 
     // With partitions as the only kind, the faults are exactly the absences.
-    explorer.kinds = ["partition"].into();
-    let mut schedule = explorer.schedule(explorer.rng("quorums"), 1.0, 3);
+    explorer.profile.kinds = ["partition"].into();
+    let mut schedule = explorer
+        .profile
+        .schedule(explorer.profile.rng("quorums"), 1.0, 3);
     schedule.end = 30.0;
     schedule.quorums(&Vocabulary::default());
-    let text = schedule.into_text();
-    let absences: Vec<(u64, &str, u64)> = (text.lines())
-        .map(|line| {
-            let field = |from, to| line.split(from).nth(1).unwrap().split(to).next().unwrap();
-            let time = |key| field(key, "ms").parse().unwrap();
-            (time("at: "), field("partition: \"", " "), time("for: "))
-        })
-        .collect();
-    assert!(absences.len() >= 5, "{text}");
+    let absences = schedule.into_faults();
+    assert!(absences.len() >= 5, "{absences:?}");
     for pair in absences.windows(2) {
-        let ((began, returning, lasts), (handover, leaving, _)) = (pair[0], pair[1]);
-        assert!(returning != leaving && handover < began + lasts, "{text}");
+        let (Start::At(began), Start::At(handover)) = (&pair[0].start, &pair[1].start) else {
+            panic!("{pair:?}");
+        };
+        assert!(
+            pair[0].action.target != pair[1].action.target && *handover < began + pair[0].lasts,
+            "{pair:?}"
+        );
     }
 }
 

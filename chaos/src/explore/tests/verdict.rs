@@ -62,7 +62,7 @@ fn a_violation_without_faults_is_not_blamed_on_a_kind() {
         });
     }
     assert_eq!(explorer.report.findings.len(), 1);
-    assert!(explorer.kinds.contains("kill"));
+    assert!(explorer.profile.kinds.contains("kill"));
 }
 
 #[test]
@@ -93,12 +93,12 @@ fn slow_recovery_under_overload_must_repeat_with_a_longer_limit() {
     let plan = plan_of(&explorer, &trial);
     let late = checked(&plan, "settled", Outcome::Violated, "not ready");
     let retry = explorer
-        .record(&trial, &plan, &late, trial.length, true)
+        .record(&trial, &plan, &late, trial.length(), true)
         .retry;
     let retry = retry.expect("a second trial");
     assert!(explorer.report.findings.is_empty());
     assert_eq!(plan_of(&explorer, &retry).settle, plan.settle * 3);
-    let recorded = explorer.record(&retry, &plan, &late, trial.length, true);
+    let recorded = explorer.record(&retry, &plan, &late, trial.length(), true);
     assert_eq!(recorded.new_finding, Some(0));
 }
 
@@ -134,7 +134,7 @@ fn a_pass_needs_traffic_and_effective_faults_overall() {
 #[test]
 fn a_pass_needs_each_essential_kind() {
     let mut explorer = calibrated(described(3, ""), 1);
-    explorer.kinds.remove("power_off");
+    explorer.profile.kinds.remove("power_off");
     record_search(&mut explorer, 8, |plan| result(plan, Outcome::Holds));
     let reasons = explorer.report.reasons().concat();
     assert!(reasons.starts_with("`power_off` is claimed, but was never injected"));
@@ -173,7 +173,7 @@ fn a_run_that_acknowledges_nothing_after_a_heal_is_repeated_with_more_traffic() 
         let plan = plan_of(&explorer, &trial);
         let mut result = result(&plan, Outcome::Holds);
         result.faults[0].recovery_us = recovery_us;
-        let recorded = explorer.record(&trial, &plan, &result, trial.length, false);
+        let recorded = explorer.record(&trial, &plan, &result, trial.length(), false);
         recorded
             .retry
             .map(|probe| (plan_of(&explorer, &probe), plan))
@@ -195,13 +195,13 @@ fn a_run_that_acknowledges_nothing_after_a_heal_is_repeated_with_more_traffic() 
         let plan = plan_of(&explorer, &trial);
         let mut result = result(&plan, Outcome::Holds);
         result.faults[0].recovery_us = None;
-        result.faults[0].healed_at_us = Some(micros(trial.length * 11 / 20));
+        result.faults[0].healed_at_us = Some(micros(trial.length() * 11 / 20));
         result.faults[1].ready_us = Some(1000);
-        let recorded = explorer.record(&trial, &plan, &result, trial.length, false);
+        let recorded = explorer.record(&trial, &plan, &result, trial.length(), false);
         recorded.retry.is_some()
     });
     assert!(first_repeated > Some(30), "{first_repeated:?}");
-    let note = crate::explore::recovery::UNREPEATED.to_owned();
+    let note = crate::explore::review::recovery::UNREPEATED.to_owned();
     assert!(explorer.report.notes.contains(&note));
 }
 
@@ -215,10 +215,10 @@ fn runs_that_are_mostly_silent_force_a_repetition() {
         let mut silent = result(&plan, Outcome::Holds);
         (silent.faults[0].recovery_us, silent.faults[0].healed_at_us) = (None, Some(1000));
         silent.faults[1].ready_us = Some(1000);
-        let recorded = explorer.record(&trial, &plan, &silent, trial.length, false);
+        let recorded = explorer.record(&trial, &plan, &silent, trial.length(), false);
         recorded.retry.is_some_and(|retry| {
-            assert!(explorer.confirm_retry(&retry, retry.length));
-            explorer.record(&retry, &plan, &healthy, retry.length, false);
+            assert!(explorer.confirm_retry(&retry, retry.length()));
+            explorer.record(&retry, &plan, &healthy, retry.length(), false);
             true
         })
     });
@@ -236,7 +236,7 @@ fn a_kind_that_alone_ends_acknowledgements_is_repeated_during_the_search() {
         if is_silent {
             (result.faults[0].recovery_us, result.faults[0].healed_at_us) = (None, Some(1000));
         }
-        (explorer.record(&trial, &plan, &result, trial.length, false)).retry
+        (explorer.record(&trial, &plan, &result, trial.length(), false)).retry
     };
     let search = |explorer: &Explorer| explorer.search(1).expect("kinds are left");
     assert!(retry_after(&|explorer| alone(explorer, "kill"), false).is_none());
@@ -253,8 +253,8 @@ fn a_kind_that_alone_ends_acknowledgements_is_repeated_during_the_search() {
     assert_eq!(probe.name, "only-torn-write-longer");
     assert!(plan_of(&explorer, &probe).expect.recovered_within.is_some());
 
-    assert!(explorer.confirm_retry(&probe, probe.length));
-    assert!(!explorer.confirm_retry(&probe, probe.length / 2));
+    assert!(explorer.confirm_retry(&probe, probe.length()));
+    assert!(!explorer.confirm_retry(&probe, probe.length() / 2));
     assert!(explorer.report.json().contains("only-torn-write"));
     record(&mut explorer, &probe, |plan| {
         checked(plan, "recovered", Outcome::Violated, "never")
@@ -356,12 +356,12 @@ fn a_workload_without_acknowledgements_is_tried_once_more() {
         let plan = plan_of(&explorer, trial);
         let mut result = result(&plan, Outcome::Holds);
         result.traffic.acked = acked;
-        (explorer.record(trial, &plan, &result, trial.length, false)).retry
+        (explorer.record(trial, &plan, &result, trial.length(), false)).retry
     };
     let second = run(&first, 0).expect("a repetition");
-    assert!(second.length > first.length);
+    assert!(second.length() > first.length());
     assert!(run(&second, 0).is_none() && run(&second, 100).is_none());
-    assert_eq!(explorer.workloads[1..], [first.workload]);
+    assert_eq!(explorer.profile.workloads[1..], [first.candidate.workload]);
 }
 
 #[test]

@@ -64,8 +64,28 @@ pub fn yaml_with(plan: &Plan, notes: &PlanComments) -> String {
     text + &section("expect", &expect::lines(&plan.expect))
 }
 
+/// The parts of a plan's text from which generated plans are assembled.
+pub(crate) struct Parts {
+    pub system: String,
+    /// The entries of `cluster`, and the items of `traffic` and `faults`.
+    pub cluster: String,
+    pub traffic: String,
+    pub faults: String,
+}
+
+impl Parts {
+    pub fn of(plan: &Plan) -> Parts {
+        Parts {
+            system: system::lines(plan),
+            cluster: cluster(plan).block(),
+            traffic: traffic::items(plan),
+            faults: faults::items(plan, &BTreeMap::new()),
+        }
+    }
+}
+
 /// Emits a section, or nothing if it is empty.
-fn section(key: &str, lines: &str) -> String {
+pub(crate) fn section(key: &str, lines: &str) -> String {
     match lines {
         "" => String::new(),
         lines => format!("{key}:\n{lines}"),

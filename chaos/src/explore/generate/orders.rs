@@ -7,7 +7,8 @@
 
 use rand::RngExt;
 
-use super::schedule::{Action, Schedule};
+use super::schedule::Schedule;
+use crate::explore::candidate::fault::Action;
 use crate::fault::FaultKind;
 use crate::fault::delay::DELAY;
 use crate::fault::kill::KILL;
@@ -69,12 +70,12 @@ struct Absence {
 
 impl Schedule {
     /// Whether the cluster and the fault kinds allow any absence.
-    pub(super) fn has_orders(&self) -> bool {
+    pub(in crate::explore) fn has_orders(&self) -> bool {
         self.servers.len() > 1 && !self.manners(false).is_empty()
     }
 
     /// Orders back to back. The run is extended to let the last one finish.
-    pub(super) fn orders(&mut self) {
+    pub(in crate::explore) fn orders(&mut self) {
         let last_start = self.end * 0.8;
         self.end *= 1.5;
         // Some bugs need a cluster that has hardly any state yet.

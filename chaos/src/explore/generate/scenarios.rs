@@ -5,7 +5,8 @@
 
 use rand::RngExt;
 
-use super::schedule::{Action, Schedule};
+use super::schedule::Schedule;
+use crate::explore::candidate::fault::Action;
 use crate::fault::delay::DELAY;
 use crate::fault::duplicate::DUPLICATE;
 use crate::fault::kill::KILL;
@@ -17,10 +18,10 @@ use crate::fault::reset::RESET;
 use crate::fault::search::millis;
 use crate::fault::torn_write::TORN_WRITE;
 
-pub(super) type Scenario = fn(&mut Schedule, f64) -> f64;
+pub(in crate::explore) type Scenario = fn(&mut Schedule, f64) -> f64;
 
 /// The scenarios with their weights.
-pub(super) const SCENARIOS: [(Scenario, u32); 10] = [
+pub(in crate::explore) const SCENARIOS: [(Scenario, u32); 10] = [
     (Schedule::deposed_leader, 4),
     (Schedule::blackout, 3),
     (Schedule::forgetful_quorum, 3),

@@ -7,11 +7,12 @@
 
 use rand::RngExt;
 
-use super::schedule::{Action, PEER_LINKS, Schedule};
+use super::schedule::{PEER_LINKS, Schedule};
+use crate::explore::candidate::fault::{Action, Cause, When};
+use crate::explore::event::Event;
 use crate::fault::delay::DELAY;
 use crate::fault::partition::PARTITION;
 use crate::fault::search::millis;
-use crate::plan::emit::quoted;
 
 /// The number of elections that get a fault, per pace of the run.
 const ELECTIONS_PER_PACE: f64 = 0.4;
@@ -20,13 +21,13 @@ const MIN_LATENCY: f64 = 0.015;
 
 impl Schedule {
     /// `line` is the text that a new leader prints, if one is known.
-    pub(super) fn elections(&mut self, line: Option<&str>) {
+    pub(in crate::explore) fn elections(&mut self, line: Option<&str>) {
         let latency = self.between(0.04, 0.2).max(MIN_LATENCY / self.pace);
         let parameters = format!(", by: {}", millis(latency * self.pace));
         let delay = Action::with(&DELAY, PEER_LINKS, &parameters);
         self.add(0.0, self.end, delay);
-        let event = line.map(|line| format!("prints: {{any: {}}}", quoted(line)));
-        let event = event.as_deref();
+        let event = line.map(|line| Event::line(line).on("any"));
+        let event = event.as_ref();
         let mut at = self.between(1.0, 2.0);
         match (self.rng.random_range(0..10), event) {
             (0..3, _) if self.servers.len() > 2 => {
@@ -46,13 +47,17 @@ impl Schedule {
     /// Figure 8 of the Raft paper (Ongaro and Ousterhout, USENIX ATC 2014). The leader is cut off with entries that only
     /// it has, and its successor before its first message arrives. The old leader returns, wins, and is cut off while it
     /// replicates those entries. Then the successor returns. Returns the time at which that is over.
-    fn alternating_leaders(&mut self, at: f64, latency: f64, event: &str) -> f64 {
+    fn alternating_leaders(&mut self, at: f64, latency: f64, event: &When) -> f64 {
         let leader = self.leader();
         let (cut, lasts) = (self.action(&PARTITION, &leader), self.between(1.8, 2.6));
         self.add(at, lasts, cut);
-        let first = format!("{event}, from: {}", millis(at * self.pace));
-        let round_trips = self.duration(latency * 2.5, latency * 7.0);
-        let second = format!("{first}, nth: 2, and: {round_trips}");
+        let first = event.armed_at(at);
+        let round_trips = self.between(latency * 2.5, latency * 7.0);
+        let second = When {
+            nth: 2,
+            delay: Some(round_trips),
+            ..first.clone()
+        };
         for when in [first, second] {
             let (cut, lasts) = (self.action(&PARTITION, "trigger()"), self.between(3.0, 4.2));
             self.add_triggered(when, 1, lasts, cut);
@@ -62,7 +67,7 @@ impl Schedule {
 
     /// Cuts off one leader after another: before its first message arrives, after a few round trips, or after it has
     /// served for a while. The earlier leaders return meanwhile, with entries that only some servers have.
-    fn depose_each_leader(&mut self, mut at: f64, latency: f64, event: Option<&str>) {
+    fn depose_each_leader(&mut self, mut at: f64, latency: f64, event: Option<&When>) {
         let absence = self.between(1.2, 3.5);
         let crash_share = self.pick(&[(0.0, 2), (0.3, 1), (1.0, 1)]);
         let depose = |schedule: &mut Schedule, target: &str| match schedule.chance(crash_share) {
@@ -78,13 +83,26 @@ impl Schedule {
         }
         for election in 1..=(self.end * ELECTIONS_PER_PACE) as u32 {
             let delay = match self.rng.random_range(0..10) {
-                0..4 => String::new(),
-                4..8 => format!(", and: {}", self.duration(latency, latency * 10.0)),
-                _ => format!(", and: {}", self.duration(1.0, 3.0)),
+                0..4 => None,
+                4..8 => Some(self.between(latency, latency * 10.0)),
+                _ => Some(self.between(1.0, 3.0)),
             };
             let (when, target) = match event {
-                Some(event) => (format!("{event}, nth: {election}{delay}"), "trigger()"),
-                None => (format!("leader_changed: {election}{delay}"), "leader"),
+                Some(event) => (
+                    When {
+                        nth: election,
+                        delay,
+                        ..event.clone()
+                    },
+                    "trigger()",
+                ),
+                None => (
+                    When {
+                        delay,
+                        ..When::new(Cause::LeaderChanges(election))
+                    },
+                    "leader",
+                ),
             };
             let (action, lasts) = (depose(self, target), absence * self.between(0.7, 1.4));
             if event.is_some() || self.has_leader {
@@ -96,7 +114,7 @@ impl Schedule {
     /// Gives two sides the chance to win the same term. All servers restart, at times that let the first side campaign
     /// first. When it has won, it is cut off and its voter crashes. The second side has heard of neither, and asks that
     /// voter for the same term. Returns the time at which the partition ends.
-    fn second_winner(&mut self, at: f64, event: Option<&str>) -> f64 {
+    fn second_winner(&mut self, at: f64, event: Option<&When>) -> f64 {
         let servers = self.shuffled();
         let (voter, sides) = servers.split_first().expect("there are servers");
         let (second, first) = sides.split_at(sides.len() / 2);
@@ -119,7 +137,7 @@ impl Schedule {
         for (lasts, action) in [(absence, cut), (down, crash)] {
             match event {
                 Some(event) => {
-                    let when = format!("{event}, from: {}", millis(at * self.pace));
+                    let when = event.armed_at(at);
                     self.add_triggered(when, 1, lasts, action);
                 }
                 None => self.add(guess, lasts, action),

@@ -8,13 +8,14 @@
 
 use std::collections::BTreeSet;
 
-use super::kinds::is_destructive;
-use super::modes::Mode;
-use super::{Explorer, Purpose, Trial};
-use crate::check_spec::Subject;
+use crate::check_spec;
+use crate::explore::Explorer;
+use crate::explore::kinds::is_destructive;
+use crate::explore::modes::Mode;
+use crate::explore::summary::evidence::Decision;
+use crate::explore::trial::{Purpose, Trial};
 use crate::fault::{FaultEffect, FaultKind};
 use crate::plan::Plan;
-use crate::report::exploration::evidence::Decision;
 use crate::result::{CheckResult, Outcome, RunResult};
 use crate::workload::Model;
 
@@ -22,19 +23,26 @@ use crate::workload::Model;
 fn is_exempt(check: &CheckResult) -> bool {
     matches!(
         check.spec().subject,
-        Subject::Harness | Subject::Assertions | Subject::Expectation
+        check_spec::Subject::Harness
+            | check_spec::Subject::Assertions
+            | check_spec::Subject::Expectation
     )
 }
 
 /// Whether the run left a check inconclusive that a pass needs.
-pub(super) fn has_open_check(result: &RunResult) -> bool {
+pub(in crate::explore) fn has_open_check(result: &RunResult) -> bool {
     let mut checks = result.checks.iter();
     checks.any(|it| it.outcome == Outcome::Inconclusive && !is_exempt(it))
 }
 
 impl Explorer {
     /// Adds the outcomes of a run's checks to the report.
-    pub(super) fn count_decisions(&mut self, trial: &Trial, plan: &Plan, result: &RunResult) {
+    pub(in crate::explore) fn count_decisions(
+        &mut self,
+        trial: &Trial,
+        plan: &Plan,
+        result: &RunResult,
+    ) {
         if !self.is_claimed(trial) || self.tries_other_size(trial) {
             return;
         }
@@ -51,7 +59,8 @@ impl Explorer {
         let has_faults = !kinds.is_empty();
         self.faulted.extend(has_faults.then(|| trial.label()));
         let workload = self.workload_key(trial);
-        let is_default = (trial.workload, trial.mode) == (self.workloads[0], Mode::Plain);
+        let is_default = (trial.candidate.workload, trial.candidate.mode)
+            == (self.profile.workloads[0], Mode::Plain);
         let explored = FaultKind::explored();
         let is_essential = |name: &str| {
             (explored.iter()).any(|(kind, profile)| kind.name == name && profile.is_essential)
@@ -91,27 +100,31 @@ impl Explorer {
     }
 
     /// Whether a check of the trial's workload is still undecided under this kind, or under any faults.
-    pub(super) fn has_undecided_check(&self, trial: &Trial, kind: Option<&str>) -> bool {
+    pub(in crate::explore) fn has_undecided_check(
+        &self,
+        trial: &Trial,
+        kind: Option<&str>,
+    ) -> bool {
         let workload = self.workload_key(trial);
         let mut decisions = self.report.evidence.decisions.iter();
         decisions.any(|it| it.is_open() && it.workload == workload && it.kind.as_deref() == kind)
     }
 
     /// Whether every run with this action has left a check undecided.
-    pub(super) fn is_undecided_after(&self, action: &str) -> bool {
+    pub(in crate::explore) fn is_undecided_after(&self, action: &str) -> bool {
         let mut decisions = self.report.evidence.decisions.iter();
         decisions
             .any(|it| it.is_open() && it.workload.is_none() && it.kind.as_deref() == Some(action))
     }
 
     fn workload_key(&self, trial: &Trial) -> Option<String> {
-        (self.subject.base.system.description()).map(|_| trial.label())
+        (self.profile.subject.base.system.description()).map(|_| trial.label())
     }
 
     /// For the search's run with this number, a workload that no run has combined with faults yet.
-    pub(super) fn unfaulted_workload(&self, number: u64) -> Option<(Model, Mode)> {
-        let workloads = self.workloads.iter().flat_map(|workload| {
-            let modes = self.modes_of(*workload).into_iter();
+    pub(in crate::explore) fn unfaulted_workload(&self, number: u64) -> Option<(Model, Mode)> {
+        let workloads = self.profile.workloads.iter().flat_map(|workload| {
+            let modes = self.profile.modes_of(*workload).into_iter();
             modes.map(move |mode| (*workload, mode))
         });
         let open: Vec<_> = workloads
@@ -119,7 +132,7 @@ impl Explorer {
             .filter(|open| {
                 self.running
                     .iter()
-                    .all(|it| (it.workload, it.mode) != *open)
+                    .all(|it| (it.candidate.workload, it.candidate.mode) != *open)
             })
             .collect();
         let index = number.checked_rem(open.len() as u64)?;
@@ -128,13 +141,15 @@ impl Explorer {
 
     /// A run with a single fault kind, once for each workload whose runs in the search leave a check undecided. Dense
     /// faults often leave a check too little to examine.
-    pub(super) fn simpler_trial(&mut self, trial: &Trial) -> Option<Trial> {
+    pub(in crate::explore) fn simpler_trial(&mut self, trial: &Trial) -> Option<Trial> {
         if !self.has_undecided_check(trial, None) {
             return None;
         }
         let mut kinds = FaultKind::explored().into_iter().map(|(kind, _)| kind);
-        let kind = kinds.find(|kind| self.kinds.contains(kind.name) && !is_destructive(kind))?;
+        let kind =
+            kinds.find(|kind| self.profile.kinds.contains(kind.name) && !is_destructive(kind))?;
         let is_new = self.simplified.insert(trial.label());
-        is_new.then(|| self.alone_with(kind, Some((trial.workload, trial.mode))))
+        is_new
+            .then(|| self.alone_with(kind, Some((trial.candidate.workload, trial.candidate.mode))))
     }
 }

@@ -9,56 +9,22 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
-use super::kinds::profile;
+use crate::explore::candidate::fault::{Action, Cause, PlannedFault, Start, When};
+use crate::explore::kinds::profile;
 use crate::fault::isolate::ISOLATE;
 use crate::fault::kill::KILL;
 use crate::fault::partition::PARTITION;
 use crate::fault::pause::PAUSE;
 use crate::fault::power_off::POWER_OFF;
 use crate::fault::search::{log_uniform, millis, pick_by_weight};
-use crate::fault::step::STEP;
-use crate::fault::{FaultKind, HealPolicy, ParameterDraw, SelectorKind};
-use crate::plan::emit::quoted;
+use crate::fault::{FaultKind, ParameterDraw, SelectorKind};
 
 /// The selector of all links between servers.
-pub(super) const PEER_LINKS: &str = "servers <-> servers";
-
-/// The time at which a fault is injected.
-#[derive(Debug, Clone)]
-pub(super) enum Start {
-    At(f64),
-    /// The entries of `when`, and the maximum number of firings.
-    When(String, u32),
-}
-
-/// A fault without its times.
-#[derive(Debug, Clone)]
-pub(super) struct Action {
-    pub kind: &'static FaultKind,
-    /// The value of the kind's key.
-    pub value: String,
-}
-
-impl Action {
-    /// A fault whose value is a target or a partition.
-    pub fn on(kind: &'static FaultKind, target: &str) -> Action {
-        let value = quoted(target);
-        Action { kind, value }
-    }
-
-    /// A fault with parameters, each of which begins with a comma.
-    pub fn with(kind: &'static FaultKind, target: &str, parameters: &str) -> Action {
-        let (key, target) = (kind.target_key(), quoted(target));
-        Action {
-            kind,
-            value: format!("{{{key}: {target}{parameters}}}"),
-        }
-    }
-}
+pub(in crate::explore) const PEER_LINKS: &str = "servers <-> servers";
 
 /// The faults of one plan, with the random choices that hold for the whole run.
 #[derive(Debug)]
-pub(super) struct Schedule {
+pub(in crate::explore) struct Schedule {
     pub rng: ChaCha8Rng,
     /// Seconds per pace.
     pub pace: f64,
@@ -73,9 +39,7 @@ pub(super) struct Schedule {
     /// Targets for the roles of a system that has several.
     pub role_targets: Vec<String>,
     pub kinds: BTreeSet<&'static str>,
-    /// The names of the operator actions among the faults.
-    pub actions: BTreeSet<String>,
-    items: Vec<(Start, f64, Action)>,
+    items: Vec<PlannedFault>,
 }
 
 impl Schedule {
@@ -95,7 +59,7 @@ impl Schedule {
             role_targets: Vec::new(),
             kinds,
             restart: 0.0,
-            actions: BTreeSet::new(),
+
             items: Vec::new(),
         }
     }
@@ -226,19 +190,26 @@ impl Schedule {
     pub fn add(&mut self, at: f64, lasts: f64, action: Action) {
         if at < self.end && self.kinds.contains(action.kind.name) {
             let lasts = lasts.min(self.end - at);
-            self.items.push((Start::At(at), lasts, action));
+            self.items.push(PlannedFault {
+                start: Start::At(at),
+                lasts,
+                action,
+            });
         }
     }
 
-    /// Adds a fault that waits for an event. `when` is the entries of that map.
-    pub fn add_triggered(&mut self, when: String, times: u32, lasts: f64, action: Action) {
+    /// Adds a fault that waits for an event.
+    pub fn add_triggered(&mut self, when: When, times: u32, lasts: f64, action: Action) {
         if self.kinds.contains(action.kind.name) {
-            self.items.push((Start::When(when, times), lasts, action));
+            self.items.push(PlannedFault {
+                start: Start::When(when, times),
+                lasts,
+                action,
+            });
         }
     }
 
-    /// Adds a fault that begins `gap` after the servers of the previous fault are ready again. A schedule that uses this
-    /// has no timed faults but the first.
+    /// Adds a fault that begins `gap` after the servers of the previous fault are ready again.
     pub fn add_after_recovery(&mut self, gap: f64, lasts: f64, action: Action) {
         self.add_after(self.len(), gap, lasts, action);
     }
@@ -248,7 +219,10 @@ impl Schedule {
         match number {
             0 => self.add(gap, lasts, action),
             previous => {
-                let when = format!("after: f{previous}, and: {}", millis(gap * self.pace));
+                let when = When {
+                    delay: Some(gap),
+                    ..When::new(Cause::Recovery(previous - 1))
+                };
                 self.add_triggered(when, 1, lasts, action);
             }
         }
@@ -262,31 +236,32 @@ impl Schedule {
         self.items.is_empty()
     }
 
-    /// The items of `faults`: timed faults in order, then triggered faults.
-    pub fn into_text(mut self) -> String {
-        let time = |start: &Start| match start {
-            Start::At(at) => *at,
+    /// The faults with their times in seconds: timed faults in order, then triggered faults.
+    pub fn into_faults(self) -> Vec<PlannedFault> {
+        let time = |index: &usize| match self.items[*index].start {
+            Start::At(at) => at,
             Start::When(..) => f64::INFINITY,
         };
-        (self.items).sort_by(|one, other| time(&one.0).total_cmp(&time(&other.0)));
-        let line = |(start, lasts, action): &(Start, f64, Action)| {
-            let start = match start {
-                Start::At(at) => format!("at: {}", millis(at * self.pace)),
-                Start::When(when, 1) => format!("when: {{{when}}}"),
-                Start::When(when, times) => format!("when: {{{when}}}, times: {times}"),
-            };
-            let key = match action.kind.default_effect().heal_policy() {
-                HealPolicy::StartsAgain => "restart_after",
-                _ => "for",
-            };
-            let (kind, value) = (action.kind.name, &action.value);
-            // An operator action ends with its command.
-            if *action.kind == STEP && *lasts == 0.0 {
-                return format!("  - {{{start}, {kind}: {value}}}\n");
+        let mut order = Vec::from_iter(0..self.len());
+        order.sort_by(|one, other| time(one).total_cmp(&time(other)));
+        let place = |index: &usize| {
+            let mut fault = self.items[*index].clone();
+            fault.scale(self.pace);
+            if let Start::When(
+                When {
+                    cause: Cause::Recovery(position),
+                    ..
+                },
+                _,
+            ) = &mut fault.start
+            {
+                *position = order
+                    .iter()
+                    .position(|it| it == position)
+                    .expect("an earlier fault");
             }
-            let lasts = millis(lasts * self.pace);
-            format!("  - {{{start}, {kind}: {value}, {key}: {lasts}}}\n")
+            fault
         };
-        self.items.iter().map(line).collect()
+        order.iter().map(place).collect()
     }
 }

@@ -19,7 +19,11 @@ use crate::result::RunResult;
 const MAX_STEPS: usize = 6;
 
 /// The orders of a run. A delay counts as holding messages from `min_hold` on.
-pub(super) fn orders(plan: &Plan, result: &RunResult, min_hold: Duration) -> BTreeSet<String> {
+pub(in crate::explore) fn orders(
+    plan: &Plan,
+    result: &RunResult,
+    min_hold: Duration,
+) -> BTreeSet<String> {
     let servers = plan.servers();
     let mut steps = Vec::new();
     for row in result.faults.iter().filter(|row| row.bit) {

@@ -17,11 +17,12 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use super::modes::Mode;
-use super::{Attempt, Explorer, Purpose, Trial};
-use crate::fault::search::millis;
+use crate::explore::Explorer;
+use crate::explore::candidate::Probe;
+use crate::explore::modes::Mode;
+use crate::explore::summary::evidence::{Suspicion, Symptom};
+use crate::explore::trial::{Attempt, Purpose, Trial};
 use crate::history::micros;
-use crate::report::exploration::evidence::{Suspicion, Symptom};
 use crate::result::{InconclusiveCause, Outcome, RunResult};
 use crate::workload::Model;
 
@@ -42,11 +43,11 @@ const MIN_EXTENSION: Duration = Duration::from_secs(10);
 const LOSS_MARGIN: f64 = 1.25;
 const MIN_USABLE_SHARE: f64 = 1.0 / 3.0;
 
-pub(super) const UNREPEATED: &str = "some runs ended before writes resumed, and were not repeated; a longer search repeats more of them";
+pub(in crate::explore) const UNREPEATED: &str = "some runs ended before writes resumed, and were not repeated; a longer search repeats more of them";
 
 /// Chooses the suspicious runs that are repeated.
 #[derive(Debug, Default)]
-pub(super) struct RecoveryProbes {
+pub(in crate::explore) struct RecoveryProbes {
     budget: Duration,
     /// Whether any run has acknowledged a write after a restart, or a repetition has finished.
     has_recovered: bool,
@@ -75,7 +76,7 @@ impl RecoveryProbes {
             self.is_running &= !trial.is_search();
             self.has_recovered = true;
         } else if trial.is_search() {
-            self.budget += trial.length / BUDGET_ONE_IN;
+            self.budget += trial.length() / BUDGET_ONE_IN;
         }
     }
 }
@@ -96,7 +97,12 @@ impl Explorer {
     }
 
     /// Enters a suspicion about a trial's first run. `repetition` decides it; `None` if it has already run.
-    pub(super) fn suspect(&mut self, trial: &Trial, symptom: Symptom, repetition: Option<&Trial>) {
+    pub(in crate::explore) fn suspect(
+        &mut self,
+        trial: &Trial,
+        symptom: Symptom,
+        repetition: Option<&Trial>,
+    ) {
         let suspicion = Suspicion {
             run: Some(trial.first_name.clone()),
             kind: match trial.purpose {
@@ -110,7 +116,7 @@ impl Explorer {
     }
 
     /// The run that is due after a run without a violation: its repetition, or that of a calibration run.
-    pub(super) fn follow_up(
+    pub(in crate::explore) fn follow_up(
         &mut self,
         trial: &Trial,
         result: &RunResult,
@@ -125,9 +131,8 @@ impl Explorer {
         let symptom = self.symptom(trial, result);
         // Without a measurement of the lost time, only a longer limit protects a correct system.
         let patient = Trial {
-            settle: trial.settle * if is_overloaded { 2 } else { 1 },
             runs_alone: false,
-            ..trial.clone()
+            ..trial.with_longer_settle(if is_overloaded { 2 } else { 1 })
         };
         // The repetition must outlast the time that it will lose.
         let usable = 1.0 - LOSS_MARGIN * result.lost_share();
@@ -142,8 +147,8 @@ impl Explorer {
             }
             Purpose::Alone(kind) => return self.repeat_alone(trial, Some(kind), symptom, probe),
             // The search may have ended by now. The screening failed, so notifications may be infrequent.
-            Purpose::Variant if trial.mode == Mode::Progress => {
-                self.notification_wait = trial.length;
+            Purpose::Variant if trial.candidate.mode == Mode::Progress => {
+                self.profile.notification_wait = trial.length();
                 return self.simpler_trial(trial);
             }
             Purpose::Screening if symptom.is_none() => return self.simpler_trial(trial),
@@ -162,8 +167,10 @@ impl Explorer {
     }
 
     /// Suspects a cancelled saturating run whose writes had stopped by then.
-    pub(super) fn review_cancelled(&mut self, trial: &Trial, result: &RunResult) {
-        let length = trial.length.min(Duration::from_micros(result.duration_us));
+    pub(in crate::explore) fn review_cancelled(&mut self, trial: &Trial, result: &RunResult) {
+        let length = trial
+            .length()
+            .min(Duration::from_micros(result.duration_us));
         if trial.saturated.is_some()
             && !self.probes.has_silent_saturation
             && !may_fall_silent(trial, result)
@@ -176,7 +183,8 @@ impl Explorer {
     }
 
     fn usual_silence(&self) -> Duration {
-        Duration::from_secs_f64(self.timing.pace().1 * USUAL_PACES) + self.timing.restart
+        Duration::from_secs_f64(self.profile.timing.pace().1 * USUAL_PACES)
+            + self.profile.timing.restart
     }
 
     fn symptom(&mut self, trial: &Trial, result: &RunResult) -> Option<Symptom> {
@@ -189,13 +197,13 @@ impl Explorer {
         if may_fall_silent(trial, result) {
             return None;
         }
-        let latest = trial.length.saturating_sub(self.usual_silence());
+        let latest = trial.length().saturating_sub(self.usual_silence());
         let recovered = result.check("recovered");
         let has_recovered = recovered.is_some_and(|check| check.outcome == Outcome::Holds);
         let stall_us = result.write_stall.map(|it| it.to_us - it.from_us);
         let has_stopped = match has_recovered {
             // The stall began too late in the repetition to exceed its limit.
-            true => stall_us > Some(micros(trial.settle / 2)),
+            true => stall_us > Some(micros(trial.candidate.settle / 2)),
             // A run of the search often ends before the system is back.
             false => is_silent_before(result, latest) || (stall_us.is_some() && !trial.is_search()),
         };
@@ -213,7 +221,7 @@ impl Explorer {
         probe: Trial,
     ) -> Option<Trial> {
         let is_first = trial.attempt == Attempt::First;
-        let extended = || with_more_traffic(trial, "extended", trial.length.max(MIN_EXTENSION));
+        let extended = || with_more_traffic(trial);
         let Some(symptom) = symptom else {
             return (is_first && self.has_undecided_check(trial, kind)).then(extended);
         };
@@ -233,15 +241,15 @@ impl Explorer {
         probe: &Trial,
     ) -> Option<Trial> {
         let is_unreadable = symptom == Symptom::FinalReadsIncomplete;
-        let is_mostly_silent = is_silent_before(result, trial.length / 2);
+        let is_mostly_silent = is_silent_before(result, trial.length() / 2);
         let is_first_saturated = trial.saturated.is_some() && !self.probes.has_silent_saturation;
         self.probes.has_silent_saturation |= is_first_saturated;
-        let follows_action = matches!(&trial.actions[..], [action] if stalls_without_outage(result) && self.probes.silent_actions.insert(action.clone()));
+        let follows_action = matches!(&trial.candidate.actions()[..], [action] if stalls_without_outage(result) && self.probes.silent_actions.insert((*action).to_owned()));
         let is_strong = is_first_saturated || follows_action;
         if is_strong || (is_unreadable && self.probes.unreadable == 0) {
             self.suspect(trial, symptom, Some(probe));
         }
-        let (probes, length) = (&mut self.probes, probe.length);
+        let (probes, length) = (&mut self.probes, probe.length());
         probes.mostly_silent += u32::from(is_mostly_silent);
         let is_forced = is_mostly_silent
             && probes.mostly_silent >= SILENT_RUNS.saturating_pow(probes.forced + 1);
@@ -282,7 +290,7 @@ impl Explorer {
 /// The chat's clients retry until the end, and its checks require their acknowledgements. A lock may stay taken for good
 /// after an indeterminate acquisition.
 fn may_fall_silent(trial: &Trial, result: &RunResult) -> bool {
-    result.is_chat() || trial.workload == Model::Mutex
+    result.is_chat() || trial.candidate.workload == Model::Mutex
 }
 
 /// Whether the last fault before the writes stopped neither restarted a server nor cut a link.
@@ -296,7 +304,7 @@ fn stalls_without_outage(result: &RunResult) -> bool {
 }
 
 /// Whether the final reads were incomplete.
-pub(super) fn is_unreadable(result: &RunResult) -> bool {
+pub(in crate::explore) fn is_unreadable(result: &RunResult) -> bool {
     result.checks.iter().any(|check| {
         check.outcome == Outcome::Inconclusive && check.cause == Some(InconclusiveCause::FinalReads)
     })
@@ -314,41 +322,30 @@ fn is_silent_before(result: &RunResult, limit: Duration) -> bool {
     starts.any(|at_us| at_us < micros(limit))
 }
 
-/// A repetition of a trial, with a light load for `more` after its own traffic.
-fn with_more_traffic(trial: &Trial, suffix: &str, more: Duration) -> Trial {
-    let sessions = trial.servers.min(5) * 2;
-    let load = format!(
-        "\n  - {{at: {}, for: {}, load: {{clients: {sessions}, rate: 5/s{}}}}}\nfaults:\n",
-        millis(trial.length.as_secs_f64()),
-        millis(more.as_secs_f64()),
-        trial.load_options,
-    );
-    Trial {
-        name: format!("{}-{suffix}", trial.first_name),
-        body: trial.body.replacen("\nfaults:\n", &load, 1),
-        length: trial.length + more,
+/// A repetition of a trial, with a light load after its own traffic.
+fn with_more_traffic(trial: &Trial) -> Trial {
+    let mut longer = Trial {
+        name: format!("{}-extended", trial.first_name),
         attempt: Attempt::MoreTraffic,
         ..trial.clone()
-    }
+    };
+    longer.candidate.extension = trial.length().max(MIN_EXTENSION);
+    longer
 }
 
 /// A repetition of a trial, with further traffic for `factor` times its limit for recovery.
-pub(super) fn with_traffic_until_settled(trial: &Trial, factor: f64) -> Trial {
-    let own = || (trial.body.clone(), trial.length);
-    let (body, length) = trial.unextended.clone().unwrap_or_else(own);
-    // The limit applies to every heal, and other faults may follow the first.
-    let limit = (length + trial.settle).as_secs_f64().ceil();
-    let original = Trial {
-        body: body.clone(),
-        length,
+pub(in crate::explore) fn with_traffic_until_settled(trial: &Trial, factor: f64) -> Trial {
+    let mut longer = Trial {
+        name: format!("{}-longer", trial.first_name),
+        attempt: Attempt::RecoveryProbe,
         ..trial.clone()
     };
-    let more = Duration::from_secs_f64(limit * factor + 1.0);
-    let longer = with_more_traffic(&original, "longer", more);
-    Trial {
-        body: format!("{}expect: {{recovered_within: {limit}s}}\n", longer.body),
-        attempt: Attempt::RecoveryProbe,
-        unextended: Some((body, length)),
-        ..longer
-    }
+    longer.candidate.probe = None;
+    // The limit applies to every heal, and other faults may follow the first.
+    let limit = (longer.length() + trial.candidate.settle)
+        .as_secs_f64()
+        .ceil();
+    let [length, limit] = [limit * factor + 1.0, limit].map(Duration::from_secs_f64);
+    longer.candidate.probe = Some(Probe { length, limit });
+    longer
 }

@@ -9,14 +9,15 @@
 
 use rand::seq::SliceRandom;
 
-use super::schedule::{Action, PEER_LINKS, Schedule};
-use super::vocabulary::{Event, Vocabulary};
+use super::schedule::{PEER_LINKS, Schedule};
+use crate::explore::candidate::fault::Action;
+use crate::explore::event::Event;
+use crate::explore::vocabulary::Vocabulary;
 use crate::fault::duplicate::DUPLICATE;
 use crate::fault::kill::KILL;
 use crate::fault::partition::PARTITION;
 use crate::fault::pause::PAUSE;
 use crate::fault::reorder::REORDER;
-use crate::fault::search::millis;
 use crate::fault::torn_write::TORN_WRITE;
 use crate::plan::emit::quoted;
 
@@ -27,7 +28,7 @@ const UNAWARE: f64 = 0.8;
 
 impl Schedule {
     /// Needs at least three servers.
-    pub(super) fn quorums(&mut self, vocabulary: &Vocabulary) {
+    pub(in crate::explore) fn quorums(&mut self, vocabulary: &Vocabulary) {
         match self.pick(&[("none", 2), ("mild", 3), ("late", 2)]) {
             "mild" => self.background(),
             "late" => self.late_duplicates(),
@@ -65,7 +66,7 @@ impl Schedule {
             order.rotate_left(minority);
         }
         // The event is drawn last, because the vocabulary grows during the search.
-        if let Some(event) = draws_event.then(|| self.event(vocabulary)).flatten() {
+        if let Some((event, _)) = draws_event.then(|| self.event(vocabulary)).flatten() {
             for (at, leaving, witness) in handovers {
                 self.early_handover(at, &leaving, &witness, &event);
             }
@@ -93,8 +94,7 @@ impl Schedule {
         if at >= self.end {
             return;
         }
-        let from = millis((at - LEAD) * self.pace);
-        let when = format!("{}, from: {from}", event.on(witness));
+        let when = event.on(witness).armed_at(at - LEAD);
         let cut = self.action(&PARTITION, leaving);
         self.add_triggered(when.clone(), 1, LEAD, cut);
         let (crash, down) = (self.crash(witness), self.instant());

@@ -7,19 +7,21 @@
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::subject::{Subject, is_sharded};
-use crate::fault::search::{log_uniform, millis};
+use crate::explore::candidate::load::{Keys, Load, Operations};
+use crate::explore::modes::Mode;
+use crate::explore::subject::{Subject, is_sharded};
+use crate::fault::search::log_uniform;
 use crate::system::{Claim, Description, ProtocolSpec};
 use crate::workload::Model;
 
 /// Bound on the writes of one run. Every read of a set or a log returns all of them.
-pub(super) const MAX_WRITES: f64 = 3000.0;
+pub(in crate::explore) const MAX_WRITES: f64 = 3000.0;
 /// The slow load has sessions left if requests block for less than this.
 const BLOCKED_SECONDS: f64 = 2.0;
 
 /// The intensity of a run's traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Intensity {
+pub(in crate::explore) enum Intensity {
     /// So few writes that logs are often equally long, which lets any server win an election.
     Sparse,
     Moderate,
@@ -29,12 +31,6 @@ pub(super) enum Intensity {
     Patient,
     /// As many writes as the system accepts, up to this number.
     Saturating(u64),
-}
-
-/// An item of `traffic`. `more` are further entries of the load, each after a comma.
-fn load(length: f64, clients: u16, rate: f64, more: &str) -> String {
-    let length = millis(length);
-    format!("  - {{at: 0s, for: {length}, load: {{clients: {clients}, rate: {rate}/s{more}}}}}\n")
 }
 
 /// The unconditional write of a workload that also has plain reads.
@@ -47,36 +43,43 @@ fn write_operation(workload: Model) -> Option<&'static str> {
     }
 }
 
-/// The rate and options of a load that only polls, and so keeps its streams busy while writes block. `options` select
-/// the mode.
-fn watchers(intensity: Intensity, options: &str, rng: &mut ChaCha8Rng) -> (f64, String) {
+/// A load that only polls, and so keeps its streams busy while writes block.
+fn watchers(clients: u16, intensity: Intensity, mode: Mode, rng: &mut ChaCha8Rng) -> Load {
     let (rate, watches) = match (intensity, rng.random_bool(0.5)) {
         // Slow consumers of many watches fill the server's buffers.
-        (Intensity::Heavy, true) => (4.0, ", watches: 48"),
-        _ => (40.0, ""),
+        (Intensity::Heavy, true) => (4.0, Some(48)),
+        _ => (40.0, None),
     };
-    (rate, format!(", mix: {{poll: 1}}{watches}{options}"))
+    Load::new(
+        clients,
+        rate,
+        None,
+        Operations {
+            watches,
+            mode,
+            ..Operations::only("poll")
+        },
+    )
 }
 
 impl Subject {
-    /// The `traffic` section for `length` seconds; empty if the user's plan has loads. `options` are
-    /// further entries of the main load.
-    pub(super) fn traffic(
+    /// The loads for `length` seconds; none if the user's plan has loads. `operations` are those of the main load.
+    pub(in crate::explore) fn traffic(
         &self,
         workload: Model,
-        options: &str,
+        operations: &Operations,
         servers: u16,
         intensity: Intensity,
         length: f64,
         rng: &mut ChaCha8Rng,
-    ) -> String {
+    ) -> Vec<Load> {
         if !self.base.traffic.is_empty() {
-            return String::new();
+            return Vec::new();
         }
         let rate = match intensity {
             Intensity::Sparse => log_uniform(rng, 6.0, 25.0),
             Intensity::Saturating(writes) => {
-                return self.saturating_traffic(workload, options, servers, writes, length, rng);
+                return self.saturating_traffic(workload, operations, servers, writes, length, rng);
             }
             Intensity::Moderate | Intensity::Patient => log_uniform(rng, 50.0, 120.0),
             Intensity::Heavy => log_uniform(rng, 150.0, 350.0),
@@ -90,50 +93,59 @@ impl Subject {
             1.0
         };
         let rate = (rate * share).min(MAX_WRITES / length).max(2.0).round();
-        let item = |clients: u16, rate: f64, more: &str| load(length, clients, rate, more);
+
         let sessions = self.sessions(workload).map(|each| each * servers.min(5));
-        let mut text = "traffic:\n".to_owned();
         if !self.is_observable() {
-            return text + &item(sessions[0], rate, options);
+            return vec![Load::new(sessions[0], rate, None, operations.clone())];
         }
         let keys = self.keys(workload, servers, rng);
-        text += &item(sessions[0], rate, &format!("{keys}{options}"));
+        let mut loads = vec![Load::new(sessions[0], rate, keys, operations.clone())];
         if workload == Model::Watch {
-            let (rate, options) = watchers(intensity, options, rng);
-            return text + &item(sessions[1], rate, &options);
+            loads.push(watchers(sessions[1], intensity, operations.mode, rng));
         }
         let Some(write) = write_operation(workload) else {
-            return text;
+            return loads;
         };
         let read_rate = match workload {
             Model::Set | Model::Log => log_uniform(rng, 15.0, 50.0).min(3000.0 / rate),
             _ => log_uniform(rng, 40.0, 120.0),
         };
         let read_rate = (read_rate * scale * share).max(2.0).round();
-        text += &item(sessions[1], read_rate, &format!("{keys}, mix: {{read: 1}}"));
+        loads.push(Load::new(
+            sessions[1],
+            read_rate,
+            keys,
+            Operations::only("read"),
+        ));
         if sessions[2] == 0 || intensity == Intensity::Sparse {
-            return text;
+            return loads;
         }
         // A read is only seen to be stale if its key was written during the absence.
         let keys = match (intensity, workload) {
-            (Intensity::Patient, Model::Register) => ", keys: 3",
-            _ => &keys,
+            (Intensity::Patient, Model::Register) => Some(Keys::Uniform(3)),
+            _ => keys,
         };
-        let slow = |sessions: u16, mix: &str| {
+        let slow = |sessions: u16, operations| {
             let rate = (f64::from(sessions) / BLOCKED_SECONDS * scale).max(2.0);
-            item(sessions, rate.round(), &format!("{keys}, mix: {{{mix}}}"))
+            Load::new(sessions, rate.round(), keys, operations)
         };
         match (intensity, self.spare_sessions(2)) {
             (Intensity::Patient, factor @ 2..) => {
-                text + &slow(sessions[2] * factor, "read: 1")
-                    + &slow(sessions[2], &format!("{write}: 1"))
+                loads.extend([
+                    slow(sessions[2] * factor, Operations::only("read")),
+                    slow(sessions[2], Operations::only(write)),
+                ]);
             }
-            _ => text + &slow(sessions[2], &format!("read: 1, {write}: 2")),
+            _ => loads.push(slow(
+                sessions[2],
+                Operations::mix(&[("read", 1), (write, 2)]),
+            )),
         }
+        loads
     }
 
     /// Whether a run of this workload can have a saturating load. The throughput of a lock is bound by its hold time.
-    pub(super) fn can_saturate(&self, workload: Model) -> bool {
+    pub(in crate::explore) fn can_saturate(&self, workload: Model) -> bool {
         self.base.traffic.is_empty() && self.is_observable() && workload != Model::Mutex
     }
 
@@ -141,15 +153,15 @@ impl Subject {
     fn saturating_traffic(
         &self,
         workload: Model,
-        options: &str,
+        operations: &Operations,
         servers: u16,
         writes: u64,
         length: f64,
         rng: &mut ChaCha8Rng,
-    ) -> String {
+    ) -> Vec<Load> {
         let keys = match workload {
             // An overwrite hides a lost write, and concurrent writes to one key are costly to check.
-            Model::Register => ", keys: 2000".to_owned(),
+            Model::Register => Some(Keys::Uniform(2000)),
             _ => self.keys(workload, servers, rng),
         };
         let write = write_operation(workload);
@@ -158,38 +170,30 @@ impl Subject {
             Some(write) if slow > 0 => (
                 (main + slow) * self.spare_sessions(3),
                 writes,
-                format!(", mix: {{{write}: 1}}"),
+                Operations::only(write),
             ),
-            Some(write) => (
-                (main + readers) * 2,
-                writes,
-                format!(", mix: {{{write}: 1}}"),
-            ),
+            Some(write) => ((main + readers) * 2, writes, Operations::only(write)),
             // Transactions conflict, and a queue is drained one element at a time.
-            None => (main + readers, writes / 4, options.to_owned()),
+            None => (main + readers, writes / 4, operations.clone()),
         };
         let rate = (writes as f64 / length).ceil();
-        let mut text = format!(
-            "traffic:\n{}",
-            load(length, sessions, rate, &format!("{keys}{mix}"))
-        );
+        let mut loads = vec![Load::new(sessions, rate, keys, mix)];
         if workload == Model::Watch {
-            let (rate, options) = watchers(Intensity::Heavy, options, rng);
-            text += &load(length, readers, rate, &options);
+            loads.push(watchers(readers, Intensity::Heavy, operations.mode, rng));
         } else if write.is_some() {
             let rate = if matches!(workload, Model::Set | Model::Log) {
                 0.5
             } else {
                 100.0
             };
-            text += &load(
-                length,
+            loads.push(Load::new(
                 servers.min(5),
                 rate,
-                &format!("{keys}, mix: {{read: 1}}"),
-            );
+                keys,
+                Operations::only("read"),
+            ));
         }
-        text
+        loads
     }
 
     /// `factor` if the sessions can be multiplied by it, or else 1. SQL servers allow only about 100 connections.
@@ -217,21 +221,19 @@ impl Subject {
         }
     }
 
-    /// The `keys` entry of the loads, with a leading comma; empty for the default.
-    fn keys(&self, workload: Model, servers: u16, rng: &mut ChaCha8Rng) -> String {
-        let is_sharded = is_sharded(&self.base, servers);
-        let keys = match workload {
+    /// The keys of the loads; `None` for the default.
+    fn keys(&self, workload: Model, servers: u16, rng: &mut ChaCha8Rng) -> Option<Keys> {
+        Some(match workload {
             // Few keys reveal stale reads, and many keys lost writes. A skewed distribution has both.
-            Model::Register if rng.random_ratio(3, 4) => {
-                format!("{{count: {}, zipf: 0.9}}", rng.random_range(60..200))
-            }
+            Model::Register if rng.random_ratio(3, 4) => Keys::Zipf(rng.random_range(60..200)),
             Model::Register | Model::ListAppend | Model::RwRegister => {
-                rng.random_range(6..16).to_string()
+                Keys::Uniform(rng.random_range(6..16))
             }
             // One set or log would be on one shard.
-            Model::Set | Model::Log | Model::Queue if is_sharded => "12".to_owned(),
-            _ => return String::new(),
-        };
-        format!(", keys: {keys}")
+            Model::Set | Model::Log | Model::Queue if is_sharded(&self.base, servers) => {
+                Keys::Uniform(12)
+            }
+            _ => return None,
+        })
     }
 }

@@ -3,9 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use paxosctl_text::count;
 use serde::{Deserialize, Serialize};
-
-use crate::report::text::count;
 
 /// The open and the answered questions. Reports of earlier releases have none.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -18,7 +18,7 @@ impl Confirmation {
         finding.simulation.get_or_insert_default()
     }
 
-    pub(super) fn rows(self) -> [(&'static str, String); 2] {
+    pub(crate) fn rows(self) -> [(&'static str, String); 2] {
         let replay = match self.replays {
             Some(true) => "yes, a second run was identical",
             Some(false) => "no, a second run diverged",

@@ -5,9 +5,10 @@
 //! and it is no finding. A system that hangs is accused by the repetition, which outlasts the time that it loses.
 
 use super::recovery::with_traffic_until_settled;
-use super::tally::MIN_ACKNOWLEDGED;
-use super::{Attempt, Explorer, Purpose, Recorded, Trial};
-use crate::report::exploration::evidence::Symptom;
+use super::{MIN_ACKNOWLEDGED, Recorded};
+use crate::explore::Explorer;
+use crate::explore::summary::evidence::Symptom;
+use crate::explore::trial::{Attempt, Purpose, Trial};
 use crate::result::RunResult;
 
 /// A run that lost this share of its time may lack traffic for that reason.
@@ -17,7 +18,7 @@ const PROBE_FACTOR: f64 = 3.0;
 
 impl Explorer {
     /// Handles a run that could not start. `None` if it counts as a failure of its system, workload or fault kind.
-    pub(super) fn repeat_failed_start(
+    pub(in crate::explore) fn repeat_failed_start(
         &mut self,
         trial: &Trial,
         is_overloaded: bool,
@@ -48,7 +49,11 @@ impl Explorer {
 
     /// Handles a run that starvation left without a verdict, or without the traffic that admits its workload. `None` for
     /// any other run.
-    pub(super) fn repeat_starved(&mut self, trial: &Trial, result: &RunResult) -> Option<Recorded> {
+    pub(in crate::explore) fn repeat_starved(
+        &mut self,
+        trial: &Trial,
+        result: &RunResult,
+    ) -> Option<Recorded> {
         let is_admission = matches!(trial.purpose, Purpose::Baseline | Purpose::Variant);
         let lacks_traffic = is_admission
             && result.lost_share() >= STARVED_SHARE
@@ -61,10 +66,7 @@ impl Explorer {
             let longer = match trial.attempt {
                 Attempt::RecoveryProbe => with_traffic_until_settled(trial, PROBE_FACTOR),
                 _ if lacks_traffic => self.with_longer_traffic(trial),
-                _ => Trial {
-                    settle: trial.settle * 2,
-                    ..trial.clone()
-                },
+                _ => trial.with_longer_settle(2),
             };
             Trial {
                 name: format!("{}-alone", trial.name),
@@ -87,7 +89,7 @@ impl Explorer {
         } else if repetition.is_none() {
             self.report.add_note(format!(
                 "a cluster of {} servers is left out, because the machine was overloaded in two attempts",
-                trial.servers
+                trial.candidate.servers
             ));
         }
     }

@@ -18,20 +18,20 @@
 //! Most runs also have mild latency, duplication, reordering or slow syncs throughout, which widens the windows in
 //! which a crash does harm. Some also have operator actions at random times, or a saturating load.
 
-use std::collections::BTreeSet;
 use std::iter::repeat_n;
-use std::time::Duration;
 
 use rand::RngExt;
 
-use super::kinds::{profile, weighted};
-use super::modes::Mode;
+use super::TrialLayout;
 use super::scenarios::SCENARIOS;
-use super::schedule::{Action, PEER_LINKS, Schedule};
-use super::simulated::CRASH_POINT_SHARE;
-use super::subject::weight;
+use super::schedule::{PEER_LINKS, Schedule};
 use super::traffic::Intensity;
-use super::{Explorer, Purpose, Trial};
+use crate::explore::Explorer;
+use crate::explore::candidate::fault::Action;
+use crate::explore::kinds::{profile, weighted};
+use crate::explore::simulated::CRASH_POINT_SHARE;
+use crate::explore::subject::weight;
+use crate::explore::trial::{Purpose, Trial};
 use crate::fault::FaultKind;
 use crate::fault::delay::DELAY;
 use crate::fault::drop::DROP;
@@ -121,22 +121,22 @@ impl Explorer {
     }
 
     /// Like [`Explorer::search`]. Unless it `may_saturate`, the plan has an ordinary load.
-    pub(super) fn search_with(&self, number: u64, may_saturate: bool) -> Option<Trial> {
+    pub(in crate::explore) fn search_with(&self, number: u64, may_saturate: bool) -> Option<Trial> {
         let name = format!("run-{number}");
-        let mut rng = self.rng(&name);
-        let (low, high) = self.timing.pace();
+        let mut rng = self.profile.rng(&name);
+        let (low, high) = self.profile.timing.pace();
         // The measurements are upper bounds, so the true time may be somewhat shorter.
         let pace = log_uniform(&mut rng, low * 0.75, high);
         let is_slow = rng.random_bool(SLOW_SHARE);
-        let slow_pace = self.timing.slow_pace().filter(|_| is_slow);
+        let slow_pace = self.profile.timing.slow_pace().filter(|_| is_slow);
         let (pace, paces) = slow_pace.map_or((pace, PACES), |slow| (slow, SLOW_PACES));
         let servers = self.draw_size(&mut rng);
-        let mut schedule = self.schedule(rng, pace, servers);
+        let mut schedule = self.profile.schedule(rng, pace, servers);
         let actions = self.safe_actions(&schedule);
         let strategy = self.draw_strategy(number, &schedule, !actions.is_empty())?;
         let saturates = schedule.chance(strategy.saturated_share());
-        let workloads = self.subject.workloads.iter().copied();
-        let workloads = workloads.filter(|model| self.workloads.contains(model));
+        let workloads = self.profile.subject.workloads.iter().copied();
+        let workloads = workloads.filter(|model| self.profile.workloads.contains(model));
         let workloads: Vec<(Model, u32)> = workloads
             .map(|model| match model {
                 // Among so many writes, only these workloads reveal a single lost one.
@@ -149,8 +149,9 @@ impl Explorer {
             })
             .collect();
         let drawn = schedule.pick(&workloads);
-        let modes = self.modes_of(drawn);
+        let modes = self.profile.modes_of(drawn);
         let mode = modes[self
+            .profile
             .rng(&format!("{name} mode"))
             .random_range(0..modes.len())];
         let (workload, mode) = self.unfaulted_workload(number).unwrap_or((drawn, mode));
@@ -173,12 +174,12 @@ impl Explorer {
                 (Intensity::Heavy, 2),
             ],
         });
-        let saturates = saturates && may_saturate && self.subject.can_saturate(workload);
+        let saturates = saturates && may_saturate && self.profile.subject.can_saturate(workload);
         let mut bounds = LENGTH_BOUNDS;
         if saturates {
-            intensity = Intensity::Saturating(self.write_limit.current);
+            intensity = Intensity::Saturating(self.profile.write_limit.current);
             bounds = (
-                self.timing.scaled(SATURATED_LENGTH.0).max(bounds.0),
+                self.profile.timing.scaled(SATURATED_LENGTH.0).max(bounds.0),
                 SATURATED_LENGTH.1.max(4.0 * pace),
             );
         } else if strategy == Strategy::Crashes {
@@ -213,7 +214,7 @@ impl Explorer {
             Strategy::Crashes => schedule.crashes(),
             Strategy::Actions => self.action_run(&mut schedule, &actions),
             Strategy::Variation => {
-                let faults = self.subject.base.faults.iter();
+                let faults = self.profile.subject.base.faults.iter();
                 let last = faults.map(|fault| fault.last_injection_time()).max();
                 let last = last.unwrap_or_default().as_secs_f64() / pace;
                 schedule.end = schedule.end.max(last + 4.0);
@@ -222,7 +223,7 @@ impl Explorer {
             }
             Strategy::Sequential => schedule.sequential(),
             Strategy::Destructive => {
-                self.spare_intolerant(&mut schedule);
+                self.profile.spare_intolerant(&mut schedule);
                 schedule.destructive();
             }
         }
@@ -252,7 +253,7 @@ impl Explorer {
         {
             schedule.triggers(&self.vocabulary);
         }
-        if is_timed && self.subject.is_simulated && schedule.chance(CRASH_POINT_SHARE) {
+        if is_timed && self.profile.subject.is_simulated && schedule.chance(CRASH_POINT_SHARE) {
             schedule.crash_points(&self.vocabulary);
         }
         let layout = TrialLayout {
@@ -263,14 +264,16 @@ impl Explorer {
             own_faults: strategy == Strategy::Variation,
             seed: traffic_seed,
         };
-        let mut trial = self.trial(name, Purpose::Search(strategy.name()), schedule, layout);
+        let mut trial =
+            self.profile
+                .trial(name, Purpose::Search(strategy.name()), schedule, layout);
         if strategy != Strategy::Destructive {
-            trial.body += &self.stalls(&trial.name, pace).unwrap_or_default();
+            trial.candidate.stalls = self.stalls(&trial.name, pace);
         }
         if saturates {
             trial.saturated = Some(number);
             // Replicas have far more to catch up on.
-            trial.settle *= 2;
+            trial.candidate.settle *= 2;
         }
         Some(trial)
     }
@@ -281,20 +284,12 @@ impl Explorer {
             4 | 5 => 4,
             6 => 2,
             7 => 1,
-            _ => self.sizes[0],
+            _ => self.profile.sizes[0],
         };
-        match self.sizes.contains(&size) && !self.kinds_at(size).is_empty() {
+        match self.profile.sizes.contains(&size) && !self.profile.kinds_at(size).is_empty() {
             true => size,
-            false => self.sizes[0],
+            false => self.profile.sizes[0],
         }
-    }
-
-    /// The kinds of the search that a cluster of this size allows.
-    fn kinds_at(&self, servers: u16) -> BTreeSet<&'static str> {
-        let kinds = FaultKind::explored().into_iter().map(|(kind, _)| kind);
-        let kinds =
-            kinds.filter(|it| self.kinds.contains(it.name) && it.is_possible(servers, false));
-        kinds.map(|kind| kind.name).collect()
     }
 
     /// Consecutive numbers follow a low-discrepancy sequence, so that even a short search gives each strategy its share.
@@ -310,10 +305,10 @@ impl Explorer {
             .any(|it| schedule.kinds.contains(it.name));
         let has_destructive = weighted(true).iter().any(is_used);
         let has_others = weighted(false).iter().any(is_used);
-        let may_overlap = has_others && !self.subject.spares_majority();
-        let own_faults = &self.subject.base.faults;
+        let may_overlap = has_others && !self.profile.subject.spares_majority();
+        let own_faults = &self.profile.subject.base.faults;
         let has_own_faults = !own_faults.is_empty()
-            && (own_faults.iter()).all(|fault| self.kinds.contains(fault.spec.kind.name));
+            && (own_faults.iter()).all(|fault| self.profile.kinds.contains(fault.spec.kind.name));
         let mut strategies = vec![
             (Strategy::Dense, 2, may_overlap),
             (Strategy::Scenarios, 4, may_overlap),
@@ -339,115 +334,16 @@ impl Explorer {
         strategies.retain(|(_, _, applies)| *applies);
         let slots = (strategies.iter()).flat_map(|(one, weight, _)| repeat_n(*one, *weight));
         let slots: Vec<Strategy> = slots.collect();
-        let offset: f64 = self.rng("strategies").random();
+        let offset: f64 = self.profile.rng("strategies").random();
         let position = (offset + number as f64 * GOLDEN_RATIO).fract();
         slots.get((position * slots.len() as f64) as usize).copied()
     }
-
-    pub(super) fn schedule(
-        &self,
-        rng: rand_chacha::ChaCha8Rng,
-        pace: f64,
-        servers: u16,
-    ) -> Schedule {
-        let names = self.subject.servers(servers);
-        let mut schedule = Schedule::new(rng, pace, names, self.kinds_at(servers));
-        schedule.restart = self.timing.restart.as_secs_f64() / pace;
-        schedule.role_targets = self.subject.role_targets(servers, &[]);
-        schedule.has_leader = self.subject.has_leader();
-        if self.subject.spares_majority() {
-            self.spare_intolerant(&mut schedule);
-        } else {
-            // A slow restart must leave time for several faults.
-            schedule.restart = schedule.restart.min(PACES / 4.0);
-        }
-        schedule
-    }
-
-    /// Keeps the schedule's faults away from the servers whose group tolerates no failure. If that is every server, the
-    /// search has only link faults, which may go anywhere.
-    pub(super) fn spare_intolerant(&self, schedule: &mut Schedule) {
-        let servers = schedule.servers.len() as u16;
-        let intolerant = self.subject.intolerant(servers);
-        if !intolerant.is_empty() && intolerant.len() < schedule.servers.len() {
-            schedule.role_targets = self.subject.role_targets(servers, &intolerant);
-            // The leader might be one of them.
-            schedule.has_leader = false;
-            schedule.spared = intolerant;
-        }
-    }
-
-    /// Assembles a trial from its faults.
-    pub(super) fn trial(
-        &self,
-        name: String,
-        purpose: Purpose,
-        schedule: Schedule,
-        layout: TrialLayout,
-    ) -> Trial {
-        let TrialLayout {
-            workload,
-            mode,
-            intensity,
-            length,
-            own_faults,
-            seed,
-        } = layout;
-        let length = match mode {
-            Mode::Progress => length + self.notification_wait.as_secs_f64(),
-            _ => length,
-        };
-        let servers = schedule.servers.len() as u16;
-        let duration = Duration::from_millis((length * 1000.0).ceil() as u64);
-        let mut rng = self.rng(&format!("{name} traffic"));
-        let head = self.subject.head(workload, servers, duration, own_faults);
-        let load_options = self.load_options(workload, mode);
-        let traffic =
-            (self.subject).traffic(workload, load_options, servers, intensity, length, &mut rng);
-        let (head, own) = head.split_at(head.find("\nfaults:\n").map_or(head.len(), |at| at + 1));
-        let key = match own.is_empty() && !schedule.is_empty() {
-            true => "faults:\n",
-            false => own,
-        };
-        Trial {
-            actions: schedule.actions.iter().cloned().collect(),
-            saturated: None,
-            body: format!("{head}{traffic}{key}{}", schedule.into_text()),
-            first_name: name.clone(),
-            name,
-            purpose,
-            workload,
-            mode,
-            load_options,
-            servers,
-            length: duration,
-            settle: self.timing.settle(),
-            seed: u64::from(seed % 1_000_000),
-            attempt: super::Attempt::First,
-            unextended: None,
-            runs_alone: false,
-            has_failed_to_start: false,
-        }
-    }
-}
-
-/// Everything of a trial but its faults.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct TrialLayout {
-    pub workload: Model,
-    pub mode: Mode,
-    pub intensity: Intensity,
-    /// Seconds of traffic.
-    pub length: f64,
-    /// Whether the faults of the user's plan are included.
-    pub own_faults: bool,
-    pub seed: u32,
 }
 
 impl Schedule {
     /// Mild faults that last for the whole run. Latency widens the windows in which a crash does harm: on loopback and
     /// with a fast disk, they are otherwise microseconds long.
-    pub(super) fn background(&mut self) {
+    pub(in crate::explore) fn background(&mut self) {
         if self.chance(0.45) {
             let by = self.between(0.01, 0.15) * self.pace;
             let [by, jitter] = [by, by / 2.0].map(millis);

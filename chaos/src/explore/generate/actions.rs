@@ -7,16 +7,13 @@
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 
-use super::schedule::{Action, Schedule};
-use super::vocabulary::Vocabulary;
-use super::{Explorer, Trial};
-use crate::fault::search::millis;
+use super::schedule::Schedule;
+use crate::explore::Explorer;
+use crate::explore::candidate::fault::{Action, Argument};
+use crate::explore::summary::reach::ActionCoverage;
+use crate::explore::trial::Trial;
+use crate::explore::vocabulary::Vocabulary;
 use crate::fault::step::STEP;
-use crate::fault::{FaultEffect, HealPolicy};
-use crate::plan::emit::quoted;
-use crate::plan::{Fault, Plan};
-use crate::report::exploration::reach::ActionCoverage;
-use crate::result::{FaultRow, RunResult};
 use crate::system::{Group, OperatorAction, SafeTarget};
 
 /// The smallest group from which a server is removed.
@@ -26,7 +23,7 @@ const CRASH_DELAY: (f64, f64) = (0.015, 0.4);
 
 /// An action that may run at any time on any of its targets.
 #[derive(Debug, Clone)]
-pub(super) struct SafeAction {
+pub(in crate::explore) struct SafeAction {
     pub name: String,
     targets: Vec<String>,
     /// Whether it removes a server, which its heal adds again.
@@ -34,68 +31,19 @@ pub(super) struct SafeAction {
 }
 
 impl Explorer {
-    /// Enters the description's actions into the report.
-    pub(super) fn list_actions(&mut self) {
-        let Some(description) = self.subject.base.system.description() else {
-            return;
-        };
-        let operator = &description.operator;
-        // The heal of a removal runs the action that adds the server.
-        let names = description.steps.keys();
-        for name in names.filter(|name| operator.add_action() != Some(name.as_str())) {
-            let coverage = ActionCoverage {
-                safe: (operator.actions.get(name)).is_some_and(|it| it.safe.is_some()),
-                retried: (operator.actions.get(name)).is_some_and(|it| it.retry),
-                ..ActionCoverage::default()
-            };
-            if let Some((problem, help)) = self.action_problem(name).filter(|_| coverage.safe) {
-                self.report
-                    .omissions
-                    .push(format!("`{name}` cannot run: {problem}; {help}"));
-            }
-            self.report.reach.actions.insert(name.clone(), coverage);
-        }
-    }
-
-    fn action_problem(&self, name: &str) -> Option<(&'static str, &'static str)> {
-        let base = &self.subject.base;
+    pub(in crate::explore) fn action_problem(
+        &self,
+        name: &str,
+    ) -> Option<(&'static str, &'static str)> {
+        let base = &self.profile.subject.base;
         base.system
             .description()?
             .action_problem(name, &base.servers(), &|_| true)
     }
 
-    /// Adds a run's actions to the coverage. Returns the number of those that a crash interrupted.
-    pub(super) fn count_actions(&mut self, plan: &Plan, result: &RunResult) -> u64 {
-        let crashes = (plan.faults.iter())
-            .filter(|it| it.spec.effect().heal_policy() == HealPolicy::StartsAgain);
-        let crashes: Vec<&FaultRow> = crashes.flat_map(|it| injections(it, result)).collect();
-        let meets_crash = |row: &FaultRow| {
-            let running = row.fired_at_us..=row.healed_at_us.unwrap_or(u64::MAX);
-            crashes.iter().any(|crash| {
-                running.contains(&crash.fired_at_us)
-                    && crash.resolved.iter().any(|it| row.resolved.contains(it))
-            })
-        };
-        let mut all_interrupted = 0;
-        for fault in &plan.faults {
-            if let FaultEffect::Step(name) = fault.spec.effect()
-                && let Some(coverage) = self.report.reach.actions.get_mut(&name)
-            {
-                for row in injections(fault, result) {
-                    coverage.injected += 1;
-                    coverage.effective += u64::from(row.bit);
-                    let interrupted = u64::from(row.bit && !coverage.retried && meets_crash(row));
-                    coverage.interrupted += interrupted;
-                    all_interrupted += interrupted;
-                }
-            }
-        }
-        all_interrupted
-    }
-
     /// The actions that have a target in the schedule's cluster.
-    pub(super) fn safe_actions(&self, schedule: &Schedule) -> Vec<SafeAction> {
-        let system = &self.subject.base.system;
+    pub(in crate::explore) fn safe_actions(&self, schedule: &Schedule) -> Vec<SafeAction> {
+        let system = &self.profile.subject.base.system;
         let Some(operator) = system.description().map(|known| &known.operator) else {
             return Vec::new();
         };
@@ -121,9 +69,10 @@ impl Explorer {
     }
 
     /// Adds the faults of a run that centres on one action.
-    pub(super) fn action_run(&self, schedule: &mut Schedule, actions: &[SafeAction]) {
+    pub(in crate::explore) fn action_run(&self, schedule: &mut Schedule, actions: &[SafeAction]) {
         let weighted = actions.iter().map(|action| {
-            let is_running = (self.running.iter()).any(|it| it.actions == [&*action.name]);
+            let is_running =
+                (self.running.iter()).any(|it| it.candidate.actions() == [&*action.name]);
             let has_files =
                 |seen: &Vocabulary| seen.without(&self.vocabulary).has_file_operations();
             let weight = match self.action_events.get(&action.name) {
@@ -147,7 +96,7 @@ impl Explorer {
             (action, weight)
         });
         let action = schedule.pick(&weighted.collect::<Vec<_>>());
-        if self.subject.spares_majority() {
+        if self.profile.subject.spares_majority() {
             return schedule.sequential_actions(action);
         }
         let seen = self.action_events.get(&action.name);
@@ -168,16 +117,12 @@ impl Explorer {
     }
 
     /// Keeps the events of a run with actions apart, since no other run can wait for them.
-    pub(super) fn learn_action(&mut self, trial: &Trial, vocabulary: &Vocabulary) {
-        if let [name] = &trial.actions[..] {
-            let events = self.action_events.entry(name.clone()).or_default();
+    pub(in crate::explore) fn learn_action(&mut self, trial: &Trial, vocabulary: &Vocabulary) {
+        if let [name] = &trial.candidate.actions()[..] {
+            let events = self.action_events.entry((*name).to_owned()).or_default();
             events.merge(vocabulary.without(&self.vocabulary));
         }
     }
-}
-
-fn injections<'a>(fault: &Fault, result: &'a RunResult) -> impl Iterator<Item = &'a FaultRow> {
-    (result.faults.iter()).filter(|row| row.fault == fault.id && !row.never_fired())
 }
 
 /// The targets on which an action is safe. `is_whole` says that `groups` are the whole cluster, and it has a leader probe.
@@ -205,14 +150,16 @@ impl Schedule {
     /// The fault that runs an action, and its target.
     fn invoke(&mut self, action: &SafeAction) -> (Action, String) {
         self.kinds.insert(STEP.name);
-        self.actions.insert(action.name.clone());
+
         let target = action.targets.choose(&mut self.rng).expect("not empty");
-        let value = format!("{{{}: {}}}", quoted(&action.name), quoted(target));
-        (Action { kind: &STEP, value }, target.clone())
+        (
+            Action::new(&STEP, target, Argument::Name(action.name.clone())),
+            target.clone(),
+        )
     }
 
     /// Adds actions at random times to the faults of another strategy.
-    pub(super) fn scatter_actions(&mut self, actions: &[SafeAction]) {
+    pub(in crate::explore) fn scatter_actions(&mut self, actions: &[SafeAction]) {
         let actions: Vec<_> = actions.iter().filter(|it| !it.removes).collect();
         let mut at = self.between(0.5, 2.0);
         while let Some(action) = actions.choose(&mut self.rng).filter(|_| at < self.end) {
@@ -254,7 +201,7 @@ impl Schedule {
         };
         if let Some(when) = when {
             let crash = self.crash("trigger()");
-            let when = format!("{when}, from: {}", millis(at * self.pace));
+            let when = when.armed_at(at);
             return self.add_triggered(when, 1, down, crash);
         }
         let (crash, delay) = (self.crash(target), self.crash_delay());

@@ -14,18 +14,19 @@ use std::time::Duration;
 
 use rand::RngExt;
 
-use super::kinds::{is_destructive, profile};
-use super::modes::Mode;
+use super::TrialLayout;
 use super::schedule::Schedule;
-use super::strategies::TrialLayout;
 use super::traffic::Intensity;
-use super::{Attempt, Explorer, Purpose, Trial};
+use crate::explore::Explorer;
+use crate::explore::kinds::{is_destructive, profile};
+use crate::explore::modes::Mode;
+use crate::explore::summary::KindStatus;
+use crate::explore::trial::{Attempt, Purpose, Trial};
 use crate::fault::kill::KILL;
 use crate::fault::partition::PARTITION;
 use crate::fault::pause::PAUSE;
 use crate::fault::stop::STOP;
 use crate::fault::{FaultKind, HealPolicy};
-use crate::report::KindStatus;
 use crate::workload::Model;
 
 /// Seconds of traffic in a run without faults.
@@ -42,7 +43,7 @@ const SLOW_START: Duration = Duration::from_secs(12);
 impl Explorer {
     /// The first run: the default workload without faults.
     pub fn baseline(&self) -> Trial {
-        let (workload, servers) = (self.workloads[0], self.sizes[0]);
+        let (workload, servers) = (self.profile.workloads[0], self.profile.sizes[0]);
         self.without_faults(
             "no-faults".to_owned(),
             Purpose::Baseline,
@@ -54,9 +55,10 @@ impl Explorer {
     /// The runs that measure the failover time. Each further `attempt` waits longer; there are none once the time is
     /// known, or if the attempt would take longer than `time_left`.
     pub fn failover_trials(&self, attempt: usize, time_left: Duration) -> Vec<Trial> {
-        let is_known = self.timing.after_crash.is_some() || self.timing.after_partition.is_some();
-        let servers = self.sizes[0];
-        let skipped = usize::from(self.timing.overhead >= SLOW_START && servers > 1);
+        let is_known = self.profile.timing.after_crash.is_some()
+            || self.profile.timing.after_partition.is_some();
+        let servers = self.profile.sizes[0];
+        let skipped = usize::from(self.profile.timing.overhead >= SLOW_START && servers > 1);
         let outage = OUTAGES.get(attempt.saturating_add(skipped)).copied();
         let Some(outage) = outage.filter(|_| !is_known && (attempt == 0 || servers > 1)) else {
             return Vec::new();
@@ -69,8 +71,8 @@ impl Explorer {
     }
 
     /// One more measurement, if the outages so far were too short. The search does not wait for it.
-    pub(super) fn longer_failover_trial(&self) -> Option<Trial> {
-        let (timing, kind) = (self.timing, self.failover_kinds().pop()?);
+    pub(in crate::explore) fn longer_failover_trial(&self) -> Option<Trial> {
+        let (timing, kind) = (self.profile.timing, self.failover_kinds().pop()?);
         let time = if *kind == PARTITION {
             timing.after_partition
         } else {
@@ -84,14 +86,16 @@ impl Explorer {
     }
 
     fn failover_kinds(&self) -> Vec<&'static FaultKind> {
-        let is_used = |kind: &&FaultKind| self.kinds.contains(kind.name);
+        let is_used = |kind: &&FaultKind| self.profile.kinds.contains(kind.name);
         let crash = [&KILL, &STOP, &PAUSE].into_iter().filter(is_used).take(1);
         crash.chain(Some(&PARTITION).filter(is_used)).collect()
     }
 
     fn failover_trial(&self, kind: &'static FaultKind, suffix: &str, outage: f64) -> Trial {
         let name = format!("failover-{}-{suffix}", kind.name);
-        let mut schedule = self.schedule(self.rng(&name), 1.0, self.sizes[0]);
+        let mut schedule =
+            self.profile
+                .schedule(self.profile.rng(&name), 1.0, self.profile.sizes[0]);
         // Without a leader probe, one of the servers must be the leader at some point.
         let targets = match schedule.has_leader {
             true => vec!["leader".to_owned(); if outage > OUTAGES[0] { 1 } else { 2 }],
@@ -107,16 +111,21 @@ impl Explorer {
 
     /// The runs that try each other workload, mode, cluster size and claimed fault kind alone, the most important first.
     pub fn single_trials(&self) -> Vec<Trial> {
-        let (workload, servers) = (self.workloads[0], self.sizes[0]);
-        let workloads = self.subject.workloads[1..].iter().map(|other| {
+        let (workload, servers) = (self.profile.workloads[0], self.profile.sizes[0]);
+        let workloads = self.profile.subject.workloads[1..].iter().map(|other| {
             let name = format!("no-faults-{}", other.as_str());
             self.without_faults(name, Purpose::Variant, (*other, Mode::Plain), servers)
         });
-        let modes = self.subject.modes().into_iter().map(|(workload, mode)| {
-            let name = format!("no-faults-{}", mode.name());
-            self.without_faults(name, Purpose::Variant, (workload, mode), servers)
-        });
-        let sizes = self.subject.sizes[1..].iter().map(|other| {
+        let modes = self
+            .profile
+            .subject
+            .modes()
+            .into_iter()
+            .map(|(workload, mode)| {
+                let name = format!("no-faults-{}", mode.name());
+                self.without_faults(name, Purpose::Variant, (workload, mode), servers)
+            });
+        let sizes = self.profile.subject.sizes[1..].iter().map(|other| {
             let name = format!("no-faults-{other}-servers");
             self.without_faults(name, Purpose::Variant, (workload, Mode::Plain), *other)
         });
@@ -141,17 +150,17 @@ impl Explorer {
     }
 
     /// Repeats a run without faults with longer traffic. A system that is slow to warm up would otherwise lose a workload.
-    pub(super) fn with_longer_traffic(&self, trial: &Trial) -> Trial {
+    pub(in crate::explore) fn with_longer_traffic(&self, trial: &Trial) -> Trial {
         let name = format!("{}-longer", trial.name);
-        let length = trial.length.as_secs_f64() * RETRY_FACTOR;
+        let length = trial.length().as_secs_f64() * RETRY_FACTOR;
         Trial {
             attempt: Attempt::MoreTime,
             first_name: trial.first_name.clone(),
             ..self.quiet_trial(
                 name,
                 trial.purpose,
-                (trial.workload, trial.mode),
-                trial.servers,
+                (trial.candidate.workload, trial.candidate.mode),
+                trial.candidate.servers,
                 length,
             )
         }
@@ -166,8 +175,8 @@ impl Explorer {
     ) -> Trial {
         // A slow system may still be electing a leader when it first counts as ready.
         let length = match purpose {
-            Purpose::Baseline if !self.timing.is_given => QUIET_LENGTH,
-            _ => QUIET_LENGTH.max(self.timing.pace().1 * 2.0),
+            Purpose::Baseline if !self.profile.timing.is_given => QUIET_LENGTH,
+            _ => QUIET_LENGTH.max(self.profile.timing.pace().1 * 2.0),
         };
         self.quiet_trial(name, purpose, workload, size, length)
     }
@@ -180,7 +189,7 @@ impl Explorer {
         size: u16,
         length: f64,
     ) -> Trial {
-        let mut schedule = self.schedule(self.rng(&name), 1.0, size);
+        let mut schedule = self.profile.schedule(self.profile.rng(&name), 1.0, size);
         let layout = TrialLayout {
             workload,
             mode,
@@ -189,11 +198,11 @@ impl Explorer {
             own_faults: false,
             seed: schedule.rng.random(),
         };
-        self.trial(name, purpose, schedule, layout)
+        self.profile.trial(name, purpose, schedule, layout)
     }
 
     /// The trial of one kind alone. `workload` replaces the default.
-    pub(super) fn alone_with(
+    pub(in crate::explore) fn alone_with(
         &self,
         kind: &'static FaultKind,
         workload: Option<(Model, Mode)>,
@@ -202,31 +211,33 @@ impl Explorer {
             format!(" {}", mode.label(model))
         });
         let name = format!("only-{}{suffix}", kind.name).replace(['_', ' '], "-");
-        let pace = self.timing.pace().1;
-        let mut schedule = self.schedule(self.rng(&name), pace, self.sizes[0]);
+        let pace = self.profile.timing.pace().1;
+        let mut schedule =
+            self.profile
+                .schedule(self.profile.rng(&name), pace, self.profile.sizes[0]);
         schedule.kinds = [kind.name].into();
         if is_destructive(kind) {
-            self.spare_intolerant(&mut schedule);
+            self.profile.spare_intolerant(&mut schedule);
         }
         let length = self.try_kind(&mut schedule, kind, !is_destructive(kind)) + self.tail();
         self.calibration_trial(name, Purpose::Alone(kind.name), workload, schedule, length)
     }
 
     /// The paces that a server gets to rejoin, if no second server may be faulty meanwhile.
-    pub(super) fn rejoin_gap(&self, schedule: &Schedule) -> Option<f64> {
-        let gap = (2.5 * self.timing.pace().1 / schedule.pace).max(schedule.restart);
-        self.subject.spares_majority().then_some(gap)
+    pub(in crate::explore) fn rejoin_gap(&self, schedule: &Schedule) -> Option<f64> {
+        let gap = (2.5 * self.profile.timing.pace().1 / schedule.pace).max(schedule.restart);
+        self.profile.subject.spares_majority().then_some(gap)
     }
 
     /// Injects a kind on the leader, and if `twice` then on as many servers as the search would give it. Returns the
     /// seconds that this takes.
-    pub(super) fn try_kind(
+    pub(in crate::explore) fn try_kind(
         &self,
         schedule: &mut Schedule,
         kind: &'static FaultKind,
         twice: bool,
     ) -> f64 {
-        let on_all = profile(kind).calibrates_on_all && !self.subject.spares_majority();
+        let on_all = profile(kind).calibrates_on_all && !self.profile.subject.spares_majority();
         let second = twice.then(|| match on_all {
             true => "servers".to_owned(),
             false => schedule.any_server(),
@@ -241,20 +252,20 @@ impl Explorer {
         }
         // The restart time is the fastest of one server. Servers that start together compete for the cores.
         let restarts = match kind.default_effect().heal_policy() {
-            HealPolicy::Healed if !self.subject.spares_majority() => 1.0,
+            HealPolicy::Healed if !self.profile.subject.spares_majority() => 1.0,
             _ if twice && on_all => 1.5 + schedule.servers.len() as f64 / 2.0,
             _ => 2.0,
         };
         let paces = if twice { 4.5 + gap } else { 3.5 };
-        paces * schedule.pace + restarts * self.timing.restart.as_secs_f64()
+        paces * schedule.pace + restarts * self.profile.timing.restart.as_secs_f64()
     }
 
     /// Seconds of traffic after the last heal of a run that tries fault kinds.
-    pub(super) fn tail(&self) -> f64 {
-        MIN_TAIL.max(2.5 * self.timing.pace().1)
+    pub(in crate::explore) fn tail(&self) -> f64 {
+        MIN_TAIL.max(2.5 * self.profile.timing.pace().1)
     }
 
-    pub(super) fn calibration_trial(
+    pub(in crate::explore) fn calibration_trial(
         &self,
         name: String,
         purpose: Purpose,
@@ -262,7 +273,7 @@ impl Explorer {
         mut schedule: Schedule,
         length: f64,
     ) -> Trial {
-        let (workload, mode) = workload.unwrap_or((self.workloads[0], Mode::Plain));
+        let (workload, mode) = workload.unwrap_or((self.profile.workloads[0], Mode::Plain));
         let layout = TrialLayout {
             workload,
             mode,
@@ -271,6 +282,6 @@ impl Explorer {
             own_faults: false,
             seed: schedule.rng.random(),
         };
-        self.trial(name, purpose, schedule, layout)
+        self.profile.trial(name, purpose, schedule, layout)
     }
 }

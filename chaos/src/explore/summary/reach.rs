@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use paxosctl_text::{count, grouped};
 use serde::{Deserialize, Serialize};
-
-use crate::report::text::{count, grouped};
 
 /// Bound on the orders that a report lists.
 const MAX_ORDERS: usize = 10_000;

@@ -1,0 +1,137 @@
+//! The generators of candidates.
+
+pub(super) mod actions;
+mod calibration;
+mod elections;
+mod orders;
+mod quorums;
+mod scenarios;
+pub(super) mod schedule;
+pub(super) mod strategies;
+pub(super) mod traffic;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::candidate::Candidate;
+use super::candidate::load::Operations;
+use super::modes::Mode;
+use super::profile::Profile;
+use super::trial::{Purpose, Trial};
+use crate::fault::FaultKind;
+use crate::workload::Model;
+use schedule::Schedule;
+use traffic::Intensity;
+
+/// Bound on the paces that overlapping faults wait for a restart.
+const MAX_RESTART: f64 = 4.0;
+
+/// Everything of a trial but its faults.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct TrialLayout {
+    pub workload: Model,
+    pub mode: Mode,
+    pub intensity: Intensity,
+    /// Seconds of traffic.
+    pub length: f64,
+    /// Whether the faults of the user's plan are included.
+    pub own_faults: bool,
+    pub seed: u32,
+}
+
+impl Profile {
+    /// The kinds of the search that a cluster of this size allows.
+    pub fn kinds_at(&self, servers: u16) -> BTreeSet<&'static str> {
+        let kinds = FaultKind::explored().into_iter().map(|(kind, _)| kind);
+        let kinds =
+            kinds.filter(|it| self.kinds.contains(it.name) && it.is_possible(servers, false));
+        kinds.map(|kind| kind.name).collect()
+    }
+
+    pub(super) fn schedule(
+        &self,
+        rng: rand_chacha::ChaCha8Rng,
+        pace: f64,
+        servers: u16,
+    ) -> Schedule {
+        let names = self.subject.servers(servers);
+        let mut schedule = Schedule::new(rng, pace, names, self.kinds_at(servers));
+        schedule.restart = self.timing.restart.as_secs_f64() / pace;
+        schedule.role_targets = self.subject.role_targets(servers, &[]);
+        schedule.has_leader = self.subject.has_leader();
+        if self.subject.spares_majority() {
+            self.spare_intolerant(&mut schedule);
+        } else {
+            // A slow restart must leave time for several faults.
+            schedule.restart = schedule.restart.min(MAX_RESTART);
+        }
+        schedule
+    }
+
+    /// Keeps the schedule's faults away from the servers whose group tolerates no failure. If that is every server, the
+    /// search has only link faults, which may go anywhere.
+    pub(super) fn spare_intolerant(&self, schedule: &mut Schedule) {
+        let servers = schedule.servers.len() as u16;
+        let intolerant = self.subject.intolerant(servers);
+        if !intolerant.is_empty() && intolerant.len() < schedule.servers.len() {
+            schedule.role_targets = self.subject.role_targets(servers, &intolerant);
+            // The leader might be one of them.
+            schedule.has_leader = false;
+            schedule.spared = intolerant;
+        }
+    }
+
+    /// Assembles a trial from its faults.
+    pub fn trial(
+        &self,
+        name: String,
+        purpose: Purpose,
+        schedule: Schedule,
+        layout: TrialLayout,
+    ) -> Trial {
+        let TrialLayout { workload, mode, .. } = layout;
+        let length = match mode {
+            Mode::Progress => layout.length + self.notification_wait.as_secs_f64(),
+            _ => layout.length,
+        };
+        let servers = schedule.servers.len() as u16;
+        let mut rng = self.rng(&format!("{name} traffic"));
+        let operations = self.operations(workload, mode);
+        let candidate = Candidate {
+            workload,
+            mode,
+            servers,
+            seed: u64::from(layout.seed % 1_000_000),
+            length: Duration::from_secs_f64(length),
+            loads: self.subject.traffic(
+                workload,
+                &operations,
+                servers,
+                layout.intensity,
+                length,
+                &mut rng,
+            ),
+            operations,
+            has_own_faults: layout.own_faults,
+            faults: schedule.into_faults(),
+            settle: self.timing.settle(),
+            ..Candidate::default()
+        };
+        Trial::new(name, purpose, candidate)
+    }
+
+    /// The operations of a run's main load.
+    fn operations(&self, workload: Model, mode: Mode) -> Operations {
+        let mix: &[_] = match mode {
+            Mode::Plain if workload == Model::Register && !self.uses_cas => {
+                &[("read", 1), ("write", 1)]
+            }
+            Mode::Transactions => &[("send", 1), ("poll", 2), ("txn", 1)],
+            _ => &[],
+        };
+        Operations {
+            mode,
+            ..Operations::mix(mix)
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! What calibration has measured and admitted. Generators only read it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+
+use super::modes::Mode;
+use super::saturation::WriteLimit;
+use super::subject::Subject;
+use super::timing::Timing;
+use crate::workload::Model;
+
+#[derive(Debug)]
+pub(super) struct Profile {
+    pub subject: Subject,
+    seed: u64,
+    /// The fault kinds that the search combines.
+    pub kinds: BTreeSet<&'static str>,
+    /// The workloads and cluster sizes that passed without faults. The first of each is the default.
+    pub workloads: Vec<Model>,
+    pub sizes: Vec<u16>,
+    /// The optional modes that passed without faults.
+    pub modes: Vec<Mode>,
+    pub uses_cas: bool,
+    /// The traffic without faults that a run needs for a progress notification to arrive.
+    pub notification_wait: Duration,
+    pub timing: Timing,
+    pub write_limit: WriteLimit,
+}
+
+impl Profile {
+    pub fn new(subject: Subject, seed: u64, failover: Option<Duration>) -> Profile {
+        Profile {
+            kinds: BTreeSet::new(),
+            workloads: subject.workloads[..1].to_vec(),
+            sizes: subject.sizes[..1].to_vec(),
+            modes: Vec::new(),
+            uses_cas: true,
+            notification_wait: Duration::ZERO,
+            timing: Timing {
+                own_settle: subject.base.settle,
+                after_crash: failover,
+                is_given: failover.is_some(),
+                is_single_server: subject.sizes[0] == 1,
+                start_limit: subject.start_limit(),
+                ..Timing::default()
+            },
+            write_limit: WriteLimit::default(),
+            subject,
+            seed,
+        }
+    }
+
+    /// An independent random stream for each trial, so that a plan does not depend on the order of the runs.
+    pub fn rng(&self, trial_name: &str) -> ChaCha8Rng {
+        let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
+        rng.set_stream(crc32c::crc32c(trial_name.as_bytes()).into());
+        rng
+    }
+}

@@ -1,0 +1,173 @@
+//! Adds the faults, actions and checks of each run to the coverage.
+
+use std::time::Duration;
+
+use super::MIN_ACKNOWLEDGED;
+use super::reached::orders;
+use crate::check_spec;
+use crate::explore::Explorer;
+use crate::explore::summary::reach::ActionCoverage;
+use crate::explore::trial::{Purpose, Trial};
+use crate::fault::{FaultEffect, HealPolicy};
+use crate::history::micros;
+use crate::plan::{Fault, Plan};
+use crate::result::{AssertionKind, AssertionStatus, FaultRow, Outcome, RunResult};
+
+impl Explorer {
+    /// Adds a run to the coverage. Returns whether a check of its data had enough to examine.
+    pub(in crate::explore) fn count(
+        &mut self,
+        trial: &Trial,
+        plan: &Plan,
+        result: &RunResult,
+        took: Duration,
+    ) -> bool {
+        let is_claimed = self.is_claimed(trial);
+        let interrupted = self.count_actions(plan, result);
+        if is_claimed {
+            let min_hold = Duration::from_secs_f64(self.profile.timing.pace().0);
+            (self.report.reach).add_orders(orders(plan, result, min_hold));
+        }
+        let report = &mut self.report;
+        let mut effective = 0;
+        for fault in &plan.faults {
+            let rows = result.faults.iter().filter(|row| row.fault == fault.id);
+            let fired: Vec<_> = rows.filter(|row| !row.never_fired()).collect();
+            let took_effect = fired.iter().filter(|row| row.bit).count() as u64;
+            let coverage = report.kind_mut(fault.spec.kind.name);
+            coverage.injected += fired.len() as u64;
+            coverage.effective += took_effect;
+            effective += took_effect;
+            if fault.when.is_some()
+                && matches!(
+                    trial.purpose,
+                    Purpose::Search("triggers" | "elections" | "quorums" | "actions")
+                )
+            {
+                report.triggers.armed += 1;
+                report.triggers.fired += u64::from(!fired.is_empty());
+            }
+        }
+        if interrupted > 0 {
+            // Only the crash is known to have had an effect.
+            report.kind_mut(crate::fault::step::STEP.name).effective -= interrupted;
+        }
+        let mut has_evidence = false;
+        for check in &result.checks {
+            let is_decided = matches!(check.outcome, Outcome::Holds | Outcome::Violated);
+            if is_decided && check.spec().subject != check_spec::Subject::Harness {
+                let coverage = report.checks.entry(check.property.clone()).or_default();
+                coverage.runs += 1;
+                coverage.comparisons += result.comparisons(&check.property).unwrap_or(0);
+            }
+            has_evidence |= is_decided && check.spec().is_evidence();
+            if check.property == "storage" && check.outcome == Outcome::Inconclusive && is_claimed {
+                let missed = format!("storage: {}", check.evidence);
+                report.missed_storage.get_or_insert(missed);
+            }
+            if check.property == "assertions"
+                && check.outcome == Outcome::Inconclusive
+                && !self.has_unread_assertions
+            {
+                self.has_unread_assertions = true;
+                (report.omissions).push(format!("assertions: {}", check.evidence));
+            }
+        }
+        for assertion in &result.assertions {
+            let is_reached = assertion.status != AssertionStatus::NotReached;
+            // An `Unreachable` is meant to stay unreached, and an `AlwaysOrUnreachable` may.
+            if !matches!(
+                assertion.kind,
+                AssertionKind::Unreachable | AssertionKind::AlwaysOrUnreachable
+            ) {
+                *report.assertions.entry(assertion.id.clone()).or_default() +=
+                    u64::from(is_reached);
+            }
+        }
+        has_evidence &= result.traffic.acked >= MIN_ACKNOWLEDGED;
+        report.acknowledged += result.traffic.acked;
+        report.reads += result.traffic.reads;
+        let strategy = match trial.purpose {
+            Purpose::Search(strategy) => strategy,
+            Purpose::Screening if !self.has_run_limit => "screening",
+            _ => {
+                report.runs.calibration += 1;
+                report.reach.calibration_us += micros(took);
+                return has_evidence;
+            }
+        };
+        report.reach.search_us += micros(took);
+        if trial.saturated.is_some() {
+            report.reach.saturated_runs += 1;
+            report.reach.most_writes = report.reach.most_writes.max(result.traffic.acked);
+        }
+        report.runs.search += 1;
+        report.runs.with_evidence += u64::from(has_evidence && effective > 0);
+        *report.strategies.entry(strategy.to_owned()).or_default() += 1;
+        *report
+            .cluster_sizes
+            .entry(trial.candidate.servers.to_string())
+            .or_default() += 1;
+        if !result.is_chat() {
+            let workload = trial.candidate.workload.as_str().to_owned();
+            *report.workloads.entry(workload).or_default() += 1;
+        }
+        has_evidence
+    }
+
+    /// Enters the description's actions into the report.
+    pub(in crate::explore) fn list_actions(&mut self) {
+        let Some(description) = self.profile.subject.base.system.description() else {
+            return;
+        };
+        let operator = &description.operator;
+        // The heal of a removal runs the action that adds the server.
+        let names = description.steps.keys();
+        for name in names.filter(|name| operator.add_action() != Some(name.as_str())) {
+            let coverage = ActionCoverage {
+                safe: (operator.actions.get(name)).is_some_and(|it| it.safe.is_some()),
+                retried: (operator.actions.get(name)).is_some_and(|it| it.retry),
+                ..ActionCoverage::default()
+            };
+            if let Some((problem, help)) = self.action_problem(name).filter(|_| coverage.safe) {
+                self.report
+                    .omissions
+                    .push(format!("`{name}` cannot run: {problem}; {help}"));
+            }
+            self.report.reach.actions.insert(name.clone(), coverage);
+        }
+    }
+
+    /// Adds a run's actions to the coverage. Returns the number of those that a crash interrupted.
+    pub(in crate::explore) fn count_actions(&mut self, plan: &Plan, result: &RunResult) -> u64 {
+        let crashes = (plan.faults.iter())
+            .filter(|it| it.spec.effect().heal_policy() == HealPolicy::StartsAgain);
+        let crashes: Vec<&FaultRow> = crashes.flat_map(|it| injections(it, result)).collect();
+        let meets_crash = |row: &FaultRow| {
+            let running = row.fired_at_us..=row.healed_at_us.unwrap_or(u64::MAX);
+            crashes.iter().any(|crash| {
+                running.contains(&crash.fired_at_us)
+                    && crash.resolved.iter().any(|it| row.resolved.contains(it))
+            })
+        };
+        let mut all_interrupted = 0;
+        for fault in &plan.faults {
+            if let FaultEffect::Step(name) = fault.spec.effect()
+                && let Some(coverage) = self.report.reach.actions.get_mut(&name)
+            {
+                for row in injections(fault, result) {
+                    coverage.injected += 1;
+                    coverage.effective += u64::from(row.bit);
+                    let interrupted = u64::from(row.bit && !coverage.retried && meets_crash(row));
+                    coverage.interrupted += interrupted;
+                    all_interrupted += interrupted;
+                }
+            }
+        }
+        all_interrupted
+    }
+}
+
+fn injections<'a>(fault: &Fault, result: &'a RunResult) -> impl Iterator<Item = &'a FaultRow> {
+    (result.faults.iter()).filter(|row| row.fault == fault.id && !row.never_fired())
+}

@@ -1,0 +1,178 @@
+//! Groups violations into findings.
+
+use paxosctl_text::sanitize;
+
+use super::Recorded;
+use crate::explore::Explorer;
+use crate::explore::summary::{Finding, KindStatus, Origin};
+use crate::explore::trial::{Purpose, Trial};
+use crate::plan::Plan;
+use crate::result::{AssertionStatus, CheckResult, FailureSignature, RunResult, ViolationKind};
+
+/// Bounds on the saved runs.
+const MAX_SAVED_PER_FINDING: usize = 5;
+const MAX_SAVED_FINDINGS: usize = 20;
+
+impl Explorer {
+    pub(in crate::explore) fn record_violation(
+        &mut self,
+        trial: &Trial,
+        plan: &Plan,
+        result: &RunResult,
+    ) -> Recorded {
+        let damages = result.damages();
+        // The most specific violation names the finding. A server that exits, for example, also fails to settle.
+        let named = |name: &str| damages.iter().find(|(check, _)| check.property == name);
+        let (assertion, exit) = (named("assertions"), named("nodes-alive"));
+        let data = damages.iter().find(|(check, _)| check.spec().is_evidence());
+        let Some((check, damage)) = assertion.or(data).or(exit).or(damages.first()) else {
+            return Recorded::default();
+        };
+        let (origin, kind) = match trial.purpose {
+            // A description may well be wrong for a size that its author never asked for.
+            _ if self.tries_other_size(trial) => (Origin::Unclaimed, None),
+            Purpose::Baseline | Purpose::Variant => (Origin::NoFaults, None),
+            Purpose::Failover(kind) | Purpose::Alone(kind) => {
+                match self.report.kind_mut(kind).status {
+                    KindStatus::Unclaimed => (Origin::Unclaimed, Some(kind)),
+                    _ => (Origin::SingleKind, Some(kind)),
+                }
+            }
+            Purpose::Screening | Purpose::Search(_) => (Origin::Search, None),
+        };
+        for violated in result.violated().filter(|_| origin != Origin::Unclaimed) {
+            let coverage = self.report.checks.entry(violated.to_owned()).or_default();
+            coverage.violated += 1;
+        }
+        if origin == Origin::NoFaults && !result.is_chat() {
+            self.report.add_note(
+                "a violation without faults may come from the system description; test it with `paxosctl system check --try`".to_owned(),
+            );
+        }
+        let mut recorded = Recorded::default();
+        for mut finding in findings_of(result, check, &damage.summary, origin) {
+            if !result.is_chat() {
+                finding.workload = trial.candidate.workload.as_str().to_owned();
+            }
+            finding.servers = trial.candidate.servers;
+            finding.kinds.extend(kind.map(str::to_owned));
+            let added = self.add_finding(trial, plan, finding, kind);
+            recorded.new_finding = recorded.new_finding.or(added.new_finding);
+            recorded.keeps_run |= added.keeps_run;
+        }
+        recorded
+    }
+
+    /// The index of the finding that already covers `new`.
+    fn known_finding(&self, trial: &Trial, plan: &Plan, new: &Finding) -> Option<usize> {
+        let origin = new.origin;
+        let is_planned = |kind: &String| plan.faults.iter().any(|it| it.spec.kind.name == kind);
+        // A violation is attributed to its simplest known cause.
+        let explains_new = |finding: &Finding| match finding.origin {
+            Origin::NoFaults => finding.workload == trial.candidate.workload.as_str(),
+            // The screening's kinds will be tried alone, and the culprit then joins the finding.
+            Origin::SingleKind if trial.purpose == Purpose::Screening => true,
+            Origin::SingleKind => origin == Origin::Search && finding.kinds.iter().any(is_planned),
+            _ => false,
+        };
+        self.report.findings.iter().position(|finding| {
+            finding.signature == new.signature
+                && (finding.has_same_origin(new) || explains_new(finding))
+        })
+    }
+
+    /// Adds a run to the finding that it shows. `kind` is the run's only fault kind.
+    fn add_finding(
+        &mut self,
+        trial: &Trial,
+        plan: &Plan,
+        new: Finding,
+        kind: Option<&'static str>,
+    ) -> Recorded {
+        let (origin, known) = (new.origin, self.known_finding(trial, plan, &new));
+        let findings = &mut self.report.findings;
+        // Calibration may find that cause only after a screening has failed.
+        let explained = findings.iter().position(|finding| {
+            known.is_none()
+                && origin != Origin::Unclaimed
+                && finding.origin == Origin::Search
+                && finding.signature == new.signature
+        });
+        let known = known.or(explained);
+        let index = known.unwrap_or(findings.len());
+        let is_saved = index < MAX_SAVED_FINDINGS;
+        let run = format!("runs/{}", trial.name);
+        if known.is_none() {
+            findings.push(new);
+        } else if explained.is_some() {
+            let earlier = std::mem::replace(&mut findings[index], new);
+            findings[index].inherit(earlier);
+        }
+        let finding = &mut findings[index];
+        finding.occurrences += 1;
+        let keeps_run =
+            is_saved && (explained.is_some() || finding.runs.len() < MAX_SAVED_PER_FINDING);
+        if keeps_run {
+            // The example is from the first run.
+            finding
+                .runs
+                .insert(explained.map_or(finding.runs.len(), |_| 0), run);
+        }
+        if let Some(kind) = kind.filter(|_| finding.origin == origin) {
+            if !finding.kinds.iter().any(|known| known == kind) {
+                finding.kinds.push(kind.to_owned());
+            }
+            if origin == Origin::SingleKind {
+                self.profile.kinds.remove(kind);
+                self.report.kind_mut(kind).status = KindStatus::LeftOut;
+            }
+        }
+        Recorded {
+            new_finding: known.is_none().then_some(index),
+            keeps_run,
+            retry: None,
+        }
+    }
+}
+
+/// The findings that a violated check stands for: one for each failed assertion, or else one.
+fn findings_of(
+    result: &RunResult,
+    check: &CheckResult,
+    damage: &str,
+    origin: Origin,
+) -> Vec<Finding> {
+    let listed = check
+        .violations
+        .iter()
+        .map(|violation| violation.kind.clone());
+    // A check lists only its first violations, but every assertion has a row.
+    let rows = result.assertions.iter();
+    let rows = rows
+        .filter(|row| check.property == "assertions" && row.status == AssertionStatus::Violated);
+    let rows = rows.map(|row| ViolationKind::Assertion {
+        id: sanitize(&row.id),
+    });
+    let mut kinds = Vec::new();
+    for kind in listed.chain(rows) {
+        let is_assertion = matches!(kind, ViolationKind::Assertion { .. });
+        if kinds.is_empty() || (is_assertion && !kinds.contains(&kind)) {
+            kinds.push(kind);
+        }
+    }
+    if kinds.is_empty() {
+        kinds.push(ViolationKind::Property);
+    }
+    let finding = |kind: &ViolationKind| {
+        let signature = FailureSignature::new(&check.property, kind).to_string();
+        let mut finding = Finding::new(&check.property, signature, origin);
+        finding.summary = match kind {
+            ViolationKind::Assertion { id } => format!("\"{id}\" failed"),
+            _ => damage.to_owned(),
+        };
+        let example = check.violations.iter().find(|it| it.kind == *kind);
+        finding.example = example.map_or_else(|| finding.summary.clone(), |it| it.message.clone());
+        finding
+    };
+    kinds.iter().map(finding).collect()
+}
