@@ -121,6 +121,13 @@ fn first_runs(args: &RunArgs) -> Result<Vec<PlannedRun>, Failure> {
             && (args.sim || (plans::file(path).is_none() && plans::BuiltIn::find(path).is_none()))
     });
     for path in saved {
+        if let Some(plan) = plans::file(&path) {
+            note(&sanitize(&format!(
+                "warning: replaying the saved run {}; name {} to run that plan",
+                path.display(),
+                plan.display()
+            )));
+        }
         firsts.push(replay(args, &open(&path)?)?);
     }
     for (_, loaded) in load_plans(&paths) {

@@ -57,6 +57,27 @@ impl Checkout {
         serde_json::to_string(&checkout).is_ok().then_some(checkout)
     }
 
+    /// Forgets the links that the copy `real` has itself: they are part of the project, and may have been changed on purpose.
+    /// A replay that is started in the recorded target means that directory, wherever the link now leads.
+    pub(super) fn follow_own_links(&mut self, recorded: &Path, real: &Path, work_dir: &Path) {
+        let moved = |path: &Path| Some(real.join(path.strip_prefix(recorded).ok()?));
+        if self
+            .link
+            .as_ref()
+            .and_then(|(_, target)| moved(target))
+            .is_some_and(|it| work_dir.starts_with(it))
+        {
+            return;
+        }
+        let is_own = |link: &PathBuf, text: &mut PathBuf| {
+            moved(link)
+                .is_some_and(|it| it.exists() || it.read_link().is_ok_and(|own| own != *text))
+        };
+        let count = self.link_texts.len();
+        self.link_texts.retain(|link, text| !is_own(link, text));
+        self.link.take_if(|_| self.link_texts.len() < count);
+    }
+
     /// A recorded path without the link and without `..`, if it belongs to the checkout.
     pub(super) fn locate(&self, path: &Path) -> Option<PathBuf> {
         let linked = self
@@ -122,5 +143,38 @@ impl Checkout {
                 .filter(|it| it.0 > 0)
         })?;
         common_root(recorded, real, &self.root)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_link_is_restored_unless_the_copy_has_its_own() {
+        for (text, work_dir, is_restored) in [
+            (None, "", true),
+            (Some("/ci/v1"), "", true),
+            (Some("unbuilt"), "", false),
+            (Some("."), "", false),
+            (Some("."), "v1", true),
+        ] {
+            let copy = tempfile::tempdir().unwrap();
+            if let Some(text) = text {
+                std::os::unix::fs::symlink(text, copy.path().join("link")).unwrap();
+            }
+            let link = (PathBuf::from("/ci/link"), PathBuf::from("/ci/v1"));
+            let mut checkout = Checkout {
+                root: "/ci".into(),
+                here: link.1.clone(),
+                plan: None,
+                markers: Default::default(),
+                is_repository: true,
+                link_texts: [link.clone()].into(),
+                link: Some(link),
+            };
+            checkout.follow_own_links(Path::new("/ci"), copy.path(), &copy.path().join(work_dir));
+            assert_eq!(checkout.link.is_some(), is_restored, "{text:?} {work_dir}");
+        }
     }
 }

@@ -196,14 +196,8 @@ impl Surroundings {
         let (recorded, real) = checkout
             .find_copy(summary, &work_dir)
             .unwrap_or((&checkout.root, &checkout.root));
-        // A link that the copy has is part of the project, and may have been changed on purpose.
         let mut checkout = checkout.clone();
-        let is_in_copy = |link: &Path| {
-            link.strip_prefix(recorded)
-                .is_ok_and(|rest| real.join(rest).exists())
-        };
-        checkout.link.take_if(|(link, _)| is_in_copy(link));
-        checkout.link_texts.retain(|link, _| !is_in_copy(link));
+        checkout.follow_own_links(recorded, real, &work_dir);
         self.inputs.checkout = Some(checkout.clone());
         self.bind(recorded, real);
         self.directory = Some(real.to_owned());
