@@ -4,7 +4,7 @@
 //! |---|---|
 //! | register | a key of the bucket `paxosctl`: `nats kv get paxosctl x` |
 //! | log | messages of one subject, all read back in their order |
-//! | set | the same, each with a header that identifies its `add` |
+//! | set | the same |
 //! | queue | a work-queue stream, which deletes acknowledged messages |
 //! | unique-ids | the stream sequence number of a message |
 
@@ -39,11 +39,16 @@ const MAX_DIRECT_GETS: u64 = 1000;
 const STREAM_INFO_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time after which an unacknowledged message is redelivered, in nanoseconds.
 const ACK_WAIT_NS: u64 = 5_000_000_000;
-/// Header that distinguishes two `add`s of an element from one `add` that the stream duplicated.
-const ADD_ID: &str = "Paxosctl-Add";
+/// The header by which a stream discards a second copy of a publish. Without it, JetStream promises only at-least-once delivery:
+/// around an election, a server can route one publish to two leaders.
+const MESSAGE_ID: &str = "Nats-Msg-Id";
+const DUPLICATE_WINDOW: Duration = Duration::from_secs(3600);
 const NO_LEADER: &str = "the stream has no leader";
 /// JetStream error codes.
 const NO_MESSAGE: u64 = 10037;
+const WRONG_LAST_SEQUENCE: u64 = 10071;
+/// A message with the same id, or for the same key, is not committed yet. It may be a copy of this one.
+const IN_FLIGHT: [u64; 2] = [10158, 10164];
 const NO_STREAM: u64 = 10059;
 
 pub struct Nats {
@@ -54,7 +59,7 @@ pub struct Nats {
     /// Unique client id.
     client: u64,
     connections: Cell<u64>,
-    adds: Cell<u64>,
+    publishes: Cell<u64>,
     /// Whether the stream is known to exist.
     stream_exists: Cell<bool>,
     /// Queues whose durable consumer has been created.
@@ -110,7 +115,6 @@ struct StoredMessage {
     subject: String,
     seq: u64,
     data: String,
-    /// Only key deletions and set elements have headers.
     hdrs: String,
 }
 
@@ -132,7 +136,7 @@ impl Nats {
             login: Login::from_environment().or_variables(USER_ENV, PASSWORD_ENV),
             client,
             connections: Cell::new(0),
-            adds: Cell::new(0),
+            publishes: Cell::new(0),
             stream_exists: Cell::new(false),
             consumers: RefCell::default(),
         }
@@ -164,10 +168,15 @@ impl Nats {
             return found.map(drop);
         }
         let replicas = client.server.cluster.as_ref().map_or(1, |_| 3);
+        let window = self
+            .max_age
+            .filter(|it| !it.is_zero())
+            .map_or(DUPLICATE_WINDOW, |it| it.min(DUPLICATE_WINDOW));
         let mut stream = json!({
             "name": self.stream(), "subjects": [self.subject("*")], "storage": "file",
             "num_replicas": self.replicas.unwrap_or(replicas),
             "max_age": self.max_age.unwrap_or_default().as_nanos() as u64,
+            "duplicate_window": window.as_nanos() as u64,
         });
         match self.model {
             // These settings make a stream a key-value bucket.
@@ -210,6 +219,35 @@ impl Nats {
     ) -> Result<Option<StoredMessage>, OpError> {
         let last = json!({ "last_by_subj": subject });
         stored_message(api(client, "STREAM.MSG.GET", self.stream(), &last).await)
+    }
+
+    /// Publishes a value, and returns its sequence number. If `after` is given, it must be that of the subject's last message.
+    async fn publish(
+        &self,
+        client: &mut NatsClient,
+        subject: &str,
+        after: Option<u64>,
+        value: Option<&Value>,
+    ) -> Result<u64, OpError> {
+        let number = self.publishes.replace(self.publishes.get() + 1);
+        let mut headers = format!("{MESSAGE_ID}: {:x}.{number}\r\n", self.client);
+        if value.is_none() {
+            headers += "KV-Operation: DEL\r\n";
+        }
+        if let Some(after) = after {
+            headers += &format!("Nats-Expected-Last-Subject-Sequence: {after}\r\n");
+        }
+        let value = value.map(encode_value).unwrap_or_default();
+        let payload = client.call(subject, &headers, value.as_bytes()).await?;
+        match parse_response(&payload) {
+            Ok(response) if response.seq == 0 => Err(OpError::Indeterminate(
+                "a copy of the message is not committed yet".into(),
+            )),
+            Err(OpError::Rejected(reason)) if may_succeed_elsewhere(&payload, after) => {
+                Err(OpError::Indeterminate(reason))
+            }
+            response => Ok(response?.seq),
+        }
     }
 
     /// Fetches all messages published to `subject`, in order.
@@ -364,29 +402,26 @@ impl Protocol for Nats {
                 Some(found) => value(&found),
                 None => Ok(None),
             },
-            Action::Write(value) => publish(client, &subject, None, value.as_ref()).await,
+            Action::Write(value) => self
+                .publish(client, &subject, None, value.as_ref())
+                .await
+                .map(|_| None),
             Action::Cas { from, to } => {
                 let now = self.get(client, &subject).await?.unwrap_or_default();
                 match value(&now)?.as_ref().map(encode_value) == from.as_ref().map(encode_value) {
-                    true => publish(client, &subject, Some(now.seq), to.as_ref()).await,
+                    true => self
+                        .publish(client, &subject, Some(now.seq), to.as_ref())
+                        .await
+                        .map(|_| None),
                     false => Err(OpError::Rejected(
                         "cas mismatch: the current value differs".into(),
                     )),
                 }
             }
-            Action::Add(value) => {
-                let number = self.adds.replace(self.adds.get() + 1);
-                let header = format!("{ADD_ID}: {:x}.{number}\r\n", self.client);
-                parse_response(
-                    &client
-                        .call(&subject, &header, encode_value(value).as_bytes())
-                        .await?,
-                )
-                .map(|_| None)
-            }
-            Action::Append(value) | Action::Enqueue(value) => {
-                publish(client, &subject, None, Some(value)).await
-            }
+            Action::Add(value) | Action::Append(value) | Action::Enqueue(value) => self
+                .publish(client, &subject, None, Some(value))
+                .await
+                .map(|_| None),
             Action::Elements => Ok(Some(elements(self.entries(client, &subject).await?))),
             Action::Entries => {
                 let entries = self.entries(client, &subject).await?;
@@ -394,8 +429,8 @@ impl Protocol for Nats {
             }
             Action::Dequeue => self.dequeue(client, &key).await,
             Action::Generate => Ok(Some(
-                parse_response(&client.call(&subject, "", b"id").await?)?
-                    .seq
+                self.publish(client, &subject, None, Some(&"id".into()))
+                    .await?
                     .into(),
             )),
             _ => Err(OpError::unsupported()),
@@ -510,22 +545,21 @@ fn stored_message(
     }
 }
 
-/// Publishes a value. If `after` is given, it must be the sequence number of the subject's last message.
-async fn publish(
-    client: &mut NatsClient,
-    subject: &str,
-    after: Option<u64>,
-    value: Option<&Value>,
-) -> Result<Option<Value>, OpError> {
-    let mut headers = String::new();
-    if value.is_none() {
-        headers += "KV-Operation: DEL\r\n";
-    }
-    if let Some(after) = after {
-        headers += &format!("Nats-Expected-Last-Subject-Sequence: {after}\r\n");
-    }
-    let value = value.map(encode_value).unwrap_or_default();
-    parse_response(&client.call(subject, &headers, value.as_bytes()).await?).map(|_| None)
+/// Whether another leader may accept its copy of a rejected publish. A deposed leader rejects a `cas` from its stale state.
+fn may_succeed_elsewhere(payload: &Bytes, expected: Option<u64>) -> bool {
+    let Ok(JetStreamResponse {
+        error: Some(error), ..
+    }) = serde_json::from_slice(payload)
+    else {
+        return false;
+    };
+    let last = error
+        .description
+        .rsplit(' ')
+        .next()
+        .and_then(|it| it.parse().ok());
+    IN_FLIGHT.contains(&error.err_code)
+        || (error.err_code == WRONG_LAST_SEQUENCE && last <= expected)
 }
 
 /// The elements of a set. Repeated `add`s of an element count once; a message that the stream duplicated is kept twice.

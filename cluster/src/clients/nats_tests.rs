@@ -10,12 +10,14 @@ fn keys_are_one_part_of_a_subject() {
 }
 
 /// Outcome of a publish to which the server sends this response.
-fn published(response: &str) -> Result<Option<Value>, OpError> {
+fn published(response: &str) -> Result<u64, OpError> {
     let script =
         format!("INFO {{\"server_name\":\"s1\",\"max_payload\":100}}\r\nPONG\r\n{response}");
     with_mock_server(script.as_bytes(), async |wire| {
         let mut client = connect(wire).await?;
-        publish(&mut client, "x", None, None).await
+        Nats::new(Model::Register, None, None, 1)
+            .publish(&mut client, "x", Some(9), Some(&1.into()))
+            .await
     })
 }
 
@@ -186,4 +188,25 @@ fn a_pong_that_cannot_be_sent_is_indeterminate() {
 async fn connect(wire: BufferedStream) -> Result<NatsClient, OpError> {
     let address = Address::resolve("127.0.0.1", 4222).expect("an address");
     NatsClient::handshake(wire, &address, "me", &Login::default()).await
+}
+
+#[test]
+fn a_conflict_is_definite_only_if_the_key_has_a_later_write() {
+    for (code, description, is_definite) in [
+        (10071, "wrong last sequence: 10", true),
+        (10071, "wrong last sequence: 9", false),
+        (10071, "wrong last sequence: 8", false),
+        (10164, "wrong last sequence", false),
+        (10158, "duplicate message id is in process", false),
+    ] {
+        let error = json!({"error": {"code": 400, "err_code": code, "description": description}});
+        let outcome = published(&response(1, &error.to_string()));
+        assert!(
+            matches!(
+                (&outcome, is_definite),
+                (Err(OpError::Rejected(_)), true) | (Err(OpError::Indeterminate(_)), false)
+            ),
+            "{outcome:?}"
+        );
+    }
 }
