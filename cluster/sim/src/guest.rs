@@ -129,6 +129,9 @@ pub fn spawn_device(device: impl FnOnce() + Send + 'static) {
     }
 }
 
+/// The `argv[0]` of a `cp` that stays part of the harness. No subject runs until it blocks or exits.
+pub const HELPER: &str = "/paxosctl-helper/cp";
+
 /// Sleeps briefly in real time, unnoticed by the supervisor.
 pub fn yield_to_devices() {
     let _ = poll_unnoticed(&mut [], 20_000);

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::SystemTime;
 
+use paxosctl_sim::guest;
 use paxosctl_tables::host::{FilePattern, Flipped, LogRegion, flip, written_bytes};
 
 use super::Disk;
@@ -178,7 +180,12 @@ fn written_length(file: &File, mut length: u64) -> io::Result<u64> {
 
 /// Copies a tree with `cp -a`, which preserves metadata and holes, unlike the standard library.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    let output = Command::new("cp")
+    let mut command = Command::new("cp");
+    if guest::is_simulated() {
+        // The disk is locked meanwhile. A server that ran and used it would block the whole simulation.
+        command.arg0(guest::HELPER);
+    }
+    let output = command
         .env_clear()
         .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
         .args(["-a", "--reflink=auto", "--sparse=always", "-T", "--"])

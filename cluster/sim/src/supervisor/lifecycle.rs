@@ -136,7 +136,9 @@ impl Machine {
         let is_own = command == OWN_PROGRAM.as_bytes();
         process.inherited.ignores_child_stops = false;
         process.fault_action = None;
-        process.is_harness &= is_own && process.node == ROOT;
+        let is_helper =
+            || pid.proc_file("cmdline").split('\0').next() == Some(crate::guest::HELPER);
+        process.is_harness &= process.node == ROOT && (is_own || is_helper());
         process.page = Rc::new(self.vdso.replace(&start, &process.descriptors)?);
         if process.is_harness {
             start.set(libc::AT_FLAGS, MARK)?;
