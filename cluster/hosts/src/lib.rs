@@ -14,6 +14,7 @@ mod program;
 mod rootfs;
 mod sandbox;
 mod spec;
+mod spin;
 mod time_slice;
 mod tmpfs;
 mod tracer;

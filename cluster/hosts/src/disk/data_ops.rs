@@ -17,6 +17,9 @@ use super::fuse_protocol::Response;
 use super::inodes::errno;
 use super::undo_log::{punch_hole, read_fully};
 
+/// A larger preallocation stays a hole in the backing file. On tmpfs, real pages would take a tenth of the CPU time of a run of etcd.
+const MIN_SPARSE_BYTES: u64 = 16 << 20;
+
 /// Maximum number of bytes saved for undoing a truncation.
 const MAX_UNDO_BYTES: u64 = 1 << 30;
 
@@ -170,6 +173,8 @@ impl FileSystem {
         let saved = self.undo_data.save(&file, old, true).map_err(errno)?;
         if flags.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) {
             punch_hole(&file, offset..end).map_err(errno)?;
+        } else if flags.is_empty() && length >= MIN_SPARSE_BYTES {
+            file.set_len(after).map_err(errno)?;
         } else {
             fallocate(&*file, flags, offset as i64, length as i64)?;
         }

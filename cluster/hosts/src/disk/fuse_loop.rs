@@ -12,7 +12,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread;
-use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
@@ -24,10 +23,8 @@ use super::Disk;
 use super::filesystem::{BLOCKED, FileSystem};
 use super::fuse_protocol::{self, FuseOp, Response};
 use super::observer::{FileEvent, Gate, Observer};
+use crate::spin::spin_time;
 use crate::time_slice::request_short_slice;
-
-/// Time to spin for the next request: waking a sleeping CPU takes longer than most requests do.
-const SPIN_TIME: Duration = Duration::from_micros(50);
 
 /// Interval for reclaiming unlinked files while no requests arrive.
 const IDLE_POLL_MS: u16 = 1000;
@@ -222,7 +219,7 @@ impl Mount {
 
     /// Reads the next request and returns its length. `None` after the unmount.
     fn next_request(&self, bytes: &mut [u8]) -> Option<usize> {
-        let mut sleeps_from = monotonic() + SPIN_TIME;
+        let mut sleeps_from = monotonic() + spin_time();
         loop {
             match nix::unistd::read(&self.fuse, bytes) {
                 Ok(length) => return Some(length),
@@ -234,7 +231,7 @@ impl Mount {
                     if poll(&mut ready, IDLE_POLL_MS) == Ok(0) {
                         lock(&self.store).set_time(monotonic());
                     }
-                    sleeps_from = monotonic() + SPIN_TIME;
+                    sleeps_from = monotonic() + spin_time();
                 }
                 Err(_) => return None,
             }

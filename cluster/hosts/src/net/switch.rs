@@ -30,6 +30,7 @@ use super::link::{Link, LinkTraffic, OtherPortTraffic};
 use super::packet;
 use super::subnet::Subnet;
 use super::tcp::Segment;
+use crate::spin::{LiveNetwork, spin_time};
 use connections::Connections;
 use ports::Classifier;
 
@@ -40,10 +41,6 @@ pub(crate) type Job = Box<dyn FnOnce(&mut Switch) + Send>;
 const MAX_QUEUED_BYTES: usize = 256 << 20;
 /// Number of frames read from one host before the others get their turn.
 const READ_BATCH: usize = 64;
-
-/// Time to spin for the next frame. Waking a sleeping CPU takes longer than forwarding a frame: on a virtual machine,
-/// spinning halves the round-trip time.
-const SPIN_TIME: Duration = Duration::from_micros(50);
 
 /// Epoll tokens for jobs and for the delay timer. Every other token is a host's number.
 const JOB: u64 = u64::MAX;
@@ -129,6 +126,7 @@ impl Switch {
     /// Forwards packets and runs jobs until the job channel is closed.
     pub fn run(mut self, wakeup: &EventFd, jobs: &Receiver<Job>) {
         let mut events = [EpollEvent::empty(); 64];
+        let _counted = LiveNetwork::new();
         let mut buffer = vec![0; packet::MAX_FRAME];
         loop {
             let ready = self.wait(&mut events);
@@ -157,7 +155,7 @@ impl Switch {
 
     /// Waits for events, and returns how many there are.
     fn wait(&self, events: &mut [EpollEvent]) -> usize {
-        let sleeps_from = monotonic() + SPIN_TIME;
+        let sleeps_from = monotonic() + spin_time();
         while monotonic() < sleeps_from && !guest::is_simulated() {
             if let Ok(ready @ 1..) = self.epoll.wait(events, EpollTimeout::ZERO) {
                 return ready;
