@@ -271,7 +271,7 @@ fn every_property_test_is_seeded() {
 }
 
 /// The modules of `chaos` in layer order: each may use only earlier modules.
-const MODULES: [&str; 25] = [
+const MODULES: [&str; 26] = [
     "check_spec",
     "rss",
     "wilson",
@@ -286,6 +286,7 @@ const MODULES: [&str; 25] = [
     "under_test",
     "history",
     "result",
+    "explore",
     "report",
     "schedule",
     "run",
@@ -293,8 +294,8 @@ const MODULES: [&str; 25] = [
     "chat",
     "external",
     "checker",
+    "fail_fast",
     "shrink",
-    "explore",
     "bench",
     "lib",
 ];

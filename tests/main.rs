@@ -70,6 +70,7 @@ mod robustness;
 mod secrets;
 mod selftest;
 mod series;
+mod server_events;
 mod sessions;
 mod shards;
 mod simulation;

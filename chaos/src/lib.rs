@@ -14,6 +14,7 @@ pub mod checker;
 mod compat;
 pub mod explore;
 pub mod external;
+pub mod fail_fast;
 pub mod fault;
 pub mod history;
 pub mod name;

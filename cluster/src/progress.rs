@@ -1,7 +1,9 @@
 //! Progress display for runs, on stderr.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use paxosctl_engine::history::{ActionLine, FaultStep, HEAL, Phase};
@@ -42,6 +44,28 @@ pub struct RunProgress<'a> {
     name: Option<String>,
     /// Line prefix that identifies the run.
     label: String,
+    pub(crate) gauge: Option<&'a Gauge>,
+}
+
+/// The state of a run, for another thread.
+#[derive(Debug, Default)]
+pub(crate) struct Gauge {
+    /// The real times at which the traffic began, and at which all faults were healed.
+    pub began: OnceLock<Instant>,
+    pub healed: OnceLock<Instant>,
+    /// The requests so far. A simulation does not report them.
+    pub requests: AtomicU64,
+}
+
+impl Gauge {
+    fn enter(&self, phase: Phase) {
+        if phase == Phase::Run {
+            &self.began
+        } else {
+            &self.healed
+        }
+        .get_or_init(Instant::now);
+    }
 }
 
 impl ProgressBoard {
@@ -81,6 +105,7 @@ impl ProgressBoard {
             last_event: String::new(),
             name,
             label,
+            gauge: None,
         }
     }
 
@@ -140,12 +165,22 @@ impl RunProgress<'_> {
     }
 
     pub fn show(&mut self, progress: Progress) {
+        match (self.gauge, progress) {
+            (Some(gauge), Progress::Phase { phase, .. }) => gauge.enter(phase),
+            (Some(gauge), Progress::Counts { said, .. }) => {
+                gauge.requests.store(said, Ordering::Relaxed)
+            }
+            _ => {}
+        }
         if !matches!(self.mode, DisplayMode::Silent) {
             self.show_update(progress.into());
         }
     }
 
     pub(crate) fn show_update(&mut self, update: Update) {
+        if let (Some(gauge), UpdateKind::Phase { phase, .. }) = (self.gauge, &update.kind) {
+            gauge.enter(*phase);
+        }
         match (self.mode, &update.line) {
             (DisplayMode::Bars(_), _) => self.show_on_bar(update),
             (DisplayMode::Plain, Some(line)) => note(&format!("{}{line}", self.label)),

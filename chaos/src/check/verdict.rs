@@ -7,7 +7,7 @@ use super::extent::faults_between;
 use crate::check_spec::Tag;
 use crate::history::{HistoryEnding, Phase, RunRecord};
 use crate::plan::{Expect, Plan};
-use crate::result::{CheckResult, Outcome, Reason, RunResult, Verdict};
+use crate::result::{CheckResult, InconclusiveCause, Outcome, Reason, RunResult, Verdict};
 
 /// The check that reports data outside the breakable disks.
 pub(crate) const STORAGE: &str = "storage";
@@ -63,7 +63,11 @@ pub(crate) fn decide_verdict(result: &mut RunResult, record: &RunRecord, plan: &
     let mut reasons = Vec::new();
     let any = |wanted: Outcome| result.checks.iter().any(|check| check.outcome == wanted);
     let expected_violations = &expected(result, &plan.expect);
-    let verdict = if record.ending == HistoryEnding::Interrupted {
+    let has_failed_fast = result
+        .checks
+        .iter()
+        .any(|it| it.cause == Some(InconclusiveCause::FailedFast));
+    let verdict = if record.ending == HistoryEnding::Interrupted && !has_failed_fast {
         let note = match any(Outcome::Violated) {
             true => "the violations were found before that",
             false => "the run has no verdict",

@@ -104,6 +104,7 @@ pub(super) static CHECKS: &[CheckSpec] = &[
     check("anomalies",             Never,    Expectation, Untimed,       "only the expected anomalies"),
     check("clock-skew",            Never,    Harness,     Untimed,       "clock skew reached the servers"),
     check("comments",              Never,    Data,        Untimed,       "writes become visible in real-time order"),
+    check("events",                Never,    Harness,     Untimed,       "required events occurred"),
     check("faults-bit",            Never,    Harness,     Untimed,       "faults took effect").with(&[OpaqueName, Precondition]),
     check("fifo",                  Never,    Data,        Untimed,       "first in, first out"),
     check("history",               Never,    Harness,     Untimed,       "history file unmodified").with(&[Precondition]),

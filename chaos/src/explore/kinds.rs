@@ -4,6 +4,7 @@ use paxosctl_judge::OrderBy;
 
 use super::Explorer;
 use super::summary::KindStatus;
+use crate::fault::power_off::POWER_OFF;
 use crate::fault::{FaultKind, SearchProfile, SelectorKind};
 use crate::system::System;
 
@@ -42,7 +43,53 @@ pub(super) fn is_claimed(system: &System, kind: &FaultKind) -> bool {
     }
 }
 
+/// Something that some runs need, and that a machine may lack.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Facility {
+    BreakableDisks,
+    Clocks,
+    PreviousRelease,
+}
+
 impl Explorer {
+    /// Leaves out what needs this facility. Returns the note that says so, if anything does.
+    pub fn do_without(&mut self, facility: Facility, reason: &str) -> Option<String> {
+        let mut omitted = Vec::new();
+        let has_own_disks = self.profile.subject.base.system.breaks_own_disks();
+        for (kind, _) in FaultKind::explored() {
+            let is_needed = match facility {
+                Facility::BreakableDisks => {
+                    *kind == POWER_OFF || (!has_own_disks && kind.default_effect().is_disk_fault())
+                }
+                Facility::Clocks => *kind == crate::fault::clock::CLOCK,
+                Facility::PreviousRelease => false,
+            };
+            if is_needed && self.profile.kinds.remove(kind.name) {
+                self.report.kind_mut(kind.name).status = KindStatus::Unavailable;
+                omitted.push(format!("`{}`", kind.name));
+            } else if is_needed {
+                self.report.kinds.remove(kind.name);
+            }
+        }
+        match facility {
+            Facility::BreakableDisks => omitted.extend(
+                self.profile
+                    .has_disks
+                    .replace(false)
+                    .is_none()
+                    .then(|| "file events".to_owned()),
+            ),
+            Facility::PreviousRelease => omitted.extend(
+                std::mem::take(&mut self.profile.can_upgrade).then(|| "upgrades".to_owned()),
+            ),
+            Facility::Clocks => {}
+        }
+        let note = (!omitted.is_empty())
+            .then(|| format!("searching without {}: {reason}", omitted.join(", ")))?;
+        self.report.add_note(note.clone());
+        Some(note)
+    }
+
     /// Enters every kind that can be injected into the report, and the claimed kinds into the search.
     pub(super) fn choose_kinds(&mut self) {
         let base = &self.profile.subject.base;

@@ -1,91 +1,81 @@
-//! Plan generation for `paxosctl explore`, which searches for violations without a user's plan.
+//! The search of `paxosctl explore`, which looks for violations without a user's plan.
 //!
-//! Exploration adds no engine of its own: an [`Explorer`] writes ordinary plans as text, and the caller runs them with
-//! the ordinary run loop and hands back the results. It has two phases.
+//! It adds no engine of its own. Each run is an ordinary plan, which the caller runs with the ordinary run loop.
 //!
-//! *Calibration* runs the system without faults, measures its failover time, and tries each workload, cluster size and
-//! fault kind alone. Whatever fails there is left out of the search, so that it does not drown everything else.
-//! An [`Agenda`] keeps it within its share of the time, by moving trials into the search.
-//!
-//! The *search* generates plans from the seed, with all times in multiples of the failover time. Results do not steer
-//! its timed faults. They add to the vocabulary of triggers (the lines that servers print, and the files that they
-//! write), and call for further runs where a pass would lack evidence.
+//! | module | job |
+//! |---|---|
+//! | `candidate` | the typed input of a run |
+//! | `profile` | what calibration has measured and admitted. Whatever fails there is left out, so that it hides nothing else |
+//! | `generate`, `corpus`, `proposals` | the sources of candidates: new ones, mutations that aim at events, and those that obligations ask for |
+//! | `queue`, `scheduler` | the trials that wait, and the choice of the next run |
+//! | `review` | draws coverage, findings and repetitions from a finished run |
+//! | `summary` | the result, its obligations and its verdict |
 //!
 //! No plan may demand more than the system claims. So liveness is required only after all faults are healed and with a
 //! generous limit, and an unclaimed fault kind is never combined with another.
 
-mod agenda;
 mod candidate;
-mod event;
+mod corpus;
+mod durations;
 mod failover;
 mod generate;
 mod kinds;
 mod modes;
 mod profile;
+mod proposals;
+mod queue;
 mod review;
-mod saturation;
+mod scheduler;
 mod screening;
-mod simulated;
 mod subject;
 pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
 mod timing;
 mod trial;
-mod vocabulary;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::Path;
 use std::time::Duration;
 
 use crate::plan::{self, Plan, PlanErrors};
-pub use agenda::{Agenda, CALIBRATION_ONE_IN};
-pub use failover::measure_failover;
+use corpus::Corpus;
+use durations::Durations;
+use generate::dimensions::Combinations;
+use generate::fresh::{Generator, Limits, Request};
 use profile::Profile;
-pub use review::Recorded;
+use proposals::Attempts;
+use queue::Queue;
+use review::comparison::Comparison;
 use review::recovery::RecoveryProbes;
-pub use subject::Subject;
+use screening::Screenings;
 use summary::Exploration;
+use summary::activity::Activity;
 use summary::evidence::ModeStatus;
-use trial::Purpose;
-pub use trial::Trial;
-pub use vocabulary::Vocabulary;
 
-/// The number of recent runs from which the duration of the next is estimated.
-pub(super) const RECENT_RUNS: usize = 7;
+pub(crate) use corpus::event::mentions_protocol;
+pub use corpus::vocabulary::{FileOperationCount, Vocabulary, observe};
+pub use failover::measure_failover;
+pub use kinds::Facility;
+pub use review::Recorded;
+pub use scheduler::Scheduler;
+pub(crate) use screening::SCREENING;
+pub use subject::Subject;
+pub use summary::activity::PASSING_DIR;
+pub use summary::inline_dir;
+pub use trial::Trial;
 
 /// The state of one exploration: what is known about the system, and the results so far.
 #[derive(Debug)]
 pub struct Explorer {
     profile: Profile,
-    /// For each unrecorded trial whose mode the client did not serve, the reason.
-    unserved: BTreeMap<String, String>,
-    /// The labels of the workloads that have run with an effective fault, and of those that got a simpler trial.
-    faulted: BTreeSet<String>,
-    simplified: BTreeSet<String>,
-    /// The runs of the search that are in progress.
-    running: Vec<Trial>,
-    screening_count: u32,
-
-    /// The time that each recent run took beyond its traffic.
-    overheads: VecDeque<Duration>,
-    /// The most real time that a simulated run without a saturating load took.
-    longest_run: Duration,
-    vocabulary: Vocabulary,
-    /// The events of the runs with each operator action.
-    action_events: BTreeMap<String, Vocabulary>,
-
-    /// The trials that each unfinished screening replaces, by its name.
-    replaced: BTreeMap<String, Vec<Trial>>,
-    /// Trials that a pass needs, and that have not started.
-    due: VecDeque<Trial>,
-    /// The names of the unfinished trials that the search waits for.
-    awaited: BTreeSet<String>,
-    /// Whether the user limited the runs of the search. Screenings then count as calibration.
-    has_run_limit: bool,
+    corpus: Corpus,
+    combinations: Combinations,
+    attempts: Attempts,
+    queue: Queue,
+    durations: Durations,
+    screenings: Screenings,
     probes: RecoveryProbes,
-    /// Whether the report already says that some assertions could not be read.
-    has_unread_assertions: bool,
+    comparisons: Vec<Comparison>,
     report: Exploration,
 }
 
@@ -93,29 +83,21 @@ impl Explorer {
     /// `failover` replaces the measurement of the failover time.
     pub fn new(subject: Subject, seed: u64, failover: Option<Duration>) -> Explorer {
         let mut explorer = Explorer {
-            unserved: BTreeMap::new(),
-            faulted: BTreeSet::new(),
-            simplified: BTreeSet::new(),
-            running: Vec::new(),
-            screening_count: 0,
-
-            overheads: VecDeque::new(),
-            longest_run: Duration::ZERO,
-
-            vocabulary: Vocabulary::default(),
-            action_events: BTreeMap::new(),
-
-            replaced: BTreeMap::new(),
-            due: VecDeque::new(),
-            awaited: BTreeSet::new(),
-            has_run_limit: false,
+            corpus: Corpus::default(),
+            combinations: Combinations::default(),
+            attempts: Attempts::default(),
+            queue: Queue::default(),
+            durations: Durations::default(),
+            screenings: Screenings::default(),
             probes: RecoveryProbes::default(),
-            has_unread_assertions: false,
+            comparisons: Vec::new(),
             report: Exploration::new(subject.base.system.name(), seed),
             profile: Profile::new(subject, seed, failover),
         };
         explorer.choose_kinds();
         explorer.list_actions();
+        explorer.report.activity = Activity::new(&explorer.profile.subject.base);
+        explorer.report.evidence.upgrades = explorer.profile.can_upgrade.then_some(0);
         let others = explorer.profile.subject.workloads[1..].iter();
         explorer.report.untried_workloads = others.map(|it| it.as_str().to_owned()).collect();
         let modes = explorer.profile.subject.modes().into_iter();
@@ -126,7 +108,10 @@ impl Explorer {
 
     /// Sets the time limit, and whether the number of runs is limited too.
     pub fn set_limits(&mut self, time: Duration, has_run_limit: bool) {
-        (self.profile.timing.limit, self.has_run_limit) = (Some(time), has_run_limit);
+        (
+            self.profile.timing.limit,
+            self.screenings.count_as_calibration,
+        ) = (Some(time), has_run_limit);
     }
 
     /// Whether no other run may be in progress during this trial.
@@ -134,12 +119,45 @@ impl Explorer {
         trial.runs_alone
     }
 
-    /// The likely duration of a trial: its traffic, and the median of what recent runs took beyond theirs.
+    /// The likely duration of a trial.
     pub fn expected_duration(&self, trial: &Trial) -> Duration {
-        let mut overheads = Vec::from(self.overheads.clone());
-        overheads.sort();
-        let median = overheads.get(overheads.len().saturating_sub(1) / 2);
-        trial.length() + median.copied().unwrap_or_default()
+        self.durations
+            .expected(trial, self.profile.subject.is_simulated)
+    }
+
+    /// The plan of the search with this number; `None` if no fault kind is left to search with.
+    pub fn search(&self, number: u64) -> Option<Trial> {
+        self.search_with(number, number.is_multiple_of(3), Limits::default())
+    }
+
+    /// A plan from the first source that has one: an open obligation, the corpus if it `mutates`, or the generator.
+    fn search_with(&self, number: u64, mutates: bool, mut limits: Limits) -> Option<Trial> {
+        let (profile, corpus, name) = (&self.profile, &self.corpus, format!("run-{number}"));
+        limits.withheld.extend(
+            self.combinations
+                .avoided_kinds(&mut profile.rng(&format!("{name} kinds"))),
+        );
+        let generate = |request| {
+            Generator {
+                profile,
+                corpus,
+                limits: &limits,
+                request,
+            }
+            .generate(name.clone(), &self.combinations)
+        };
+        self.proposal(number)
+            .and_then(generate)
+            .or_else(|| {
+                mutates
+                    .then(|| corpus.mutate(profile, name.clone(), &limits))
+                    .flatten()
+            })
+            .or_else(|| generate(Request::default()))
+    }
+
+    pub fn subject(&self) -> &Subject {
+        &self.profile.subject
     }
 
     /// Enters the duration of the minimization into the report.
@@ -154,20 +172,6 @@ impl Explorer {
 
     pub fn report_mut(&mut self) -> &mut Exploration {
         &mut self.report
-    }
-
-    /// Adds the lines and file operations of a finished run to those that triggers can wait for.
-    pub fn learn(&mut self, trial: &Trial, vocabulary: Vocabulary) {
-        if !trial.candidate.actions().is_empty() {
-            return self.learn_action(trial, &vocabulary);
-        }
-        // In a smaller cluster, a follower's lines are also printed by a single server.
-        if matches!(trial.purpose, Purpose::Baseline | Purpose::Variant)
-            && !self.tries_smaller_size(trial)
-        {
-            self.vocabulary.note_run_without_faults(&vocabulary);
-        }
-        self.vocabulary.merge(vocabulary);
     }
 
     /// Parses a trial's plan, which will be saved at `path`.

@@ -104,7 +104,7 @@ impl Explorer {
         let lacks_cas = has_others && calls.len() >= MIN_FAILED_CAS;
         // In a screening, the faults may be the cause.
         if operation != OpKind::Cas || (lacks_cas && trial.purpose == Purpose::Screening) {
-            self.unserved.insert(trial.name.clone(), reason);
+            self.screenings.unserved.insert(trial.name.clone(), reason);
         } else if lacks_cas {
             self.profile.uses_cas = false;
             self.leave_out("register with cas".to_owned(), &reason);
@@ -141,7 +141,7 @@ impl Explorer {
             && (result.check("watch-progress")).is_some_and(|it| it.outcome == Outcome::NotJudged);
         let reason = match lacks_progress {
             true => "no progress notification arrived".to_owned(),
-            false => self.unserved.remove(&trial.name)?,
+            false => self.screenings.unserved.remove(&trial.name)?,
         };
         if trial.purpose == Purpose::Screening {
             self.reject_screening(trial);

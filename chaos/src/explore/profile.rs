@@ -7,9 +7,10 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::modes::Mode;
-use super::saturation::WriteLimit;
+use super::review::saturation::WriteLimit;
 use super::subject::Subject;
 use super::timing::Timing;
+use crate::plan::DiskKind;
 use crate::workload::Model;
 
 #[derive(Debug)]
@@ -28,6 +29,9 @@ pub(super) struct Profile {
     pub notification_wait: Duration,
     pub timing: Timing,
     pub write_limit: WriteLimit,
+    /// Whether the system works on breakable disks; `None` until that is known.
+    pub has_disks: Option<bool>,
+    pub can_upgrade: bool,
 }
 
 impl Profile {
@@ -47,7 +51,11 @@ impl Profile {
                 start_limit: subject.start_limit(),
                 ..Timing::default()
             },
-            write_limit: WriteLimit::default(),
+            write_limit: WriteLimit::new(subject.is_simulated),
+            has_disks: (!subject.is_observable()
+                || subject.base.cluster.disk == Some(DiskKind::Plain))
+            .then_some(false),
+            can_upgrade: !subject.upgradable(subject.sizes[0]).is_empty(),
             subject,
             seed,
         }

@@ -5,11 +5,13 @@
 //! restarts servers, and then some kinds that restart nothing. Only if it is violated or lacks evidence do the trials
 //! that it replaces run after all, to find the cause.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Explorer;
 use super::kinds::is_destructive;
 use super::modes::Mode;
+use super::queue::Rank;
 use super::review::decisions::has_open_check;
 use super::subject::weight;
 use super::summary::evidence::ModeStatus;
@@ -28,6 +30,20 @@ const LASTS: f64 = 1.0;
 const PACES_PER_SCREENING: f64 = 40.0;
 /// If a restart takes this long, a screening has only one.
 const SLOW_RESTART: Duration = Duration::from_secs(5);
+
+/// The strategy under which reports count screenings.
+pub(crate) const SCREENING: &str = "screening";
+
+#[derive(Debug, Default)]
+pub(super) struct Screenings {
+    count: u32,
+    /// The trials that each unfinished screening replaces, by its name.
+    pub replaced: BTreeMap<String, Vec<Trial>>,
+    /// For each unrecorded trial whose mode the client did not serve, the reason.
+    pub unserved: BTreeMap<String, String>,
+    /// They do if the user limited the runs of the search.
+    pub count_as_calibration: bool,
+}
 
 impl Trial {
     /// The kind that the trial tries alone.
@@ -86,8 +102,8 @@ impl Explorer {
     }
 
     fn screening(&mut self, replaced: Vec<Trial>, pace: f64) -> Trial {
-        self.screening_count += 1;
-        let name = format!("screening-{}", self.screening_count);
+        self.screenings.count += 1;
+        let name = format!("screening-{}", self.screenings.count);
         let mut kinds: Vec<_> = replaced.iter().filter_map(Trial::single_kind).collect();
         if kinds.is_empty() {
             kinds = vec![&KILL, &PARTITION];
@@ -98,7 +114,7 @@ impl Explorer {
                 .schedule(self.profile.rng(&name), pace, self.profile.sizes[0]);
         // A server must rejoin before the next fault, or two would be faulty at once.
         let gap = self.rejoin_gap(&schedule).unwrap_or(0.25);
-        let mut length = self.tail();
+        let mut length = self.profile.tail();
         for kind in kinds {
             if restarts(kind) {
                 length += self.try_kind(
@@ -119,20 +135,31 @@ impl Explorer {
             return replaced[0].clone();
         }
         let workload = Some((replaced[0].candidate.workload, replaced[0].candidate.mode));
-        self.replaced.insert(name.clone(), replaced);
+        self.screenings.replaced.insert(name.clone(), replaced);
         self.calibration_trial(name, Purpose::Screening, workload, schedule, length)
     }
 
     /// Whether the trial is a screening with an untried workload or mode.
     pub(super) fn screens_workload(&self, trial: &Trial) -> bool {
-        let mut replaced = self.replaced.get(&trial.first_name).into_iter().flatten();
+        let mut replaced = self
+            .screenings
+            .replaced
+            .get(&trial.first_name)
+            .into_iter()
+            .flatten();
         replaced.any(|it| it.purpose == Purpose::Variant)
     }
 
     /// Makes all trials due that a screening was to replace.
     pub(super) fn reject_screening(&mut self, trial: &Trial) {
-        self.unserved.remove(&trial.name);
-        (self.due).extend(self.replaced.remove(&trial.first_name).unwrap_or_default());
+        self.screenings.unserved.remove(&trial.name);
+        self.queue.add(
+            Rank::Required,
+            self.screenings
+                .replaced
+                .remove(&trial.first_name)
+                .unwrap_or_default(),
+        );
     }
 
     /// Reports the workload and the mode of a finding as tried, although their own trial may never run.
@@ -146,12 +173,17 @@ impl Explorer {
 
     /// Takes a screening with evidence and without a violation as the result of the trials that it replaces.
     pub(super) fn accept_screening(&mut self, trial: &Trial, plan: &Plan, result: &RunResult) {
-        for replaced in self.replaced.remove(&trial.first_name).unwrap_or_default() {
+        for replaced in self
+            .screenings
+            .replaced
+            .remove(&trial.first_name)
+            .unwrap_or_default()
+        {
             match replaced.single_kind() {
                 Some(kind) if has_fired(kind, plan, result) && !has_open_check(result) => {
                     self.report.evidence.untried_kinds.remove(kind.name);
                 }
-                Some(_) => self.due.push_back(replaced),
+                Some(_) => self.queue.add(Rank::Required, [replaced]),
                 None if replaced.candidate.mode != Mode::Plain => self.record_mode(&replaced, true),
                 None => {
                     self.note_tried(&replaced, None);

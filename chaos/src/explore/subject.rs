@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::candidate::Candidate;
 use super::kinds::is_claimed;
 use crate::plan::emit::{self, quoted};
-use crate::plan::{Expect, Plan, RandomFaults, TrafficAction};
-use crate::system::Description;
+use crate::plan::{DiskKind, Expect, Plan, RandomFaults, Requirement, TrafficAction};
+use crate::system::{Description, Release};
 use crate::workload::Model;
 
 /// The system to explore, with its settings.
@@ -178,6 +178,27 @@ impl Subject {
         system.description().is_some() && system.maelstrom().is_none()
     }
 
+    /// The servers that have a previous release.
+    pub(super) fn upgradable(&self, servers: u16) -> Vec<String> {
+        let mut names = self.servers(servers);
+        names.retain(|it| {
+            self.base
+                .system
+                .description()
+                .and_then(|known| known.replacement(it, Release::Previous.placeholder()))
+                .is_some()
+        });
+        names
+    }
+
+    pub(super) fn allows_downgrade(&self) -> bool {
+        self.base
+            .system
+            .description()
+            .and_then(|it| it.previous.as_ref())
+            .is_some_and(|it| it.downgrade)
+    }
+
     pub(super) fn spares_majority(&self) -> bool {
         let description = self.base.system.description();
         description.is_some_and(|known| known.survives.spare_majority)
@@ -213,6 +234,16 @@ impl Subject {
         let mut plan = self.base.clone();
         plan.cluster.servers = candidate.servers;
         plan.faults.retain(|_| candidate.has_own_faults);
+        plan.cluster.disk = plan
+            .cluster
+            .disk
+            .or(candidate.is_breakable.then_some(DiskKind::Breakable));
+        (plan.release, plan.fail_fast) = (candidate.release, self.is_observable());
+        if !plan.required_events().is_empty() {
+            // They are required of the search, and not of each run.
+            plan.events.own.required.clear();
+            plan.events.requirement = Requirement::Waived;
+        }
         let length = candidate.rounded_length();
         for item in &mut plan.traffic {
             if let TrafficAction::Load { load, .. } = &mut item.what {

@@ -3,6 +3,10 @@
 use std::time::Duration;
 
 use super::candidate::Candidate;
+use super::corpus::mutation::Aim;
+use super::generate::dimensions::Choice;
+use super::summary::obligations::Need;
+use crate::system::Release;
 
 /// One generated plan.
 #[derive(Debug, Clone)]
@@ -17,8 +21,11 @@ pub struct Trial {
     /// Whether it repeats a starved run, and so needs the machine to itself.
     pub(super) runs_alone: bool,
     pub(super) has_failed_to_start: bool,
-    /// The plan's number in the search, if its load is saturating.
-    pub(super) saturated: Option<u64>,
+    /// The obligation that proposed it.
+    pub(super) need: Option<Need>,
+    /// The values that a new candidate drew, or the pairs of event and fault that a mutation added.
+    pub(super) choices: Vec<Choice>,
+    pub(super) aims: Vec<Aim>,
 }
 
 /// Whether a trial repeats an earlier one, and why.
@@ -48,6 +55,8 @@ pub(super) enum Purpose {
     Screening,
     /// A run of the search, with the name of its strategy.
     Search(&'static str),
+    /// A repetition of a violated upgrade for the comparison with this number, as it was or with the previous release alone.
+    Comparison(usize, Release),
 }
 
 impl Trial {
@@ -60,7 +69,9 @@ impl Trial {
             attempt: Attempt::First,
             runs_alone: false,
             has_failed_to_start: false,
-            saturated: None,
+            need: None,
+            choices: Vec::new(),
+            aims: Vec::new(),
         }
     }
 
@@ -100,6 +111,7 @@ impl Trial {
         match self.purpose {
             Purpose::Baseline | Purpose::Variant => "no faults".to_owned(),
             Purpose::Failover(kind) | Purpose::Alone(kind) => format!("`{kind}` alone"),
+            Purpose::Comparison(..) => "a comparison of two releases".to_owned(),
             Purpose::Screening => "one fault at a time".to_owned(),
             Purpose::Search(strategy) => format!("strategy `{strategy}`"),
         }

@@ -47,6 +47,7 @@ const CHAT_ONLY: [Restriction; 14] = [
 
 const MIX: &str = "use the workload's operations: mix: {read: 2, write: 2, cas: 1}";
 
+const DESCRIBED_HINT: &str = "remove it; it applies to systems with a description, such as etcd";
 const PAUSE_HINT: &str = "pause whole nodes: {at: 1s, for: 200ms, pause: random(1)}";
 const SAY_HINT: &str = "chat clients send messages: {at: 1s, as: ann, say: hello}; for other operations, choose a system: system: etcd";
 const EXTERNAL_ONLY_HINT: &str =
@@ -187,6 +188,10 @@ fn not_for(path: &[&str], class: &[SystemClass]) -> Option<(SystemClass, &'stati
         ["stalls"] => &[
             (SystemClass::TheChat, PAUSE_HINT),
             (SystemClass::Maelstrom, PAUSE_HINT),
+        ],
+        ["events" | "require" | "release" | "fail_fast"] => &[
+            (SystemClass::TheChat, DESCRIBED_HINT),
+            (SystemClass::Maelstrom, DESCRIBED_HINT),
         ],
         ["faults", "random", "port"] => ports::PORT.not_for,
         ["faults", name] => FaultKind::by_name(name)?.not_for,

@@ -1,5 +1,7 @@
 //! The facilities that a plan requires of its servers: breakable disks, skewable clocks and output triggers.
 
+use std::collections::BTreeSet;
+
 use paxosctl_tables::host::HostFault;
 
 use super::{Activity, DiskKind, Plan};
@@ -13,7 +15,12 @@ impl Plan {
             return disk == DiskKind::Breakable;
         }
         let mut triggers = self.faults.iter().filter_map(|fault| fault.when.as_ref());
-        if triggers.any(|when| matches!(when.activity(), Some(Activity::File(_)))) {
+        if triggers.any(|when| matches!(when.activity(), Some(Activity::File(_))))
+            || self
+                .required_events()
+                .values()
+                .any(|it| it.source.is_file())
+        {
             return true;
         }
         self.effects().any(|effect| match effect {
@@ -24,10 +31,13 @@ impl Plan {
 
     /// Whether a server's disk may be rolled back, by a fault or manually.
     pub fn rolls_back(&self) -> bool {
-        self.cluster.disk == Some(DiskKind::Breakable)
-            || self
-                .effects()
-                .any(|effect| effect == FaultEffect::Damage(DiskDamage::RollBack))
+        self.cluster.disk == Some(DiskKind::Breakable) || self.has_roll_back()
+    }
+
+    /// Whether a fault of the plan rolls a disk back.
+    pub fn has_roll_back(&self) -> bool {
+        self.effects()
+            .any(|effect| effect == FaultEffect::Damage(DiskDamage::RollBack))
     }
 
     /// Whether servers get their own clocks, because the plan requests them or its faults need them.
@@ -74,6 +84,24 @@ impl Plan {
             self.prepare_for = self.prepared_actions();
         }
         self
+    }
+
+    /// The programs that servers run in place of their own, from the start or after a restart.
+    pub fn replacement_programs(&self) -> BTreeSet<String> {
+        let upgrades = self.effects().filter_map(|effect| match effect {
+            FaultEffect::Upgrade(program) => Some(program),
+            _ => None,
+        });
+        let servers = self.servers();
+        let resolve = |program: String| {
+            servers
+                .iter()
+                .find_map(|it| self.system.description()?.replacement(it, &program))
+        };
+        upgrades
+            .chain([self.release.placeholder().to_owned()])
+            .filter_map(resolve)
+            .collect()
     }
 
     /// The texts that faults wait for, each with the server or role that is to print it.

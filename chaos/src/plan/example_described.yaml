@@ -56,7 +56,7 @@ faults:
   # - {when: {prints: {s2: "installing snapshot"}}, kill: s2}
   # - {when: {syncs: {any: "*.wal"}, stage: before, from: 2s, nth: 3}, power_off: trigger()}   # on the server that syncs
   # - {when: {renames: {leader: "*.snap"}, probability: 20%}, times: 3, kill: trigger(), restart_after: 1s}
-  #   also creates: {s2: "*.tmp"}, writes: {any: "*"}, removes: {follower: "*.wal"}
+  #   also creates: {s2: "*.tmp"}, writes: {any: "*"}, removes: {follower: "*.wal"}, reaches: {any: an assertion}
   - {at: 6s, restart: {node: s2, program: etcd}}             # restart with another binary, such as ./etcd-3.5
   - {at: 8s, for: 1500ms, partition: "leader | rest"}
   # - {at: 9s, for: 1s, partition: {groups: "leader | rest", port: 2380}}   # peer traffic only; every network
@@ -66,6 +66,10 @@ faults:
   # - {at: 9s, flip_byte: {node: s2, file: "*.wal"}}         # a disk fault limited to some files
   # - {at: 9s, for: 5s, monotonic_clock: {node: leader, rate: 0.5}}   # with --sim: its timeouts take twice as long
 # stalls: 200ms                   # with --sim: single threads of the servers stall, each time for up to this long
+# events: {lost-quorum: {prints: "lost leader"}}   # named events, beside those of the system description
+# require: [lost-quorum]          # a run without these events is inconclusive
+# release: current                # or previous, if the system description names that release
+# fail_fast: true                 # end the run soon after a crash, or another violation that waiting cannot undo
 # prepare_for: [remove]           # the servers get the `server_args` of these actions, even without such a fault
 settle: 15s
 expect:

@@ -16,6 +16,7 @@ mod confusables;
 mod disks;
 mod display;
 mod error;
+mod events;
 #[cfg(test)]
 mod example_tests;
 pub(crate) mod expect;
@@ -53,6 +54,7 @@ use std::time::Duration;
 pub use compose::{ComposeProject, Scaffold, resolve_secret};
 use error::{Diagnostics, FileId};
 pub use error::{PlanError, PlanErrors, error_message};
+pub use events::{PlanEvents, Requirement};
 pub use expect::{AckLatency, Expect, MinTraffic};
 pub use http_matchers::parse_http_matchers;
 pub use lints::{Lint, lints};
@@ -77,7 +79,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
 use crate::fault::{FaultKind, FaultSpec};
-use crate::system::{BuiltIn, Claim, Description, System};
+use crate::system::{BuiltIn, Claim, Description, Release, System};
 pub use crate::units::{closest, parse_duration};
 use crate::workload::{Model, Operation};
 
@@ -111,6 +113,8 @@ pub fn require_released_features(plan: Plan) -> Result<Plan, PlanErrors> {
     let reason = match plan.stalls {
         Some(_) => "`stalls` has no Rust API".to_owned(),
         None if !plan.prepare_for.is_empty() => "`prepare_for` has no Rust API".to_owned(),
+        None if !plan.events.is_empty() => "`events` and `require` have no Rust API".to_owned(),
+        None if !plan.release.is_current() => "`release` has no Rust API".to_owned(),
         None if plan.workload.is_released() => return Ok(plan),
         None => format!("the {} workload has no Rust API", plan.workload.as_str()),
     };
@@ -273,6 +277,14 @@ pub struct Plan {
     /// The operator actions whose `server_args` apply even if no fault runs them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub prepare_for: Vec<String>,
+    #[serde(default, skip_serializing_if = "PlanEvents::is_empty")]
+    pub events: PlanEvents,
+    /// The release with which the servers start.
+    #[serde(default, skip_serializing_if = "Release::is_current")]
+    pub release: Release,
+    /// Whether the run ends soon after a violation that no waiting can undo.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fail_fast: bool,
     /// Maximum time after the final heal for all pending requests to complete and all replicas to converge.
     pub settle: Duration,
     pub expect: Expect,

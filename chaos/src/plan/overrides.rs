@@ -8,8 +8,8 @@ use super::yaml;
 use crate::passwords::{Passwords, mask_source_line};
 
 /// The keys of `system` that concern access or the harness, and not the system's behaviour.
-const OMITTED: [&str; 8] = [
-    "use", "user", "password", "database", "tls", "needs", "survives", "crash",
+const OMITTED: [&str; 9] = [
+    "use", "user", "password", "database", "tls", "needs", "survives", "previous", "crash",
 ];
 const MAX_CHARS: usize = 400;
 
@@ -28,7 +28,11 @@ pub(crate) fn overrides(plan: &Plan) -> Vec<String> {
         .into_iter()
         .flatten()
         .map(|(key, value)| (key.as_str(), value));
-    let entries = entries.chain(root.get("claims").map(|value| ("claims", value)));
+    let entries = entries.chain(
+        ["claims", "release"]
+            .into_iter()
+            .filter_map(|key| Some((key, root.get(key)?))),
+    );
     let describe = |(key, value): (&str, &Json)| {
         let text = match (key, value) {
             // A file may be a key, which nothing marks as a secret.

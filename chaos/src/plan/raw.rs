@@ -8,7 +8,7 @@ use super::yaml::{Content, YamlNode};
 use crate::fault::{FaultKind, KINDS};
 pub(super) use system::{
     RawAction, RawAnswer, RawCrash, RawDescription, RawDigest, RawHttp, RawList, RawMaelstrom,
-    RawOverrides,
+    RawOverrides, RawPrevious,
 };
 pub(super) use unknown::{add_unknown_key, is_a_description, is_a_plan, map_entries};
 
@@ -130,6 +130,7 @@ keys! {
         version: "version", name: "name", seed: "seed", project: "project", system: "system", workload: "workload",
         claims: "claims", cluster: "cluster", script: "script", traffic: "traffic",
         faults: "faults", stalls: "stalls", prepare_for: "prepare_for", settle: "settle", expect: "expect",
+        events: "events", require: "require", release: "release", fail_fast: "fail_fast",
     }
 }
 
@@ -250,7 +251,7 @@ impl<'a> RawFault<'a> {
 keys! {
     RawWhen, "`when`", free: false, {
         acked: "acked", leader_changed: "leader_changed", ready: "ready", after: "after", prints: "prints", and: "and",
-        creates: "creates", writes: "writes", syncs: "syncs", renames: "renames", removes: "removes",
+        creates: "creates", writes: "writes", syncs: "syncs", renames: "renames", removes: "removes", reaches: "reaches",
         from: "from", nth: "nth", probability: "probability", stage: "stage",
     }
 }

@@ -105,6 +105,8 @@ pub enum Activity {
     /// It prints this text.
     Prints(String),
     File(FileActivity),
+    /// It satisfies the assertion with this message for the first time.
+    Reaches(String),
 }
 
 /// An operation on a matching file.
@@ -193,6 +195,7 @@ impl fmt::Display for Activity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Activity::Prints(text) => write!(f, "prints `{text}`"),
+            Activity::Reaches(id) => write!(f, "reaches `{id}`"),
             Activity::File(file) => write!(f, "{} `{}`", file.event, file.pattern),
         }
     }

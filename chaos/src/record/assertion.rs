@@ -96,6 +96,11 @@ impl AssertionRecord {
         (record.id != CGO_ADVICE).then_some(record)
     }
 
+    /// Whether the assertion was evaluated, and holds.
+    pub fn is_satisfied(&self) -> bool {
+        self.condition.is_some() && self.status() == AssertionStatus::Holds
+    }
+
     /// The assertion's status according to this record alone.
     pub fn status(&self) -> AssertionStatus {
         self.kind.status(self.condition)

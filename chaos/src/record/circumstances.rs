@@ -1,5 +1,6 @@
 //! The circumstances of a run on real processes, which the last line of its history holds.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use paxosctl_text::{sanitize, timestamp};
@@ -33,6 +34,12 @@ pub struct Circumstances {
     pub unready: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub digests: Option<Box<super::Digests>>,
+    /// The occurrences of the named lines and file operations that were observed.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub events: BTreeMap<String, u64>,
+    /// Whether it was `fail_fast` that interrupted the run.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub failed_fast: bool,
 }
 
 /// The time in which a server may not have been a member: from the first attempt to remove it until it had rejoined.

@@ -47,4 +47,4 @@ pub use schema::RESULT_SCHEMA;
 pub use series::SeriesReport;
 pub use terminal::{TerminalStyle, wrap_text};
 pub use text::{escape_ci_commands, fit, sanitize, truncate};
-pub use timeline::Timeline;
+pub use timeline::{Timeline, leader_changes};

@@ -14,12 +14,14 @@ const MIN_DOMINANT_ERRORS: u64 = 3;
 /// report prints in any case.
 pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
     let last_writes = result.write_stall.filter(|it| {
-        result.verdict == Verdict::Pass && it.to_us.saturating_sub(it.from_us) >= NOTABLE_STALL_US
+        result.verdict == Verdict::Pass
+            && result.check("recovered").is_none()
+            && it.to_us.saturating_sub(it.from_us) >= NOTABLE_STALL_US
     });
     let stall = unchecked_stall(result, last_writes.map_or(u64::MAX, |it| it.from_us));
     let error = dominant_error(result, shown)
         .filter(|_| result.verdict != Verdict::Pass || stall.is_some() || last_writes.is_some());
-    let notes = [stall, last_writes.map(write_stall), error];
+    let notes = [stall, last_writes.map(write_stall), error, events(result)];
     let simulation = result
         .simulation
         .iter()
@@ -30,6 +32,14 @@ pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
         .chain(simulation)
         .map(|note| sanitize(&note))
         .collect()
+}
+
+/// The named events that a passing run reached, if there are any.
+fn events(result: &RunResult) -> Option<String> {
+    let reached = result.events.iter().filter(|(_, count)| **count > 0);
+    let reached = Vec::from_iter(reached.map(|(name, count)| format!("{name} ({count})")));
+    (result.verdict == Verdict::Pass && !reached.is_empty())
+        .then(|| format!("events: {}", reached.join(", ")))
 }
 
 /// Writes may stop without a gap in the acknowledgements, while dequeues or read-only transactions succeed.

@@ -345,3 +345,17 @@ pub(crate) fn marks(result: &RunResult, end_us: u64) -> Vec<ViolationMark> {
         })
         .collect()
 }
+
+/// The number of times that another server took over as the leader.
+pub fn leader_changes(timeline: &Timeline) -> u64 {
+    let terms = timeline.lanes.iter().flat_map(|lane| {
+        lane.leads
+            .iter()
+            .map(move |term| (&lane.role, term.from_us, &lane.node))
+    });
+    let terms = Vec::from_iter(std::collections::BTreeSet::from_iter(terms));
+    terms
+        .windows(2)
+        .filter(|pair| pair[0].0 == pair[1].0 && pair[0].2 != pair[1].2)
+        .count() as u64
+}

@@ -107,6 +107,9 @@ pub struct RunResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "WriteStall"))]
     pub write_stall: Option<WriteStall>,
+    /// The occurrences of each named event that the run could observe.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub events: BTreeMap<String, u64>,
 }
 
 /// The servers of one role or shard.
@@ -188,6 +191,8 @@ pub enum InconclusiveCause {
     Starved,
     /// The check failed in a simulation, but a program used a system call that is not modelled, or was throttled.
     Unmodelled,
+    /// The run ended early, after a violation of another check.
+    FailedFast,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -473,6 +478,7 @@ impl RunResult {
             machine: None,
             key_events: Vec::new(),
             write_stall: None,
+            events: BTreeMap::new(),
         }
     }
 

@@ -12,7 +12,8 @@ use super::{Run, TICK, Task, TaskQueue};
 use crate::fault::FaultEffect;
 use crate::history::ActionLine;
 use crate::name::server_of;
-use crate::plan::{Arming, Match, Trigger, TriggerEvent, Watch};
+use crate::plan::{Activity, Arming, Match, Trigger, TriggerEvent, Watch, WatchedServer};
+use crate::record::{Fact, Record};
 use crate::schedule::injection_rng;
 use crate::under_test::{NodeChange, Observation};
 
@@ -50,6 +51,8 @@ struct Baseline {
     acked: u64,
     leader_changes: u64,
     ever_unready: BTreeSet<String>,
+    /// The nodes that have since satisfied the awaited assertion.
+    reached_by: Vec<String>,
 }
 
 impl Triggers {
@@ -71,6 +74,19 @@ impl Triggers {
         match observation {
             Observation::Died { node, .. } | Observation::Fell { node, .. } => {
                 self.mark_unready(node)
+            }
+            Observation::Record(Record {
+                fact: Fact::Assertion(assertion),
+                ..
+            }) if assertion.is_satisfied() => {
+                for state in self.states.values_mut() {
+                    if let (Some(Activity::Reaches(id)), Some(since)) =
+                        (state.trigger.activity(), &mut state.baseline)
+                        && *id == assertion.id
+                    {
+                        since.reached_by.push(assertion.node.clone());
+                    }
+                }
             }
             Observation::Readiness(readiness) => match readiness.is_ready {
                 true => drop(self.unready.remove(&readiness.server)),
@@ -177,6 +193,7 @@ impl Run<'_> {
             acked: self.tracker.counts().1,
             leader_changes: triggers.leader_changes,
             ever_unready: triggers.unready.clone(),
+            reached_by: Vec::new(),
         });
         if let TriggerEvent::Match(wanted) = &state.trigger.event {
             let fault = &self.plan.faults[index];
@@ -198,8 +215,15 @@ impl Run<'_> {
             return false;
         };
         match &state.trigger.event {
-            TriggerEvent::Match(_) => {
-                let server = self.backend.watch_fired_on(index);
+            TriggerEvent::Match(wanted) => {
+                let server = match wanted.activity {
+                    Activity::Reaches(_) => since
+                        .reached_by
+                        .iter()
+                        .find(|node| self.is_watched(wanted.server, node))
+                        .cloned(),
+                    _ => self.backend.watch_fired_on(index),
+                };
                 let has_fired = server.is_some();
                 (self.triggers.states.entry(index)).and_modify(|state| state.server = server);
                 has_fired
@@ -214,6 +238,16 @@ impl Run<'_> {
                 self.backend.has_printed(&server.to_string(), text)
             }
         }
+    }
+
+    fn is_watched(&self, watched: WatchedServer, node: &str) -> bool {
+        self.plan.servers().iter().any(|it| it == node)
+            && match watched {
+                WatchedServer::Server(server) => server.to_string() == node,
+                WatchedServer::Any => true,
+                WatchedServer::Leader => self.tracker.leader() == Some(node),
+                WatchedServer::Follower => self.tracker.leader().is_some_and(|it| it != node),
+            }
     }
 
     /// The server that fired the fault's trigger, which `trigger()` selects.

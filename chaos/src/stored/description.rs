@@ -14,8 +14,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value as Json};
 
 use crate::system::{
-    ClientAccess, Description, ListScope, NodeOptions, Operator, Overrides, Role, ServerSpec,
-    Survives,
+    ClientAccess, Description, Events, ListScope, NodeOptions, Operator, Overrides, Previous, Role,
+    ServerSpec, Survives,
 };
 use crate::workload::Model;
 
@@ -27,6 +27,8 @@ const ROLES: &str = "roles";
 const LIST_SCOPES: &str = "list_scopes";
 const SURVIVES: &str = "survives";
 const NEWER_WORKLOADS: &str = "newer_workloads";
+const EVENTS: &str = "events";
+const PREVIOUS: &str = "previous";
 const OPERATOR: &str = "operator";
 const CLIENTS: &str = "clients";
 
@@ -131,6 +133,8 @@ pub struct DescriptionSettings {
     pub server_groups: Vec<Role>,
     pub list_scopes: BTreeMap<String, ListScope>,
     pub survives: Survives,
+    pub events: Events,
+    pub previous: Option<Previous>,
     pub client_access: ClientAccess,
     pub operator: Operator,
 }
@@ -141,6 +145,8 @@ impl DescriptionSettings {
             server_groups: description.server_groups.clone(),
             list_scopes: description.list_scopes.clone(),
             survives: description.survives.clone(),
+            events: description.events.clone(),
+            previous: description.previous.clone(),
             client_access: description.client_access.clone(),
             operator: description.operator.clone(),
         }
@@ -152,6 +158,8 @@ impl DescriptionSettings {
             server_groups: read_setting(env, ROLES).unwrap_or_default(),
             list_scopes: read_setting(env, LIST_SCOPES).unwrap_or_default(),
             survives: read_setting(env, SURVIVES).unwrap_or_default(),
+            events: read_setting(env, EVENTS).unwrap_or_default(),
+            previous: read_setting(env, PREVIOUS).unwrap_or_default(),
             client_access: read_setting(env, CLIENTS).unwrap_or_default(),
             operator: read_setting(env, OPERATOR).unwrap_or_default(),
         }
@@ -162,6 +170,8 @@ impl DescriptionSettings {
         write_setting(env, ROLES, &self.server_groups);
         write_setting(env, LIST_SCOPES, &self.list_scopes);
         write_setting(env, SURVIVES, &self.survives);
+        write_setting(env, EVENTS, &self.events);
+        write_setting(env, PREVIOUS, &self.previous);
         write_setting(env, CLIENTS, &self.client_access);
         write_setting(env, OPERATOR, &self.operator);
     }
@@ -198,6 +208,8 @@ pub(super) fn decode_description(description: &mut Description) -> Result<(), St
     description.server_groups = read_setting(env, ROLES)?;
     description.list_scopes = read_setting(env, LIST_SCOPES)?;
     description.survives = read_setting(env, SURVIVES)?;
+    description.events = read_setting(env, EVENTS)?;
+    description.previous = read_setting(env, PREVIOUS)?;
     description.client_access = read_setting(env, CLIENTS)?;
     decode_workloads(&mut description.workloads, env);
     description.operator = read_setting(env, OPERATOR)?;

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::MaelstromConfig;
 use super::overrides::marked_programs as marked_in;
 use super::{
-    Claim, ClientAccess, Container, ListScope, NodeOptions, Operator, Role, SessionScope, Sidecar,
-    StartCondition, Survives,
+    Claim, ClientAccess, Container, Events, ListScope, NodeOptions, Operator, Previous, Role,
+    SessionScope, Sidecar, StartCondition, Survives,
 };
 use crate::workload::Model;
 
@@ -72,6 +72,10 @@ pub struct Description {
     /// The faults under which the claims are meant to hold.
     #[serde(skip)]
     pub survives: Survives,
+    #[serde(skip)]
+    pub events: Events,
+    #[serde(skip)]
+    pub previous: Option<Previous>,
     /// Settings for crash testing.
     #[serde(default)]
     pub crash: CrashSettings,

@@ -316,6 +316,8 @@ impl Description {
             workloads: vec![config.workload.model()],
             claims: config.workload.claim(),
             survives: Default::default(),
+            events: Default::default(),
+            previous: None,
             crash: Default::default(),
             sessions: Default::default(),
             maelstrom: Some(config),

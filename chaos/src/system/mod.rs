@@ -5,6 +5,7 @@ mod claim;
 mod client_access;
 mod container;
 mod description;
+mod events;
 mod http_matchers;
 mod layout;
 mod list_scope;
@@ -15,6 +16,7 @@ mod overrides;
 pub(crate) mod paths;
 mod placeholders;
 mod protocols;
+mod releases;
 mod roles;
 mod shards;
 mod survives;
@@ -31,6 +33,7 @@ pub use description::{
     Command, CrashSettings, Description, FileTemplate, HttpProbe, LeaderProbe, ListTemplate,
     Overrides, Process, ReadinessProbe, RequiredProgram, ServerSpec, StopSignal,
 };
+pub use events::{EventSource, Events, NamedEvent};
 pub use http_matchers::{JsonCondition, ResponseMatcher, ResponseMatchers, StatusPattern};
 pub use layout::{Group, KEY_PLACEHOLDER, Layout};
 pub use list_scope::ListScope;
@@ -46,6 +49,7 @@ pub use overrides::UnmarkedProgram;
 pub(crate) use placeholders::unescape_braces;
 pub use placeholders::{Host, Placeholders, escape_braces};
 pub use protocols::{COMMON_OPTIONS, PROTOCOLS, ProtocolSpec};
+pub use releases::{Previous, Release};
 pub(crate) use roles::ALL_SERVERS;
 pub use roles::{MAX_SERVERS, Role, SizeError};
 pub use shards::tracked_key;

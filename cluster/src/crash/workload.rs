@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use paxosctl_engine::fault::{FaultEffect, HealPolicy};
 use paxosctl_engine::plan::{
-    Cluster, DiskKind, Expect, Fault, Plan, Traffic, TrafficAction, parse,
+    Cluster, DiskKind, Expect, Fault, Plan, Requirement, Traffic, TrafficAction, parse,
 };
 use paxosctl_engine::system::Claim;
 
@@ -126,6 +126,11 @@ pub fn recording_plan(plan: Plan, servers: Option<u16>) -> Plan {
         settle: (plan.settle.max(SETTLE_TIMEOUT)).max(ready_within.unwrap_or_default()),
         ..plan
     };
+    // Events are required of plans and searches, whose faults can cause them.
+    if !recording.required_events().is_empty() {
+        recording.events.own.required.clear();
+        recording.events.requirement = Requirement::Waived;
+    }
     add_idle_tail(&mut recording);
     if let Some(end) = outlasting(may_lose, Duration::ZERO) {
         extend_loads(&mut recording, end);

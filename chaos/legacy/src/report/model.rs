@@ -132,6 +132,7 @@ impl Convert for RunResult {
             overrides: Vec::new(),
             key_events: Vec::new(),
             write_stall: None,
+            events: Default::default(),
         };
         stored::result::restore(&mut result);
         result
@@ -169,6 +170,7 @@ impl Convert for RunResult {
             overrides: _,
             key_events: _,
             write_stall: _,
+            events: _,
         } = value;
         RunResult {
             schema_version,

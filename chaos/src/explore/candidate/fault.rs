@@ -1,16 +1,19 @@
 //! The faults of a candidate. Their times are in paces while a schedule is built, and in seconds afterwards.
 
-use crate::explore::event::Event;
+use crate::explore::corpus::event::Event;
 use crate::fault::search::millis;
 use crate::fault::{FaultKind, HealPolicy};
 use crate::plan::emit::quoted;
+use crate::system::Release;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::explore) struct PlannedFault {
-    pub(in crate::explore) start: Start,
+    /// It seeds the fault's random choices, and so stays the same in a mutation.
+    pub id: usize,
+    pub start: Start,
     /// Zero for a fault that ends by itself.
-    pub(in crate::explore) lasts: f64,
-    pub(in crate::explore) action: Action,
+    pub lasts: f64,
+    pub action: Action,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -23,17 +26,17 @@ pub(in crate::explore) enum Start {
 /// A trigger.
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::explore) struct When {
-    pub(in crate::explore) cause: Cause,
-    pub(in crate::explore) from: Option<f64>,
-    pub(in crate::explore) nth: u32,
-    pub(in crate::explore) percent: Option<f64>,
-    pub(in crate::explore) is_before: bool,
-    pub(in crate::explore) delay: Option<f64>,
+    pub cause: Cause,
+    pub from: Option<f64>,
+    pub nth: u32,
+
+    pub is_before: bool,
+    pub delay: Option<f64>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::explore) enum Cause {
-    /// The recovery from the fault at this position.
+    /// The recovery from the fault with this id.
     Recovery(usize),
     LeaderChanges(u32),
     /// An event on a server.
@@ -43,10 +46,10 @@ pub(in crate::explore) enum Cause {
 /// A fault without its times.
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::explore) struct Action {
-    pub(in crate::explore) kind: &'static FaultKind,
+    pub kind: &'static FaultKind,
     /// A selector of nodes or links, or a partition.
-    pub(in crate::explore) target: String,
-    pub(in crate::explore) argument: Argument,
+    pub target: String,
+    pub argument: Argument,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -56,38 +59,44 @@ pub(in crate::explore) enum Argument {
     Parameters(String),
     /// The name of an operator action.
     Name(String),
+    /// The release that a restart starts.
+    Release(Release),
 }
 
 impl When {
-    pub(in crate::explore) fn new(cause: Cause) -> When {
+    pub fn new(cause: Cause) -> When {
         When {
             cause,
             from: None,
             nth: 1,
-            percent: None,
+
             is_before: false,
             delay: None,
         }
     }
 
-    pub(in crate::explore) fn armed_at(&self, time: f64) -> When {
+    pub fn armed_at(&self, time: f64) -> When {
         When {
             from: Some(time),
             ..self.clone()
         }
     }
 
-    fn yaml(&self, offset: usize) -> String {
+    fn yaml(&self) -> String {
         let mut text = match &self.cause {
-            Cause::Recovery(position) => format!("after: f{}", offset + position + 1),
+            Cause::Recovery(id) => format!("after: f{id}"),
             Cause::LeaderChanges(count) => format!("leader_changed: {count}"),
             Cause::Event(event, server) => {
-                format!("{}: {{{server}: {}}}", event.key, quoted(&event.text))
+                format!(
+                    "{}: {{{server}: {}}}",
+                    event.source.key(),
+                    quoted(&event.text)
+                )
             }
         };
         text.extend(self.from.map(|it| format!(", from: {}", millis(it))));
         text.extend((self.nth > 1).then(|| format!(", nth: {}", self.nth)));
-        text.extend(self.percent.map(|it| format!(", probability: {it:.2}%")));
+
         text.extend(self.is_before.then_some(", stage: before"));
         text.extend(self.delay.map(|it| format!(", and: {}", millis(it))));
         text
@@ -95,11 +104,7 @@ impl When {
 }
 
 impl Action {
-    pub(in crate::explore) fn new(
-        kind: &'static FaultKind,
-        target: &str,
-        argument: Argument,
-    ) -> Action {
+    pub fn new(kind: &'static FaultKind, target: &str, argument: Argument) -> Action {
         Action {
             kind,
             target: target.to_owned(),
@@ -107,20 +112,16 @@ impl Action {
         }
     }
 
-    pub(in crate::explore) fn on(kind: &'static FaultKind, target: &str) -> Action {
+    pub fn on(kind: &'static FaultKind, target: &str) -> Action {
         Action::new(kind, target, Argument::None)
     }
 
-    pub(in crate::explore) fn with(
-        kind: &'static FaultKind,
-        target: &str,
-        parameters: &str,
-    ) -> Action {
+    pub fn with(kind: &'static FaultKind, target: &str, parameters: &str) -> Action {
         Action::new(kind, target, Argument::Parameters(parameters.to_owned()))
     }
 
     /// The name of an operator action.
-    pub(in crate::explore) fn name(&self) -> Option<&str> {
+    pub fn name(&self) -> Option<&str> {
         match &self.argument {
             Argument::Name(name) => Some(name),
             _ => None,
@@ -129,7 +130,7 @@ impl Action {
 }
 
 impl PlannedFault {
-    pub(in crate::explore) fn scale(&mut self, factor: f64) {
+    pub fn scale(&mut self, factor: f64) {
         self.lasts *= factor;
         match &mut self.start {
             Start::At(at) => *at *= factor,
@@ -141,12 +142,21 @@ impl PlannedFault {
         }
     }
 
-    /// An item of `faults`. `offset` is the number of the plan's faults that precede the candidate's.
-    pub(super) fn yaml(&self, offset: usize) -> String {
+    pub fn name(&self) -> String {
+        format!("f{}", self.id)
+    }
+
+    /// The item of `faults` with this number.
+    pub(super) fn yaml(&self, number: usize) -> String {
+        let name = if number == self.id {
+            String::new()
+        } else {
+            format!(", name: {}", self.name())
+        };
         let start = match &self.start {
             Start::At(at) => format!("at: {}", millis(*at)),
-            Start::When(when, 1) => format!("when: {{{}}}", when.yaml(offset)),
-            Start::When(when, times) => format!("when: {{{}}}, times: {times}", when.yaml(offset)),
+            Start::When(when, 1) => format!("when: {{{}}}", when.yaml()),
+            Start::When(when, times) => format!("when: {{{}}}, times: {times}", when.yaml()),
         };
         let (kind, target) = (self.action.kind, quoted(&self.action.target));
         let value = match &self.action.argument {
@@ -154,6 +164,10 @@ impl PlannedFault {
             Argument::Parameters(parameters) => {
                 format!("{{{}: {target}{parameters}}}", kind.target_key())
             }
+            Argument::Release(release) => format!(
+                "{{node: {target}, program: {}}}",
+                quoted(release.placeholder())
+            ),
             Argument::Name(name) => format!("{{{}: {target}}}", quoted(name)),
         };
         let end = match kind.default_effect().heal_policy() {
@@ -161,6 +175,6 @@ impl PlannedFault {
             HealPolicy::StartsAgain => format!(", restart_after: {}", millis(self.lasts)),
             _ => format!(", for: {}", millis(self.lasts)),
         };
-        format!("  - {{{start}, {}: {value}{end}}}\n", kind.name)
+        format!("  - {{{start}, {}: {value}{end}{name}}}\n", kind.name)
     }
 }

@@ -5,13 +5,19 @@ use std::time::Duration;
 use crate::explore::modes::Mode;
 use crate::fault::search::millis;
 
+const MAX_BURST: u16 = 6;
+/// In seconds. No run is shorter.
+const MAX_BURST_INTERVAL: f64 = 0.45;
+
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::explore) struct Load {
-    pub(in crate::explore) clients: u16,
+    pub clients: u16,
     /// Operations per second.
-    pub(in crate::explore) rate: f64,
-    pub(in crate::explore) keys: Option<Keys>,
-    pub(in crate::explore) operations: Operations,
+    pub rate: f64,
+    pub keys: Option<Keys>,
+    pub operations: Operations,
+    /// Whether most operations arrive in bursts.
+    is_bursty: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,42 +29,55 @@ pub(in crate::explore) enum Keys {
 /// The operations of a load. The default is that of the workload.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in crate::explore) struct Operations {
-    pub(in crate::explore) mix: Vec<(&'static str, u32)>,
-    pub(in crate::explore) mode: Mode,
-    pub(in crate::explore) watches: Option<u32>,
+    pub mix: Vec<(&'static str, u32)>,
+    pub mode: Mode,
+    pub watches: Option<u32>,
+    /// Whether values span several sectors.
+    pub has_large_values: bool,
 }
 
 impl Operations {
-    pub(in crate::explore) fn mix(weights: &[(&'static str, u32)]) -> Operations {
+    pub fn mix(weights: &[(&'static str, u32)]) -> Operations {
         Operations {
             mix: weights.to_vec(),
             ..Operations::default()
         }
     }
 
-    pub(in crate::explore) fn only(function: &'static str) -> Operations {
+    pub fn only(function: &'static str) -> Operations {
         Operations::mix(&[(function, 1)])
     }
 }
 
 impl Load {
-    pub(in crate::explore) fn new(
-        clients: u16,
-        rate: f64,
-        keys: Option<Keys>,
-        operations: Operations,
-    ) -> Load {
+    pub fn new(clients: u16, rate: f64, keys: Option<Keys>, operations: Operations) -> Load {
         Load {
             clients,
             rate,
             keys,
             operations,
+            is_bursty: false,
         }
+    }
+
+    /// Operations then overlap, and are batched or pipelined, even at a low rate.
+    pub fn gather_bursts(&mut self) {
+        self.is_bursty = true;
     }
 
     /// An item of `traffic`.
     pub(super) fn yaml(&self, at: Duration, length: Duration) -> String {
-        let mut entries = format!("clients: {}, rate: {}/s", self.clients, self.rate);
+        let steady = if self.is_bursty {
+            (self.rate / 4.0).ceil()
+        } else {
+            self.rate
+        };
+        let mut entries = format!("clients: {}, rate: {steady}/s", self.clients);
+        if steady < self.rate {
+            let size = self.clients.min(MAX_BURST).min(self.rate as u16 / 3 + 2);
+            let interval = (f64::from(size) / (self.rate - steady)).min(MAX_BURST_INTERVAL);
+            entries += &format!(", burst: {{of: {size}, every: {}}}", millis(interval));
+        }
         entries.extend(self.keys.map(|keys| match keys {
             Keys::Uniform(count) => format!(", keys: {count}"),
             Keys::Zipf(count) => format!(", keys: {{count: {count}, zipf: 0.9}}"),
@@ -71,6 +90,11 @@ impl Load {
         let mix = Vec::from_iter(mix).join(", ");
         entries.extend((!mix.is_empty()).then(|| format!(", mix: {{{mix}}}")));
         entries.extend(self.operations.watches.map(|it| format!(", watches: {it}")));
+        entries.extend(
+            self.operations
+                .has_large_values
+                .then_some(", bytes: 600..6000"),
+        );
         entries += match self.operations.mode {
             Mode::Plain => "",
             Mode::Transactions => ", aborts: 25%",

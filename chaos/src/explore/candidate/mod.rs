@@ -6,16 +6,20 @@ pub(super) mod load;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::corpus::event::Event;
 use super::modes::Mode;
 use super::subject::Subject;
 use crate::fault::search::millis;
 use crate::plan::emit;
+use crate::system::Release;
 use crate::workload::Model;
-use fault::PlannedFault;
+use fault::{Cause, PlannedFault, Start, When};
 use load::{Load, Operations};
 
 /// The operations per second of the traffic that a repetition adds.
 const LIGHT_RATE: f64 = 5.0;
+/// A server that serves nothing costs about as much as this many operations per second.
+const IDLE_RATE: f64 = 15.0;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Candidate {
@@ -33,11 +37,29 @@ pub(super) struct Candidate {
     pub probe: Option<Probe>,
     /// Whether the faults of the user's plan precede `faults`.
     pub has_own_faults: bool,
-    /// A fault's position is its id, which seeds its random choices. A mutation therefore only appends.
+
     pub faults: Vec<PlannedFault>,
     /// The longest stall of a thread, in seconds.
     pub stalls: Option<f64>,
     pub settle: Duration,
+    /// Seconds per pace.
+    pub pace: f64,
+    pub room: Room,
+    /// The release with which the servers start.
+    pub release: Release,
+    /// Whether the disks are breakable even if no fault needs that, so that file operations are observed.
+    pub is_breakable: bool,
+    pub is_saturating: bool,
+}
+
+/// The servers on which a further fault stays within the system's claim.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) enum Room {
+    #[default]
+    None,
+    /// Only one server may be faulty, and all faults so far are on this one.
+    On(String),
+    Anywhere,
 }
 
 /// A last light load, with the expectation that acknowledgements resume.
@@ -63,6 +85,42 @@ impl Candidate {
         Vec::from_iter(BTreeSet::from_iter(
             self.faults.iter().filter_map(|it| it.action.name()),
         ))
+    }
+
+    pub fn kinds(&self) -> BTreeSet<&'static str> {
+        self.faults.iter().map(|it| it.action.kind.name).collect()
+    }
+
+    /// The events that faults wait for, each with the fault's position.
+    pub fn triggers(&self) -> impl Iterator<Item = (usize, &Event)> {
+        self.faults
+            .iter()
+            .enumerate()
+            .filter_map(|(position, fault)| match &fault.start {
+                Start::When(
+                    When {
+                        cause: Cause::Event(event, _),
+                        ..
+                    },
+                    _,
+                ) => Some((position, event)),
+                _ => None,
+            })
+    }
+
+    pub fn has_disks(&self) -> bool {
+        self.is_breakable
+            || self
+                .faults
+                .iter()
+                .any(|it| it.action.kind.default_effect().is_disk_fault())
+    }
+
+    /// An estimate of the run's work, in operations.
+    pub fn effort(&self) -> f64 {
+        let rate: f64 = self.loads.iter().map(|it| it.rate).sum();
+        rate * self.length.as_secs_f64()
+            + IDLE_RATE * f64::from(self.servers) * self.total_length().as_secs_f64()
     }
 
     /// The number of faults that precede `faults` in the plan.
@@ -99,9 +157,9 @@ impl Candidate {
             at += length;
         }
         parts.faults.extend(
-            self.faults
-                .iter()
-                .map(|it| it.yaml(self.own_faults(subject))),
+            (self.own_faults(subject) + 1..)
+                .zip(&self.faults)
+                .map(|(number, it)| it.yaml(number)),
         );
         let mut text = format!("seed: {}\n{}", self.seed, parts.system);
         for (key, lines) in [
@@ -111,6 +169,7 @@ impl Candidate {
         ] {
             text += &emit::section(key, &lines);
         }
+        text += &parts.options;
         text.extend(self.stalls.map(|it| format!("stalls: {}\n", millis(it))));
         text.extend(
             self.probe

@@ -1,18 +1,12 @@
 //! Operator actions and membership changes as faults.
 //!
-//! Only the actions that the description declares `safe` are drawn, and only on the servers for which it says so. A
-//! crash during an action aims at the events that are peculiar to it, such as the rename that ends a defragmentation:
-//! those that runs with this action produced, and no run without actions.
+//! Only the actions that the description declares `safe` are drawn, and only on the servers for which it says so.
 
-use rand::RngExt;
 use rand::seq::IndexedRandom;
 
 use super::schedule::Schedule;
-use crate::explore::Explorer;
 use crate::explore::candidate::fault::{Action, Argument};
-use crate::explore::summary::reach::ActionCoverage;
-use crate::explore::trial::Trial;
-use crate::explore::vocabulary::Vocabulary;
+use crate::explore::profile::Profile;
 use crate::fault::step::STEP;
 use crate::system::{Group, OperatorAction, SafeTarget};
 
@@ -27,15 +21,15 @@ pub(in crate::explore) struct SafeAction {
     pub name: String,
     targets: Vec<String>,
     /// Whether it removes a server, which its heal adds again.
-    removes: bool,
+    pub removes: bool,
 }
 
-impl Explorer {
+impl Profile {
     pub(in crate::explore) fn action_problem(
         &self,
         name: &str,
     ) -> Option<(&'static str, &'static str)> {
-        let base = &self.profile.subject.base;
+        let base = &self.subject.base;
         base.system
             .description()?
             .action_problem(name, &base.servers(), &|_| true)
@@ -43,7 +37,7 @@ impl Explorer {
 
     /// The actions that have a target in the schedule's cluster.
     pub(in crate::explore) fn safe_actions(&self, schedule: &Schedule) -> Vec<SafeAction> {
-        let system = &self.profile.subject.base.system;
+        let system = &self.subject.base.system;
         let Some(operator) = system.description().map(|known| &known.operator) else {
             return Vec::new();
         };
@@ -66,62 +60,6 @@ impl Explorer {
         actions
             .filter(|it| !it.targets.is_empty() && self.action_problem(&it.name).is_none())
             .collect()
-    }
-
-    /// Adds the faults of a run that centres on one action.
-    pub(in crate::explore) fn action_run(&self, schedule: &mut Schedule, actions: &[SafeAction]) {
-        let weighted = actions.iter().map(|action| {
-            let is_running =
-                (self.running.iter()).any(|it| it.candidate.actions() == [&*action.name]);
-            let has_files =
-                |seen: &Vocabulary| seen.without(&self.vocabulary).has_file_operations();
-            let weight = match self.action_events.get(&action.name) {
-                // Each action first gets a run of its own, which shows its events.
-                None if !is_running => 100,
-                _ if !is_running && self.is_undecided_after(&action.name) => 100,
-                _ if !is_running
-                    && self
-                        .report
-                        .reach
-                        .actions
-                        .get(&action.name)
-                        .is_some_and(ActionCoverage::has_only_failed) =>
-                {
-                    20
-                }
-                // A crash does most harm to an action that rearranges files.
-                Some(seen) if has_files(seen) && !action.removes => 4,
-                _ => 1,
-            };
-            (action, weight)
-        });
-        let action = schedule.pick(&weighted.collect::<Vec<_>>());
-        if self.profile.subject.spares_majority() {
-            return schedule.sequential_actions(action);
-        }
-        let seen = self.action_events.get(&action.name);
-        let events = seen.map(|seen| seen.without(&self.vocabulary));
-        let crash_share = match schedule.rng.random_range(0..10) {
-            0..2 if schedule.has_orders() => {
-                schedule.orders();
-                0.0
-            }
-            2 => {
-                schedule.background();
-                0.0
-            }
-            _ => 0.85,
-        };
-        let events = [&events.unwrap_or_default(), &self.vocabulary];
-        schedule.repeated_action(action, crash_share, events);
-    }
-
-    /// Keeps the events of a run with actions apart, since no other run can wait for them.
-    pub(in crate::explore) fn learn_action(&mut self, trial: &Trial, vocabulary: &Vocabulary) {
-        if let [name] = &trial.candidate.actions()[..] {
-            let events = self.action_events.entry((*name).to_owned()).or_default();
-            events.merge(vocabulary.without(&self.vocabulary));
-        }
     }
 }
 
@@ -158,19 +96,8 @@ impl Schedule {
         )
     }
 
-    /// Adds actions at random times to the faults of another strategy.
-    pub(in crate::explore) fn scatter_actions(&mut self, actions: &[SafeAction]) {
-        let actions: Vec<_> = actions.iter().filter(|it| !it.removes).collect();
-        let mut at = self.between(0.5, 2.0);
-        while let Some(action) = actions.choose(&mut self.rng).filter(|_| at < self.end) {
-            let (fault, _) = self.invoke(action);
-            self.add(at, 0.0, fault);
-            at += self.between(0.4, 2.5);
-        }
-    }
-
-    /// Runs an action again and again. `events` are those peculiar to it, and those of every run.
-    fn repeated_action(&mut self, action: &SafeAction, crash_share: f64, events: [&Vocabulary; 2]) {
+    /// Runs an action again and again, in this share of the cases with a crash while it runs.
+    pub(super) fn repeated_action(&mut self, action: &SafeAction, crash_share: f64) {
         let mut at = self.between(1.0, 2.0).min(self.end / 2.0);
         while at < self.end {
             let (fault, mut target) = self.invoke(action);
@@ -184,28 +111,13 @@ impl Schedule {
             }
             self.add(at, lasts, fault);
             if self.chance(crash_share) && crash_at < self.end {
-                self.crash_during(crash_at, &target, events);
+                let (crash, delay, down) =
+                    (self.crash(&target), self.crash_delay(), self.instant());
+                self.add(crash_at + delay, down, crash);
                 rest += self.restart;
             }
             at += lasts + rest;
         }
-    }
-
-    /// A crash soon after `at`: at an event, or else on `target`.
-    fn crash_during(&mut self, at: f64, target: &str, events: [&Vocabulary; 2]) {
-        let down = self.instant();
-        let when = match self.rng.random_range(0..10) {
-            0..6 => self.crash_point(events[0]),
-            6 => self.crash_point(&events[1].file_operations()),
-            _ => None,
-        };
-        if let Some(when) = when {
-            let crash = self.crash("trigger()");
-            let when = when.armed_at(at);
-            return self.add_triggered(when, 1, down, crash);
-        }
-        let (crash, delay) = (self.crash(target), self.crash_delay());
-        self.add(at + delay, down, crash);
     }
 
     fn crash_delay(&mut self) -> f64 {
@@ -214,7 +126,7 @@ impl Schedule {
 
     /// Runs an action with one faulty server at a time. A removal is the run's only fault, because nothing tells when the
     /// new member holds all the data.
-    fn sequential_actions(&mut self, action: &SafeAction) {
+    pub(super) fn sequential_actions(&mut self, action: &SafeAction) {
         let mut now = 0.0;
         while now < self.end {
             let ((fault, target), gap) = (self.invoke(action), self.between(2.0, 3.5));

@@ -16,10 +16,11 @@ use rand::RngExt;
 
 use super::TrialLayout;
 use super::schedule::Schedule;
-use super::traffic::Intensity;
+use super::traffic::Traffic;
 use crate::explore::Explorer;
 use crate::explore::kinds::{is_destructive, profile};
 use crate::explore::modes::Mode;
+use crate::explore::profile::Profile;
 use crate::explore::summary::KindStatus;
 use crate::explore::trial::{Attempt, Purpose, Trial};
 use crate::fault::kill::KILL;
@@ -135,6 +136,18 @@ impl Explorer {
         trials
     }
 
+    /// A run without faults that shows the usual file operations, and whether the system works on breakable disks.
+    pub(in crate::explore) fn disk_trial(&self) -> Option<Trial> {
+        let mut trial = self.without_faults(
+            "no-faults-breakable".to_owned(),
+            Purpose::Variant,
+            (self.profile.workloads[0], Mode::Plain),
+            self.profile.sizes[0],
+        );
+        trial.candidate.is_breakable = true;
+        (self.profile.has_disks != Some(false)).then_some(trial)
+    }
+
     /// The runs that try each unclaimed fault kind alone. The search does not depend on them, and need not wait for
     /// them: a system often does not recover from such a fault, so they can take long.
     pub fn unclaimed_trials(&self) -> Vec<Trial> {
@@ -193,7 +206,7 @@ impl Explorer {
         let layout = TrialLayout {
             workload,
             mode,
-            intensity: Intensity::Moderate,
+            traffic: Traffic::CALIBRATION,
             length,
             own_faults: false,
             seed: schedule.rng.random(),
@@ -219,7 +232,8 @@ impl Explorer {
         if is_destructive(kind) {
             self.profile.spare_intolerant(&mut schedule);
         }
-        let length = self.try_kind(&mut schedule, kind, !is_destructive(kind)) + self.tail();
+        let length =
+            self.try_kind(&mut schedule, kind, !is_destructive(kind)) + self.profile.tail();
         self.calibration_trial(name, Purpose::Alone(kind.name), workload, schedule, length)
     }
 
@@ -260,11 +274,6 @@ impl Explorer {
         paces * schedule.pace + restarts * self.profile.timing.restart.as_secs_f64()
     }
 
-    /// Seconds of traffic after the last heal of a run that tries fault kinds.
-    pub(in crate::explore) fn tail(&self) -> f64 {
-        MIN_TAIL.max(2.5 * self.profile.timing.pace().1)
-    }
-
     pub(in crate::explore) fn calibration_trial(
         &self,
         name: String,
@@ -277,11 +286,18 @@ impl Explorer {
         let layout = TrialLayout {
             workload,
             mode,
-            intensity: Intensity::Moderate,
+            traffic: Traffic::CALIBRATION,
             length,
             own_faults: false,
             seed: schedule.rng.random(),
         };
         self.profile.trial(name, purpose, schedule, layout)
+    }
+}
+
+impl Profile {
+    /// Seconds of traffic after the last heal of a run that tries fault kinds.
+    pub(in crate::explore) fn tail(&self) -> f64 {
+        MIN_TAIL.max(2.5 * self.timing.pace().1)
     }
 }

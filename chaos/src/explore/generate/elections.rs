@@ -9,7 +9,7 @@ use rand::RngExt;
 
 use super::schedule::{PEER_LINKS, Schedule};
 use crate::explore::candidate::fault::{Action, Cause, When};
-use crate::explore::event::Event;
+use crate::explore::corpus::event::Event;
 use crate::fault::delay::DELAY;
 use crate::fault::partition::PARTITION;
 use crate::fault::search::millis;

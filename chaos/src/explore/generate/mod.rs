@@ -2,26 +2,30 @@
 
 pub(super) mod actions;
 mod calibration;
+pub(super) mod dimensions;
 mod elections;
+pub(super) mod epilogue;
+pub(super) mod fresh;
 mod orders;
 mod quorums;
 mod scenarios;
 pub(super) mod schedule;
 pub(super) mod strategies;
 pub(super) mod traffic;
+mod upgrade;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::candidate::Candidate;
 use super::candidate::load::Operations;
+use super::candidate::{Candidate, Room};
 use super::modes::Mode;
 use super::profile::Profile;
 use super::trial::{Purpose, Trial};
 use crate::fault::FaultKind;
 use crate::workload::Model;
 use schedule::Schedule;
-use traffic::Intensity;
+use traffic::Traffic;
 
 /// Bound on the paces that overlapping faults wait for a restart.
 const MAX_RESTART: f64 = 4.0;
@@ -31,7 +35,7 @@ const MAX_RESTART: f64 = 4.0;
 pub(super) struct TrialLayout {
     pub workload: Model,
     pub mode: Mode,
-    pub intensity: Intensity,
+    pub traffic: Traffic,
     /// Seconds of traffic.
     pub length: f64,
     /// Whether the faults of the user's plan are included.
@@ -103,17 +107,27 @@ impl Profile {
             servers,
             seed: u64::from(layout.seed % 1_000_000),
             length: Duration::from_secs_f64(length),
-            loads: self.subject.traffic(
+            loads: self.traffic(
                 workload,
                 &operations,
                 servers,
-                layout.intensity,
+                layout.traffic,
                 length,
                 &mut rng,
             ),
             operations,
             has_own_faults: layout.own_faults,
-            faults: schedule.into_faults(),
+            pace: schedule.pace,
+            room: if self.subject.spares_majority() {
+                Room::None
+            } else {
+                Room::Anywhere
+            },
+            faults: schedule.into_faults(if layout.own_faults {
+                self.subject.base.faults.len()
+            } else {
+                0
+            }),
             settle: self.timing.settle(),
             ..Candidate::default()
         };

@@ -77,7 +77,7 @@ impl Schedule {
     /// Orders back to back. The run is extended to let the last one finish.
     pub(in crate::explore) fn orders(&mut self) {
         let last_start = self.end * 0.8;
-        self.end *= 1.5;
+        self.end += 8.0;
         // Some bugs need a cluster that has hardly any state yet.
         let mut at = self.between(0.2, 1.5);
         while at < last_start {

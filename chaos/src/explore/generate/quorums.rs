@@ -9,15 +9,13 @@
 
 use rand::seq::SliceRandom;
 
-use super::schedule::{PEER_LINKS, Schedule};
+use super::schedule::Schedule;
 use crate::explore::candidate::fault::Action;
-use crate::explore::event::Event;
-use crate::explore::vocabulary::Vocabulary;
-use crate::fault::duplicate::DUPLICATE;
+use crate::explore::corpus::Corpus;
+use crate::explore::corpus::event::Event;
 use crate::fault::kill::KILL;
 use crate::fault::partition::PARTITION;
 use crate::fault::pause::PAUSE;
-use crate::fault::reorder::REORDER;
 use crate::fault::torn_write::TORN_WRITE;
 use crate::plan::emit::quoted;
 
@@ -28,12 +26,7 @@ const UNAWARE: f64 = 0.8;
 
 impl Schedule {
     /// Needs at least three servers.
-    pub(in crate::explore) fn quorums(&mut self, vocabulary: &Vocabulary) {
-        match self.pick(&[("none", 2), ("mild", 3), ("late", 2)]) {
-            "mild" => self.background(),
-            "late" => self.late_duplicates(),
-            _ => {}
-        }
+    pub(in crate::explore) fn quorums(&mut self, corpus: &Corpus) {
         let crash_share = self.pick(&[(0.0, 1), (0.5, 2), (1.0, 2)]);
         let tear_share = self.pick(&[(0.0, 2), (0.7, 1)]);
         let draws_event = self.chance(0.35);
@@ -52,7 +45,7 @@ impl Schedule {
                 // The witnesses must recover from a torn write, and keep what they acknowledge afterwards. A server that
                 // catches up writes large batches, which span the sector boundary that a tear needs.
                 let down = self.between(1.8, 3.0);
-                self.add(at, down, torn_log(&witnesses.join(","), vocabulary));
+                self.add(at, down, torn_log(&witnesses.join(","), corpus));
                 lasts += down;
             }
             lasts += if draws_event { 1.5 } else { 0.0 };
@@ -65,10 +58,11 @@ impl Schedule {
             handovers.push((at, leaving.join(","), witnesses[0].clone()));
             order.rotate_left(minority);
         }
-        // The event is drawn last, because the vocabulary grows during the search.
-        if let Some((event, _)) = draws_event.then(|| self.event(vocabulary)).flatten() {
+        let events = corpus.common_events();
+        if draws_event && !events.is_empty() {
+            let event = self.pick(&events);
             for (at, leaving, witness) in handovers {
-                self.early_handover(at, &leaving, &witness, &event);
+                self.early_handover(at, &leaving, &witness, event);
             }
         }
     }
@@ -100,18 +94,11 @@ impl Schedule {
         let (crash, down) = (self.crash(witness), self.instant());
         self.add_triggered(when, 1, down, crash);
     }
-
-    /// Some messages arrive again long after they were handled, or after the next handover.
-    fn late_duplicates(&mut self) {
-        let within = format!(", within: {}, probability: 20%", self.duration(0.8, 4.0));
-        self.add(0.0, self.end, Action::with(&DUPLICATE, PEER_LINKS, ""));
-        self.add(0.0, self.end, Action::with(&REORDER, PEER_LINKS, &within));
-    }
 }
 
 /// A torn write to the WAL, if its name is known.
-fn torn_log(servers: &str, vocabulary: &Vocabulary) -> Action {
-    match vocabulary.most_synced() {
+fn torn_log(servers: &str, corpus: &Corpus) -> Action {
+    match corpus.most_synced() {
         Some(file) => Action::with(&TORN_WRITE, servers, &format!(", file: {}", quoted(file))),
         None => Action::on(&TORN_WRITE, servers),
     }

@@ -17,7 +17,7 @@ use crate::fault::partition::PARTITION;
 use crate::fault::pause::PAUSE;
 use crate::fault::power_off::POWER_OFF;
 use crate::fault::search::{log_uniform, millis, pick_by_weight};
-use crate::fault::{FaultKind, ParameterDraw, SelectorKind};
+use crate::fault::{FaultKind, HealPolicy, ParameterDraw, SelectorKind};
 
 /// The selector of all links between servers.
 pub(in crate::explore) const PEER_LINKS: &str = "servers <-> servers";
@@ -191,6 +191,7 @@ impl Schedule {
         if at < self.end && self.kinds.contains(action.kind.name) {
             let lasts = lasts.min(self.end - at);
             self.items.push(PlannedFault {
+                id: 0,
                 start: Start::At(at),
                 lasts,
                 action,
@@ -202,6 +203,7 @@ impl Schedule {
     pub fn add_triggered(&mut self, when: When, times: u32, lasts: f64, action: Action) {
         if self.kinds.contains(action.kind.name) {
             self.items.push(PlannedFault {
+                id: 0,
                 start: Start::When(when, times),
                 lasts,
                 action,
@@ -212,6 +214,36 @@ impl Schedule {
     /// Adds a fault that begins `gap` after the servers of the previous fault are ready again.
     pub fn add_after_recovery(&mut self, gap: f64, lasts: f64, action: Action) {
         self.add_after(self.len(), gap, lasts, action);
+    }
+
+    /// Adds a fault for a system that tolerates only one faulty server. Returns the paces that it takes.
+    pub fn add_in_turn(&mut self, lasts: f64, action: Action) -> f64 {
+        // Readiness is observed after a restart, but not after a partition, so the gap must allow for a rejoin.
+        let gap = if self.is_empty() {
+            self.end.min(4.0) / 2.0
+        } else {
+            self.between(2.0, 3.5).max(self.restart)
+        };
+        let restart = if action.kind.default_effect().heal_policy() == HealPolicy::Healed {
+            0.0
+        } else {
+            self.restart
+        };
+        self.add_after_recovery(gap, lasts, action);
+        gap + lasts + restart
+    }
+
+    /// Directs all further faults at one random server, and returns its name.
+    pub fn single_out(&mut self) -> String {
+        let victim = self.any_server();
+        self.spared = self
+            .servers
+            .iter()
+            .filter(|it| **it != victim)
+            .cloned()
+            .collect();
+        (self.has_leader, self.role_targets) = (false, Vec::new());
+        victim
     }
 
     /// Like [`Schedule::add_after_recovery`], after the fault with this number, or from the start for 0.
@@ -236,16 +268,19 @@ impl Schedule {
         self.items.is_empty()
     }
 
-    /// The faults with their times in seconds: timed faults in order, then triggered faults.
-    pub fn into_faults(self) -> Vec<PlannedFault> {
+    /// The faults with their times in seconds: timed faults in order, then triggered faults. Their ids follow `last_id`.
+    pub fn into_faults(self, last_id: usize) -> Vec<PlannedFault> {
         let time = |index: &usize| match self.items[*index].start {
             Start::At(at) => at,
             Start::When(..) => f64::INFINITY,
         };
         let mut order = Vec::from_iter(0..self.len());
         order.sort_by(|one, other| time(one).total_cmp(&time(other)));
+        let id =
+            |index: &usize| last_id + 1 + order.iter().position(|it| it == index).expect("a fault");
         let place = |index: &usize| {
             let mut fault = self.items[*index].clone();
+            fault.id = id(index);
             fault.scale(self.pace);
             if let Start::When(
                 When {
@@ -255,10 +290,7 @@ impl Schedule {
                 _,
             ) = &mut fault.start
             {
-                *position = order
-                    .iter()
-                    .position(|it| it == position)
-                    .expect("an earlier fault");
+                *position = id(position);
             }
             fault
         };

@@ -9,7 +9,8 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::explore::candidate::load::{Keys, Load, Operations};
 use crate::explore::modes::Mode;
-use crate::explore::subject::{Subject, is_sharded};
+use crate::explore::profile::Profile;
+use crate::explore::subject::is_sharded;
 use crate::fault::search::log_uniform;
 use crate::system::{Claim, Description, ProtocolSpec};
 use crate::workload::Model;
@@ -19,18 +20,31 @@ pub(in crate::explore) const MAX_WRITES: f64 = 3000.0;
 /// The slow load has sessions left if requests block for less than this.
 const BLOCKED_SECONDS: f64 = 2.0;
 
-/// The intensity of a run's traffic.
+/// The number of writes in a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::explore) enum Intensity {
+pub(in crate::explore) enum Volume {
     /// So few writes that logs are often equally long, which lets any server win an election.
     Sparse,
+    Light,
     Moderate,
     /// Enough writes for snapshots and log compaction.
     Heavy,
-    /// A low rate, with more sessions that outlast a server's absence.
-    Patient,
-    /// As many writes as the system accepts, up to this number.
-    Saturating(u64),
+    /// As many writes as the system accepts, up to the profile's limit.
+    Saturating,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(in crate::explore) struct Traffic {
+    pub volume: Volume,
+    /// Whether more sessions outlast a server's absence, on few keys.
+    pub is_patient: bool,
+}
+
+impl Traffic {
+    pub const CALIBRATION: Traffic = Traffic {
+        volume: Volume::Moderate,
+        is_patient: false,
+    };
 }
 
 /// The unconditional write of a workload that also has plain reads.
@@ -44,10 +58,11 @@ fn write_operation(workload: Model) -> Option<&'static str> {
 }
 
 /// A load that only polls, and so keeps its streams busy while writes block.
-fn watchers(clients: u16, intensity: Intensity, mode: Mode, rng: &mut ChaCha8Rng) -> Load {
-    let (rate, watches) = match (intensity, rng.random_bool(0.5)) {
+fn watchers(clients: u16, volume: Volume, mode: Mode, rng: &mut ChaCha8Rng) -> Load {
+    let (rate, watches) = match (volume, rng.random_bool(0.5)) {
         // Slow consumers of many watches fill the server's buffers.
-        (Intensity::Heavy, true) => (4.0, Some(48)),
+        (Volume::Heavy, true) => (4.0, Some(48)),
+        (Volume::Sparse | Volume::Light, _) => (12.0, None),
         _ => (40.0, None),
     };
     Load::new(
@@ -62,46 +77,53 @@ fn watchers(clients: u16, intensity: Intensity, mode: Mode, rng: &mut ChaCha8Rng
     )
 }
 
-impl Subject {
+impl Profile {
     /// The loads for `length` seconds; none if the user's plan has loads. `operations` are those of the main load.
     pub(in crate::explore) fn traffic(
         &self,
         workload: Model,
         operations: &Operations,
         servers: u16,
-        intensity: Intensity,
+        Traffic { volume, is_patient }: Traffic,
         length: f64,
         rng: &mut ChaCha8Rng,
     ) -> Vec<Load> {
-        if !self.base.traffic.is_empty() {
+        if !self.subject.base.traffic.is_empty() {
             return Vec::new();
         }
-        let rate = match intensity {
-            Intensity::Sparse => log_uniform(rng, 6.0, 25.0),
-            Intensity::Saturating(writes) => {
-                return self.saturating_traffic(workload, operations, servers, writes, length, rng);
+        let rate = match volume {
+            Volume::Sparse => log_uniform(rng, 4.0, 12.0),
+            Volume::Saturating => {
+                return self.saturating_traffic(
+                    workload,
+                    operations,
+                    servers,
+                    self.write_limit.current,
+                    length,
+                    rng,
+                );
             }
-            Intensity::Moderate | Intensity::Patient => log_uniform(rng, 50.0, 120.0),
-            Intensity::Heavy => log_uniform(rng, 150.0, 350.0),
+            Volume::Light => log_uniform(rng, 12.0, 35.0),
+            Volume::Moderate => log_uniform(rng, 50.0, 120.0),
+            Volume::Heavy => log_uniform(rng, 150.0, 350.0),
         };
         // A slow system has long runs, and long windows for stale reads.
         let scale = (10.0 / length).min(1.0);
-        // An order of faults needs only a few operations between its steps, and lighter runs leave room for more jobs.
-        let share = if intensity == Intensity::Patient {
-            scale
-        } else {
-            1.0
-        };
-        let rate = (rate * share).min(MAX_WRITES / length).max(2.0).round();
+        let is_light = matches!(volume, Volume::Sparse | Volume::Light);
+        let share = if is_light { 0.2 } else { 0.5 };
+        let rate = (rate * if is_light { scale.sqrt() } else { 1.0 })
+            .min(MAX_WRITES / length)
+            .max(2.0)
+            .round();
 
         let sessions = self.sessions(workload).map(|each| each * servers.min(5));
-        if !self.is_observable() {
+        if !self.subject.is_observable() {
             return vec![Load::new(sessions[0], rate, None, operations.clone())];
         }
         let keys = self.keys(workload, servers, rng);
         let mut loads = vec![Load::new(sessions[0], rate, keys, operations.clone())];
         if workload == Model::Watch {
-            loads.push(watchers(sessions[1], intensity, operations.mode, rng));
+            loads.push(watchers(sessions[1], volume, operations.mode, rng));
         }
         let Some(write) = write_operation(workload) else {
             return loads;
@@ -117,20 +139,20 @@ impl Subject {
             keys,
             Operations::only("read"),
         ));
-        if sessions[2] == 0 || intensity == Intensity::Sparse {
+        if sessions[2] == 0 || (volume == Volume::Sparse && !is_patient) {
             return loads;
         }
         // A read is only seen to be stale if its key was written during the absence.
-        let keys = match (intensity, workload) {
-            (Intensity::Patient, Model::Register) => Some(Keys::Uniform(3)),
+        let keys = match (is_patient, workload) {
+            (true, Model::Register) => Some(Keys::Uniform(3)),
             _ => keys,
         };
         let slow = |sessions: u16, operations| {
-            let rate = (f64::from(sessions) / BLOCKED_SECONDS * scale).max(2.0);
+            let rate = (f64::from(sessions) / BLOCKED_SECONDS * scale * share.sqrt()).max(2.0);
             Load::new(sessions, rate.round(), keys, operations)
         };
-        match (intensity, self.spare_sessions(2)) {
-            (Intensity::Patient, factor @ 2..) => {
+        match (is_patient, self.spare_sessions(2)) {
+            (true, factor @ 2..) => {
                 loads.extend([
                     slow(sessions[2] * factor, Operations::only("read")),
                     slow(sessions[2], Operations::only(write)),
@@ -146,7 +168,23 @@ impl Subject {
 
     /// Whether a run of this workload can have a saturating load. The throughput of a lock is bound by its hold time.
     pub(in crate::explore) fn can_saturate(&self, workload: Model) -> bool {
-        self.base.traffic.is_empty() && self.is_observable() && workload != Model::Mutex
+        self.subject.base.traffic.is_empty()
+            && self.subject.is_observable()
+            && workload != Model::Mutex
+    }
+
+    /// Whether values may be long strings. A user's client may know only numbers, and a read of a set or a log returns all values.
+    pub(super) fn can_pad(&self, workload: Model) -> bool {
+        workload == Model::Register
+            && matches!(
+                self.protocol(),
+                Some("etcd" | "redis" | "nats" | "zookeeper")
+            )
+    }
+
+    /// The protocol of a built-in client.
+    fn protocol(&self) -> Option<&'static str> {
+        Some(ProtocolSpec::from_command(&self.subject.base.system.description()?.client)?.name)
     }
 
     /// A load that is a closed loop unless the system could take more than `writes`, and a slow reader.
@@ -179,7 +217,7 @@ impl Subject {
         let rate = (writes as f64 / length).ceil();
         let mut loads = vec![Load::new(sessions, rate, keys, mix)];
         if workload == Model::Watch {
-            loads.push(watchers(readers, Intensity::Heavy, operations.mode, rng));
+            loads.push(watchers(readers, Volume::Heavy, operations.mode, rng));
         } else if write.is_some() {
             let rate = if matches!(workload, Model::Set | Model::Log) {
                 0.5
@@ -198,9 +236,7 @@ impl Subject {
 
     /// `factor` if the sessions can be multiplied by it, or else 1. SQL servers allow only about 100 connections.
     fn spare_sessions(&self, factor: u16) -> u16 {
-        let description = self.base.system.description();
-        let protocol = description.and_then(|known| ProtocolSpec::from_command(&known.client));
-        match protocol.map(|protocol| protocol.name) {
+        match self.protocol() {
             None | Some("postgres" | "mariadb") => 1,
             Some(_) => factor,
         }
@@ -208,11 +244,11 @@ impl Subject {
 
     /// The sessions per server of the main load, the readers and the slow load.
     fn sessions(&self, workload: Model) -> [u16; 3] {
-        let description = self.base.system.description();
+        let description = self.subject.base.system.description();
         let is_built_in = |known: &Description| ProtocolSpec::from_command(&known.client).is_some();
         // These sessions each need a client process or a connection of their own.
         let is_costly = matches!(workload, Model::Mutex | Model::Stream | Model::Watch)
-            || matches!(Claim::for_plan(&self.base), Claim::Ordered(_));
+            || matches!(Claim::for_plan(&self.subject.base), Claim::Ordered(_));
         match description {
             _ if is_costly => [2, 1, 0],
             // A user's client may serve only one session per process.
@@ -225,12 +261,12 @@ impl Subject {
     fn keys(&self, workload: Model, servers: u16, rng: &mut ChaCha8Rng) -> Option<Keys> {
         Some(match workload {
             // Few keys reveal stale reads, and many keys lost writes. A skewed distribution has both.
-            Model::Register if rng.random_ratio(3, 4) => Keys::Zipf(rng.random_range(60..200)),
+            Model::Register if rng.random_ratio(3, 4) => Keys::Zipf(rng.random_range(30..90)),
             Model::Register | Model::ListAppend | Model::RwRegister => {
                 Keys::Uniform(rng.random_range(6..16))
             }
             // One set or log would be on one shard.
-            Model::Set | Model::Log | Model::Queue if is_sharded(&self.base, servers) => {
+            Model::Set | Model::Log | Model::Queue if is_sharded(&self.subject.base, servers) => {
                 Keys::Uniform(12)
             }
             _ => return None,

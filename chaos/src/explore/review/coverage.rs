@@ -3,9 +3,14 @@
 use std::time::Duration;
 
 use super::MIN_ACKNOWLEDGED;
+use super::comparison::serves_after_upgrade;
+use super::decisions::has_open_check;
 use super::reached::orders;
 use crate::check_spec;
 use crate::explore::Explorer;
+use crate::explore::screening::SCREENING;
+use crate::explore::summary::activity::PASSING_DIR;
+use crate::explore::summary::obligations::Need;
 use crate::explore::summary::reach::ActionCoverage;
 use crate::explore::trial::{Purpose, Trial};
 use crate::fault::{FaultEffect, HealPolicy};
@@ -38,11 +43,11 @@ impl Explorer {
             coverage.injected += fired.len() as u64;
             coverage.effective += took_effect;
             effective += took_effect;
-            if fault.when.is_some()
-                && matches!(
-                    trial.purpose,
-                    Purpose::Search("triggers" | "elections" | "quorums" | "actions")
-                )
+            if trial.is_search()
+                && fault
+                    .when
+                    .as_ref()
+                    .is_some_and(|it| it.awaited_fault().is_none())
             {
                 report.triggers.armed += 1;
                 report.triggers.fired += u64::from(!fired.is_empty());
@@ -67,9 +72,8 @@ impl Explorer {
             }
             if check.property == "assertions"
                 && check.outcome == Outcome::Inconclusive
-                && !self.has_unread_assertions
+                && !std::mem::replace(&mut report.evidence.has_unread_assertions, true)
             {
-                self.has_unread_assertions = true;
                 (report.omissions).push(format!("assertions: {}", check.evidence));
             }
         }
@@ -89,7 +93,7 @@ impl Explorer {
         report.reads += result.traffic.reads;
         let strategy = match trial.purpose {
             Purpose::Search(strategy) => strategy,
-            Purpose::Screening if !self.has_run_limit => "screening",
+            Purpose::Screening if !self.screenings.count_as_calibration => SCREENING,
             _ => {
                 report.runs.calibration += 1;
                 report.reach.calibration_us += micros(took);
@@ -97,7 +101,7 @@ impl Explorer {
             }
         };
         report.reach.search_us += micros(took);
-        if trial.saturated.is_some() {
+        if trial.candidate.is_saturating {
             report.reach.saturated_runs += 1;
             report.reach.most_writes = report.reach.most_writes.max(result.traffic.acked);
         }
@@ -115,6 +119,71 @@ impl Explorer {
         has_evidence
     }
 
+    /// Adds the named events, triggers and upgrades of a claimed run to the coverage, and tells the sources how it went.
+    pub(super) fn count_events(
+        &mut self,
+        trial: &Trial,
+        plan: &Plan,
+        result: &RunResult,
+        has_evidence: bool,
+    ) {
+        let (candidate, is_violated) = (&trial.candidate, result.violated().next().is_some());
+        let offset = candidate.own_faults(&self.profile.subject);
+        let rows = |position: usize| {
+            plan.faults
+                .get(offset + position)
+                .into_iter()
+                .flat_map(|it| injections(it, result))
+        };
+        self.corpus.note_end(trial, is_violated, |position| {
+            rows(position).next().is_some()
+        });
+        if trial.is_search() {
+            self.combinations.note_end(trial, is_violated);
+        }
+        let is_decided = is_violated || (has_evidence && !has_open_check(result));
+        if !candidate.release.is_current() {
+            // In other runs, a later restart may have cleared the damage of the upgrade.
+            let is_complete = is_decided
+                && !is_violated
+                && trial.need == Some(Need::Upgrade)
+                && serves_after_upgrade(plan, result);
+            if is_complete {
+                *self.report.evidence.upgrades.get_or_insert(0) += 1;
+            }
+            return;
+        }
+        if has_evidence && plan.needs_disks() {
+            self.profile.has_disks.get_or_insert(true);
+        }
+        let activity = &mut self.report.activity;
+        for (name, event) in &mut activity.named {
+            event.runs += u64::from(is_decided && result.events.get(name) > Some(&0));
+        }
+        for (position, event) in candidate
+            .triggers()
+            .filter(|(position, _)| rows(*position).any(|row| row.bit))
+        {
+            if let Some(coverage) = activity.events.get_mut(&event.to_string()) {
+                coverage
+                    .faults
+                    .insert(candidate.faults[position].action.kind.name.to_owned());
+            }
+        }
+    }
+
+    pub fn record_leader_changes(&mut self, changes: u64) {
+        let system = &self.profile.subject.base.system;
+        if changes > 0 || system.description().is_none_or(|it| it.leader.is_some()) {
+            *self.report.activity.leader_changes.get_or_insert(0) += changes;
+        }
+    }
+
+    /// Notes that a passing run is saved in [`PASSING_DIR`].
+    pub fn record_passing_run(&mut self) {
+        self.report.activity.passing_run = Some(PASSING_DIR.to_owned());
+    }
+
     /// Enters the description's actions into the report.
     pub(in crate::explore) fn list_actions(&mut self) {
         let Some(description) = self.profile.subject.base.system.description() else {
@@ -129,7 +198,9 @@ impl Explorer {
                 retried: (operator.actions.get(name)).is_some_and(|it| it.retry),
                 ..ActionCoverage::default()
             };
-            if let Some((problem, help)) = self.action_problem(name).filter(|_| coverage.safe) {
+            if let Some((problem, help)) =
+                self.profile.action_problem(name).filter(|_| coverage.safe)
+            {
                 self.report
                     .omissions
                     .push(format!("`{name}` cannot run: {problem}; {help}"));
@@ -168,6 +239,9 @@ impl Explorer {
     }
 }
 
-fn injections<'a>(fault: &Fault, result: &'a RunResult) -> impl Iterator<Item = &'a FaultRow> {
+pub(super) fn injections<'a>(
+    fault: &Fault,
+    result: &'a RunResult,
+) -> impl Iterator<Item = &'a FaultRow> {
     (result.faults.iter()).filter(|row| row.fault == fault.id && !row.never_fired())
 }

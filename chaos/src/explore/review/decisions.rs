@@ -17,7 +17,6 @@ use crate::explore::trial::{Purpose, Trial};
 use crate::fault::{FaultEffect, FaultKind};
 use crate::plan::Plan;
 use crate::result::{CheckResult, Outcome, RunResult};
-use crate::workload::Model;
 
 /// Whether a check is judged over the whole search by rules of its own, or only repetitions have it.
 fn is_exempt(check: &CheckResult) -> bool {
@@ -43,7 +42,10 @@ impl Explorer {
         plan: &Plan,
         result: &RunResult,
     ) {
-        if !self.is_claimed(trial) || self.tries_other_size(trial) {
+        if !self.is_claimed(trial)
+            || self.tries_other_size(trial)
+            || !trial.candidate.release.is_current()
+        {
             return;
         }
         let took_effect = |id: &str| result.faults.iter().any(|row| row.fault == id && row.bit);
@@ -57,7 +59,7 @@ impl Explorer {
         let actions: BTreeSet<String> = actions.collect();
         let kinds: BTreeSet<&str> = faults.map(|fault| fault.spec.kind.name).collect();
         let has_faults = !kinds.is_empty();
-        self.faulted.extend(has_faults.then(|| trial.label()));
+
         let workload = self.workload_key(trial);
         let is_default = (trial.candidate.workload, trial.candidate.mode)
             == (self.profile.workloads[0], Mode::Plain);
@@ -110,33 +112,8 @@ impl Explorer {
         decisions.any(|it| it.is_open() && it.workload == workload && it.kind.as_deref() == kind)
     }
 
-    /// Whether every run with this action has left a check undecided.
-    pub(in crate::explore) fn is_undecided_after(&self, action: &str) -> bool {
-        let mut decisions = self.report.evidence.decisions.iter();
-        decisions
-            .any(|it| it.is_open() && it.workload.is_none() && it.kind.as_deref() == Some(action))
-    }
-
     fn workload_key(&self, trial: &Trial) -> Option<String> {
         (self.profile.subject.base.system.description()).map(|_| trial.label())
-    }
-
-    /// For the search's run with this number, a workload that no run has combined with faults yet.
-    pub(in crate::explore) fn unfaulted_workload(&self, number: u64) -> Option<(Model, Mode)> {
-        let workloads = self.profile.workloads.iter().flat_map(|workload| {
-            let modes = self.profile.modes_of(*workload).into_iter();
-            modes.map(move |mode| (*workload, mode))
-        });
-        let open: Vec<_> = workloads
-            .filter(|(workload, mode)| !self.faulted.contains(&mode.label(*workload)))
-            .filter(|open| {
-                self.running
-                    .iter()
-                    .all(|it| (it.candidate.workload, it.candidate.mode) != *open)
-            })
-            .collect();
-        let index = number.checked_rem(open.len() as u64)?;
-        Some(open[index as usize])
     }
 
     /// A run with a single fault kind, once for each workload whose runs in the search leave a check undecided. Dense
@@ -148,7 +125,7 @@ impl Explorer {
         let mut kinds = FaultKind::explored().into_iter().map(|(kind, _)| kind);
         let kind =
             kinds.find(|kind| self.profile.kinds.contains(kind.name) && !is_destructive(kind))?;
-        let is_new = self.simplified.insert(trial.label());
+        let is_new = self.attempts.simplified.insert(trial.label());
         is_new
             .then(|| self.alone_with(kind, Some((trial.candidate.workload, trial.candidate.mode))))
     }

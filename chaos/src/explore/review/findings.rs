@@ -4,7 +4,8 @@ use paxosctl_text::sanitize;
 
 use super::Recorded;
 use crate::explore::Explorer;
-use crate::explore::summary::{Finding, KindStatus, Origin};
+use crate::explore::summary::KindStatus;
+use crate::explore::summary::finding::{Finding, Origin};
 use crate::explore::trial::{Purpose, Trial};
 use crate::plan::Plan;
 use crate::result::{AssertionStatus, CheckResult, FailureSignature, RunResult, ViolationKind};
@@ -20,14 +21,6 @@ impl Explorer {
         plan: &Plan,
         result: &RunResult,
     ) -> Recorded {
-        let damages = result.damages();
-        // The most specific violation names the finding. A server that exits, for example, also fails to settle.
-        let named = |name: &str| damages.iter().find(|(check, _)| check.property == name);
-        let (assertion, exit) = (named("assertions"), named("nodes-alive"));
-        let data = damages.iter().find(|(check, _)| check.spec().is_evidence());
-        let Some((check, damage)) = assertion.or(data).or(exit).or(damages.first()) else {
-            return Recorded::default();
-        };
         let (origin, kind) = match trial.purpose {
             // A description may well be wrong for a size that its author never asked for.
             _ if self.tries_other_size(trial) => (Origin::Unclaimed, None),
@@ -38,7 +31,9 @@ impl Explorer {
                     _ => (Origin::SingleKind, Some(kind)),
                 }
             }
-            Purpose::Screening | Purpose::Search(_) => (Origin::Search, None),
+            Purpose::Screening | Purpose::Search(_) | Purpose::Comparison(..) => {
+                (Origin::Search, None)
+            }
         };
         for violated in result.violated().filter(|_| origin != Origin::Unclaimed) {
             let coverage = self.report.checks.entry(violated.to_owned()).or_default();
@@ -50,11 +45,7 @@ impl Explorer {
             );
         }
         let mut recorded = Recorded::default();
-        for mut finding in findings_of(result, check, &damage.summary, origin) {
-            if !result.is_chat() {
-                finding.workload = trial.candidate.workload.as_str().to_owned();
-            }
-            finding.servers = trial.candidate.servers;
+        for mut finding in findings(trial, result, origin) {
             finding.kinds.extend(kind.map(str::to_owned));
             let added = self.add_finding(trial, plan, finding, kind);
             recorded.new_finding = recorded.new_finding.or(added.new_finding);
@@ -82,7 +73,7 @@ impl Explorer {
     }
 
     /// Adds a run to the finding that it shows. `kind` is the run's only fault kind.
-    fn add_finding(
+    pub(super) fn add_finding(
         &mut self,
         trial: &Trial,
         plan: &Plan,
@@ -94,7 +85,8 @@ impl Explorer {
         // Calibration may find that cause only after a screening has failed.
         let explained = findings.iter().position(|finding| {
             known.is_none()
-                && origin != Origin::Unclaimed
+                && new.counts()
+                && origin != Origin::Upgrade
                 && finding.origin == Origin::Search
                 && finding.signature == new.signature
         });
@@ -133,6 +125,38 @@ impl Explorer {
             retry: None,
         }
     }
+}
+
+/// The findings of a run. The most specific violation names them: a server that exits, for example, also fails to settle.
+pub(super) fn findings(trial: &Trial, result: &RunResult, origin: Origin) -> Vec<Finding> {
+    let damages = result.damages();
+    let named = |name: &str| damages.iter().find(|(check, _)| check.property == name);
+    let data = damages.iter().find(|(check, _)| check.spec().is_evidence());
+    let specific = [named("assertions"), data, named("nodes-alive")];
+    let other = damages
+        .first()
+        .filter(|_| specific.iter().all(Option::is_none));
+    // In an upgrade, the previous release may explain one violation, but not another.
+    let checks =
+        specific
+            .into_iter()
+            .flatten()
+            .chain(other)
+            .take(if trial.candidate.release.is_current() {
+                1
+            } else {
+                specific.len()
+            });
+    let mut findings = Vec::from_iter(
+        checks.flat_map(|(check, damage)| findings_of(result, check, &damage.summary, origin)),
+    );
+    for finding in &mut findings {
+        if !result.is_chat() {
+            finding.workload = trial.candidate.workload.as_str().to_owned();
+        }
+        finding.servers = trial.candidate.servers;
+    }
+    findings
 }
 
 /// The findings that a violated check stands for: one for each failed assertion, or else one.

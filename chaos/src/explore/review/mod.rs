@@ -1,26 +1,31 @@
 //! Records the result of each run: its coverage, its measurements, and whether its violation is a new finding.
 
+pub(super) mod comparison;
 mod coverage;
 pub(super) mod decisions;
 mod findings;
 mod overload;
 pub(super) mod reached;
 pub(super) mod recovery;
+pub(super) mod saturation;
+mod simulated;
 
 use std::time::Duration;
 
 use paxosctl_text::count;
 
+use super::Explorer;
 use super::modes::Mode;
 use super::summary::evidence::Symptom;
+use super::summary::obligations::Need;
 use super::summary::{Ending, KindStatus};
 use super::trial::{Attempt, Purpose, Trial};
-use super::{Explorer, RECENT_RUNS};
 use crate::check_spec::{self, CheckSpec};
 use crate::history::micros;
 use crate::plan::Plan;
 use crate::result::{RunResult, Verdict};
-use crate::system::Claim;
+use crate::system::{Claim, Release};
+use recovery::with_traffic_until_settled;
 
 /// A run with fewer acknowledged writes proves nothing.
 pub(super) const MIN_ACKNOWLEDGED: u64 = 5;
@@ -48,6 +53,9 @@ impl Explorer {
         took: Duration,
         is_overloaded: bool,
     ) -> Recorded {
+        if let Purpose::Comparison(index, release) = trial.purpose {
+            return self.record_comparison(index, release, result);
+        }
         let mut recorded = self.tally(trial, plan, result, took, is_overloaded);
         recorded.keeps_run |= self.note_undecided_run(trial, result, took);
         recorded
@@ -79,12 +87,11 @@ impl Explorer {
         self.note_tried(trial, Some(result));
         let has_evidence = self.count(trial, plan, result, took);
         if self.is_claimed(trial) {
-            self.overheads
-                .push_front(took.saturating_sub(trial.length()));
-            self.overheads.truncate(RECENT_RUNS);
+            self.durations.add(trial, took);
+            self.count_events(trial, plan, result, has_evidence);
         }
         if let Some(recorded) = self.repeat_starved(trial, result) {
-            self.unserved.remove(&trial.name);
+            self.screenings.unserved.remove(&trial.name);
             return recorded;
         }
         // A client may well exit on an operation that it does not know.
@@ -96,7 +103,7 @@ impl Explorer {
         {
             return recorded;
         }
-        if self.replaced.contains_key(&trial.first_name) {
+        if self.screenings.replaced.contains_key(&trial.first_name) {
             if has_evidence && !is_violated {
                 self.accept_screening(trial, plan, result);
             } else {
@@ -180,7 +187,10 @@ impl Explorer {
                 new_finding: None,
             };
         }
-        self.record_violation(trial, plan, result)
+        match trial.candidate.release {
+            Release::Current => self.record_violation(trial, plan, result),
+            Release::Previous => self.record_violated_upgrade(trial, plan, result),
+        }
     }
 
     /// Records the times that [`super::measure_failover`] found in a trial, if its purpose was to measure them.
@@ -250,10 +260,18 @@ impl Explorer {
                 }
                 format!("`{kind}` is left out: {first_line}")
             }
-            Purpose::Screening if self.replaced.contains_key(&trial.first_name) => {
+            Purpose::Screening if self.screenings.replaced.contains_key(&trial.first_name) => {
                 return self.reject_screening(trial);
             }
-            Purpose::Failover(_) | Purpose::Screening | Purpose::Search(_) => {
+            // The previous release may well not know a workload, a size or an option.
+            Purpose::Search(_) if !trial.candidate.release.is_current() => {
+                self.profile.can_upgrade &= trial.need != Some(Need::Upgrade);
+                format!("the previous release did not start: {first_line}")
+            }
+            Purpose::Failover(_)
+            | Purpose::Screening
+            | Purpose::Search(_)
+            | Purpose::Comparison(..) => {
                 self.report.runs.could_not_run += 1;
                 format!("a run could not be started: {first_line}")
             }
@@ -261,10 +279,32 @@ impl Explorer {
         self.report.add_note(note);
     }
 
+    /// Whether the verdict depends on a run that is still in progress at the time limit.
+    pub fn awaits(&self, trial: &Trial, is_recovering: bool) -> bool {
+        let counts = self.is_claimed(trial) || matches!(trial.purpose, Purpose::Comparison(..));
+        let is_decisive = is_recovering
+            || trial.attempt == Attempt::RecoveryProbe
+            || trial.purpose == Purpose::Baseline;
+        counts && is_decisive && self.report.violations().next().is_none()
+    }
+
+    /// Suspects a run that was cancelled while it awaited recovery.
+    pub fn record_unrecovered(&mut self, trial: &Trial) {
+        if self.is_claimed(trial) {
+            self.report
+                .evidence
+                .clear_suspicion(Some(&trial.first_name));
+            self.suspect(
+                trial,
+                Symptom::Cancelled,
+                Some(&with_traffic_until_settled(trial, 1.0)),
+            );
+        }
+    }
+
     pub(super) fn note_tried(&mut self, trial: &Trial, result: Option<&RunResult>) {
         self.probes.note(trial, result);
-        self.awaited.remove(&trial.first_name);
-        self.running.retain(|it| it.name != trial.first_name);
+
         if trial.purpose == Purpose::Screening {
             return;
         }
@@ -276,6 +316,7 @@ impl Explorer {
     pub fn is_claimed(&self, trial: &Trial) -> bool {
         !matches!(trial.purpose, Purpose::Alone(kind) if !self.profile.kinds.contains(kind))
             && !self.tries_smaller_size(trial)
+            && !matches!(trial.purpose, Purpose::Comparison(..))
     }
 
     /// Whether the trial admits a workload or a mode to the search. A pass needs every such trial.
@@ -296,6 +337,7 @@ impl Explorer {
             true if self.profile.subject.base.system.description().is_none() => {
                 "the chat".to_owned()
             }
+            true if trial.candidate.is_breakable => "a run on breakable disks".to_owned(),
             true if trial.candidate.mode != Mode::Plain => trial.label(),
             true => format!("the {} workload", trial.candidate.workload.as_str()),
             false => format!(

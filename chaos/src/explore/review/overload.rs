@@ -8,6 +8,7 @@ use super::recovery::with_traffic_until_settled;
 use super::{MIN_ACKNOWLEDGED, Recorded};
 use crate::explore::Explorer;
 use crate::explore::summary::evidence::Symptom;
+use crate::explore::summary::obligations::Need;
 use crate::explore::trial::{Attempt, Purpose, Trial};
 use crate::result::RunResult;
 
@@ -26,7 +27,11 @@ impl Explorer {
         // The baseline has the machine to itself, and the search has other runs.
         let is_decisive = match trial.purpose {
             Purpose::Baseline => is_overloaded && !trial.has_failed_to_start,
-            Purpose::Search(_) => trial.attempt != Attempt::First || trial.runs_alone,
+            Purpose::Search(_) => {
+                trial.attempt != Attempt::First
+                    || trial.runs_alone
+                    || trial.need == Some(Need::Upgrade)
+            }
             _ => self.is_claimed(trial),
         };
         if !is_decisive || (trial.has_failed_to_start && !is_overloaded) {

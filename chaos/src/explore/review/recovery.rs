@@ -5,7 +5,7 @@
 //! expectation that acknowledgements resume. Repetitions are long, so they get only a small share of the search,
 //! unless the evidence is strong: the final reads failed, no write has ever been acknowledged after a restart, or
 //! several runs were silent for most of their time. Saturating runs are rare, so one that ends in silence is enough.
-//! So is the first run whose writes stop after an operator action, which a restart would hide in other runs.
+//! So is the first run whose writes stop after an operator action or an upgrade, which a restart would hide in other runs.
 //!
 //! In the search, a later restart often clears such a failure. A calibration run of a single fault kind has no such
 //! restart, so its silence is repeated regardless of that share: first with a little more traffic, which clears most
@@ -14,16 +14,21 @@
 //! Strong evidence is entered into the report as a *suspicion*, which only a repetition removes. A repetition that does
 //! not fit into the time, cannot be started or is cancelled therefore leaves the search inconclusive.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::explore::Explorer;
 use crate::explore::candidate::Probe;
+use crate::explore::candidate::fault::Argument;
 use crate::explore::modes::Mode;
+use crate::explore::queue::Rank;
 use crate::explore::summary::evidence::{Suspicion, Symptom};
+use crate::explore::summary::obligations::Need;
 use crate::explore::trial::{Attempt, Purpose, Trial};
+use crate::fault::restart::RESTART;
 use crate::history::micros;
 use crate::result::{InconclusiveCause, Outcome, RunResult};
+use crate::system::Release;
 use crate::workload::Model;
 
 /// The paces of traffic after a heal in which an acknowledgement is usual.
@@ -63,8 +68,8 @@ pub(in crate::explore) struct RecoveryProbes {
     has_silent_saturation: bool,
     /// The operator actions after which writes have stopped.
     silent_actions: BTreeSet<String>,
-    /// Repetitions of calibration runs, which wait so that they do not delay the search.
-    deferred: VecDeque<Trial>,
+    /// Likewise for upgrades, by whether they were rolled back.
+    silent_upgrades: BTreeSet<bool>,
 }
 
 impl RecoveryProbes {
@@ -89,11 +94,6 @@ impl Explorer {
             self.probes.is_running &= fits;
         }
         fits
-    }
-
-    /// Takes the repetitions of calibration runs that wait for the search.
-    pub fn take_deferred(&mut self) -> Vec<Trial> {
-        self.probes.deferred.drain(..).collect()
     }
 
     /// Enters a suspicion about a trial's first run. `repetition` decides it; `None` if it has already run.
@@ -163,7 +163,7 @@ impl Explorer {
         }
         self.review_silent_runs(&probe);
         own.or_else(|| self.simpler_trial(trial))
-            .or_else(|| self.probes.deferred.pop_front())
+            .or_else(|| self.queue.take(Rank::Deferred, 0))
     }
 
     /// Suspects a cancelled saturating run whose writes had stopped by then.
@@ -171,7 +171,7 @@ impl Explorer {
         let length = trial
             .length()
             .min(Duration::from_micros(result.duration_us));
-        if trial.saturated.is_some()
+        if trial.candidate.is_saturating
             && !self.probes.has_silent_saturation
             && !may_fall_silent(trial, result)
             && is_silent_before(result, length.saturating_sub(self.usual_silence()))
@@ -229,7 +229,7 @@ impl Explorer {
         if is_first && symptom == Symptom::WritesStopped {
             return Some(extended());
         }
-        self.probes.deferred.push_back(probe);
+        self.queue.add(Rank::Deferred, [probe]);
         None
     }
 
@@ -242,10 +242,20 @@ impl Explorer {
     ) -> Option<Trial> {
         let is_unreadable = symptom == Symptom::FinalReadsIncomplete;
         let is_mostly_silent = is_silent_before(result, trial.length() / 2);
-        let is_first_saturated = trial.saturated.is_some() && !self.probes.has_silent_saturation;
+        let is_first_saturated =
+            trial.candidate.is_saturating && !self.probes.has_silent_saturation;
         self.probes.has_silent_saturation |= is_first_saturated;
         let follows_action = matches!(&trial.candidate.actions()[..], [action] if stalls_without_outage(result) && self.probes.silent_actions.insert((*action).to_owned()));
-        let is_strong = is_first_saturated || follows_action;
+        let last_step = trial
+            .candidate
+            .faults
+            .iter()
+            .rfind(|it| *it.action.kind == RESTART);
+        let is_rollback =
+            last_step.is_some_and(|it| it.action.argument == Argument::Release(Release::Previous));
+        let follows_upgrade = trial.need == Some(Need::Upgrade)
+            || (last_step.is_some() && self.probes.silent_upgrades.insert(is_rollback));
+        let is_strong = is_first_saturated || follows_action || follows_upgrade;
         if is_strong || (is_unreadable && self.probes.unreadable == 0) {
             self.suspect(trial, symptom, Some(probe));
         }

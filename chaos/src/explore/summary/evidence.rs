@@ -19,6 +19,12 @@ pub(crate) struct Evidence {
     /// The first run of its kind. A repetition in the simulation cannot decide it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub undecided_run: Option<UndecidedRun>,
+    /// The rolling upgrades without other faults that passed, if the system has a previous release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upgrades: Option<u64>,
+    /// Whether an omission already says so.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_unread_assertions: bool,
 }
 
 /// A run under claimed faults that may show a violation, but met a limit of the simulation.
@@ -66,6 +72,8 @@ pub(crate) enum Symptom {
     Starved,
     /// The run could not be started twice, while the machine was overloaded.
     NotStarted,
+    /// The run was cancelled while it awaited recovery.
+    Cancelled,
 }
 
 /// The result of trying a mode without faults. Among shards, the greatest counts.
@@ -94,6 +102,7 @@ impl Suspicion {
             Symptom::WritesStopped => "no write was acknowledged",
             Symptom::FinalReadsIncomplete => "the final reads were incomplete",
             Symptom::LateRecovery => "the system recovered late on an overloaded machine",
+            Symptom::Cancelled => "the run was cancelled before the system had recovered",
             Symptom::Starved => "the machine was too overloaded for a verdict",
             Symptom::NotStarted => "the cluster did not start on an overloaded machine",
         };
@@ -136,6 +145,11 @@ impl Evidence {
     }
 
     pub fn merge(&mut self, other: Evidence) {
+        self.upgrades = self
+            .upgrades
+            .into_iter()
+            .chain(other.upgrades)
+            .reduce(|sum, more| sum + more);
         self.undecided_run = self.undecided_run.take().or(other.undecided_run);
         (self.untried_kinds).retain(|kind| other.untried_kinds.contains(kind));
         for decision in other.decisions {
@@ -158,44 +172,41 @@ impl Evidence {
         modes.map(|(mode, _)| mode.as_str()).collect()
     }
 
-    /// One sentence for each workload or fault kind with checks that were never decided under faults.
-    pub fn undecided_checks(&self) -> Vec<String> {
-        let mut groups: BTreeMap<_, Vec<&Decision>> = BTreeMap::new();
-        let open = || self.decisions.iter().filter(|it| it.is_open());
-        for decision in open() {
-            // A check that no run with faults decided need not be listed for each kind.
-            let is_implied = decision.kind.is_some()
-                && open().any(|all| {
-                    (&all.workload, &all.kind, &all.check)
-                        == (&decision.workload, &None, &decision.check)
-                });
-            if !is_implied {
-                let key = (&decision.workload, &decision.kind);
-                groups.entry(key).or_default().push(decision);
-            }
-        }
-        let sentences = groups.into_iter().map(|((workload, kind), decisions)| {
-            let checks: Vec<String> = (decisions.iter())
-                .map(|it| format!("`{}`", it.check))
-                .collect();
-            let faults = (kind.as_ref()).map_or("faults".to_owned(), |kind| format!("`{kind}`"));
-            let workload = (workload.as_ref()).map_or(String::new(), |it| format!(" of {it}"));
-            let runs = decisions.iter().map(|it| it.undecided).max().unwrap_or(0);
-            let step = match decisions.iter().find_map(|it| it.reason.as_ref()) {
-                Some(reason) if runs > 0 => format!(
-                    "inconclusive in {}: {reason}; use `paxosctl run` on a plan with one such fault",
-                    count(runs, "run")
-                ),
-                Some(reason) => format!(
-                    "inconclusive without faults: {reason}; test the client with `paxosctl system check --try`"
-                ),
-                None => "allow more time with --for, or choose a workload with --workload".to_owned(),
-            };
-            format!(
-                "no run{workload} with {faults} decided {}; {step}",
-                checks.join(", ")
-            )
-        });
-        sentences.collect()
+    /// The reason that a check is undecided. The checks of one workload and fault kind share a sentence.
+    pub fn explain(&self, decision: &Decision) -> String {
+        let workload = &decision.workload;
+        let open = || {
+            self.decisions
+                .iter()
+                .filter(|it| it.is_open() && it.workload == *workload)
+        };
+        // A check that no run with faults decided need not be listed for each kind.
+        let scope = |one: &Decision| {
+            one.kind
+                .clone()
+                .filter(|_| !open().any(|all| all.kind.is_none() && all.check == one.check))
+        };
+        let kind = scope(decision);
+        let decisions = Vec::from_iter(open().filter(|it| it.kind == kind && scope(it) == kind));
+        let checks: Vec<String> = (decisions.iter())
+            .map(|it| format!("`{}`", it.check))
+            .collect();
+        let faults = (kind.as_ref()).map_or("faults".to_owned(), |kind| format!("`{kind}`"));
+        let workload = (workload.as_ref()).map_or(String::new(), |it| format!(" of {it}"));
+        let runs = decisions.iter().map(|it| it.undecided).max().unwrap_or(0);
+        let step = match decisions.iter().find_map(|it| it.reason.as_ref()) {
+            Some(reason) if runs > 0 => format!(
+                "inconclusive in {}: {reason}; use `paxosctl run` on a plan with one such fault",
+                count(runs, "run")
+            ),
+            Some(reason) => format!(
+                "inconclusive without faults: {reason}; test the client with `paxosctl system check --try`"
+            ),
+            None => "allow more time with --for, or choose a workload with --workload".to_owned(),
+        };
+        format!(
+            "no run{workload} with {faults} decided {}; {step}",
+            checks.join(", ")
+        )
     }
 }

@@ -3,27 +3,28 @@
 //! A single run of dense faults is usually inconclusive, because some fault hit a server that was already down or some
 //! trigger never fired. The evidence for a pass is therefore judged over the whole search.
 
+pub(crate) mod activity;
 pub(crate) mod confirmation;
 pub(crate) mod evidence;
+pub(crate) mod finding;
+pub(crate) mod obligations;
 
 pub(crate) mod reach;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
-use paxosctl_text::{count, truncate};
+use paxosctl_text::truncate;
 use serde::{Deserialize, Serialize};
 
-use crate::fault::FaultKind;
 use crate::result::Verdict;
 use crate::stored::finding::have_same_signature;
+use activity::Activity;
 pub use confirmation::Confirmation;
-use evidence::{Evidence, ModeStatus, Suspicion};
+use evidence::Evidence;
+pub use finding::{Finding, Origin};
 use reach::Reach;
 
-/// A pass needs this many faults that took effect.
-const MIN_EFFECTIVE_FAULTS: u64 = 10;
-/// A pass needs at least one in this many runs and faults to have been of use.
-const MIN_USEFUL_ONE_IN: u64 = 4;
 const MAX_NOTES: usize = 20;
 const MAX_NOTE_LINES: usize = 40;
 const MAX_NOTE_LENGTH: usize = 2000;
@@ -78,6 +79,8 @@ pub struct Exploration {
     pub(crate) evidence: Evidence,
     #[serde(skip_serializing_if = "Reach::is_empty")]
     pub(crate) reach: Reach,
+    #[serde(skip_serializing_if = "Activity::is_empty")]
+    pub(crate) activity: Activity,
     /// Remarks that do not affect the verdict.
     pub notes: Vec<String>,
 }
@@ -154,101 +157,6 @@ pub struct TriggerCounts {
     pub fired: u64,
 }
 
-/// A group of runs that violate the same check in the same way.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct Finding {
-    pub check: String,
-    /// The key by which duplicates are grouped.
-    pub signature: String,
-    pub origin: Origin,
-    /// The kinds that each cause the violation alone.
-    pub kinds: Vec<String>,
-    /// The damage, a violation, the workload and the cluster size of the first run.
-    pub summary: String,
-    pub example: String,
-    pub workload: String,
-    pub servers: u16,
-    /// The time from the start of the exploration to the end of the first run.
-    pub found_after_us: u64,
-    pub occurrences: u64,
-    /// The directories of the first few runs.
-    pub runs: Vec<String>,
-    /// The minimized plan.
-    pub plan: Option<String>,
-    /// The failures and the runs in the last attempt to reproduce the finding; `None` if there was none.
-    pub rate: Option<[u32; 2]>,
-    /// The outcome of minimization: `2 faults, fails in 7 of 10 runs`.
-    pub reproduction: Option<String>,
-    /// Present in a search with `--sim`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) simulation: Option<Confirmation>,
-}
-
-/// The circumstances of a finding.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum Origin {
-    NoFaults,
-    /// One claimed fault kind alone.
-    SingleKind,
-    #[default]
-    Search,
-    /// A fault kind or a cluster size that the system does not claim to support. A violation at another size
-    /// makes the search inconclusive; one under a fault kind does not affect the verdict.
-    Unclaimed,
-}
-
-impl Finding {
-    pub(crate) fn new(check: &str, signature: String, origin: Origin) -> Finding {
-        Finding {
-            check: check.to_owned(),
-            signature,
-            origin,
-            ..Finding::default()
-        }
-    }
-
-    /// Whether the finding breaks a claim, and so decides the verdict.
-    pub fn counts(&self) -> bool {
-        self.origin != Origin::Unclaimed
-    }
-
-    /// Whether the finding occurred without faults, at a cluster size that calibration tried on its own accord.
-    fn is_at_other_size(&self) -> bool {
-        self.origin == Origin::Unclaimed && self.kinds.is_empty()
-    }
-
-    pub(crate) fn has_same_origin(&self, other: &Finding) -> bool {
-        self.origin == other.origin && self.is_at_other_size() == other.is_at_other_size()
-    }
-
-    /// Takes over the runs of a finding that this one replaces.
-    pub(crate) fn inherit(&mut self, earlier: Finding) {
-        self.occurrences = earlier.occurrences;
-        self.found_after_us = earlier.found_after_us;
-        self.runs = earlier.runs;
-        self.simulation = earlier.simulation;
-    }
-
-    /// The check, the damage and the circumstances on one line.
-    pub fn headline(&self) -> String {
-        let kinds = self.kinds.join(" or ");
-        let circumstances = match self.origin {
-            Origin::NoFaults => ", without any fault".to_owned(),
-            Origin::SingleKind => format!(", under {kinds} alone"),
-            Origin::Search => String::new(),
-            Origin::Unclaimed if self.is_at_other_size() => {
-                format!(", with {} servers and no fault", self.servers)
-            }
-            Origin::Unclaimed => format!(", under {kinds}, which is not claimed"),
-        };
-        format!("{}: {}{circumstances}", self.check, self.summary)
-    }
-}
-
 impl Exploration {
     pub(crate) fn new(system: &str, seed: u64) -> Exploration {
         Exploration {
@@ -315,98 +223,6 @@ impl Exploration {
         })
     }
 
-    /// The reasons that the evidence does not suffice for a pass.
-    fn gaps(&self) -> Vec<String> {
-        let mut gaps = self.omissions.clone();
-        let (runs, (injected, effective)) = (self.runs, self.faults());
-        if self.ending == Ending::Unfinished {
-            gaps.push("the exploration did not finish".to_owned());
-        }
-        if self.acknowledged == 0 && runs.calibration > 0 {
-            let advice = "test the client with `paxosctl system check --try`";
-            gaps.push(format!(
-                "no write was acknowledged, even without faults; {advice}"
-            ));
-        } else if runs.search == 0 {
-            let has_kinds = (self.kinds.values()).any(|kind| kind.status == KindStatus::Claimed);
-            gaps.push(match has_kinds {
-                true => "no run of the search finished; allow more time with --for".to_owned(),
-                false => "no claimed fault kind can be injected".to_owned(),
-            });
-        } else if runs.with_evidence * MIN_USEFUL_ONE_IN < runs.search {
-            gaps.push(format!(
-                "too little traffic: only {} of {} had acknowledged writes, an effective fault and a decided check of the data",
-                runs.with_evidence,
-                count(runs.search, "run")
-            ));
-        } else if effective < MIN_EFFECTIVE_FAULTS || effective * MIN_USEFUL_ONE_IN < injected {
-            let injected = count(injected, "fault");
-            gaps.push(format!(
-                "too few faults took effect: {effective} of {injected}; a pass needs {MIN_EFFECTIVE_FAULTS}, and one in {MIN_USEFUL_ONE_IN}"
-            ));
-        }
-        gaps.extend(self.untested_kinds());
-        gaps.extend(self.reach.failed_actions());
-        if runs.search > 0 && !self.untried_workloads.is_empty() {
-            gaps.push(format!(
-                "workloads not tried: {}; allow more time with --for, or choose one with --workload",
-                self.untried_workloads.join(", ")
-            ));
-        }
-        if runs.search > 0 {
-            let untried = self.evidence.modes(ModeStatus::Untried).join(", ");
-            gaps.extend(
-                (!untried.is_empty())
-                    .then(|| format!("modes not tried: {untried}; allow more time with --for")),
-            );
-            gaps.extend(self.evidence.undecided_checks());
-        }
-        let undecided_run = self.evidence.undecided_run.iter();
-        gaps.extend(undecided_run.map(|it| format!("runs/{}: {}", it.run, it.reason)));
-        gaps.extend(self.evidence.suspicions.iter().map(Suspicion::describe));
-        for finding in self.findings.iter().filter(|it| it.is_at_other_size()) {
-            gaps.push(format!(
-                "{}; search that size with --servers {}, or rule it out with `count` under `servers`",
-                finding.headline(),
-                finding.servers
-            ));
-        }
-        if runs.could_not_run * MIN_USEFUL_ONE_IN > runs.search + runs.calibration {
-            gaps.push(format!(
-                "{} could not be started",
-                count(runs.could_not_run, "run")
-            ));
-        }
-        gaps.extend(self.missed_storage.clone());
-        gaps
-    }
-
-    /// The reasons that some claimed fault kinds were not tested.
-    fn untested_kinds(&self) -> Vec<String> {
-        let (mut gaps, mut untried) = (Vec::new(), Vec::new());
-        for (kind, profile) in FaultKind::explored() {
-            let name = kind.name;
-            match self.kinds.get(name).map(|it| (it.status, it.injected)) {
-                Some((KindStatus::Unavailable, _)) => gaps.push(format!(
-                    "`{name}` is claimed, but could not be injected; see the notes, or leave it out of `survives`"
-                )),
-                _ if self.runs.search == 0 => {}
-                Some((KindStatus::Claimed, 0)) if profile.is_essential => gaps.push(format!(
-                    "`{name}` is claimed, but was never injected; allow more time with --for"
-                )),
-                _ if self.evidence.untried_kinds.contains(name) => untried.push(name),
-                _ => {}
-            }
-        }
-        if !untried.is_empty() {
-            gaps.push(format!(
-                "claimed fault kinds not tried alone: {}; allow more time with --for",
-                untried.join(", ")
-            ));
-        }
-        gaps
-    }
-
     /// The verdict over all runs. As for a single run, an interruption takes precedence.
     pub fn verdict(&self) -> Verdict {
         match self.ending {
@@ -458,6 +274,7 @@ impl Exploration {
         self.minimization_us = minimizations.reduce(|sum, more| sum + more);
         self.evidence.merge(other.evidence);
         self.reach.merge(other.reach);
+        self.activity.merge(other.activity);
         (self.untried_workloads).retain(|workload| other.untried_workloads.contains(workload));
         self.failover_us = self.failover_us.or(other.failover_us);
         self.restart_us = self.restart_us.or(other.restart_us);
@@ -510,5 +327,17 @@ impl Exploration {
             finding.kinds.retain(|kind| !known.kinds.contains(kind));
             known.kinds.extend(finding.kinds);
         }
+    }
+}
+
+/// Moves the directory of a shard into its paths, so that it can be merged with others.
+pub fn inline_dir(shard: &mut Exploration) {
+    let dir = std::mem::take(&mut shard.dir);
+    let paths = shard
+        .findings
+        .iter_mut()
+        .flat_map(|it| it.runs.iter_mut().chain(&mut it.plan));
+    for path in paths.chain(&mut shard.activity.passing_run) {
+        *path = Path::new(&dir).join(&path).display().to_string();
     }
 }

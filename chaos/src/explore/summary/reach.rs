@@ -48,18 +48,6 @@ impl ActionCoverage {
 }
 
 impl Reach {
-    /// One sentence for each safe action that was tried, and never completed.
-    pub fn failed_actions(&self) -> impl Iterator<Item = String> {
-        let failed = self
-            .actions
-            .iter()
-            .filter(|(_, it)| it.safe && it.has_only_failed());
-        failed.map(|(name, action)| {
-            let attempts = count(action.injected, "attempt");
-            format!("`{name}` never completed in {attempts}; use `paxosctl run` on a plan with it")
-        })
-    }
-
     pub fn is_empty(&self) -> bool {
         *self == Reach::default()
     }

@@ -14,10 +14,6 @@ fn with_workloads(workloads: &str, keys: &str) -> Explorer {
     Explorer::new(Subject::plan(base), 1, Some(FAILOVER))
 }
 
-fn holds(plan: &Plan) -> RunResult {
-    result(plan, Outcome::Holds)
-}
-
 /// A run in which nothing is acknowledged after the first fault.
 fn silent(plan: &Plan) -> RunResult {
     let mut result = holds(plan);
@@ -129,7 +125,7 @@ fn writes_that_stop_under_one_kind_prevent_a_pass_until_a_repetition_clears_them
         let expected = format!("no write was acknowledged after `{kind}` alone");
         assert!(reasons(&explorer).contains(&expected));
     }
-    let [kill, pause] = &explorer.take_deferred()[..] else {
+    let [kill, pause] = &explorer.queue.take_all(Rank::Deferred)[..] else {
         panic!("two repetitions");
     };
     assert!(!explorer.confirm_retry(kill, kill.length() / 2));
@@ -167,7 +163,7 @@ fn final_reads_that_fail_again_in_the_repetition_prevent_a_pass() {
     };
     let trial = alone(&explorer, "kill");
     record(&mut explorer, &trial, unreadable);
-    let repetition = explorer.take_deferred().remove(0);
+    let repetition = explorer.queue.take_all(Rank::Deferred).remove(0);
     record(&mut explorer, &repetition, unreadable);
     let text = reasons(&explorer);
     assert!(
@@ -307,7 +303,7 @@ fn cas_is_left_out_if_it_never_succeeds() {
     for (outcome, is_used) in [("ok", true), ("fail", false)] {
         let mut explorer = with_workloads("register", "");
         explorer.record_history(&explorer.baseline(), &history("cas", outcome));
-        let trial = explorer.search_with(1, false).expect("a trial");
+        let trial = explorer.ordinary(1).expect("a trial");
         let text = emit::yaml(&plan_of(&explorer, &trial));
         let is_restricted = text.contains("mix: {read: 1, write: 1}");
         assert_eq!(is_restricted, !is_used, "{text}");
@@ -326,7 +322,10 @@ fn a_cas_that_fails_under_faults_is_tried_without_them() {
     explorer.record_history(&screening, &history("cas", "fail"));
     record(&mut explorer, &screening, holds);
     assert!(explorer.profile.uses_cas);
-    assert_eq!(explorer.due[0].name, "no-faults-register");
+    assert_eq!(
+        explorer.queue.take_all(Rank::Required)[0].name,
+        "no-faults-register"
+    );
 }
 
 #[test]
@@ -441,7 +440,7 @@ fn a_mode_that_a_screening_does_not_serve_is_tried_without_faults() {
         explorer.record_history(trial, &history);
         record(&mut explorer, trial, holds);
     }
-    let due: Vec<&str> = explorer.due.iter().map(Trial::name).collect();
+    let due: Vec<&str> = explorer.queue.of(Rank::Required).map(Trial::name).collect();
     assert_eq!(due, ["no-faults-groups", "only-pause"]);
     assert!(reasons(&explorer).contains("modes not tried: kafka with groups;"));
 }

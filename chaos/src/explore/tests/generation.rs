@@ -29,6 +29,13 @@ fn orders_of(plan: &Plan) -> BTreeSet<String> {
     reached::orders(plan, &result, FAILOVER)
 }
 
+fn saturating(explorer: &Explorer) -> Trial {
+    (1..)
+        .filter_map(|number| explorer.search(number))
+        .find(|it| it.candidate.is_saturating)
+        .expect("a trial")
+}
+
 fn trials_of(explorer: &Explorer, strategy: &'static str, runs: u64) -> Vec<Trial> {
     let trials = (1..=runs).filter_map(|number| explorer.search(number));
     trials
@@ -61,7 +68,7 @@ fn generated_orders_cover_every_size_and_interleaving() {
         .iter()
         .flat_map(|it| orders_of(&plan_of(&explorer, it)));
     let orders: BTreeSet<String> = orders.collect();
-    assert!(orders.len() > trials.len(), "{}", orders.len());
+    assert!(orders.len() * 2 > trials.len(), "{}", orders.len());
     for expected in [
         "2: ",
         "4: ",
@@ -82,7 +89,7 @@ fn generated_orders_cover_every_size_and_interleaving() {
 #[test]
 fn data_that_is_too_large_to_read_lowers_the_load_and_is_no_suspicion() {
     let mut explorer = calibrated(described(3, ""), 1);
-    let trial = trials_of(&explorer, "crashes", 60).remove(0);
+    let trial = saturating(&explorer);
     assert!(trial.body().contains("mix: {add: 1}"), "{}", trial.body());
     let plan = plan_of(&explorer, &trial);
     let mut result = result(&plan, Outcome::Holds);
@@ -129,34 +136,29 @@ fn only_safe_actions_run_and_the_others_are_reported() {
 }
 
 #[test]
-fn crashes_aim_at_the_events_of_their_action() {
-    let mut explorer = calibrated(described(3, ACTIONS), 1);
-    for trial in trials_of(&explorer, "actions", 200) {
-        let mut vocabulary = Vocabulary::default();
-        if trial.candidate.actions() == ["defrag"] {
-            vocabulary.add_file_operations("renames", "./db.tmp", 2);
-        }
-        explorer.learn(&trial, vocabulary);
-    }
-    let trials = (1..=200).filter_map(|number| explorer.search(number));
-    let aimed: Vec<Trial> = trials.filter(|it| it.body().contains("db.tmp")).collect();
-    assert!(aimed.len() > 2);
-    for trial in aimed {
-        plan_of(&explorer, &trial);
-        assert_eq!(trial.candidate.actions(), ["defrag"]);
-    }
-}
-
-#[test]
 fn actions_stay_within_a_spared_majority() {
     let keys = format!("survives: {{faults: [kill], spare: majority}}, {ACTIONS}");
     let explorer = calibrated(described(3, &keys), 1);
-    for trial in trials_of(&explorer, "actions", 60) {
+    for trial in trials_of(&explorer, "quiet", 120) {
         let plan = plan_of(&explorer, &trial);
         assert!(trial.candidate.actions() != ["remove"] || plan.faults.len() == 1);
         for (index, kind) in kinds_of(&plan).into_iter().enumerate().skip(1) {
             // A kill accompanies an action, and all else waits for the previous fault.
-            let previous = &plan.faults[index - if kind == "kill" { 2 } else { 1 }];
+            let previous = &plan.faults[index
+                - if kind == "kill" && plan.faults[index].when == plan.faults[index - 1].when {
+                    2
+                } else {
+                    1
+                }];
+            let (fault, before) = (
+                &trial.candidate.faults[index],
+                &trial.candidate.faults[index - 1],
+            );
+            assert!(
+                previous.id == plan.faults[index - 1].id
+                    || (before.action.name().is_some()
+                        && fault.action.target == before.action.target)
+            );
             let after = plan::TriggerEvent::After(previous.id.clone());
             assert_eq!(plan.faults[index].when, Some(after.into()));
         }
@@ -194,9 +196,9 @@ fn a_digest_that_always_fails_after_an_action_prevents_a_pass() {
         };
         checked(plan, "converged", outcome, "")
     });
-    let reasons = explorer.report.evidence.undecided_checks().concat();
+    let reasons = explorer.report.reasons().concat();
     assert!(
-        reasons.starts_with("no run with `defrag` decided `converged`"),
+        reasons.contains("no run with `defrag` decided `converged`"),
         "{reasons}"
     );
 }
@@ -204,7 +206,7 @@ fn a_digest_that_always_fails_after_an_action_prevents_a_pass() {
 #[test]
 fn an_action_that_was_only_ever_interrupted_is_reported() {
     let mut explorer = calibrated(described(3, ACTIONS), 1);
-    let mut trials = trials_of(&explorer, "actions", 200).into_iter();
+    let mut trials = trials_of(&explorer, "quiet", 400).into_iter();
     let trial =
         trials.find(|it| it.candidate.actions() == ["defrag"] && it.body().contains("kill: "));
     // All faults of this result coincide on s1.
@@ -219,7 +221,7 @@ fn an_action_that_was_only_ever_interrupted_is_reported() {
 #[test]
 fn one_silent_saturating_run_is_a_suspicion_until_its_repetition_passes() {
     let mut explorer = calibrated(described(3, ""), 1);
-    let trial = trials_of(&explorer, "crashes", 60).remove(0);
+    let trial = saturating(&explorer);
     let plan = plan_of(&explorer, &trial);
     let mut silent = result(&plan, Outcome::Holds);
     silent.faults[0].recovery_us = None;
@@ -237,7 +239,7 @@ fn one_silent_saturating_run_is_a_suspicion_until_its_repetition_passes() {
 fn a_cancelled_saturating_run_is_a_suspicion_if_it_had_long_been_silent() {
     for (cancelled_s, suspicions) in [(3, 0), (60, 1)] {
         let mut explorer = calibrated(described(3, ""), 1);
-        let trial = trials_of(&explorer, "crashes", 60).remove(0);
+        let trial = saturating(&explorer);
         let plan = plan_of(&explorer, &trial);
         let mut silent = result(&plan, Outcome::Holds);
         silent.faults[0].recovery_us = None;

@@ -1,16 +1,21 @@
 //! Tests of plan generation and of its measurements.
 
-mod agenda;
+mod corpus;
 mod decisions;
 mod evidence;
 mod generation;
 mod merge;
+mod required_events;
+mod scheduler;
+mod upgrades;
 mod verdict;
 
 use std::path::Path;
 use std::time::Duration;
 
 use super::candidate::fault::Start;
+use super::generate::fresh::Limits;
+use super::queue::Rank;
 use super::trial::Purpose;
 use super::{Explorer, Subject, Trial, Vocabulary, measure_failover};
 use crate::history::output_index::literal_text;
@@ -52,6 +57,24 @@ fn calibrated(subject: Subject, seed: u64) -> Explorer {
         explorer.learn(&explorer.baseline(), vocabulary);
     }
     explorer
+}
+
+impl Explorer {
+    /// A new plan of the search without a saturating load.
+    fn ordinary(&self, number: u64) -> Option<Trial> {
+        self.search_with(
+            number,
+            false,
+            Limits {
+                no_saturation: true,
+                ..Limits::default()
+            },
+        )
+    }
+}
+
+fn holds(plan: &Plan) -> RunResult {
+    result(plan, Outcome::Holds)
 }
 
 impl Trial {
@@ -166,6 +189,13 @@ fn every_generated_plan_is_valid_and_expects_nothing() {
         (described(2, every_kind), 40),
         (described(3, every_kind), 40),
         (described(3, "survives: {spare: majority}"), 10),
+        (
+            described(
+                3,
+                "previous: {program: old, downgrade: true}, events: {a: b}, require: a",
+            ),
+            40,
+        ),
     ] {
         let mut explorer = calibrated(subject, 7);
         let mut plans = search_plans(&explorer, runs);
@@ -288,7 +318,9 @@ fn the_victory_line_is_one_that_only_the_leader_prints() {
 #[test]
 fn consecutive_quorums_share_one_server_and_triggers_aim_at_it() {
     let mut explorer = calibrated(described(3, ""), 1);
-    explorer.vocabulary.add_file_operations("syncs", ".", 9999);
+    let mut directory = Vocabulary::default();
+    directory.add_file_operations("syncs", ".", 99_999);
+    explorer.learn(&explorer.baseline(), directory);
     let trials = (1..300).filter_map(|number| explorer.search(number));
     let trials: Vec<Trial> = trials
         .filter(|trial| trial.purpose == Purpose::Search("quorums"))
@@ -308,8 +340,8 @@ fn consecutive_quorums_share_one_server_and_triggers_aim_at_it() {
         .profile
         .schedule(explorer.profile.rng("quorums"), 1.0, 3);
     schedule.end = 30.0;
-    schedule.quorums(&Vocabulary::default());
-    let absences = schedule.into_faults();
+    schedule.quorums(&Default::default());
+    let absences = schedule.into_faults(0);
     assert!(absences.len() >= 5, "{absences:?}");
     for pair in absences.windows(2) {
         let (Start::At(began), Start::At(handover)) = (&pair[0].start, &pair[1].start) else {

@@ -173,6 +173,7 @@ fn a_run_that_acknowledges_nothing_after_a_heal_is_repeated_with_more_traffic() 
         let plan = plan_of(&explorer, &trial);
         let mut result = result(&plan, Outcome::Holds);
         result.faults[0].recovery_us = recovery_us;
+        result.faults[0].healed_at_us = Some(1_000_000);
         let recorded = explorer.record(&trial, &plan, &result, trial.length(), false);
         recorded
             .retry
@@ -189,9 +190,7 @@ fn a_run_that_acknowledges_nothing_after_a_heal_is_repeated_with_more_traffic() 
     // Once a write was acknowledged after a restart, the search must earn the time.
     let mut explorer = calibrated(described(3, ""), 1);
     let first_repeated = (1..200).find(|number| {
-        let trial = explorer
-            .search_with(*number, false)
-            .expect("kinds are left");
+        let trial = explorer.ordinary(*number).expect("kinds are left");
         let plan = plan_of(&explorer, &trial);
         let mut result = result(&plan, Outcome::Holds);
         result.faults[0].recovery_us = None;
@@ -209,7 +208,7 @@ fn a_run_that_acknowledges_nothing_after_a_heal_is_repeated_with_more_traffic() 
 fn runs_that_are_mostly_silent_force_a_repetition() {
     let mut explorer = calibrated(described(3, ""), 1);
     let repeated = (1..=10).filter(|number| {
-        let trial = explorer.search(*number).expect("kinds are left");
+        let trial = explorer.ordinary(*number).expect("kinds are left");
         let plan = plan_of(&explorer, &trial);
         let healthy = result(&plan, Outcome::Holds);
         let mut silent = result(&plan, Outcome::Holds);
@@ -222,8 +221,7 @@ fn runs_that_are_mostly_silent_force_a_repetition() {
             true
         })
     });
-    // The tenth is the first run with a saturating load.
-    assert_eq!(repeated.collect::<Vec<_>>(), [3, 9, 10]);
+    assert_eq!(repeated.collect::<Vec<_>>(), [3, 9]);
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod damage;
 mod data_spans_fault;
 mod digests;
 mod error_rate;
+mod events;
 mod expected_read;
 mod fault_impact;
 mod ignored_keys;
@@ -61,6 +62,12 @@ pub fn judge_context(context: &Context) -> RunResult {
         sidecar_exits::withdraw_violations(context, &mut checks);
         digests::mention_divergence(context, &mut checks);
         reject_vacuous_pass(context, &keys, &mut checks);
+    } else if context.circumstances.failed_fast {
+        let reason = "the run ended early, after a violation (`fail_fast`)";
+        checks.push(CheckResult {
+            cause: Some(InconclusiveCause::FailedFast),
+            ..CheckResult::new("settled", Outcome::Inconclusive, reason.to_owned())
+        });
     }
     checks.extend(storage::check(context, &checks));
     checks.extend(clock_skew::check(context, &checks));
@@ -83,7 +90,11 @@ pub fn judge_context(context: &Context) -> RunResult {
     result.extend(checks);
 
     check::starvation::apply(context, final_reads_end_us(context), &mut result);
+    result.events = events::counts(context);
     decide_verdict(&mut result, &context.history.course, context.plan);
+    if let Some(check) = events::check(context, &result) {
+        result.add(check, &context.history.course, context.plan);
+    }
     result
 }
 

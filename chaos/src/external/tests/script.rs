@@ -239,6 +239,8 @@ fn plan(model: Model, claim: Claim) -> Plan {
         client_access: Default::default(),
         operator: Default::default(),
         survives: Default::default(),
+        events: Default::default(),
+        previous: None,
     };
     Plan {
         path: PathBuf::from("plans/toy.yaml"),
@@ -263,6 +265,9 @@ fn plan(model: Model, claim: Claim) -> Plan {
         random: Vec::new(),
         stalls: None,
         prepare_for: Vec::new(),
+        events: Default::default(),
+        release: Default::default(),
+        fail_fast: false,
         settle: Duration::from_secs(10),
         expect: Expect::default(),
         time_scale: 1.0,

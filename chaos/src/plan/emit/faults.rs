@@ -72,6 +72,7 @@ fn trigger_map(when: &Trigger, and: Duration) -> YamlMap {
 fn match_map(wanted: &Match) -> YamlMap {
     let (key, text, is_before) = match &wanted.activity {
         Activity::Prints(text) => ("prints", text.clone(), false),
+        Activity::Reaches(id) => ("reaches", id.clone(), false),
         Activity::File(file) => (
             file.event.as_str(),
             file.pattern.to_string(),

@@ -7,6 +7,7 @@
 //! [`Plan::scaled`] can produce two things that no text can express: times above 24 hours, and a burst that does not
 //! fit into its load. The parser rejects the text of such a plan.
 
+mod events;
 mod expect;
 mod faults;
 mod operator;
@@ -54,14 +55,23 @@ pub fn yaml_with(plan: &Plan, notes: &PlanComments) -> String {
     text += &format!("cluster:\n{}", cluster(plan).block());
     text += &section("traffic", &traffic::items(plan));
     text += &section("faults", &faults::items(plan, &notes.faults));
-    if !plan.prepare_for.is_empty() {
-        text += &format!("prepare_for: {}\n", text::list(&plan.prepare_for));
-    }
+    text += &options(plan);
     if let Some(longest) = plan.stalls {
         text += &format!("stalls: {}\n", format_duration(longest));
     }
     text += &format!("settle: {}\n", format_duration(plan.settle));
     text + &section("expect", &expect::lines(&plan.expect))
+}
+
+fn options(plan: &Plan) -> String {
+    let mut text = events::lines(&plan.events);
+    text.extend(
+        (!plan.prepare_for.is_empty())
+            .then(|| format!("prepare_for: {}\n", list(&plan.prepare_for))),
+    );
+    text.extend((!plan.release.is_current()).then_some("release: previous\n"));
+    text.extend(plan.fail_fast.then_some("fail_fast: true\n"));
+    text
 }
 
 /// The parts of a plan's text from which generated plans are assembled.
@@ -71,6 +81,7 @@ pub(crate) struct Parts {
     pub cluster: String,
     pub traffic: String,
     pub faults: String,
+    pub options: String,
 }
 
 impl Parts {
@@ -80,6 +91,7 @@ impl Parts {
             cluster: cluster(plan).block(),
             traffic: traffic::items(plan),
             faults: faults::items(plan, &BTreeMap::new()),
+            options: options(plan),
         }
     }
 }

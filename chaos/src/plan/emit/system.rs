@@ -122,6 +122,8 @@ fn emit_description(description: &Description) -> String {
         workloads,
         claims,
         survives,
+        events,
+        previous,
         crash,
         sessions,
         maelstrom: _,
@@ -197,6 +199,14 @@ fn emit_description(description: &Description) -> String {
     survived.put_some("faults", survives.faults.as_ref().map(|names| list(names)));
     survived.put_some("spare", survives.spare_majority.then_some("majority"));
     map.put_some("survives", (!survived.is_empty()).then(|| survived.flow()));
+    super::events::entries(events).for_each(|(key, value)| map.put(key, value));
+    if let Some(previous) = previous {
+        let mut inner = YamlMap::default();
+        inner.put("program", quoted(&previous.program));
+        inner.put_some("role", previous.role.as_deref().map(quoted));
+        inner.put_some("downgrade", previous.downgrade.then_some("true"));
+        map.put("previous", inner.flow());
+    }
     if *crash != CrashSettings::default() {
         let may_lose = format_duration(crash.may_lose);
         let servers = crash.servers;

@@ -6,6 +6,7 @@
 mod claims;
 mod client_names;
 mod cluster;
+mod events;
 mod expect;
 mod faults;
 mod inline_script;
@@ -224,6 +225,11 @@ impl Lowering {
             .prepare_for
             .map_or(Vec::new(), |entry| self.prepared_actions(entry));
         let expect = self.expect(raw.expect, &faults);
+        let (events, fail_fast) = (self.plan_events(&raw), self.is_set(raw.fail_fast));
+        let release = raw
+            .release
+            .and_then(|entry| self.release(entry))
+            .unwrap_or_default();
         let plan = Plan {
             path: path.to_owned(),
             source: text.to_owned(),
@@ -238,11 +244,15 @@ impl Lowering {
             random,
             stalls,
             prepare_for,
+            events,
+            release,
+            fail_fast,
             settle: settle?,
             expect,
             time_scale: 1.0,
         };
         self.check_actions(&plan, raw.faults);
+        self.check_upgrades(&plan, raw.faults);
         Some(plan)
     }
 

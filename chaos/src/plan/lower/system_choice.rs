@@ -11,7 +11,9 @@ use crate::plan::files::absolute;
 use crate::plan::raw::{RawEntry, RawPlan, add_unknown_key};
 use crate::plan::yaml::{self, Content, YamlNode};
 use crate::plan::{capabilities, files, json};
-use crate::system::{self, Description, ProtocolSpec, RequiredProgram, System, UnmarkedProgram};
+use crate::system::{
+    self, Description, Previous, ProtocolSpec, RequiredProgram, System, UnmarkedProgram,
+};
 use crate::units;
 use crate::workload::Model;
 
@@ -190,7 +192,7 @@ impl Lowering {
 
     /// Applies overrides to a known system: `{use: etcd, program: ./bin/etcd, reads: serializable}`.
     fn system_with_overrides(&mut self, entry: RawEntry, path: &Path) -> Option<Description> {
-        const KEYS: [&str; 15] = [
+        const KEYS: [&str; 16] = [
             "use",
             "program",
             "image",
@@ -206,6 +208,7 @@ impl Lowering {
             "database",
             "tls",
             "digest",
+            "previous",
         ];
         let pairs = self.pairs(entry, "system: {use: etcd, program: ./bin/etcd}");
         let (_, use_entry) = pairs.iter().find(|(key, _)| *key == "use")?;
@@ -258,6 +261,13 @@ impl Lowering {
                     description.servers.env.extend(env);
                 }
                 "digest" => description.operator.digest = self.digest(*entry, &texts, &description),
+                "previous" => {
+                    let previous = self.previous(*entry, &description);
+                    description.previous = previous.map(|it| Previous {
+                        program: self.resolve_program(&it.program),
+                        ..it
+                    });
+                }
                 "sessions" => description.sessions = self.sessions(*entry).unwrap_or_default(),
                 "survives" => self.survives(Some(*entry), &mut description),
                 "crash" => {
@@ -375,7 +385,10 @@ impl Lowering {
     fn portable_use(&self, pairs: &[(&str, RawEntry)], needs: &[RequiredProgram]) -> String {
         let pairs = pairs.iter().map(|(key, entry)| {
             let mut value = entry.value.json();
-            for program in leaves(&mut value).into_iter().filter(|_| *key == "program") {
+            for program in leaves(&mut value)
+                .into_iter()
+                .filter(|it| ["program", "previous"].contains(key) && it.is_string())
+            {
                 *program = self
                     .resolve_program(program.as_str().unwrap_or_default().trim())
                     .into();

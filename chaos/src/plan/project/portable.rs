@@ -223,7 +223,9 @@ impl Position {
     fn of_value(self, key: &str) -> Position {
         match (self, key) {
             (Position::System, "use") => Position::System,
-            (Position::System, "program") | (Position::Program, _) => Position::Program,
+            (Position::System, "program" | "previous") | (Position::Program, _) => {
+                Position::Program
+            }
             (Position::System, "image") => Position::Image,
             (Position::System, "tls") => Position::Tls,
             (Position::System, "needs") => Position::Needs,

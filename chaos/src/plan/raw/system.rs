@@ -9,6 +9,7 @@ keys! {
         workloads: "workloads", claims: "claims", crash: "crash", sessions: "sessions",
         compose: "compose", profiles: "profiles", without: "without", images: "images",
         sidecars: "beside", survives: "survives", roles: "roles", digest: "digest",
+        events: "events", require: "require", previous: "previous",
     }
 }
 
@@ -62,4 +63,8 @@ keys! {
 keys! {
     /// A matcher for HTTP responses.
     RawAnswer, "an answer", free: false, { status: "status", has: "has", contains: "contains" }
+}
+
+keys! {
+    RawPrevious, "`previous`", free: false, { program: "program", role: "role", downgrade: "downgrade" }
 }

@@ -1,10 +1,12 @@
 //! The reports of `paxosctl explore`.
 
+mod activity;
 mod page;
 mod render;
 
 use serde::Serialize;
 
+use crate::explore::summary::obligations::Obligation;
 use crate::explore::summary::{Exploration, Finding, KindStatus, evidence};
 use crate::result::{SCHEMA_VERSION, Verdict};
 
@@ -17,6 +19,7 @@ impl Exploration {
             verdict: Verdict,
             exit_code: u8,
             reasons: Vec<String>,
+            obligations: Vec<Obligation>,
             #[serde(flatten)]
             exploration: &'a Exploration,
         }
@@ -25,6 +28,7 @@ impl Exploration {
             verdict: self.verdict(),
             exit_code: self.verdict().exit_code(),
             reasons: self.reasons(),
+            obligations: self.obligations(),
             exploration: self,
         })
     }

@@ -25,12 +25,23 @@ impl Exploration {
         }
         if self.verdict() != Verdict::CouldNotRun {
             let coverage = self.coverage().into_iter();
+            let page = self
+                .activity
+                .passing_run
+                .as_ref()
+                .and_then(|run| link(&Path::new(&self.dir).join(run).join("report.html")));
+            let passing = page.map(|it| {
+                (
+                    "a passing run",
+                    format!("<a href=\"{}\">report</a>", relative_url(&it)),
+                )
+            });
             body += &section(
                 "Coverage",
-                &fields(coverage.map(|(name, it)| (name, text(&it)))),
+                &fields(coverage.map(|(name, it)| (name, text(&it))).chain(passing)),
             );
             body.extend(
-                self.tables()
+                self.tables(usize::MAX)
                     .iter()
                     .filter(|it| !it.rows.is_empty())
                     .map(table),

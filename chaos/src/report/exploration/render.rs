@@ -17,7 +17,10 @@ use crate::result::{Verdict, titled};
 /// Unreached assertions that are named.
 const MAX_ASSERTIONS_LISTED: usize = 10;
 
-fn row<const N: usize>(tone: Tone, texts: [String; N]) -> Vec<TableCell> {
+/// Events that are listed, except on the page.
+const MAX_EVENTS_LISTED: usize = 12;
+
+pub(super) fn row<const N: usize>(tone: Tone, texts: [String; N]) -> Vec<TableCell> {
     let cells = texts.iter().enumerate().map(|(column, text)| TableCell {
         text: sanitize(text),
         tone: if column == 1 { tone } else { Tone::Plain },
@@ -138,6 +141,7 @@ impl Exploration {
             lines.extend((!modes.is_empty()).then_some((label, modes)));
         }
         lines.extend(self.reach.lines());
+        lines.extend(self.activity_lines());
         if self.triggers.armed > 0 {
             let (fired, armed) = (self.triggers.fired, self.triggers.armed);
             lines.push(("triggers", format!("{fired} of {armed} fired")));
@@ -159,7 +163,7 @@ impl Exploration {
         lines
     }
 
-    pub(super) fn tables(&self) -> [ReportTable; 2] {
+    pub(super) fn tables(&self, max_events: usize) -> Vec<ReportTable> {
         let kinds = self.kinds.iter().map(|(name, kind)| {
             let (tone, status) = match kind.status {
                 KindStatus::Claimed if kind.injected == 0 => (Tone::Doubt, "claimed; not tried"),
@@ -201,7 +205,7 @@ impl Exploration {
             wraps: vec![0, 1],
             rows,
         };
-        [
+        let mut tables = vec![
             table(
                 "Faults",
                 ["kind", "status", "injected", "took effect"],
@@ -212,7 +216,9 @@ impl Exploration {
                 ["check", "result", "runs", "comparisons"],
                 checks.collect(),
             ),
-        ]
+        ];
+        tables.extend(Some(self.event_table(max_events)).filter(|it| !it.rows.is_empty()));
+        tables
     }
 
     /// The lines below a finding's headline, each with a label.
@@ -277,7 +283,9 @@ impl Exploration {
         let mut out = TerminalWriter::new(style);
         let verdict = self.verdict();
         if verdict != Verdict::CouldNotRun {
-            self.tables().iter().for_each(|table| out.sheet(table));
+            self.tables(MAX_EVENTS_LISTED)
+                .iter()
+                .for_each(|table| out.sheet(table));
             out.title("Coverage");
             for line in self.coverage_lines() {
                 out.wrapped(&line, 0, 2);
@@ -312,6 +320,9 @@ impl Exploration {
         ));
         for reason in self.reasons() {
             out.wrapped(&reason, 2, 2);
+        }
+        if let Some(run) = &self.activity.passing_run {
+            out.field("a passing run", &self.path(run));
         }
         if !self.dir.is_empty() {
             out.field("directory", &self.dir);
@@ -354,8 +365,13 @@ impl Exploration {
         }
         out.push_str("### Coverage\n\n");
         list(&mut out, &[self.coverage_lines(), self.remarks()].concat());
-        for table in self.tables() {
-            let _ = writeln!(out, "| {} |\n|---|---|---:|---:|", table.header.join(" | "));
+        for table in self.tables(MAX_EVENTS_LISTED) {
+            let _ = writeln!(
+                out,
+                "| {} |\n|---|---|{}",
+                table.header.join(" | "),
+                "---:|".repeat(table.right.len())
+            );
             for row in &table.rows {
                 let cells: Vec<String> = row.iter().map(|cell| escaped(&cell.text)).collect();
                 let _ = writeln!(out, "| {} |", cells.join(" | "));

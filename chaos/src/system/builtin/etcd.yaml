@@ -44,3 +44,10 @@ do:
 workloads: [register, set, mutex, bank, long-fork, unique-ids, watch]
 # A lease may expire while its holder relies on it, so the revision serves as a fencing token.
 claims: {register: linearizable, set: linearizable, mutex: fenced, watch: linearizable}
+
+# Reports count these events, and a plan can `require` them.
+events:
+  leader-elected: "became leader at term"
+  log-truncated: "found conflict at index"
+  snapshot-saved: "saved snapshot"
+  snapshot-installed: ["applied snapshot", "finished applying incoming snapshot"]

@@ -54,3 +54,8 @@ do:
 workloads: [rw-register, list-append, register, bank, long-fork]
 # Galera's manual warns of lost updates and stale reads. Committed data is durable.
 claims: {rw-register: read-committed, list-append: read-committed, register: durable}
+
+# Reports count these events, and a plan can `require` them.
+events:
+  full-transfer: "SST received"
+  incremental-transfer: "IST received"

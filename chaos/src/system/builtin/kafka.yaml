@@ -104,3 +104,8 @@ workloads: [kafka, log, set]
 claims: durable
 # Brokers do not sync before they acknowledge, unless `log.flush.interval.messages` is 1.
 survives: [process, network]
+
+# Reports count these events, and a plan can `require` them.
+events:
+  log-truncated: "Truncating to offset"
+  log-recovered: "Recovering unflushed segment"

@@ -48,3 +48,8 @@ claims:
   log: linearizable
   counter: linearizable
   list-append: snapshot-isolation
+
+# Reports count these events, and a plan can `require` them.
+events:
+  leader-elected: "Election succeeded"
+  rollback: "Starting rollback"

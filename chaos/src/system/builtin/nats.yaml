@@ -49,3 +49,8 @@ do:
 crash: {servers: 3, may_lose: 2m}
 workloads: [log, set, register, queue, unique-ids]
 claims: durable
+
+# Reports count these events, and a plan can `require` them.
+events:
+  leader-elected: "new stream leader"
+  snapshot-saved: {creates: "snap.*"}

@@ -79,3 +79,8 @@ claims:
   mutex: fenced
   list-append: read-committed
   rw-register: read-committed
+
+# Reports count these events, and a plan can `require` them.
+events:
+  failover: "promoted self to leader"
+  rewind: "running pg_rewind"

@@ -83,3 +83,8 @@ claims:
   mutex: fenced
   list-append: read-committed
   rw-register: read-committed
+
+# Reports count these events, and a plan can `require` them.
+events:
+  wal-replayed: "redo starts at"
+  checkpoint: "checkpoint complete"

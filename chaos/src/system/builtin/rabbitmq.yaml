@@ -51,3 +51,8 @@ do:
 workloads: [queue]
 # A message whose acknowledgement was lost is delivered again.
 claims: at-least-once
+
+# Reports count these events, and a plan can `require` them.
+events:
+  leader-elected: "detected a new leader"
+  snapshot-saved: {creates: "snapshot.dat"}

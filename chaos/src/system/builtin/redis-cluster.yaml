@@ -63,3 +63,9 @@ workloads: [set, register, log, queue, counter, mutex, bank, long-fork, unique-i
 crash: {may_lose: 2s}
 # Redis itself promises less: a failover may lose acknowledged writes. `durable` detects that loss.
 claims: durable
+
+# Reports count these events, and a plan can `require` them.
+events:
+  failover: "Failover election won"
+  full-resync: "Full resync from"
+  partial-resync: "Successful partial resynchronization"

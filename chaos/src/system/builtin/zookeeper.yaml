@@ -46,3 +46,8 @@ do:
 workloads: [register, set, log, queue, counter, mutex, unique-ids]
 # A session may expire while its client relies on a lock, so locks need fencing tokens.
 claims: {register: sequential, set: sequential, log: sequential, queue: durable, counter: durable, mutex: fenced}
+
+# Reports count these events, and a plan can `require` them.
+events:
+  snapshot-saved: {creates: "snapshot.*"}
+  epoch-changed: {renames: "currentEpoch"}

@@ -210,8 +210,11 @@ impl Assertions {
                     }
                     return;
                 };
-                let violator = (record.status() == AssertionStatus::Violated).then(node);
-                let result = (record.kind, record.id.clone(), record.condition, violator);
+                // A trigger may wait for a certain server to reach an assertion.
+                let reporter = (record.status() == AssertionStatus::Violated
+                    || record.is_satisfied())
+                .then(node);
+                let result = (record.kind, record.id.clone(), record.condition, reporter);
                 if self.reported.insert(result) {
                     records.push(Fact::Assertion(record));
                 }

@@ -4,25 +4,16 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use paxosctl_engine::explore::FileOperationCount;
 use paxosctl_hosts::{FileEvent, FileOperation};
-use serde::{Deserialize, Serialize};
 
 /// Name of the saved counts, in the directory of a run's nodes.
 const FILE_NAME: &str = "file-operations.json";
 /// Distinct pairs of event and pattern that are counted. Further names, which are probably random, count as `*`.
 const MAX_PATTERNS: usize = 256;
-/// Length from which a word that mixes letters and digits is taken for a random or hexadecimal id.
+const MAX_TIMES: u64 = 32;
+/// Length from which a word that mixes letters and digits, or cases, is taken for a random or hexadecimal id.
 const MIN_ID_LENGTH: usize = 6;
-
-/// The number of operations of one kind on similar files, summed over the servers of a run.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FileOperationCount {
-    /// The key of `when`, such as `syncs`.
-    pub event: String,
-    /// A glob that matches the files.
-    pub file: String,
-    pub count: u64,
-}
 
 /// The file operations of a saved run. Empty unless the run had breakable disks.
 pub(crate) fn file_operations(run_dir: &Path) -> Vec<FileOperationCount> {
@@ -43,15 +34,25 @@ pub(super) fn event_name(operation: FileOperation) -> &'static str {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct OperationCounts(BTreeMap<(&'static str, String), u64>);
+pub(super) struct OperationCounts(BTreeMap<(&'static str, String), FileOperationCount>);
 
 impl OperationCounts {
-    pub fn record(&mut self, event: &FileEvent) {
+    pub fn record(&mut self, event: &FileEvent, at_us: u64) {
         let mut key = (event_name(event.operation), pattern(&event.path));
         if self.0.len() >= MAX_PATTERNS && !self.0.contains_key(&key) {
             "*".clone_into(&mut key.1);
         }
-        *self.0.entry(key).or_default() += 1;
+        let row = self
+            .0
+            .entry(key)
+            .or_insert_with_key(|(event, file)| FileOperationCount {
+                event: (*event).to_owned(),
+                file: file.clone(),
+                ..Default::default()
+            });
+        row.count += 1;
+        row.times_us
+            .extend((row.count <= MAX_TIMES).then_some(at_us));
     }
 
     /// The patterns of the files on which this event occurred.
@@ -62,14 +63,7 @@ impl OperationCounts {
 
     /// Saves the counts in the directory of the run's nodes. No verdict depends on them, so a failure is ignored.
     pub fn save(&self, nodes: &Path) {
-        let rows = self
-            .0
-            .iter()
-            .map(|((event, file), count)| FileOperationCount {
-                event: (*event).to_owned(),
-                file: file.clone(),
-                count: *count,
-            });
+        let rows = self.0.values();
         if let Ok(json) = serde_json::to_vec_pretty(&rows.collect::<Vec<_>>()) {
             let _ = fs::write(nodes.join(FILE_NAME), json);
         }
@@ -102,7 +96,14 @@ fn name_pattern(name: &str) -> String {
     for piece in name.split_inclusive(|ch: char| !ch.is_ascii_alphanumeric()) {
         let word = piece.trim_end_matches(|ch: char| !ch.is_ascii_alphanumeric());
         let stem = word.trim_end_matches(|ch: char| ch.is_ascii_digit());
-        let is_id = word.len() >= MIN_ID_LENGTH && stem.contains(|ch: char| ch.is_ascii_digit());
+        let capitals = stem
+            .chars()
+            .skip(1)
+            .filter(char::is_ascii_uppercase)
+            .count();
+        let is_mixed = capitals >= 2 && stem.contains(|ch: char| ch.is_ascii_lowercase());
+        let is_id = word.len() >= MIN_ID_LENGTH
+            && (is_mixed || stem.contains(|ch: char| ch.is_ascii_digit()));
         let kept = if is_id { "*" } else { word };
         for ch in kept.chars().chain(piece[word.len()..].chars()) {
             let varies =

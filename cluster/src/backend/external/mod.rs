@@ -10,6 +10,7 @@ mod clocks;
 mod container;
 mod diagnose;
 mod disks;
+mod events;
 mod exec;
 mod file_operations;
 mod final_polls;
@@ -268,6 +269,7 @@ impl ExternalBackend {
             }
         }
         self.poll_stopping();
+        self.watches.set_time(self.now_us());
         self.poll_commands();
         let since = self.ready.unwrap_or_else(monotonic);
         for worker in &mut self.clients {
@@ -525,6 +527,7 @@ impl Backend for ExternalBackend {
         }
         Circumstances {
             recreations,
+            events: self.take_events(),
             cpu_waits: self.cpu.waits().to_vec(),
             ..self.circumstances.clone()
         }

@@ -11,7 +11,7 @@ use paxosctl_engine::name::client_dir_name;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::schedule;
 use paxosctl_engine::system::{
-    Claim, Command, Description, Host as Place, Layout, Placeholders, ServerSpec,
+    Claim, Command, Description, Host as Place, Layout, Placeholders, Release, ServerSpec,
 };
 
 use paxosctl_engine::workload::Model;
@@ -22,6 +22,7 @@ use super::client_access::tls_files;
 use super::image::Images;
 use crate::program::backend::common::programs::{program_paths, search_path, unhosted_command};
 use crate::program::process::nth_address;
+use crate::program::process::trial::is_trial;
 use crate::program::{private_fs, redact};
 use bundled::BundledDir;
 
@@ -132,6 +133,8 @@ pub struct NodeMap {
     pub has_disks: bool,
     /// Whether disks are copied when the run begins, for rollbacks.
     pub rolls_back: bool,
+    /// The release with which the servers start.
+    pub release: Release,
     /// Initial clock offsets by server, in microseconds. `None` if all servers use the machine's clock.
     pub clocks: Option<BTreeMap<String, i64>>,
     pub(super) monotonic_faults: Vec<String>,
@@ -207,8 +210,12 @@ impl NodeMap {
             seed,
             workload: plan.workload,
             has_disks: plan.needs_disks(),
+            release: plan.release,
             // The copy takes virtual time, so a later fault must not decide whether it is made.
-            rolls_back: plan.rolls_back() || paxosctl_sim::guest::is_simulated(),
+            // A generated run gets no manual faults.
+            rolls_back: plan.has_roll_back()
+                || (plan.rolls_back() && !is_trial())
+                || paxosctl_sim::guest::is_simulated(),
             clocks: plan.needs_clocks().then(|| {
                 let skews = plan.cluster.clocks.iter().flatten();
                 skews

@@ -121,7 +121,7 @@ impl Server {
         let mut sandbox = Sandbox::start_on(disk.as_ref(), rootfs.as_ref(), name, map, network)?;
         let clock = ServerClock::new(name, map);
         clock.apply_to(&mut sandbox.host)?;
-        Ok(Server {
+        let mut server = Server {
             name: name.to_owned(),
             sandbox,
             clock,
@@ -145,7 +145,13 @@ impl Server {
             upgrades: BTreeMap::new(),
             join_args: Vec::new(),
             output_logs: BTreeMap::new(),
-        })
+        };
+        if !map.release.is_current() {
+            server
+                .upgrade(None, map.release.placeholder(), map)
+                .map_err(|it| StartError::Description(it.to_string()))?;
+        }
+        Ok(server)
     }
 
     /// Advances the `prepare` commands. Returns whether all are done.
@@ -517,7 +523,10 @@ impl Server {
     ) -> Result<(), UnmarkedProgram> {
         let first = self.spec.start.first().map(|process| process.name.as_str());
         let process = process.or(first).unwrap_or_default().to_owned();
-        self.upgrades.insert(process, program.to_owned());
+        match map.description.replacement(&self.name, program) {
+            Some(program) => self.upgrades.insert(process, program),
+            None => self.upgrades.remove(&process),
+        };
         // Other roles may run other programs.
         let mut description = Description {
             servers: map.description.server_spec(&self.name),

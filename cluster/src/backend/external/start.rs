@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use paxosctl_engine::fault::FaultEffect;
 use paxosctl_engine::plan::{Plan, TrafficAction};
 use paxosctl_engine::system::{Description, RequiredProgram};
 use paxosctl_engine::under_test::HostFaultTables;
@@ -176,6 +175,7 @@ impl ExternalBackend {
         let written = output_timestamps::record_run_start(cluster.dir(), ready);
         written.map_err(|error| StartError::File(cluster.dir().to_owned(), error))?;
         cluster.ready = Some(ready);
+        cluster.count_events(plan);
         cluster.observe_disks();
         cluster.allow_stalls(plan.stalls);
         Ok(cluster)
@@ -195,17 +195,14 @@ impl ExternalBackend {
         let size = description.check_size(plan.cluster.servers);
         size.map_err(|error| StartError::Description(error.to_string()))?;
         let mut missing = missing_programs(description);
-        for fault in &plan.faults {
-            if let FaultEffect::Upgrade(program) = fault.spec.effect()
-                && description.images().is_empty()
-                && !is_installed(&program)
-            {
-                missing.push(RequiredProgram {
-                    program,
-                    install: None,
-                });
-            }
-        }
+        let replacements = plan
+            .replacement_programs()
+            .into_iter()
+            .filter(|it| description.images().is_empty() && !is_installed(it));
+        missing.extend(replacements.map(|program| RequiredProgram {
+            program,
+            install: None,
+        }));
         if !missing.is_empty() {
             return Err(StartError::Missing(missing));
         }

@@ -10,13 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use paxosctl_engine::plan::{Activity, Watch};
+use paxosctl_engine::plan::{Activity, Plan, Watch};
 use paxosctl_engine::under_test::Observation;
 use paxosctl_hosts::{FileEvent, FileOperation, HeldOperation};
 use paxosctl_sim::guest;
 use paxosctl_text::{count, message};
 
 use super::ExternalBackend;
+use super::events::EventCounter;
 use super::file_operations::{OperationCounts, event_name};
 use super::triggers::DETECTION_LAG;
 use crate::program::clock::monotonic;
@@ -35,6 +36,9 @@ struct State {
     armed: BTreeMap<usize, Armed>,
     leader: Option<String>,
     counts: OperationCounts,
+    /// The run's time when its loop last polled. A disk's thread has no virtual time.
+    polled_us: u64,
+    events: EventCounter,
 }
 
 #[derive(Debug)]
@@ -68,6 +72,10 @@ impl Watches {
         lock(&self.0).leader = leader.map(str::to_owned);
     }
 
+    pub fn set_time(&self, now_us: u64) {
+        lock(&self.0).polled_us = now_us;
+    }
+
     /// Lets the held file operations of a server proceed.
     pub fn release_server(&self, server: &str) {
         let mut state = lock(&self.0);
@@ -86,7 +94,8 @@ impl Watches {
 impl State {
     fn on_file_event(&mut self, server: &str, event: &FileEvent) {
         if event.is_done {
-            self.counts.record(event);
+            self.counts.record(event, self.polled_us);
+            self.events.record(event);
         }
         let name = event_name(event.operation);
         for armed in self.armed.values_mut().filter(|it| it.fired.is_none()) {
@@ -134,6 +143,18 @@ impl ExternalBackend {
                 }
             }
         }
+    }
+
+    pub(super) fn count_events(&self, plan: &Plan) {
+        let logs = self.servers.iter().flat_map(|it| it.log_paths(&self.map));
+        let counter = EventCounter::new(plan, logs);
+        lock(&self.watches.0).events = counter;
+    }
+
+    /// The occurrences of the named events, at the end of a run.
+    pub(super) fn take_events(&self) -> BTreeMap<String, u64> {
+        let counter = std::mem::take(&mut lock(&self.watches.0).events);
+        counter.finish()
     }
 
     pub(super) fn save_file_operations(&self) {

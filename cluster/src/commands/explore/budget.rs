@@ -2,8 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-/// A run may end later than the limit by at most one part in this many of the limit.
-const OVERRUN_ONE_IN: u32 = 10;
+/// The time that cancelled runs take to end.
+const TEARDOWN: Duration = Duration::from_secs(3);
+
+/// The time after the limit at which runs are cancelled, so that the search ends within a further tenth.
+fn grace(limit: Duration) -> Duration {
+    (limit / 12).saturating_sub(TEARDOWN)
+}
 
 /// The clock of `--for`.
 #[derive(Debug, Clone, Copy)]
@@ -25,7 +30,7 @@ impl Budget {
     }
 
     /// The time that a run may take which starts now, and is expected to take `expected`.
-    pub fn allowance(&self, expected: Duration) -> Duration {
+    fn allowance(&self, expected: Duration) -> Duration {
         allowance(self.limit, self.elapsed(), expected)
     }
 
@@ -35,13 +40,13 @@ impl Budget {
 
     /// Whether even the longest allowed overrun has passed.
     pub fn is_spent(&self) -> bool {
-        self.allowance(Duration::MAX).is_zero()
+        self.elapsed().saturating_sub(self.limit) >= grace(self.limit)
     }
 }
 
 /// Up to half of a run may lie beyond the limit, so that on average the last runs end at the limit.
 fn allowance(limit: Duration, elapsed: Duration, expected: Duration) -> Duration {
-    let overrun = (expected / 2).min(limit / OVERRUN_ONE_IN);
+    let overrun = (expected / 2).min(grace(limit) * 3 / 4);
     limit.saturating_add(overrun).saturating_sub(elapsed)
 }
 
@@ -55,8 +60,8 @@ mod tests {
             (290, 10, true),
             (294, 10, true),
             (296, 10, false),
-            (220, 100, true),
-            (240, 100, false),
+            (215, 100, true),
+            (220, 100, false),
             (0, 400, false),
         ] {
             let [limit, elapsed, expected] = [300, elapsed, expected].map(Duration::from_secs);

@@ -1,8 +1,8 @@
 //! Decides how many runs are concurrent.
 //!
-//! A run mostly waits for timeouts, so the number of cores says little. The limit comes from the CPU time and the memory
-//! that the runs so far have used. That CPU time omits kernel threads and processes that died with their PID namespace,
-//! so the limit is lowered while the machine is saturated: faults would be injected late.
+//! A run mostly waits for timeouts, so the number of cores says little. A further run starts while the machine has idle time, since
+//! faults would otherwise be injected late. The CPU time and the memory of the runs so far bound their number in both directions: other
+//! programs must not stall the search, and a container may see idle cores that it cannot use.
 
 use std::fs;
 use std::thread;
@@ -11,21 +11,22 @@ use std::time::{Duration, Instant};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
 
+use super::job::{Job, charge};
 use crate::program::process::cpu_wait::{MachineTicks, machine_ticks};
 use crate::program::process::file_limit;
 
 /// The share of the cores that the runs should use. The rest absorbs bursts, such as several clusters starting at once.
 const CPU_TARGET: f64 = 0.75;
-/// The busy share of the machine above which the limit falls, and below which it recovers.
-const SATURATED: f64 = 0.93;
-const RELIEVED: f64 = 0.85;
-/// The interval and the size of those steps.
-const THROTTLE_INTERVAL: Duration = Duration::from_secs(3);
-const THROTTLE_STEP: f64 = 0.04;
-/// The lowest share of the limit. Other programs on the machine must not stall the search.
-const MIN_THROTTLE: f64 = 0.6;
+/// The busy share of the machine up to which runs start, the interval at which it is measured, and the weight of each measurement.
+const BUSY_TARGET: f64 = 0.93;
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+const SAMPLE_WEIGHT: f64 = 0.25;
+/// The bounds on the active runs, as multiples of the limit.
+const ACTIVE_BOUNDS: (f64, f64) = (0.35, 2.5);
+/// The report mentions other work that takes this share of the machine.
+const NOTABLE_SHARE: f64 = 0.4;
 /// Each run that loses this share of its time to other work lowers the limit by this factor, down to this many jobs.
-const STARVED_SHARE: f64 = 0.4;
+const STARVED_SHARE: f64 = 0.7;
 const BACKOFF: f64 = 0.8;
 const MIN_STARVED_JOBS: usize = 2;
 /// A run of the search may need this multiple of the first run's descriptors: it has more servers and clients.
@@ -52,7 +53,11 @@ pub(super) struct Capacity {
     memory_at_start: Option<u64>,
     memory_per_run: u64,
     files_per_run: u64,
-    last_start: Option<Instant>,
+    /// The busy share of the machine: recently, and before the first run.
+    busy: f64,
+    busy_at_start: f64,
+    /// For each finished run, the share of its time that it lost to other work.
+    losses: Vec<f64>,
     /// The share of the CPU-derived limit that is used.
     throttle: f64,
     last_ticks: (Instant, Option<MachineTicks>),
@@ -71,7 +76,9 @@ impl Capacity {
             memory_at_start: available_memory(),
             memory_per_run: 0,
             files_per_run: 0,
-            last_start: None,
+            busy: 0.0,
+            busy_at_start: measure_load(),
+            losses: Vec::new(),
             throttle: 1.0,
             last_ticks: (Instant::now(), machine_ticks()),
         }
@@ -84,48 +91,75 @@ impl Capacity {
         let memory = self.memory_at_start.unwrap_or(u64::MAX);
         let by_memory = memory.saturating_sub(MEMORY_RESERVE) / (self.memory_per_run * 2).max(1);
         let limit = by_cpu.min(usize::try_from(by_memory).unwrap_or(usize::MAX));
-        let by_files = file_limit::soft() / (self.files_per_run * FILES_FACTOR).max(1);
-        let by_files = usize::try_from(by_files).unwrap_or(usize::MAX);
-        self.fixed.unwrap_or(limit).min(by_files).max(1)
+        self.fixed.unwrap_or(limit).min(self.file_limit()).max(1)
     }
 
-    /// Whether another run may start now.
-    pub fn admits(&self, running: usize) -> bool {
-        // A cluster takes its memory while it starts, which may be long.
-        let stagger = STAGGER.max(self.overhead.unwrap_or_default() / self.limit() as u32 / 2);
-        let has_memory = || {
-            let needed = self.memory_per_run * 2 + MEMORY_RESERVE;
-            self.fixed.is_some() || available_memory().is_none_or(|free| free > needed)
+    fn file_limit(&self) -> usize {
+        usize::try_from(file_limit::soft() / (self.files_per_run * FILES_FACTOR).max(1))
+            .unwrap_or(usize::MAX)
+    }
+
+    /// Whether another run may start beside these.
+    pub fn admits(&self, jobs: &[Job]) -> bool {
+        let limit = self.limit();
+        let stagger = STAGGER.max(self.overhead.unwrap_or_default() / limit as u32 / 2);
+        if jobs.len() >= self.file_limit()
+            || jobs.last().is_some_and(|it| it.started.elapsed() < stagger)
+        {
+            return false;
+        }
+        if self.fixed.is_some() {
+            return jobs.len() < limit;
+        }
+        // A cluster takes its memory and its CPU time only once it has started.
+        let starting = jobs.iter().filter(|it| it.is_starting()).count();
+        let has_memory = available_memory()
+            .is_none_or(|free| free > self.memory_per_run * (2 + starting as u64) + MEMORY_RESERVE);
+        let expected = self.busy + starting as f64 * self.cores_per_run / cores() as f64 / 2.0;
+        let bound = if expected < BUSY_TARGET {
+            ACTIVE_BOUNDS.1
+        } else {
+            ACTIVE_BOUNDS.0
         };
-        running == 0
-            || (running < self.limit()
-                && self.last_start.is_none_or(|last| last.elapsed() >= stagger)
-                && has_memory())
+        let active = jobs.iter().filter(|it| !it.is_waiting()).count();
+        has_memory && (active as f64) < limit as f64 * bound
     }
 
-    pub fn note_start(&mut self) {
-        self.last_start = Some(Instant::now());
+    /// A remark for the report, if other work has cut the number of runs. No run may be in progress.
+    pub fn shortage(&self) -> Option<String> {
+        let lost = self.losses.iter().sum::<f64>() / self.losses.len().max(1) as f64;
+        let other = if self.busy_at_start >= NOTABLE_SHARE {
+            self.busy_at_start.min(measure_load())
+        } else {
+            0.0
+        };
+        let cause = match (other >= NOTABLE_SHARE, lost >= STARVED_SHARE) {
+            (true, _) => format!(
+                "other programs took {:.0}% of the processors before and after the search",
+                other * 100.0
+            ),
+            (_, true) => format!(
+                "the runs waited for a processor for {:.0}% of their time",
+                lost * 100.0
+            ),
+            _ => return None,
+        };
+        Some(format!(
+            "{cause}; an idle machine makes more runs in this time"
+        ))
     }
 
     /// Measures the machine's load, and the memory and the descriptors of the first run, which runs alone.
-    pub fn sample(&mut self, running: usize) {
-        if self.last_ticks.0.elapsed() >= THROTTLE_INTERVAL {
+    pub fn sample(&mut self, jobs: &mut [Job]) {
+        let interval = self.last_ticks.0.elapsed();
+        if interval >= SAMPLE_INTERVAL {
             let (_, before) =
                 std::mem::replace(&mut self.last_ticks, (Instant::now(), machine_ticks()));
-            if let Some((before, now)) = before.zip(self.last_ticks.1) {
-                let busy = now.busy.saturating_sub(before.busy) as f64;
-                // Niced processes yield to the runs.
-                let idle = (now.idle + now.niced).saturating_sub(before.idle + before.niced);
-                let share = busy / (busy + idle as f64);
-                if share > SATURATED {
-                    self.throttle =
-                        (self.throttle - THROTTLE_STEP).max(MIN_THROTTLE.min(self.throttle));
-                } else if share < RELIEVED {
-                    self.throttle = (self.throttle + THROTTLE_STEP).min(1.0);
-                }
-            }
+            let share = busy_share(before, self.last_ticks.1).unwrap_or(1.0);
+            self.busy += (share - self.busy) * SAMPLE_WEIGHT;
+            charge(jobs, interval, interval.mul_f64(share * cores() as f64));
         }
-        if self.overhead.is_none() && running == 1 {
+        if self.overhead.is_none() && jobs.len() == 1 {
             let both = self.memory_at_start.zip(available_memory());
             let used = both.map_or(0, |(before, now)| before.saturating_sub(now));
             self.memory_per_run = self.memory_per_run.max(used);
@@ -133,21 +167,34 @@ impl Capacity {
         }
     }
 
-    /// Lowers the limit after a run that lost this share of its time to other work.
-    pub fn note_loss(&mut self, share: f64) {
-        if share >= STARVED_SHARE && self.fixed.is_none() && self.limit() > MIN_STARVED_JOBS {
+    /// Updates the CPU time per run. `length` is the duration of the run's traffic, and `lost` the share of its time that other work took.
+    pub fn note_end(&mut self, length: Duration, took: Duration, lost: f64) {
+        self.losses.push(lost);
+        if lost < STARVED_SHARE {
+            self.throttle = (self.throttle / BACKOFF.sqrt()).min(1.0);
+        } else if self.fixed.is_none() && self.limit() > MIN_STARVED_JOBS {
             self.throttle *= BACKOFF;
         }
-    }
-
-    /// Updates the CPU time per run. `length` is the duration of the run's traffic.
-    pub fn note_end(&mut self, length: Duration, took: Duration) {
         let overhead = *self.overhead.get_or_insert(took.saturating_sub(length));
         // Overload stretches runs. That must not look as if they needed less of a core.
         self.run_time += took.min(length + overhead + length / 4);
         let used = cpu_time().saturating_sub(self.cpu_at_start);
         self.cores_per_run = used.div_duration_f64(self.run_time).clamp(0.01, 1000.0);
     }
+}
+
+/// The busy share of the machine between two readings. Niced processes yield to the runs, and so count as idle.
+fn busy_share(before: Option<MachineTicks>, now: Option<MachineTicks>) -> Option<f64> {
+    let (before, now) = before.zip(now)?;
+    let busy = now.busy.saturating_sub(before.busy);
+    let idle = (now.idle + now.niced).saturating_sub(before.idle + before.niced);
+    (busy + idle > 0).then(|| busy as f64 / (busy + idle) as f64)
+}
+
+fn measure_load() -> f64 {
+    let before = machine_ticks();
+    thread::sleep(SAMPLE_INTERVAL / 2);
+    busy_share(before, machine_ticks()).unwrap_or(0.0)
 }
 
 pub(super) fn cores() -> usize {

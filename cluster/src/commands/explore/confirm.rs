@@ -57,7 +57,7 @@ impl Session<'_> {
         }
         self.progress.event(&format!("replaying {run}"));
         let (plan, dir) = (saved_plan(first)?, self.storage.work_dir("replay"));
-        unattended::run(&plan, ExecutionMode::Simulation, &dir, self.interrupt)?;
+        unattended::run(&plan, ExecutionMode::Simulation, &dir, self.interrupt, None)?;
         let is_same =
             RunDir::open(&dir).is_ok_and(|second| is_replay(first, &second) == Some(true));
         storage::remove(&dir);
@@ -76,7 +76,8 @@ impl Session<'_> {
         for _ in (0..MAX_REAL_RUNS).take_while(|_| !self.interrupt.is_set()) {
             let dir = self.storage.work_dir("real-time");
             let result =
-                unattended::run(&plan, ExecutionMode::Processes, &dir, self.interrupt)?.result;
+                unattended::run(&plan, ExecutionMode::Processes, &dir, self.interrupt, None)?
+                    .result;
             storage::remove(&dir);
             if Signature::with_key(&result, signature).is_some() {
                 return Ok(Some([1, runs + 1]));

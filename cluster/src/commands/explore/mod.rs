@@ -5,7 +5,9 @@
 mod budget;
 mod capacity;
 mod confirm;
+mod job;
 mod minimize;
+mod preflight;
 mod progress;
 pub(super) mod report;
 mod session;
@@ -14,7 +16,7 @@ mod storage;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use paxosctl_engine::explore::{Explorer, Subject};
+use paxosctl_engine::explore::{Explorer, PASSING_DIR, Subject};
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan;
 use paxosctl_engine::result::Verdict;
@@ -167,7 +169,11 @@ fn output_dir(args: &ExploreArgs, system: &str, seed: u64) -> Result<PathBuf, Fa
         return Ok(RunDir::create(&location, system, seed)?.path().to_owned());
     };
     let dir = super::run::series_dir(out.clone(), args.shard);
-    if dir.join(report::FILE).exists() || dir.join(storage::RUNS).exists() {
+    if dir.join(report::FILE).exists()
+        || [storage::RUNS, PASSING_DIR]
+            .iter()
+            .any(|it| dir.join(it).exists())
+    {
         if args.shard.is_none() {
             return Err(Failure::Usage(format!(
                 "{} already contains an exploration; choose another directory with --out, or remove it",

@@ -20,6 +20,7 @@ pub(super) struct Progress {
     bar: Option<ProgressBar>,
     budget: Duration,
     reported_at: Instant,
+    is_over_time: bool,
 }
 
 impl Progress {
@@ -30,6 +31,7 @@ impl Progress {
             board,
             budget,
             reported_at: Instant::now(),
+            is_over_time: false,
         }
     }
 
@@ -53,23 +55,37 @@ impl Progress {
         self.print(&text, &json!({"type": "finding", "finding": finding}));
     }
 
-    pub fn update(&mut self, report: &Exploration, elapsed: Duration, running: usize) {
+    /// `overdue` runs go on beyond the time limit.
+    pub fn update(
+        &mut self,
+        report: &Exploration,
+        elapsed: Duration,
+        running: usize,
+        overdue: usize,
+    ) {
         let runs = (report.runs.calibration + report.runs.search) as usize;
         let (seconds, findings) = (elapsed.as_secs(), report.violations().count());
-        let text = format!(
+        let mut text = format!(
             "{seconds} of {} s: {} done, {running} running, {}",
             self.budget.as_secs(),
             count(runs, "run"),
             count(findings, "finding"),
         );
+        if overdue > 0 {
+            text += &format!(
+                "; over time, because the verdict depends on {}",
+                count(overdue, "run")
+            );
+        }
+        let is_news = overdue > 0 && !std::mem::replace(&mut self.is_over_time, true);
         if let Some(bar) = &self.bar {
             bar.set_position(seconds);
             bar.set_message(text);
-        } else if self.reported_at.elapsed() >= REPORT_INTERVAL {
+        } else if is_news || self.reported_at.elapsed() >= REPORT_INTERVAL {
             self.reported_at = Instant::now();
             let object = json!({
                 "type": "exploration", "at_ms": elapsed.as_millis() as u64,
-                "runs": runs, "running": running, "findings": findings,
+                "runs": runs, "running": running, "findings": findings, "overdue": overdue,
             });
             self.board.report_progress(&text, &object);
         }

@@ -222,12 +222,7 @@ fn combine(shards: BTreeMap<u32, Exploration>, of: u32) -> Exploration {
             Ending::CouldNotRun => ending = Ending::CouldNotRun,
             _ => omissions.push(format!("shard {number}/{of} did not finish")),
         }
-        let dir = PathBuf::from(std::mem::take(&mut shard.dir));
-        for finding in &mut shard.findings {
-            for path in finding.runs.iter_mut().chain(&mut finding.plan) {
-                *path = dir.join(&path).display().to_string();
-            }
-        }
+        paxosctl_engine::explore::inline_dir(&mut shard);
         match &mut merged {
             Some(merged) => merged.merge(shard),
             None => merged = Some(shard),

@@ -9,6 +9,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
+use paxosctl_engine::explore::PASSING_DIR;
 use paxosctl_engine::plan::{Plan, Project};
 use paxosctl_hosts::remove_all;
 
@@ -30,6 +31,8 @@ const SUPERSEDED: &str = "superseded";
 const MAX_SAVED_BYTES: u64 = 256 << 20;
 /// A run of the search is longer than the first run, and may have more servers.
 const GROWTH: u64 = 2;
+/// tmpfs is used if this many runs fit comfortably. Further runs start only while it has room.
+const MIN_JOBS_IN_MEMORY: usize = 3;
 const MIN_RUN_BYTES: u64 = 8 << 20;
 
 #[derive(Debug)]
@@ -64,9 +67,17 @@ impl Storage {
     }
 
     /// The parent directory for the runs of a minimization, whose syncs must be as fast as those of the search.
-    pub fn minimization_dir(&self) -> PathBuf {
-        let scratch = self.scratch.as_ref();
+    pub fn minimization_dir(&self, jobs: usize) -> PathBuf {
+        let scratch = self.scratch.as_ref().filter(|_| self.has_room(jobs));
         scratch.map_or_else(std::env::temp_dir, |scratch| scratch.dir().to_owned())
+    }
+
+    /// Whether the working directory has room for this many further runs, and for the others to grow.
+    pub fn has_room(&self, runs: usize) -> bool {
+        let dir = self.scratch.as_ref().map_or(&*self.dir, ScratchDir::dir);
+        let free = nix::sys::statvfs::statvfs(dir)
+            .map_or(u64::MAX, |it| it.blocks_available() * it.fragment_size());
+        free >= self.run_bytes * GROWTH * (runs as u64 + 1)
     }
 
     /// Measures the first run.
@@ -79,24 +90,30 @@ impl Storage {
     /// Chooses the place for all runs after the first. `jobs` is the expected number of concurrent runs.
     pub fn move_to_memory(&mut self, jobs: usize) {
         if !std::mem::replace(&mut self.is_measured, true) {
-            let bytes = self.run_bytes * GROWTH * jobs as u64;
+            let bytes = self.run_bytes * GROWTH * jobs.min(MIN_JOBS_IN_MEMORY) as u64;
             // Without a scratch directory, runs stay where the first one was.
             self.scratch = ScratchDir::new(bytes, &self.dir.join(WORK)).ok();
         }
     }
 
-    /// Moves a run from its temporary directory to the saved runs.
+    /// Moves a run from its temporary directory to `to`, within the exploration's directory.
     ///
     /// # Errors
     /// It cannot be written there.
-    pub fn keep(&mut self, from: &Path, plan: &Plan, checked: CheckedRun) -> Result<(), Failure> {
+    pub fn keep(
+        &mut self,
+        from: &Path,
+        to: &Path,
+        plan: &Plan,
+        checked: CheckedRun,
+    ) -> Result<(), Failure> {
         if self.saved_bytes + size(from) > MAX_SAVED_BYTES && plan.system.description().is_some() {
             // At worst the run is saved with its data after all.
             let _ = remove_data(plan, &from.join("nodes"));
         }
         self.saved_bytes += size(from);
-        let to = self.dir.join(RUNS).join(&plan.name);
-        let moved = private_fs::make_dir(&self.dir.join(RUNS))
+        let to = self.dir.join(to);
+        let moved = private_fs::make_dir(to.parent().unwrap_or(&self.dir))
             .and_then(|()| fs::rename(from, &to).or_else(|_| copy(from, &to)));
         remove(from);
         moved.map_err(|error| Failure::file("write", &to, error))?;
@@ -136,7 +153,11 @@ pub(super) fn supersede(dir: &Path) -> Result<(), Failure> {
     let aside = aside.into_iter().find(|path| !path.exists());
     let aside = aside.expect("there is always a next number");
     private_fs::make_dir(&aside).map_err(|error| Failure::file("create", &aside, error))?;
-    for (from, to) in [(report::FILE, "superseded.json"), (RUNS, RUNS)] {
+    for (from, to) in [
+        (report::FILE, "superseded.json"),
+        (RUNS, RUNS),
+        (PASSING_DIR, PASSING_DIR),
+    ] {
         let from = dir.join(from);
         if from.exists() {
             let moved = fs::rename(&from, aside.join(to));

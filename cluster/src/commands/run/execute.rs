@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use paxosctl_engine::chat::trace::text;
-use paxosctl_engine::plan::Plan;
+use paxosctl_engine::plan::{Plan, Requirement};
 use paxosctl_engine::report::FailureGroups;
 use paxosctl_engine::result::{RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
@@ -16,6 +16,7 @@ use paxosctl_text::sanitize;
 use super::deterministic::DeterministicRun;
 use super::matrix::PlannedRun;
 use super::pass_counts::{self, PassCounts};
+use super::required_events::RequiredEvents;
 use super::retry::Retries;
 use super::series_progress::{SeriesProgress, TimeBudget};
 use super::simulated::{self, SavePolicy};
@@ -63,7 +64,7 @@ pub(super) fn execute(
         }
     }
     // If this process is killed, the result of an earlier attempt in the same directory must not count.
-    shard::save(request, Vec::new())?;
+    shard::save(request, Vec::new(), RequiredEvents::default())?;
     let interrupt = Interrupt::install()?;
     let dashboard = request.watch.then(Dashboard::for_run).transpose()?;
     let budget = request.lasts.map(TimeBudget::new);
@@ -95,7 +96,10 @@ pub(super) fn execute(
         request.jobs,
         |index| {
             let planned = runs.get(index);
-            let plan = planned.resolved_plan();
+            let mut plan = planned.resolved_plan();
+            if !plan.required_events().is_empty() && is_series {
+                plan.events.requirement = Requirement::Series;
+            }
             let begun = Instant::now();
             let done = runner.execute(&planned, &plan);
             series_progress.record_run(planned.mode, begun.elapsed(), done.as_ref().ok());
@@ -114,7 +118,11 @@ pub(super) fn execute(
         |(planned, plan, done)| reporter.report_run(&planned, &plan, done?),
     );
     series_progress.finish();
-    let finished = request.reports.finish();
+    let shortfall = reporter.missing_events();
+    let finished = shortfall
+        .iter()
+        .try_for_each(|it| request.reports.collect_as(it, "required events"))
+        .and(request.reports.finish());
     let results = &reporter.results;
     let not_run = match budget {
         Some(_) => 0,
@@ -123,12 +131,27 @@ pub(super) fn execute(
     if is_series {
         reporter.report_series(not_run, saves.took_us.load(Ordering::Relaxed))?;
     }
+    if let Some(shortfall) = &shortfall {
+        request
+            .reports
+            .report_to_ci(&shortfall.result, &runs.firsts[0].written);
+        request.reports.show_summary(&format!(
+            "\nINCONCLUSIVE  {}\n",
+            shortfall.result.first_reason()
+        ));
+    }
     if let Some(signal) = interrupt.signal().filter(|_| reporter.shrink_interrupted) {
         return Err(Failure::Interrupted { signal });
     }
     let ending = match results.as_slice() {
         [only] if !is_series => single_run_exit(only, &interrupt),
-        all => summary::series_exit(all, not_run, interrupt.signal()),
+        all => summary::series_exit(all, not_run, interrupt.signal()).map(|exit| {
+            if shortfall.is_some() {
+                Exit::Inconclusive
+            } else {
+                exit
+            }
+        }),
     };
     match (done.and(finished), &ending) {
         // A violation keeps its exit code even if a later run or a report failed, such as on a full disk.
@@ -236,6 +259,7 @@ struct Reporter<'a> {
     results: Vec<RunResult>,
     notes: Vec<FailureNote>,
     groups: FailureGroups,
+    events: RequiredEvents,
     /// Number of simulated runs that were reported in full.
     detailed: usize,
     /// Only the first simulated run with a violation is shrunk.
@@ -252,6 +276,7 @@ impl<'a> Reporter<'a> {
             results: Vec::new(),
             notes: Vec::new(),
             groups: FailureGroups::default(),
+            events: RequiredEvents::default(),
             detailed: 0,
             may_shrink: request.shrink,
             shrink_interrupted: false,
@@ -268,6 +293,7 @@ impl<'a> Reporter<'a> {
         let is_series = self.request.runs.is_series();
         let is_simulated = planned.mode == ExecutionMode::Simulation;
         reports.report_to_ci(&checked.result, plan);
+        self.events.record(plan, &checked.result);
         // An interrupted run has nothing to show, unless a check had already failed.
         let is_uneventful = match checked.result.effective_verdict() {
             Verdict::Pass => true,
@@ -294,6 +320,17 @@ impl<'a> Reporter<'a> {
             false => checked.result,
         });
         kept.and(reported)
+    }
+
+    /// The result of a series that would pass, but lacks a required event. For shards, `report merge` decides that.
+    fn missing_events(&self) -> Option<CheckedRun> {
+        let runs = &self.request.runs;
+        let is_decisive = runs.is_series()
+            && runs.shard.is_none_or(|it| it.of == 1)
+            && self.results.iter().all(RunResult::passed);
+        self.events
+            .shortfall(self.results.last().filter(|_| is_decisive)?)
+            .map(CheckedRun::from)
     }
 
     fn show_in_full(
@@ -388,7 +425,7 @@ impl<'a> Reporter<'a> {
             let planned = results.len() + not_run;
             note(&format!("{not_run} of {planned} runs were not started"));
         }
-        shard::save(request, tallies)
+        shard::save(request, tallies, self.events.clone())
     }
 }
 

@@ -3,11 +3,13 @@
 pub(super) mod deterministic;
 mod execute;
 pub(super) mod job_pool;
+pub(super) mod machine;
 mod matrix;
 mod merged_reports;
 mod overview;
 pub(super) mod pass_counts;
 mod paths;
+mod required_events;
 mod retry;
 pub(super) mod save;
 mod series_progress;

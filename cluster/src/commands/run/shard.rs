@@ -16,6 +16,7 @@ use serde_json::json;
 use super::super::event_format::count;
 use super::super::reporting::write;
 use super::pass_counts::{self, PassCounts};
+use super::required_events::RequiredEvents;
 use super::summary::worst_exit;
 use super::{RunRequest, merged_reports, overview};
 use crate::program::cli::{Report, ReportKind, Shard};
@@ -39,6 +40,8 @@ struct ShardSummary {
     /// Runs that were not started or were interrupted.
     not_made: usize,
     runs: Vec<PassCounts>,
+    #[serde(default, skip_serializing_if = "RequiredEvents::is_empty")]
+    required_events: RequiredEvents,
 }
 
 /// Identifies the whole series that the shards belong to.
@@ -88,7 +91,12 @@ pub(in crate::program::commands) fn system_checksum(plan: &Plan) -> Option<u32> 
 }
 
 impl ShardSummary {
-    fn new(request: &RunRequest, shard: Shard, runs: Vec<PassCounts>) -> ShardSummary {
+    fn new(
+        request: &RunRequest,
+        shard: Shard,
+        runs: Vec<PassCounts>,
+        required_events: RequiredEvents,
+    ) -> ShardSummary {
         let made: usize = runs.iter().map(PassCounts::runs).sum();
         let firsts = request.runs.firsts.iter().map(|first| PlanFingerprint {
             plan: first.written.name.clone(),
@@ -113,6 +121,7 @@ impl ShardSummary {
             shard,
             not_made: request.runs.count() - made,
             runs,
+            required_events,
         }
     }
 
@@ -211,13 +220,18 @@ impl ShardSummary {
 ///
 /// # Errors
 /// The file cannot be written.
-pub(super) fn save(request: &RunRequest, runs: Vec<PassCounts>) -> Result<(), Failure> {
+pub(super) fn save(
+    request: &RunRequest,
+    runs: Vec<PassCounts>,
+    required_events: RequiredEvents,
+) -> Result<(), Failure> {
     let (RunLocation::Below(dir), Some(shard)) = (&request.index, request.runs.shard) else {
         return Ok(());
     };
     let path = dir.join(SUMMARY_FILE);
     let text =
-        serde_json::to_string_pretty(&ShardSummary::new(request, shard, runs)).expect("it is JSON");
+        serde_json::to_string_pretty(&ShardSummary::new(request, shard, runs, required_events))
+            .expect("it is JSON");
     private_fs::make_dir(dir)
         .and_then(|()| private_fs::write(&path, text))
         .map_err(|error| Failure::file("write", &path, error))
@@ -278,12 +292,15 @@ struct MergedShards {
     mismatches: Vec<String>,
     not_made: usize,
     runs: Vec<PassCounts>,
+    #[serde(default, skip_serializing_if = "RequiredEvents::is_empty")]
+    required_events: RequiredEvents,
 }
 
 impl MergedShards {
     /// Reasons that the series is incomplete, one sentence each.
     fn omissions(&self) -> Vec<String> {
         let mut omissions = self.mismatches.clone();
+        omissions.extend(self.required_events.missing());
         if !self.missing.is_empty() {
             let parts = count(self.missing.len(), "shard");
             omissions.push(format!("{parts} missing: {}", self.missing.join(", ")));
@@ -346,11 +363,13 @@ fn read_all(dirs: &[PathBuf]) -> Result<MergedShards, Failure> {
     let mut missing = Vec::new();
     let mut not_made = 0;
     let mut tallies = Vec::new();
+    let mut required_events = RequiredEvents::default();
     for ((_, of), parts) in all {
         let absent = (1..=of).filter(|number| !parts.contains_key(number));
         missing.extend(absent.map(|number| format!("{number}/{of}")));
         for (_, summary) in parts.into_values() {
             not_made += summary.not_made;
+            required_events.merge(summary.required_events);
             PassCounts::merge(&mut tallies, summary.runs);
         }
     }
@@ -359,6 +378,7 @@ fn read_all(dirs: &[PathBuf]) -> Result<MergedShards, Failure> {
         mismatches,
         not_made,
         runs: tallies,
+        required_events,
     })
 }
 

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::fs;
 use std::sync::atomic::AtomicBool;
 
-use paxosctl_engine::checker;
+use paxosctl_engine::fail_fast;
 use paxosctl_engine::history::Line;
 use paxosctl_engine::name::runs_dir_name;
 use paxosctl_engine::plan::Plan;
@@ -329,10 +329,9 @@ impl SingleRun<'_> {
             .map(|dashboard| dashboard.start_feed(network))
             .transpose()?;
         let (outcome, truncated) = save::record_history(dir, |sink, is_full| {
-            run_loop::run(
+            fail_fast::run(
                 self.plan,
                 self.seed,
-                checker::state_tracker(self.plan),
                 backend,
                 &mut |line: Line| {
                     sink(&line);

@@ -16,7 +16,7 @@ use crate::program::cli::ProgressKind;
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
 use crate::program::process::trial;
-use crate::program::progress::ProgressBoard;
+use crate::program::progress::{Gauge, ProgressBoard};
 use crate::program::state::{Clusters, RunLocation, home};
 
 /// Runs the plan with its own seed, in virtual or real time as `mode` says, and saves the run in `dir`.
@@ -28,8 +28,11 @@ pub(in crate::program::commands) fn run(
     mode: ExecutionMode,
     dir: &Path,
     interrupt: &Interrupt,
+    gauge: Option<&Gauge>,
 ) -> Result<CheckedRun, Failure> {
     let board = ProgressBoard::new(ProgressKind::None, 0);
+    let mut display = board.run(None);
+    display.gauge = gauge;
     let (seed, place) = (
         plan.seed.unwrap_or_default(),
         &RunLocation::Out(dir.to_owned()),
@@ -53,7 +56,7 @@ pub(in crate::program::commands) fn run(
             traces: false,
             interrupt,
         };
-        return trial::scope(|| run.execute(place, &mut board.run(None)));
+        return trial::scope(|| run.execute(place, &mut display));
     }
     let run = SingleRun {
         plan,
@@ -72,5 +75,5 @@ pub(in crate::program::commands) fn run(
         interrupt,
         truncated: Cell::new(None),
     };
-    trial::scope(|| run.execute(&mut board.run(None)))
+    trial::scope(|| run.execute(&mut display))
 }

@@ -13,7 +13,7 @@ use super::bugs::bugs;
 use super::simulation::{Network, simulate};
 use super::store::StoreKind;
 use super::watch;
-use crate::explore::{Agenda, Explorer, Subject};
+use crate::explore::{Explorer, Scheduler, Subject};
 use crate::external::{check, read};
 use crate::history::{HistoryWriter, Line, micros};
 use crate::plan::{self, Plan};
@@ -111,24 +111,17 @@ fn explore(model: Model, mut run: impl FnMut(&Plan, bool) -> RunResult) -> Explo
     let base = plan_text(model, &format!("[{}]", KINDS.join(", ")), "");
     let mut explorer = Explorer::new(Subject::plan(base), 1, Some(Duration::from_millis(300)));
     // The time suffices to try `kill` alone. Screenings try the other kinds.
-    let mut agenda = Agenda::new(&mut explorer, Duration::from_secs(40), 1, 1..=SEARCH_RUNS);
-    let mut retry = Some(explorer.baseline());
+    let mut scheduler = Scheduler::new(&mut explorer, Duration::from_secs(50), 1..=SEARCH_RUNS);
     explorer.report_mut().ending = Ending::Complete;
-    loop {
-        let next = match retry.take() {
-            None => agenda.next(&mut explorer, Duration::ZERO, 0, |_| true),
-            retry => Poll::Ready(retry),
-        };
-        let Poll::Ready(Some(trial)) = next else {
-            break;
-        };
+    while let Poll::Ready(Some(trial)) = scheduler.next(&mut explorer, Duration::ZERO, 1, &|_| true)
+    {
         let plan = explorer
             .plan(&trial, Path::new("plan.yaml"))
             .expect("a plan");
         let result = under_faults(&run(&plan, explorer.runs_alone(&trial)), &plan);
         let is_overloaded = result.verdict == Verdict::CouldNotRun;
         let recorded = explorer.record(&trial, &plan, &result, trial.length(), is_overloaded);
-        retry = recorded.retry;
+        scheduler.note_end(&mut explorer, &trial, trial.length(), recorded.retry);
         if result.verdict == Verdict::Interrupted {
             explorer.report_mut().ending = Ending::Unfinished;
             break;

@@ -7,7 +7,7 @@ use crate::plan::Plan;
 use crate::plan::error::suggest_or_list;
 use crate::plan::lower::Lowering;
 use crate::plan::raw::RawEntry;
-use crate::system::Description;
+use crate::system::{Description, Release};
 
 impl Lowering {
     /// Checks that the description identifies the program that `program` replaces.
@@ -17,6 +17,10 @@ impl Lowering {
         node: Option<RawEntry>,
         program: &str,
     ) {
+        if let Some(release) = Release::from_placeholder(program) {
+            self.check_release_target(node);
+            return self.check_release(entry, release);
+        }
         let description = self.system.as_ref().and_then(|system| system.description());
         let Some(description) = description else {
             return;

@@ -67,6 +67,7 @@ impl Lowering {
             raw.syncs,
             raw.renames,
             raw.removes,
+            raw.reaches,
         ];
         let mut events = events.into_iter().flatten();
         let (first, second) = (events.next(), events.next());
@@ -189,7 +190,14 @@ impl Lowering {
         };
         let allows_once = |when: &Trigger| when.from.is_some() || when.awaited_text().is_some();
         let is_once = fault.times == 1 && when.is_some_and(allows_once);
-        if !is_match && !is_once {
+        if fault.rearms() && matches!(when.and_then(Trigger::activity), Some(Activity::Reaches(_)))
+        {
+            self.errors.error_with_help(
+                times.key.span,
+                "`reaches` fires only once",
+                "a server reports only the first time that it reaches an assertion",
+            );
+        } else if !is_match && !is_once {
             let help = "set the interval between firings: every: 5s";
             self.errors
                 .error_with_help(times.key.span, "`times` needs `every`", help);
@@ -273,6 +281,8 @@ impl Lowering {
                 return Some(TriggerEvent::Prints { server, text });
             }
             Activity::Prints(text)
+        } else if key == "reaches" {
+            Activity::Reaches(self.text(pattern)?.to_owned())
         } else {
             Activity::File(self.file_activity(entry, pattern, raw.stage)?)
         };
@@ -284,7 +294,7 @@ impl Lowering {
         }))
     }
 
-    fn file_activity(
+    pub(in crate::plan::lower) fn file_activity(
         &mut self,
         entry: RawEntry,
         pattern: RawEntry,
@@ -326,6 +336,7 @@ impl Lowering {
     ) -> Option<(WatchedServer, RawEntry<'a>)> {
         let example = match key {
             "prints" => "prints: {s2: \"installing snapshot\"}".to_owned(),
+            "reaches" => "reaches: {any: \"a snapshot is sent\"}".to_owned(),
             key => format!("{key}: {{any: \"wal/*\"}}"),
         };
         if !self.system_classes().contains(&SystemClass::InHosts) {

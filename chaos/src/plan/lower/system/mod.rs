@@ -9,6 +9,7 @@ mod node_options;
 mod operator;
 mod placeholders;
 mod program_overrides;
+mod releases;
 mod roles;
 mod server_spec;
 mod survives;
@@ -120,6 +121,8 @@ impl Lowering {
             workloads,
             claims,
             survives: Default::default(),
+            events: Default::default(),
+            previous: None,
             crash: raw
                 .crash
                 .and_then(|raw_entry| self.crash(raw_entry, CrashSettings::default()))
@@ -142,6 +145,10 @@ impl Lowering {
         }
         self.check_roles(&declared, &description, source);
         self.survives(raw.survives, &mut description);
+        description.events = self.events(raw.events, raw.require, &Default::default());
+        description.previous = raw
+            .previous
+            .and_then(|entry| self.previous(entry, &description));
         self.check_images(&description, &raw);
         description.share_options();
         description.needs = self.needs(raw.needs, &description.here);

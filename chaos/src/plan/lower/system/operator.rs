@@ -177,7 +177,7 @@ impl Lowering {
         command.map_or_else(Vec::new, |Command(args)| args)
     }
 
-    pub(super) fn is_set(&mut self, entry: Option<RawEntry>) -> bool {
+    pub(in crate::plan::lower) fn is_set(&mut self, entry: Option<RawEntry>) -> bool {
         entry.and_then(|entry| self.parse_scalar(entry, crate::units::boolean)) == Some(true)
     }
 }

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use paxosctl_engine::checker;
-use paxosctl_engine::run::{self as run_loop, RunOutcome};
+use paxosctl_engine::fail_fast;
+use paxosctl_engine::run::RunOutcome;
 use paxosctl_engine::under_test::Backend;
 use paxosctl_sim::{Options, Summary, Supervisor, guest};
 
@@ -142,10 +142,9 @@ fn record() -> Result<Option<String>, Failure> {
         guest::stop_after(time.saturating_sub(backend.now()));
     }
     let (outcome, truncated) = save::record_history(&dir, |sink, is_full| {
-        run_loop::run(
+        fail_fast::run(
             &plan,
             seed,
-            checker::state_tracker(&plan),
             &mut *backend,
             &mut |line| sink(&line),
             &mut |progress| send(&Message::Progress(progress.into())),

@@ -24,7 +24,7 @@ use paxosctl_engine::result::{Reason, Verdict};
 use paxosctl_engine::run as run_loop;
 use paxosctl_engine::system::UidMode;
 use paxosctl_engine::under_test::ExecutionMode;
-use paxosctl_hosts::{Disk, Host, HostError, HostSpec, Network};
+
 use paxosctl_sim::Summary;
 use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
@@ -34,7 +34,7 @@ use crate::program::backend::external;
 use crate::program::commands::check_run::{self, CheckedRun};
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
-use crate::program::process::nth_address;
+
 use crate::program::progress::{RunProgress, Update};
 use crate::program::state::{Execution, RunDir, RunLocation};
 pub use inside::serve_simulation;
@@ -87,23 +87,6 @@ pub(in crate::program::commands) fn refusal(plan: &Plan) -> Option<&'static str>
     let has_many_ids = specs.any(|spec| spec.container.ids == Some(UidMode::Many));
     paxosctl_sim::UNSUPPORTED
         .or(has_many_ids.then_some("a simulation has one user ID, so it cannot run `ids: many`"))
-}
-
-/// The setting of this machine that keeps the plan's hosts from starting, if there is one.
-fn machine_problem(plan: &Plan) -> Option<HostError> {
-    let root = tempfile::tempdir().ok()?;
-    let dir = root.path().join("s1");
-    fs::create_dir(&dir).ok()?;
-    let mut spec = HostSpec::new("s1", nth_address(0, 0), &dir);
-    spec.disk = plan
-        .needs_disks()
-        .then(|| Disk::new(&dir, &root.path().join("undo")))
-        .transpose()
-        .ok()?;
-    let started = Network::start(0).and_then(|network| Host::start(&network, &spec).map(drop));
-    started
-        .err()
-        .filter(|error| matches!(error, HostError::Machine { .. }))
 }
 
 fn start_failure(error: io::Error) -> Failure {
@@ -187,17 +170,21 @@ impl DeterministicRun<'_> {
         // Inside its namespaces, the simulation cannot tell what this machine lacks.
         if recorded.is_err()
             && needs_hosts
-            && let Some(problem) = machine_problem(plan)
+            && let Some(problem) = super::machine::problem(plan.needs_disks(), false)
         {
             recorded = Err(problem.to_string());
         }
-        let checked = match &recorded {
+        let mut checked = match &recorded {
             Ok(_) => check_run::saved_run(&dir, plan)?,
             Err(reason) => self.could_not_run(
                 reason.replace(inside::RUN_DIR, &dir.path().to_string_lossy()),
                 execution,
             ),
         };
+        if self.original.is_some() {
+            // The plan's recorded path may lead to another checkout.
+            checked.result.command = Execution::replay_command(&dir);
+        }
         if checked.result.passed() && plan.system.description().is_some() {
             // A replay makes the data again.
             let _ = external::remove_data(plan, &dir.nodes());

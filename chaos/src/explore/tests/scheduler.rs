@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::task::Poll;
 
 use super::*;
-use crate::explore::Agenda;
+use crate::explore::Facility;
+use crate::explore::Scheduler;
 use crate::explore::summary::evidence::ModeStatus;
+use crate::explore::summary::obligations::Need;
 use crate::result::InconclusiveCause;
 use crate::workload::Model;
 
@@ -13,7 +15,7 @@ const LIMIT: Duration = Duration::from_secs(600);
 
 /// Explores for ten minutes. A failover and the start of a cluster take these numbers of seconds. Returns the report,
 /// and each trial with the time of its start.
-fn explore(
+pub(super) fn explore(
     subject: Subject,
     [failover, start]: [u64; 2],
     jobs: usize,
@@ -21,26 +23,12 @@ fn explore(
 ) -> (Exploration, Vec<(Duration, Trial)>) {
     let [failover, start] = [failover, start].map(Duration::from_secs);
     let mut explorer = Explorer::new(subject, 1, None);
-    let finish = |explorer: &mut Explorer, trial: &Trial| {
-        let plan = plan_of(explorer, trial);
-        let recorded = explorer.record(trial, &plan, &run(&plan), trial.length() + start, false);
-        explorer.record_failover(trial, &[failover; 3]);
-        explorer.due.extend(recorded.retry);
-        trial.length() + start
-    };
-    let baseline = explorer.baseline();
-    let mut now = finish(&mut explorer, &baseline);
-    for trial in explorer.failover_trials(0, LIMIT) {
-        now += finish(&mut explorer, &trial) / jobs.min(2) as u32;
-    }
-    let mut agenda = Agenda::new(&mut explorer, LIMIT, jobs, 1..);
+    let (mut scheduler, mut now) = (Scheduler::new(&mut explorer, LIMIT, 1..), Duration::ZERO);
     let (mut running, mut started) = (Vec::new(), Vec::new());
     loop {
         while running.len() < jobs
             && let Poll::Ready(Some(trial)) =
-                agenda.next(&mut explorer, now, running.len(), |time| {
-                    now + time <= LIMIT
-                })
+                scheduler.next(&mut explorer, now, jobs, &|time| now + time <= LIMIT)
         {
             started.push((now, trial.clone()));
             running.push((now + trial.length() + start, trial));
@@ -51,12 +39,31 @@ fn explore(
             return (explorer.report, started);
         };
         now = end;
-        finish(&mut explorer, &trial);
+        let plan = plan_of(&explorer, &trial);
+        let recorded = explorer.record(&trial, &plan, &run(&plan), trial.length() + start, false);
+        explorer.record_failover(&trial, &[failover; 3]);
+        scheduler.note_end(
+            &mut explorer,
+            &trial,
+            Duration::from_secs_f64(trial.candidate.effort() / 1000.0),
+            recorded.retry,
+        );
     }
 }
 
-fn holds(plan: &Plan) -> RunResult {
-    result(plan, Outcome::Holds)
+/// A scheduler whose baseline has run.
+fn after_baseline(explorer: &mut Explorer, runs: u64) -> Scheduler {
+    let mut scheduler = Scheduler::new(explorer, LIMIT, 1..=runs);
+    let baseline = next(&mut scheduler, explorer, 1).expect("the baseline");
+    scheduler.note_end(explorer, &baseline, Duration::ZERO, None);
+    scheduler
+}
+
+fn next(scheduler: &mut Scheduler, explorer: &mut Explorer, jobs: usize) -> Option<Trial> {
+    match scheduler.next(explorer, Duration::ZERO, jobs, &|_| true) {
+        Poll::Ready(trial) => trial,
+        Poll::Pending => None,
+    }
 }
 
 #[test]
@@ -105,10 +112,17 @@ fn a_system_whose_runs_take_minutes_gets_a_verdict() {
 #[test]
 fn a_calibration_that_overruns_leaves_its_other_trials_to_screenings() {
     let mut explorer = calibrated(described(3, ""), 1);
-    let mut agenda = Agenda::new(&mut explorer, LIMIT, 1, 1..);
+    explorer.profile.has_disks = Some(false);
+    let mut scheduler = after_baseline(&mut explorer, 9);
+    let first = next(&mut scheduler, &mut explorer, 1).expect("a trial");
+    scheduler.note_end(&mut explorer, &first, Duration::ZERO, None);
     explorer.report.reach.calibration_us = crate::history::micros(LIMIT / 5);
-    let next = agenda.next(&mut explorer, LIMIT / 5, 0, |_| true);
-    assert!(matches!(next, Poll::Ready(Some(trial)) if trial.purpose == Purpose::Screening));
+    assert_eq!(
+        next(&mut scheduler, &mut explorer, 1)
+            .expect("a trial")
+            .purpose,
+        Purpose::Screening
+    );
 }
 
 #[test]
@@ -154,12 +168,15 @@ fn a_violation_in_a_smaller_cluster_prevents_a_pass() {
 }
 
 #[test]
-fn saturating_runs_do_not_overlap() {
-    let (_, mut started) = explore(built_in("etcd"), [1, 3], 4, holds);
-    started.retain(|(_, trial)| trial.saturated.is_some());
-    assert!(started.len() > 3);
+fn saturating_runs_keep_their_share_of_the_cost_and_do_not_overlap() {
+    let (_, mut started) = explore(built_in("etcd"), [1, 3], 12, holds);
+    let cost =
+        |trials: &[(Duration, Trial)]| trials.iter().map(|it| it.1.candidate.effort()).sum::<f64>();
+    let all = cost(&started);
+    started.retain(|(_, trial)| trial.candidate.is_saturating);
+    assert!((0.1..0.3).contains(&(cost(&started) / all)));
     for pair in started.windows(2) {
-        assert!(pair[1].0 >= pair[0].0 + pair[0].1.length() * 2);
+        assert!(pair[1].0 >= pair[0].0 + pair[0].1.length());
     }
 }
 
@@ -218,9 +235,8 @@ fn a_search_with_few_runs_tries_progress_and_reports_a_client_without_it() {
         (Outcome::NotJudged, ModeStatus::LeftOut),
     ] {
         let mut explorer = calibrated(built_in("etcd"), 1);
-        let mut agenda = Agenda::new(&mut explorer, LIMIT, 1, 1..=2);
-        while let Poll::Ready(Some(trial)) = agenda.next(&mut explorer, Duration::ZERO, 0, |_| true)
-        {
+        let mut scheduler = after_baseline(&mut explorer, 2);
+        while let Some(trial) = next(&mut scheduler, &mut explorer, 1) {
             let plan = plan_of(&explorer, &trial);
             let mut result = holds(&plan);
             if trial.body().contains("progress: true") {
@@ -229,7 +245,7 @@ fn a_search_with_few_runs_tries_progress_and_reports_a_client_without_it() {
                 result.checks.push(check);
             }
             let recorded = explorer.record(&trial, &plan, &result, trial.length(), false);
-            explorer.due.extend(recorded.retry);
+            scheduler.note_end(&mut explorer, &trial, Duration::ZERO, recorded.retry);
         }
         assert_eq!(
             explorer.report.evidence.modes["watch with progress"],
@@ -241,8 +257,8 @@ fn a_search_with_few_runs_tries_progress_and_reports_a_client_without_it() {
 #[test]
 fn infrequent_notifications_are_checked_under_faults() {
     let mut explorer = calibrated(built_in("etcd"), 1);
-    let mut agenda = Agenda::new(&mut explorer, LIMIT, 1, 1..=2);
-    while let Poll::Ready(Some(trial)) = agenda.next(&mut explorer, Duration::ZERO, 0, |_| true) {
+    let mut scheduler = after_baseline(&mut explorer, 2);
+    while let Some(trial) = next(&mut scheduler, &mut explorer, 1) {
         let plan = plan_of(&explorer, &trial);
         let mut result = holds(&plan);
         if trial.body().contains("progress: true") {
@@ -253,38 +269,132 @@ fn infrequent_notifications_are_checked_under_faults() {
             (result.checks).push(CheckResult::new("watch-progress", outcome, String::new()));
         }
         let recorded = explorer.record(&trial, &plan, &result, trial.length(), false);
-        explorer.due.extend(recorded.retry);
+        scheduler.note_end(&mut explorer, &trial, Duration::ZERO, recorded.retry);
     }
     let mut decisions = explorer.report.evidence.decisions.iter();
     assert!(decisions.any(|it| it.check == "watch-progress" && !it.is_open()));
 }
 
 #[test]
-fn a_short_search_uses_every_strategy() {
-    for seed in 0..10 {
-        let explorer = calibrated(built_in("etcd"), seed);
-        let trials = (1..=34).filter_map(|number| explorer.search(number));
-        let strategies: BTreeSet<String> = trials.map(|trial| trial.describe()).collect();
-        assert_eq!(strategies.len(), 9, "seed {seed}: {strategies:?}");
-    }
+fn a_search_combines_the_values_of_its_dimensions() {
+    let (_, started) = explore(built_in("etcd"), [1, 3], 8, holds);
+    let pairs = |dimensions: [&str; 2]| {
+        let values = started.iter().map(|(_, trial)| {
+            Vec::from_iter(trial.choices.iter().filter(|it| dimensions.contains(&it.0)))
+        });
+        BTreeSet::from_iter(values.filter(|it| it.len() == 2)).len()
+    };
+    // Of 8 × 4, 4 × 5 and 7 × 8, not counting saturating loads.
+    assert!(
+        pairs(["strategy", "epilogue"]) >= 28
+            && pairs(["volume", "action"]) >= 19
+            && pairs(["workload", "strategy"]) >= 40
+    );
 }
 
 #[test]
-fn concurrent_runs_do_not_all_take_the_workload_that_has_had_no_faults() {
-    let mut explorer = calibrated(built_in("etcd"), 1);
-    explorer.profile.workloads = vec![Model::Set, Model::Mutex];
-    explorer.faulted = ["set".to_owned()].into();
-    let mut agenda = Agenda::new(&mut explorer, LIMIT, 8, 1..);
-    let mut workloads = Vec::new();
-    while workloads.len() < 8 {
-        let Poll::Ready(Some(trial)) = agenda.next(&mut explorer, Duration::ZERO, 0, |_| true)
-        else {
-            panic!("the search has ended");
-        };
-        workloads.extend(trial.is_search().then_some(trial.candidate.workload));
+fn an_obligation_has_one_run_at_a_time_and_a_few_in_all() {
+    let (report, started) = explore(built_in("etcd"), [1, 3], 8, |plan| {
+        match plan.workload == Model::Mutex && !plan.faults.is_empty() {
+            true => result(plan, Outcome::Inconclusive),
+            false => holds(plan),
+        }
+    });
+    assert!(report.reasons()[0].starts_with("no run of mutex with faults"));
+    let is_proposed = |trial: &Trial| {
+        trial.candidate.workload == Model::Mutex
+            && matches!(trial.need, Some(Need::Check { kind: None, .. }))
+    };
+    let proposed = Vec::from_iter(started.iter().filter(|it| is_proposed(&it.1)));
+    assert_eq!(proposed.len(), 4);
+    assert!(
+        proposed
+            .windows(2)
+            .all(|pair| pair[1].0 > pair[0].0 + pair[0].1.length())
+    );
+}
+
+#[test]
+fn a_waiting_run_holds_up_nothing_but_its_fault_kind() {
+    let mut explorer = calibrated(described(3, "survives: [kill, pause]"), 1);
+    let mut scheduler = after_baseline(&mut explorer, 20);
+    let calibration = Vec::from_iter(std::iter::from_fn(|| {
+        next(&mut scheduler, &mut explorer, 8)
+    }));
+    assert!(!calibration.iter().any(Trial::is_search));
+    scheduler.note_waiting(&alone(&explorer, "kill"));
+    let search = Vec::from_iter(
+        std::iter::from_fn(|| next(&mut scheduler, &mut explorer, 8)).filter(Trial::is_search),
+    );
+    assert_eq!(search.len(), 20);
+    assert!(
+        search
+            .iter()
+            .all(|it| it.candidate.kinds() == ["pause"].into())
+    );
+}
+
+#[test]
+fn only_a_run_that_decides_the_verdict_outlasts_the_time_limit() {
+    let mut explorer = calibrated(described(3, "survives: [kill]"), 1);
+    record_search(&mut explorer, 8, holds);
+    let trial = explorer.search(9).expect("a trial");
+    assert!(
+        explorer.awaits(&trial, true)
+            && !explorer.awaits(&trial, false)
+            && !explorer.awaits(&alone(&explorer, "pause"), true)
+    );
+    assert_eq!(explorer.report.verdict(), Verdict::Pass);
+    explorer.record_unrecovered(&trial);
+    assert_eq!(explorer.report.verdict(), Verdict::Inconclusive);
+    record_search(&mut explorer, 1, |plan| result(plan, Outcome::Violated));
+    assert!(!explorer.awaits(&trial, true));
+}
+
+#[test]
+fn a_known_finding_takes_few_runs() {
+    let is_hit =
+        |kinds: &BTreeSet<&str>| kinds.contains("power_off") && kinds.contains("partition");
+    let [unknown, known] = [Outcome::Holds, Outcome::Violated].map(|outcome| {
+        let (_, started) = explore(described(3, ""), [1, 3], 8, |plan| {
+            result(
+                plan,
+                if is_hit(&kinds_of(plan).into_iter().collect()) {
+                    outcome
+                } else {
+                    Outcome::Holds
+                },
+            )
+        });
+        started
+            .iter()
+            .filter(|it| is_hit(&it.1.candidate.kinds()))
+            .count()
+    });
+    assert!(known * 3 < unknown, "{known} of {unknown}");
+}
+
+#[test]
+fn a_machine_without_breakable_disks_searches_the_other_kinds() {
+    let mut explorer = calibrated(described(3, ""), 1);
+    let note = explorer
+        .do_without(Facility::BreakableDisks, "no /dev/fuse")
+        .expect("a note");
+    assert!(note.contains("`power_off`") && note.ends_with("no /dev/fuse"));
+    let mut scheduler = after_baseline(&mut explorer, 20);
+    while let Some(trial) = next(&mut scheduler, &mut explorer, 1) {
+        assert!(!trial.candidate.has_disks(), "{}", trial.body());
+        record(&mut explorer, &trial, holds);
+        scheduler.note_end(&mut explorer, &trial, Duration::ZERO, None);
     }
-    assert_eq!(workloads[0], Model::Mutex);
-    assert!(workloads.contains(&Model::Set));
+    let reasons = explorer.report.reasons();
+    assert!(
+        reasons.len() == 3
+            && reasons
+                .iter()
+                .all(|it| it.contains("could not be injected")),
+        "{reasons:?}"
+    );
 }
 
 #[test]

@@ -1,0 +1,57 @@
+//! Tests of searches that require an event.
+
+use super::scheduler::explore;
+use super::*;
+
+#[test]
+fn a_required_event_must_occur_in_a_decided_run_of_the_current_release_under_claimed_faults() {
+    type Occurs = fn(&Plan) -> bool;
+    let cases: [(Occurs, Outcome, Verdict); 6] = [
+        (|plan| plan.name == "run-1", Outcome::Holds, Verdict::Pass),
+        (
+            |plan| plan.name == "run-1",
+            Outcome::Inconclusive,
+            Verdict::Inconclusive,
+        ),
+        (
+            |plan| plan.name == "run-1",
+            Outcome::Violated,
+            Verdict::Violated,
+        ),
+        (
+            |plan| kinds_of(plan).contains(&"pause"),
+            Outcome::Holds,
+            Verdict::Inconclusive,
+        ),
+        (
+            |plan| !plan.release.is_current(),
+            Outcome::Holds,
+            Verdict::Inconclusive,
+        ),
+        (|_| false, Outcome::Holds, Verdict::Inconclusive),
+    ];
+    for (occurs, outcome, verdict) in cases {
+        let subject = described(
+            3,
+            "survives: [kill], previous: old, events: {restored: restored, other: other}, require: [restored]",
+        );
+        let (report, started) = explore(subject, [1, 3], 2, |plan| {
+            assert!(plan.required_events().is_empty());
+            match occurs(plan) {
+                true => RunResult {
+                    events: [("restored".to_owned(), 1)].into(),
+                    ..result(plan, outcome)
+                },
+                false => holds(plan),
+            }
+        });
+        let report = Exploration::from_json(&report.json()).expect("a report");
+        assert_eq!(report.verdict(), verdict, "{:?}", report.reasons());
+        assert_eq!(
+            report.reasons().concat().contains("`restored`"),
+            verdict == Verdict::Inconclusive
+        );
+        let first = started.iter().find(|it| it.1.is_search()).expect("a run");
+        assert_eq!(first.1.purpose, Purpose::Search("outage"));
+    }
+}

@@ -1,0 +1,116 @@
+//! Lowers `events` and `require`, in a description and in a plan.
+
+use super::Lowering;
+use crate::plan::raw::{KeyMap, RawEntry, RawPlan};
+use crate::plan::yaml::Content;
+use crate::plan::{PlanEvents, Requirement};
+use crate::system::{EventSource, Events, NamedEvent};
+
+const KEYS: [&str; 6] = [
+    "prints", "creates", "syncs", "renames", "removes", "reaches",
+];
+const EXAMPLE: &str = "events: {restored: {prints: \"installed a snapshot\"}}";
+/// Each pattern is searched for in all output.
+const MAX_PATTERNS: usize = 200;
+
+impl Lowering {
+    pub(super) fn plan_events(&mut self, raw: &RawPlan) -> PlanEvents {
+        let Some(description) = self.system.as_ref().and_then(|it| it.description()) else {
+            return PlanEvents::default();
+        };
+        let inherited = description.events.clone();
+        let is_waived = raw
+            .require
+            .is_some_and(|it| it.value.content == Content::List(Vec::new()));
+        PlanEvents {
+            own: self.events(raw.events, raw.require.filter(|_| !is_waived), &inherited),
+            requirement: if is_waived {
+                Requirement::Waived
+            } else {
+                Requirement::Run
+            },
+        }
+    }
+
+    /// `require` may also name the `inherited` events.
+    pub(super) fn events(
+        &mut self,
+        named: Option<RawEntry>,
+        require: Option<RawEntry>,
+        inherited: &Events,
+    ) -> Events {
+        let mut events = Events::default();
+        let mut known = Vec::from_iter(inherited.named.keys().map(String::as_str));
+        if let Some(named) = named {
+            for (name, entry) in self.pairs(named, EXAMPLE) {
+                known.push(name);
+                events
+                    .named
+                    .extend(self.named_event(entry).map(|it| (name.to_owned(), it)));
+            }
+            if events
+                .named
+                .values()
+                .map(|it| it.patterns.len())
+                .sum::<usize>()
+                > MAX_PATTERNS
+            {
+                self.errors.error_with_help(
+                    named.key.span,
+                    "too many events",
+                    format!("the maximum is {MAX_PATTERNS} texts and patterns"),
+                );
+            }
+        }
+        if let Some(require) = require {
+            events.required = self.known_names(
+                require,
+                str::to_owned,
+                &known,
+                "no event is named",
+                &format!("define it: {EXAMPLE}"),
+            );
+        }
+        events
+    }
+
+    fn named_event(&mut self, entry: RawEntry) -> Option<NamedEvent> {
+        let (key, entry) = match entry.value.is_map() {
+            true => {
+                let errors = self.errors.count();
+                let raw = KeyMap::read(entry.value, "an event", &KEYS, false, &mut self.errors)
+                    .filter(|_| self.errors.count() == errors)?;
+                let given =
+                    Vec::from_iter(KEYS.iter().filter_map(|key| Some((*key, raw.get(key)?))));
+                let [one] = given[..] else {
+                    self.errors.error_with_help(
+                        entry.value.span,
+                        "an event has exactly one key",
+                        format!("write one of {}", KEYS.join(", ")),
+                    );
+                    return None;
+                };
+                one
+            }
+            false => ("prints", entry),
+        };
+        let (source, errors) = (EventSource::from_key(key), self.errors.count());
+        let mut patterns = Vec::new();
+        for value in self.texts(entry) {
+            if source.is_file() {
+                self.file_activity(entry, RawEntry { value, ..entry }, None)?;
+            }
+            patterns.push(value.text()?.trim_end_matches('\n').to_owned());
+        }
+        if self.errors.count() == errors
+            && (patterns.is_empty() || patterns.iter().any(|it| it.trim().is_empty()))
+        {
+            self.errors.error_with_help(
+                entry.value.span,
+                "the event is empty",
+                format!("write {EXAMPLE}"),
+            );
+        }
+        Some(NamedEvent { source, patterns })
+    }
+}

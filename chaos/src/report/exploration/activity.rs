@@ -1,0 +1,111 @@
+//! Describes what the servers did during a search.
+
+use paxosctl_judge::OrderBy;
+
+use super::Exploration;
+use crate::explore::summary::activity::EventCoverage;
+use crate::explore::{SCREENING, mentions_protocol};
+use crate::report::table::{ReportTable, Tone};
+use crate::report::text::{count, grouped};
+
+use super::render::row;
+
+impl Exploration {
+    fn fault_events(&self) -> Vec<(&String, &EventCoverage)> {
+        self.activity
+            .events
+            .iter()
+            .filter(|(_, it)| !it.without_faults)
+            .collect()
+    }
+
+    /// The measures with their names.
+    pub(super) fn activity_lines(&self) -> Vec<(&'static str, String)> {
+        let (activity, mut lines) = (&self.activity, Vec::new());
+        if self.strategies.keys().eq([SCREENING]) {
+            lines.push((
+                "depth",
+                "only screenings ran, so no faults overlapped; allow more time with --for"
+                    .to_owned(),
+            ));
+        }
+        if activity.is_empty() {
+            return lines;
+        }
+        lines.extend(self.evidence.upgrades.map(|runs| {
+            (
+                "a rolling upgrade alone",
+                if runs > 0 { "passed" } else { "never passed" }.to_owned(),
+            )
+        }));
+        lines.push((
+            "leader changes",
+            activity
+                .leader_changes
+                .map_or("unknown without a `leader` probe".to_owned(), grouped),
+        ));
+        let comparison = ["converged", "convergence"]
+            .iter()
+            .find_map(|it| self.checks.get(*it));
+        lines.push((
+            "replicas' states",
+            comparison.map_or("not compared; that takes a `digest`".to_owned(), |it| {
+                format!("compared in {}", count(it.runs, "run"))
+            }),
+        ));
+        let named = activity.named.iter().map(|(name, it)| match it.runs {
+            0 => format!("{name} (never)"),
+            runs => format!("{name} ({})", count(runs, "run")),
+        });
+        lines.extend(
+            (!activity.named.is_empty())
+                .then(|| ("named events", Vec::from_iter(named).join(", "))),
+        );
+        if activity.runs > 0 {
+            let (all, after) = (activity.events.len(), self.fault_events());
+            let met = after.iter().filter(|(_, it)| !it.faults.is_empty()).count();
+            lines.push(("events", format!("{all} distinct; {} only in runs with faults, of which {met} met a further fault", after.len())));
+            lines.push((
+                "new events",
+                match activity.late_events() {
+                    0 => "none in the last quarter of the runs".to_owned(),
+                    late => format!("still appearing, {late} in the last quarter of the runs"),
+                },
+            ));
+        }
+        lines
+    }
+
+    /// At most `limit` of the events that only runs with faults had. Recurring steps of a protocol come first, the rarest at the top.
+    pub(super) fn event_table(&self, limit: usize) -> ReportTable {
+        let mut events = self.fault_events();
+        events.order_by(|(event, it)| (it.runs == 1, !mentions_protocol(event), it.runs));
+        let rows = events.iter().take(limit).map(|(event, it)| {
+            let (tone, faults) = match it.faults.is_empty() {
+                true => (Tone::Faint, "none".to_owned()),
+                false => (
+                    Tone::Plain,
+                    Vec::from_iter(it.faults.iter().cloned()).join(", "),
+                ),
+            };
+            row(tone, [(*event).clone(), faults, grouped(it.runs)])
+        });
+        let rest = (events.len() > limit).then(|| {
+            row(
+                Tone::Faint,
+                [
+                    format!("{} more in the HTML and JSON reports", events.len() - limit),
+                    String::new(),
+                    String::new(),
+                ],
+            )
+        });
+        ReportTable {
+            title: "Events only in runs with faults",
+            header: vec!["event", "further faults", "runs"],
+            right: vec![2],
+            wraps: vec![0, 1],
+            rows: rows.chain(rest).collect(),
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Named events: steps of the servers that reports count, and that a pass may require.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The keys `events` and `require` of a description or a plan.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Events {
+    pub named: BTreeMap<String, NamedEvent>,
+    pub required: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NamedEvent {
+    pub source: EventSource,
+    /// Alternative texts, file patterns or assertions.
+    pub patterns: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum EventSource {
+    Output,
+    /// A file operation, by its key in a plan.
+    File(String),
+    Assertion,
+}
+
+impl EventSource {
+    pub(crate) fn from_key(key: &str) -> EventSource {
+        match key {
+            "prints" => EventSource::Output,
+            "reaches" => EventSource::Assertion,
+            key => EventSource::File(key.to_owned()),
+        }
+    }
+
+    /// The key in `when` and in `events`.
+    pub(crate) fn key(&self) -> &str {
+        match self {
+            EventSource::Output => "prints",
+            EventSource::File(key) => key,
+            EventSource::Assertion => "reaches",
+        }
+    }
+
+    pub(crate) fn is_file(&self) -> bool {
+        matches!(self, EventSource::File(_))
+    }
+}
+
+/// ``prints `installed a snapshot` ``
+impl fmt::Display for NamedEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} `{}`",
+            self.source.key(),
+            self.patterns.join("` or `")
+        )
+    }
+}

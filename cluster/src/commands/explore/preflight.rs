@@ -1,0 +1,43 @@
+//! Finds what this machine lacks before the first run, so that the search names it at once and does without it.
+
+use paxosctl_engine::explore::Facility;
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::system::Release;
+
+use super::super::run::machine;
+use crate::program::backend::common::programs::is_installed;
+
+/// Each missing facility, with the reason. If no host starts at all, the first run reports that.
+pub(super) fn missing(plan: &Plan, is_simulated: bool) -> Vec<(Facility, String)> {
+    let system = &plan.system;
+    let has_hosts = system.description().is_some();
+    if system.maelstrom().is_some()
+        || (is_simulated && system.has_simulator())
+        || (has_hosts && machine::problem(false, false).is_some())
+    {
+        return Vec::new();
+    }
+    let mut missing = Vec::from_iter(
+        machine::problem(true, false).map(|it| (Facility::BreakableDisks, it.to_string())),
+    );
+    if has_hosts && !is_simulated {
+        missing.extend(machine::problem(false, true).map(|it| (Facility::Clocks, it.to_string())));
+    }
+    if system
+        .description()
+        .is_some_and(|it| it.images().is_empty())
+    {
+        let programs = Plan {
+            release: Release::Previous,
+            ..plan.clone()
+        }
+        .replacement_programs();
+        missing.extend(
+            programs
+                .iter()
+                .filter(|it| !is_installed(it))
+                .map(|it| (Facility::PreviousRelease, format!("{it} is not installed"))),
+        );
+    }
+    missing
+}
