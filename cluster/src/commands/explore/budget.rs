@@ -40,7 +40,7 @@ impl Budget {
 
     /// Whether even the longest allowed overrun has passed.
     pub fn is_spent(&self) -> bool {
-        self.elapsed().saturating_sub(self.limit) >= grace(self.limit)
+        self.elapsed() >= self.limit.saturating_add(grace(self.limit))
     }
 }
 
@@ -68,5 +68,11 @@ mod tests {
             let fits = expected <= allowance(limit, elapsed, expected);
             assert_eq!(fits, starts, "{expected:?} after {elapsed:?}");
         }
+    }
+
+    #[test]
+    fn a_limit_without_a_grace_period_is_not_spent_at_once() {
+        assert!(!Budget::start(Duration::from_secs(30)).is_spent());
+        assert!(Budget::start(Duration::ZERO).is_spent());
     }
 }
