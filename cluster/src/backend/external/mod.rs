@@ -174,6 +174,12 @@ impl ExternalBackend {
         index.ok_or_else(|| StartError::Description(format!("no server {name}")))
     }
 
+    /// The history's time zero on the monotonic clock. An estimate from two clock readings is too early if the thread is preempted
+    /// between them, and acknowledgements then seem to precede their syncs.
+    pub(crate) fn time_origin(&self) -> Duration {
+        self.ready.unwrap_or_else(monotonic)
+    }
+
     /// Starts recording all changes to the servers' disks.
     ///
     /// # Errors

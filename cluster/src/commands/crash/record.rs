@@ -33,7 +33,6 @@ use super::super::event_format::count;
 use super::super::run::save;
 use super::service::Service;
 use crate::program::backend::external::{ExternalBackend, InitialData, SmokeCluster};
-use crate::program::clock::monotonic;
 use crate::program::crash::{
     AckedState, RecordedRun, extend_loads, load_end, min_writes, needed_length, postpone_kill,
 };
@@ -201,7 +200,7 @@ impl Recorder<'_> {
         )?;
         let failed = |error| Failure::file("record", &nodes, error);
         target.record().map_err(failed)?;
-        let ready = monotonic() - paxosctl_engine::under_test::Backend::now(&target);
+        let ready = target.time_origin();
         let (mut lines, mut shortfall) = (Vec::new(), None);
         let mut service = Service::default();
         let (outcome, cut) = save::record_history(self.dir, |sink, is_full| {
