@@ -139,8 +139,10 @@ fn a_fault_strikes_exactly_before_or_after_a_file_operation() {
     }
     let counts = fs::read(workdir.path().join("run/nodes/file-operations.json"));
     let counts: Vec<Value> = serde_json::from_slice(&counts.expect("saved")).expect("JSON");
-    let renames = json!({"event": "renames", "file": "./steps/a.done", "count": 1});
-    assert!(counts.contains(&renames), "{counts:?}");
+    let is_rename = |row: &&Value| row["event"] == "renames" && row["file"] == "./steps/a.done";
+    let renames = counts.iter().find(is_rename).expect("a row");
+    assert_eq!(renames["count"], json!(1), "{counts:?}");
+    assert_eq!(renames["times_us"].as_array().map(Vec::len), Some(1));
 }
 
 #[apply(alone!)]
