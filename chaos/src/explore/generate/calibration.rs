@@ -198,20 +198,12 @@ impl Explorer {
         &self,
         name: String,
         purpose: Purpose,
-        (workload, mode): (Model, Mode),
+        workload: (Model, Mode),
         size: u16,
         length: f64,
     ) -> Trial {
-        let mut schedule = self.profile.schedule(self.profile.rng(&name), 1.0, size);
-        let layout = TrialLayout {
-            workload,
-            mode,
-            traffic: Traffic::CALIBRATION,
-            length,
-            own_faults: false,
-            seed: schedule.rng.random(),
-        };
-        self.profile.trial(name, purpose, schedule, layout)
+        let schedule = self.profile.schedule(self.profile.rng(&name), 1.0, size);
+        self.calibration_trial(name, purpose, Some(workload), schedule, length)
     }
 
     /// The trial of one kind alone. `workload` replaces the default.
