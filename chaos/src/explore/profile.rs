@@ -1,4 +1,4 @@
-//! What calibration has measured and admitted. Generators only read it.
+//! The results of calibration. Generators only read them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -14,7 +14,7 @@ pub struct PlanEvents {
     pub requirement: Requirement,
 }
 
-/// What must reach the required events.
+/// The scope in which the required events must occur.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Requirement {

@@ -39,7 +39,7 @@ pub(in crate::explore) const TAIL: f64 = 2.0;
 const SLOW_SHARE: f64 = 0.1;
 const STALL_SHARE: f64 = 0.4;
 
-/// What the scheduler rules out for the next run.
+/// The scheduler's constraints on the next run.
 #[derive(Debug, Clone, Default)]
 pub(in crate::explore) struct Limits {
     pub no_saturation: bool,

@@ -1,4 +1,4 @@
-//! What the servers did during a search.
+//! Server activity during a search.
 
 use std::collections::{BTreeMap, BTreeSet};
 

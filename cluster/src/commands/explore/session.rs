@@ -44,7 +44,7 @@ pub(super) struct Session<'a> {
     scheduler: Scheduler,
     jobs: Vec<Job>,
     failures_in_a_row: u32,
-    /// How much the saved passing run shows: its named events, whether it has faults, and whether it is of the search.
+    /// The rank of the saved passing run: its number of named events, whether it has faults, and whether it is a search run.
     passing: Option<(usize, bool, bool)>,
 }
 

@@ -24,7 +24,6 @@ use paxosctl_engine::result::{Reason, Verdict};
 use paxosctl_engine::run as run_loop;
 use paxosctl_engine::system::UidMode;
 use paxosctl_engine::under_test::ExecutionMode;
-
 use paxosctl_sim::Summary;
 use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
@@ -34,7 +33,6 @@ use crate::program::backend::external;
 use crate::program::commands::check_run::{self, CheckedRun};
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
-
 use crate::program::progress::{RunProgress, Update};
 use crate::program::state::{Execution, RunDir, RunLocation};
 pub use inside::serve_simulation;
