@@ -21,24 +21,28 @@ const EAGER_ATTEMPTS: u32 = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Attempts {
-    /// The runs that were started for each obligation, and those that have ended.
-    counts: BTreeMap<Need, [u32; 2]>,
+    runs: BTreeMap<Need, Runs>,
     /// The workloads that got a run with a single fault kind.
     pub simplified: BTreeSet<String>,
 }
 
+/// The runs for one obligation.
+#[derive(Debug, Clone, Copy, Default)]
+struct Runs {
+    started: u32,
+    ended: u32,
+}
+
 impl Attempts {
     pub fn note_start(&mut self, trial: &Trial) {
-        self.add(trial, 0);
+        if let Some(need) = &trial.need {
+            self.runs.entry(need.clone()).or_default().started += 1;
+        }
     }
 
     pub fn note_end(&mut self, trial: &Trial) {
-        self.add(trial, 1);
-    }
-
-    fn add(&mut self, trial: &Trial, column: usize) {
         if let Some(need) = &trial.need {
-            self.counts.entry(need.clone()).or_default()[column] += 1;
+            self.runs.entry(need.clone()).or_default().ended += 1;
         }
     }
 }
@@ -60,7 +64,8 @@ impl Explorer {
                 // One run serves all checks of a workload.
                 check.clear();
             }
-            let [started, ended] = self.attempts.counts.get(&need).copied().unwrap_or_default();
+            let Runs { started, ended } =
+                self.attempts.runs.get(&need).copied().unwrap_or_default();
             let is_event = matches!(need, Need::Event(_));
             let is_due = match is_event {
                 true => started == 0 || (turn > 0) == (started < EAGER_ATTEMPTS),

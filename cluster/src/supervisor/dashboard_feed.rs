@@ -54,7 +54,6 @@ type Positions = Box<dyn FnMut(&mut ExternalBackend) -> BTreeMap<String, u64> + 
 pub struct DashboardFeed {
     /// Time of the last poll by a dashboard.
     polled_at: Duration,
-    ready: Option<Duration>,
     positions: Positions,
     /// Number of client restarts, which selects its server. `None` while it is not running.
     turn: Option<u16>,
@@ -70,7 +69,7 @@ impl DashboardFeed {
     pub fn new() -> DashboardFeed {
         DashboardFeed {
             polled_at: Duration::ZERO,
-            ready: None,
+
             positions: Box::new(ExternalBackend::positions()),
             turn: None,
             last_ok_at: Duration::ZERO,
@@ -102,7 +101,7 @@ impl DashboardFeed {
         }
         let known = usize::try_from(since.saturating_sub(self.dropped)).unwrap_or(usize::MAX);
         Ok(DashboardData {
-            ready_us: micros(*self.ready.get_or_insert_with(|| monotonic() - system.now())),
+            ready_us: micros(system.time_origin()),
             packets: DashboardData::packet_counts(system.network()),
             positions: (self.positions)(system),
             has_client: self.turn.is_some(),

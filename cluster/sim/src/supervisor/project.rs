@@ -20,7 +20,7 @@ impl Project {
         let mounts = String::from_utf8_lossy(&mounts);
         let points = mounts
             .lines()
-            .filter_map(|line| Some(PathBuf::from(line.split(' ').nth(1)?.replace("\\040", " "))));
+            .filter_map(|line| Some(mount_point(line.split(' ').nth(1)?)));
         let below = points
             .filter(|it| it.starts_with(&root))
             .flat_map(|it| it.metadata());
@@ -42,6 +42,22 @@ impl Project {
     }
 }
 
+/// Decodes the four escapes of getmntent(3).
+fn mount_point(field: &str) -> PathBuf {
+    let escapes = [
+        (r"\040", " "),
+        (r"\011", "\t"),
+        (r"\012", "\n"),
+        (r"\134", "\\"),
+    ];
+    escapes
+        .iter()
+        .fold(field.to_owned(), |text, (escape, plain)| {
+            text.replace(escape, plain)
+        })
+        .into()
+}
+
 /// The inode number of the project's file at this canonical path.
 pub fn inode_of(path: &str) -> u64 {
     u64::from(crc32c::crc32c(path.as_bytes())) << 12 | path.len() as u64
@@ -50,5 +66,18 @@ pub fn inode_of(path: &str) -> u64 {
 impl Machine {
     pub fn is_hidden(&self, path: &str) -> bool {
         path.contains("/__pycache__") && self.project.as_ref().is_some_and(|it| it.contains(path))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mount_point_is_unescaped_once() {
+        assert_eq!(
+            mount_point(r"/a\040b\011c\012d\134040"),
+            Path::new("/a b\tc\nd\\040")
+        );
     }
 }

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::{Description, RequiredProgram};
 use paxosctl_sim::guest::is_simulated;
 
@@ -70,6 +71,19 @@ pub fn missing_programs(description: &Description) -> Vec<RequiredProgram> {
     };
     let needs = description.needs.iter();
     needs.filter(is_missing).cloned().collect()
+}
+
+/// The programs that the plan would replace servers with, and that are not installed. Those in images cannot be looked up yet.
+pub(crate) fn missing_replacements(plan: &Plan) -> Vec<String> {
+    let is_local = plan
+        .system
+        .description()
+        .is_some_and(|it| it.images().is_empty());
+    Vec::from_iter(
+        plan.replacement_programs()
+            .into_iter()
+            .filter(|it| is_local && !is_installed(it)),
+    )
 }
 
 /// A need such as `python3:duckdb` or `node:lmdb`: a module of an interpreter.

@@ -23,7 +23,9 @@ use super::{ExternalBackend, image};
 use crate::program::backend::common::final_read_ops::FinalReadOps;
 use crate::program::backend::common::load::OpSource;
 use crate::program::backend::common::output_timestamps;
-use crate::program::backend::common::programs::{is_installed, missing_programs, missing_text};
+use crate::program::backend::common::programs::{
+    missing_programs, missing_replacements, missing_text,
+};
 use crate::program::clients::login::is_refusal;
 use crate::program::clock::monotonic;
 use crate::program::exit::Failure;
@@ -195,14 +197,14 @@ impl ExternalBackend {
         let size = description.check_size(plan.cluster.servers);
         size.map_err(|error| StartError::Description(error.to_string()))?;
         let mut missing = missing_programs(description);
-        let replacements = plan
-            .replacement_programs()
-            .into_iter()
-            .filter(|it| description.images().is_empty() && !is_installed(it));
-        missing.extend(replacements.map(|program| RequiredProgram {
-            program,
-            install: None,
-        }));
+        missing.extend(
+            missing_replacements(plan)
+                .into_iter()
+                .map(|program| RequiredProgram {
+                    program,
+                    install: None,
+                }),
+        );
         if !missing.is_empty() {
             return Err(StartError::Missing(missing));
         }

@@ -5,7 +5,7 @@ use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::Release;
 
 use super::super::run::machine;
-use crate::program::backend::common::programs::is_installed;
+use crate::program::backend::common::programs::missing_replacements;
 
 /// Each missing facility, with the reason. If no host starts at all, the first run reports that.
 pub(super) fn missing(plan: &Plan, is_simulated: bool) -> Vec<(Facility, String)> {
@@ -23,21 +23,14 @@ pub(super) fn missing(plan: &Plan, is_simulated: bool) -> Vec<(Facility, String)
     if has_hosts && !is_simulated {
         missing.extend(machine::problem(false, true).map(|it| (Facility::Clocks, it.to_string())));
     }
-    if system
-        .description()
-        .is_some_and(|it| it.images().is_empty())
-    {
-        let programs = Plan {
-            release: Release::Previous,
-            ..plan.clone()
-        }
-        .replacement_programs();
-        missing.extend(
-            programs
-                .iter()
-                .filter(|it| !is_installed(it))
-                .map(|it| (Facility::PreviousRelease, format!("{it} is not installed"))),
-        );
-    }
+    let previous = Plan {
+        release: Release::Previous,
+        ..plan.clone()
+    };
+    missing.extend(
+        missing_replacements(&previous)
+            .iter()
+            .map(|it| (Facility::PreviousRelease, format!("{it} is not installed"))),
+    );
     missing
 }

@@ -44,8 +44,16 @@ pub(super) struct Session<'a> {
     scheduler: Scheduler,
     jobs: Vec<Job>,
     failures_in_a_row: u32,
-    /// The rank of the saved passing run: its number of named events, whether it has faults, and whether it is a search run.
-    passing: Option<(usize, bool, bool)>,
+    /// The merit of the saved passing run.
+    passing: Option<Merit>,
+}
+
+/// How much a passing run shows. Earlier fields weigh more.
+#[derive(PartialEq, PartialOrd)]
+struct Merit {
+    named_events: usize,
+    has_faults: bool,
+    is_search: bool,
 }
 
 impl<'a> Session<'a> {
@@ -335,8 +343,11 @@ impl<'a> Session<'a> {
 
     /// Whether a run passed, and shows more than any that passed before it.
     fn is_best_pass(&mut self, job: &Job, result: &RunResult) -> bool {
-        let events = result.events.values().filter(|count| **count > 0).count();
-        let merit = Some((events, !result.faults.is_empty(), job.trial.is_search()));
+        let merit = Some(Merit {
+            named_events: result.events.values().filter(|count| **count > 0).count(),
+            has_faults: !result.faults.is_empty(),
+            is_search: job.trial.is_search(),
+        });
         let is_best = result.verdict == Verdict::Pass
             && job.plan.release.is_current()
             && self.explorer.is_claimed(&job.trial)

@@ -2,6 +2,7 @@
 //!
 //! A plan's requirement must be met by that plan, and a description's by any plan of that system.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use paxosctl_engine::plan::{Plan, join_words};
@@ -37,6 +38,7 @@ impl RequiredEvents {
             .description()
             .into_iter()
             .flat_map(|it| &it.events.required);
+        let system = LazyCell::new(|| checksum_without_claims(plan));
         for name in BTreeSet::from_iter(inherited.chain(&own.required)) {
             // A plan that expects violations never has the verdict PASS.
             let is_required =
@@ -49,13 +51,7 @@ impl RequiredEvents {
                 true => (&*plan.name, &*plan.source),
                 false => (plan.system.name(), ""),
             };
-            let mut system = plan.clone();
-            if let Some(description) = system.system.description_mut() {
-                // The claim follows the plan's workload.
-                description.claims = Default::default();
-            }
-            let checksum =
-                crc32c::crc32c_append(system_checksum(&system).unwrap_or(0), source.as_bytes());
+            let checksum = crc32c::crc32c_append(*system, source.as_bytes());
             let runs = u64::from(is_decided && result.events.get(name) > Some(&0));
             self.add(
                 format!("{checksum:08x} {name}"),
@@ -123,4 +119,13 @@ impl RequiredEvents {
         result.set_verdict(Verdict::Inconclusive);
         Some(result)
     }
+}
+
+/// Identifies a plan's system. The claims are left out, because they follow the plan's workload.
+fn checksum_without_claims(plan: &Plan) -> u32 {
+    let mut plan = plan.clone();
+    if let Some(description) = plan.system.description_mut() {
+        description.claims = Default::default();
+    }
+    system_checksum(&plan).unwrap_or(0)
 }
