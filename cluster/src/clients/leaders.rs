@@ -18,7 +18,7 @@ use super::task::erased;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time to wait for further responses once a leader is known, since they may name a newer leader.
 const GRACE: Duration = Duration::from_millis(100);
-/// Polling interval while tracking the leader. A change must be detected within 100 ms.
+/// Polling interval while tracking the leader. Among three servers, a change is detected within 100 ms.
 const POLL_INTERVAL: Duration = Duration::from_millis(80);
 /// Polling interval for the leader itself. It can be longer because the other servers report a new leader.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -139,6 +139,7 @@ pub async fn follow<P: Protocol, E>(
             protocol: protocol.clone(),
             address,
             witness,
+            interval: poll_interval(witnesses.len()),
             // Witnesses other than the servers are all polled at the full rate.
             current_leader: (witnesses == &servers[..]).then(|| current_leader.clone()),
             sender: sender.clone(),
@@ -163,11 +164,17 @@ pub async fn follow<P: Protocol, E>(
     }
 }
 
+/// The polling interval for a follower. One follower suffices to report a new leader, so each of many is asked less often.
+fn poll_interval(witnesses: usize) -> Duration {
+    (POLL_INTERVAL * (witnesses as u32 / 2).max(1)).min(LEADER_POLL_INTERVAL)
+}
+
 /// Task that polls one witness.
 struct ViewPoller<P> {
     protocol: Rc<P>,
     address: Address,
     witness: usize,
+    interval: Duration,
     current_leader: Option<Rc<Cell<Option<usize>>>>,
     sender: mpsc::UnboundedSender<(usize, Result<LeaderView, String>)>,
 }
@@ -207,9 +214,10 @@ impl<P: Protocol> ViewPoller<P> {
                 .current_leader
                 .as_ref()
                 .and_then(|current_leader| current_leader.get());
-            sleep(match current_leader == Some(self.witness) {
-                true => LEADER_POLL_INTERVAL,
-                false => POLL_INTERVAL,
+            sleep(match current_leader {
+                Some(leader) if leader == self.witness => LEADER_POLL_INTERVAL,
+                Some(_) => self.interval,
+                None => POLL_INTERVAL,
             })
             .await;
         }

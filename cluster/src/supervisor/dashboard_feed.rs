@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use paxosctl_engine::history::{Line, micros};
-use paxosctl_engine::under_test::{Backend, Observation};
+use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::Outcome;
 use paxosctl_hosts::Network;
 use serde::{Deserialize, Serialize};

@@ -5,19 +5,21 @@
 mod process;
 mod session;
 
-use std::collections::BTreeMap;
-use std::os::fd::{AsFd, BorrowedFd};
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::Signal;
 use nix::unistd::{Pid, pipe2};
 use paxosctl_engine::system::Claim;
 use paxosctl_engine::workload::watch::FinalMark;
 use paxosctl_engine::workload::{OpKind, Operation};
 use paxosctl_hosts::{Host, HostError, Network, Program};
+use paxosctl_sim::guest::is_simulated;
 use paxosctl_text::message;
 
 use super::diagnose::FLUSH_HINT;
@@ -318,11 +320,13 @@ impl Client {
     /// Writes queued requests, reads responses, and replaces processes that exited.
     pub fn pump(&mut self, map: &NodeMap, returned: &mut Vec<CompletedOp>) {
         let now = monotonic();
+        let readable = self.readable();
         let mut lines = Vec::new();
         let mut index = 0;
         while index < self.processes.len() {
             let child = &mut self.processes[index];
-            let goes_on = child.exchange(&mut lines);
+            child.write();
+            let goes_on = !readable.contains(&child.output.as_raw_fd()) || child.read(&mut lines);
             for lines in lines.drain(..) {
                 if let ClientLine::Ready { .. } | ClientLine::Answer(_) = lines {
                     self.early_exits = 0;
@@ -333,7 +337,7 @@ impl Client {
             child.expire_ops(now, returned);
             if !goes_on {
                 child.closed.get_or_insert(now);
-            } else if child.is_stuck() {
+            } else if child.closed.is_none() && child.is_stuck() {
                 // All of the process's operations timed out: replace it.
                 self.sandbox.kill(child.command.pid);
             }
@@ -366,6 +370,15 @@ impl Client {
             self.early_exits += 1;
             self.respawn_at = now + RESPAWN_DELAY;
         }
+    }
+
+    /// The outputs that may have data or be closed. One `poll` costs far less than a read of each, except in a simulation.
+    fn readable(&self) -> BTreeSet<RawFd> {
+        let mut fds = Vec::from_iter(self.fds().map(|fd| PollFd::new(fd, PollFlags::POLLIN)));
+        if !is_simulated() && poll(&mut fds, PollTimeout::ZERO).is_ok() {
+            fds.retain(|it| it.any() != Some(false));
+        }
+        fds.iter().map(|it| it.as_fd().as_raw_fd()).collect()
     }
 
     /// Completes the operations of a process that exited, with its last line of stderr as the reason.

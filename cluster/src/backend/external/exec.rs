@@ -18,7 +18,7 @@ use crate::program::clock::monotonic;
 pub(super) const OUTPUT_TAIL_BYTES: usize = 16 << 10;
 
 /// Bytes per read.
-const CHUNK_BYTES: usize = 64 << 10;
+const CHUNK_BYTES: usize = 8 << 10;
 /// Time spent reading output before other work gets its turn.
 const READ_BUDGET: Duration = Duration::from_millis(10);
 

@@ -282,7 +282,7 @@ impl Prober {
 }
 
 /// The pause after a failed probe that `took` this long, when the server has been probed for `waited`.
-fn retry_pause(waited: Duration, took: Duration) -> Duration {
+pub(super) fn retry_pause(waited: Duration, took: Duration) -> Duration {
     probe_interval(waited)
         .max(took * PAUSE_FACTOR)
         .min(MAX_PAUSE)

@@ -14,6 +14,7 @@ use super::exec::ExecResult;
 use super::final_reads::FinalReads;
 use super::leader::LeaderTracker;
 use super::node_map::NodeMap;
+use super::readiness::retry_pause;
 use super::server::Server;
 use super::sidecars::{Sidecar, partition_warning};
 use super::start_order::Policies;
@@ -291,6 +292,7 @@ impl ExternalBackend {
         let mut last = String::new();
         progress.reset();
         loop {
+            let started = monotonic();
             let mut exec = self.servers[first].exec(&command, &self.map, timeout)?;
             let done = loop {
                 progress
@@ -313,7 +315,9 @@ impl ExternalBackend {
                 });
             }
             last = reason;
-            std::thread::sleep(MAX_PROBE_INTERVAL * 5);
+            std::thread::sleep(
+                retry_pause(Duration::ZERO, monotonic() - started).max(MAX_PROBE_INTERVAL * 5),
+            );
         }
     }
 

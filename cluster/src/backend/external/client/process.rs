@@ -73,9 +73,8 @@ impl ClientProcess {
         self.concurrency > 0 && !self.is_free() && self.open.values().all(|open| open.timed_out)
     }
 
-    /// Writes and reads as much as possible without blocking. Returns whether stdout is still open.
-    pub fn exchange(&mut self, lines: &mut Vec<ClientLine>) -> bool {
-        self.write();
+    /// Reads as much as possible without blocking. Returns whether stdout is still open.
+    pub fn read(&mut self, lines: &mut Vec<ClientLine>) -> bool {
         let mut chunk = [0; CHUNK_BYTES];
         // Bounded, so that a program that never stops printing cannot stall the run.
         for _ in 0..MAX_CHUNKS {
