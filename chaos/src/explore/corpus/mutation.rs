@@ -167,6 +167,10 @@ impl Corpus {
                 schedule.kinds.remove(kind.name);
             }
         }
+        // The first parents come from the calibration, which mostly observes no file operations.
+        candidate.is_breakable |= profile.has_disks == Some(true)
+            && !profile.subject.is_simulated
+            && !candidate.is_saturating;
         let branch = Branch::choose(parent, first, &mut schedule, profile.subject.is_simulated)
             .filter(|_| schedule.chance(BRANCH_SHARE));
         let occurrences = |event: &Event| match &branch {

@@ -125,8 +125,10 @@ impl Generator<'_> {
                 .timing
                 .scaled(schedule.between(SATURATED_LENGTH.0, SATURATED_LENGTH.1))
                 .max(4.0 * schedule.pace),
-            false => (faults.strategy.paces() * schedule.between(0.8, 1.3) * schedule.pace)
-                .max(profile.timing.overhead.as_secs_f64() * OVERHEAD_FACTOR),
+            false => {
+                (faults.strategy.paces(schedule.pace) * schedule.between(0.8, 1.3) * schedule.pace)
+                    .max(profile.timing.overhead.as_secs_f64() * OVERHEAD_FACTOR)
+            }
         };
         schedule.end = seconds.clamp(LENGTH.0, LENGTH.1) / schedule.pace;
         let room = self.add_faults(&mut schedule, &faults);
@@ -353,7 +355,9 @@ impl Generator<'_> {
         Some(Faults {
             background: draw.pick(
                 "background",
-                (is_alone || in_turn).then_some(Background::None),
+                // Elections bring their own latency.
+                (is_alone || in_turn || strategy == Strategy::Elections)
+                    .then_some(Background::None),
                 &backgrounds,
             )?,
             epilogue: draw.pick(
@@ -384,12 +388,14 @@ impl Generator<'_> {
                 .all(|it| self.profile.kinds.contains(it.spec.kind.name));
         // A saturating load is of use only while a quorum serves it.
         let (servers, serving) = (schedule.servers.len(), if is_saturating { 12 } else { 1 });
+        // The slower a failover, the more restarts fit into the time of one.
+        let restarts = (8.0 * schedule.pace.clamp(1.0, 3.0)) as u32;
         [
-            (Strategy::Repeated, 8 * serving),
+            (Strategy::Repeated, restarts * serving),
             (Strategy::Outage, 3 * serving),
             (Strategy::Dense, 3),
             (Strategy::Scenarios, 4),
-            (Strategy::Elections, weight_if(servers > 1, 6)),
+            (Strategy::Elections, weight_if(servers > 1, 8)),
             (Strategy::Quorums, weight_if(servers > 2, 6)),
             (Strategy::Orders, weight_if(schedule.has_orders(), 10)),
             (Strategy::Variation, weight_if(has_own, 12)),

@@ -61,10 +61,14 @@ impl Strategy {
         }
     }
 
-    /// The paces that its faults need.
-    pub(super) fn paces(self) -> f64 {
+    /// The paces that its faults need, at a pace of this many seconds.
+    pub(super) fn paces(self, pace: f64) -> f64 {
         match self {
-            Strategy::Elections | Strategy::Quorums => 11.0,
+            // Few elections go as planned, so a fast system gets more of them.
+            Strategy::Elections => (10.0 / pace).clamp(9.0, 16.0),
+            Strategy::Quorums => 11.0,
+            // These faults follow restarts, which do not wait for a failover.
+            Strategy::Repeated => 7.0 / pace.sqrt().max(1.0),
             _ => 7.0,
         }
     }

@@ -111,10 +111,15 @@ impl Profile {
         let scale = (10.0 / length).min(1.0);
         let is_light = matches!(volume, Volume::Sparse | Volume::Light);
         let share = if is_light { 0.2 } else { 0.5 };
-        let rate = (rate * if is_light { scale.sqrt() } else { 1.0 })
-            .min(MAX_WRITES / length)
-            .max(2.0)
-            .round();
+        let rate = (rate
+            * if volume == Volume::Sparse {
+                scale.sqrt()
+            } else {
+                1.0
+            })
+        .min(MAX_WRITES / length)
+        .max(2.0)
+        .round();
 
         let sessions = self.sessions(workload).map(|each| each * servers.min(5));
         if !self.subject.is_observable() {
