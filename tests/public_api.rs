@@ -12,6 +12,7 @@ mod syntax;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
+use crate::harness::{Need, require};
 use listing::Listing;
 use rustdoc::Workspace;
 
@@ -106,6 +107,8 @@ fn target_dir() -> PathBuf {
 
 #[apply(slow!)]
 fn the_public_api_is_as_listed() {
+    // Documenting the workspace takes minutes.
+    require(&[Need::AllTests]);
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let file = root.join("tests/released/public-api.txt");
     let committed = fs::read_to_string(&file).expect("the list");
