@@ -57,5 +57,5 @@ claims: {rw-register: read-committed, list-append: read-committed, register: dur
 
 # Reports count these events, and a plan can `require` them.
 events:
-  full-transfer: "SST received"
+  full-transfer: "SST completed on joiner"
   incremental-transfer: "IST received"
