@@ -13,6 +13,7 @@ mod bench;
 mod chat_window;
 mod client_matrix;
 mod client_names;
+mod client_restarts;
 mod clients;
 mod clocks;
 mod cluster_state;

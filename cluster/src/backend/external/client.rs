@@ -38,8 +38,9 @@ use session::SessionTracker;
 
 /// Time after which an operation without a response is indeterminate.
 const OP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Delay before a client process that exited is replaced.
+/// Delay before a client process that exited is replaced. It grows with each exit before becoming ready, up to this factor.
 const RESPAWN_DELAY: Duration = Duration::from_millis(100);
+const MAX_RESPAWN_FACTOR: u32 = 10;
 /// Time to wait for a process's exit status after its stdout closes.
 const EXIT_STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 /// Number of exits before becoming ready at which a client program is given up.
@@ -116,17 +117,33 @@ impl Client {
                 .iter()
                 .all(|one| one.own_session != Some(*session))
         };
-        let serves = (0..self.wanted)
+        // While no process is left, each attempt tries another server.
+        let first = match self.processes.is_empty() && self.ready.is_some() {
+            true => self.early_exits % self.wanted.min(map.servers.len() as u32).max(1),
+            false => 0,
+        };
+        let serves = (first..self.wanted)
             .find(is_unserved)
             .filter(|_| self.process_per_session);
-        let process = serves.map_or(self.processes.len(), |session| session as usize);
+        // The number selects the server, so a replacement takes that of its predecessor.
+        let vacant = (first as usize..usize::MAX)
+            .find(|number| self.processes.iter().all(|it| it.number != *number));
+        let process = serves
+            .map(|session| session as usize)
+            .or(vacant)
+            .unwrap_or_default();
         let share = ProcessShare {
             process: process as u32,
             concurrency: match serves {
                 Some(_) => 1,
                 // All processes of the final reads use one server.
                 None if self.name == READER => share(self.wanted, self.expected(), process, 1),
-                None => share(self.wanted, self.expected(), process, map.servers.len()),
+                None => share(
+                    self.wanted,
+                    self.expected(),
+                    self.processes.len(),
+                    map.servers.len(),
+                ),
             },
         };
         let argv = map
@@ -162,6 +179,7 @@ impl Client {
         let command = self.sandbox.run(program, Host::run)?;
         self.processes.push(ClientProcess {
             command,
+            number: process,
             own_session: serves,
             session: checks_sessions.then(|| SessionTracker::new(map.description.sessions)),
             errors,
@@ -352,24 +370,30 @@ impl Client {
             }
             let child = self.processes.remove(index);
             self.early_exits += u32::from(child.concurrency == 0);
-            self.respawn_at = now + RESPAWN_DELAY;
+            self.respawn_at = now + self.respawn_delay();
             self.sandbox.kill(child.command.pid);
             let status = status.map_or("its output was closed".into(), |it| it.to_string());
             self.handle_exit(child, status, map, returned);
         }
         // The concurrency that the first process reports determines how many are needed.
         let is_first = |client: &Client| client.processes.is_empty() || client.capacity() > 0;
+        // A program that has worked may only be waiting for its server.
+        let may_start = |client: &Client| client.ready.is_some() || !client.gave_up();
         while !self.is_down
             && is_first(self)
             && self.expected() < self.wanted
-            && !self.gave_up()
+            && may_start(self)
             && now >= self.respawn_at
             && let Err(error) = self.spawn_process(map)
         {
             self.stderr_log.write(format!("{error}\n").as_bytes());
             self.early_exits += 1;
-            self.respawn_at = now + RESPAWN_DELAY;
+            self.respawn_at = now + self.respawn_delay();
         }
+    }
+
+    fn respawn_delay(&self) -> Duration {
+        RESPAWN_DELAY * self.early_exits.clamp(1, MAX_RESPAWN_FACTOR)
     }
 
     /// The outputs that may have data or be closed. One `poll` costs far less than a read of each, except in a simulation.

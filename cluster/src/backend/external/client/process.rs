@@ -29,6 +29,8 @@ const MAX_MALFORMED: u32 = 20;
 #[derive(Debug)]
 pub struct ClientProcess {
     pub command: CommandHandle,
+    /// Its number among the client's processes.
+    pub number: usize,
     /// The only session that the process serves, if each session has its own process.
     pub own_session: Option<u32>,
     /// Set if session guarantees are checked.
