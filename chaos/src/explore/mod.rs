@@ -98,6 +98,9 @@ impl Explorer {
         explorer.list_actions();
         explorer.report.activity = Activity::new(&explorer.profile.subject.base);
         explorer.report.evidence.upgrades = explorer.profile.can_upgrade.then_some(0);
+        explorer.report.evidence.rollbacks = (explorer.profile.can_upgrade
+            && explorer.profile.subject.allows_downgrade())
+        .then_some(0);
         let others = explorer.profile.subject.workloads[1..].iter();
         explorer.report.untried_workloads = others.map(|it| it.as_str().to_owned()).collect();
         let modes = explorer.profile.subject.modes().into_iter();
@@ -147,6 +150,7 @@ impl Explorer {
             .generate(name.clone(), &self.combinations)
         };
         self.proposal(number)
+            .filter(|_| !limits.no_proposal)
             .and_then(generate)
             .or_else(|| {
                 mutates

@@ -10,7 +10,7 @@ use super::generate::strategies::Strategy;
 use super::generate::traffic::Volume;
 use super::modes::Mode;
 use super::subject::weight;
-use super::summary::obligations::{Need, Obligation, State};
+use super::summary::obligations::{Need, State};
 use super::trial::Trial;
 use crate::fault::stop::STOP;
 
@@ -54,12 +54,21 @@ impl Explorer {
             .report
             .obligations()
             .into_iter()
-            .filter(|it| matches!(it.state, State::Open(_)));
+            .filter(|it| matches!(it.state, State::Open(_)))
+            .map(|it| it.need);
+        // A pass does not need every action, but each gets its runs early.
+        let unproven = self
+            .report
+            .reach
+            .actions
+            .iter()
+            .filter(|(_, it)| it.safe && it.effective == it.interrupted);
+        let open = open.chain(unproven.map(|(name, _)| Need::Action(name.clone())));
         let turn = self
             .profile
             .rng(&format!("run-{number} turn"))
             .random_range(0..4);
-        let requests = open.filter_map(|Obligation { mut need, .. }| {
+        let requests = open.filter_map(|mut need| {
             if let Need::Check { check, .. } = &mut need {
                 // One run serves all checks of a workload.
                 check.clear();
@@ -76,6 +85,7 @@ impl Explorer {
                 (!is_event, started),
                 Request {
                     need: Some(need),
+                    attempt: started,
                     ..request
                 },
             ))
@@ -93,13 +103,19 @@ impl Explorer {
         };
         Some(match need {
             Need::Event(_) => self.provocation(attempt),
-            Need::Upgrade if profile.can_upgrade && !self.is_comparing() => Request {
-                workload: profile
-                    .workloads
-                    .iter()
-                    .max_by_key(|it| weight(**it))
-                    .map(|it| (*it, Mode::Plain)),
-                ..quiet(None)
+            Need::Upgrade | Need::Rollback if profile.can_upgrade && !self.is_comparing() => {
+                Request {
+                    workload: profile
+                        .workloads
+                        .iter()
+                        .max_by_key(|it| weight(**it))
+                        .map(|it| (*it, Mode::Plain)),
+                    ..quiet(None)
+                }
+            }
+            Need::Action(name) if attempt == 0 => Request {
+                action: Some(name.clone()),
+                ..Request::default()
             },
             Need::Action(name)
             | Need::Check {

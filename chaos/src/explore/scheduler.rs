@@ -31,6 +31,8 @@ const LATE_ONE_IN: u32 = 4;
 const LATE_RUNS: u32 = 12;
 /// Earlier runs leave time for this many runs of the late trial: its screening has faults, and may be repeated.
 const LATE_RESERVE: u32 = 8;
+/// The runs of the search that precede the unclaimed kinds, on which no verdict depends.
+const RUNS_BEFORE_UNCLAIMED: u32 = 8;
 /// The search ends after this many plans in a row that are too long for the remaining time.
 const MAX_UNFITTING: usize = 20;
 
@@ -284,7 +286,7 @@ impl Scheduler {
         if late.is_none() {
             explorer.queue.promote(Rank::Late, Rank::Postponed);
         }
-        if elapsed >= self.limit / 2 {
+        if elapsed >= self.limit / 2 && self.costs.runs >= RUNS_BEFORE_UNCLAIMED {
             explorer.queue.promote(Rank::Unclaimed, Rank::Optional);
         }
         let postponed = explorer.queue.take_all(Rank::Postponed);
@@ -338,6 +340,7 @@ impl Scheduler {
                 || self.active().any(|it| it.trial.candidate.is_saturating),
             // A violated upgrade needs time for a comparison.
             no_upgrade: is_near_end,
+            no_proposal: false,
             withheld: waiting
                 .filter_map(|it| match it.trial.purpose {
                     Purpose::Alone(kind) | Purpose::Failover(kind) => Some(kind),
@@ -347,10 +350,18 @@ impl Scheduler {
         };
         let mutates = costs.mutated < MUTATION_SHARE * ordinary;
         let mut numbers = self.numbers.take()?;
-        let mut trials = numbers
-            .by_ref()
-            .take(MAX_UNFITTING)
-            .filter_map(|number| explorer.search_with(number, mutates, limits.clone()));
+        let mut trials =
+            numbers
+                .by_ref()
+                .take(MAX_UNFITTING)
+                .enumerate()
+                .filter_map(|(unfitting, number)| {
+                    let limits = Limits {
+                        no_proposal: unfitting >= MAX_UNFITTING / 4,
+                        ..limits.clone()
+                    };
+                    explorer.search_with(number, mutates, limits)
+                });
         let trial = trials.find(|it| admits(explorer.expected_duration(it)))?;
         self.numbers = Some(numbers);
         Some(trial)

@@ -60,6 +60,11 @@ pub(super) enum Purpose {
 }
 
 impl Trial {
+    /// Whether it is an upgrade or a rollback without other faults, which a pass needs.
+    pub(super) fn is_plain_upgrade(&self) -> bool {
+        self.need.as_ref().and_then(Need::final_release).is_some()
+    }
+
     pub(super) fn new(name: String, purpose: Purpose, candidate: Candidate) -> Trial {
         Trial {
             first_name: name.clone(),

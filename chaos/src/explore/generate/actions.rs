@@ -127,21 +127,26 @@ impl Schedule {
     /// Runs an action with one faulty server at a time. A removal is the run's only fault, because nothing tells when the
     /// new member holds all the data.
     pub(super) fn sequential_actions(&mut self, action: &SafeAction) {
-        let mut now = 0.0;
+        let ((fault, target), mut now) = (self.invoke(action), 0.0);
         while now < self.end {
-            let ((fault, target), gap) = (self.invoke(action), self.between(2.0, 3.5));
+            let gap = self.between(2.0, 3.5);
             if action.removes {
                 return self.add(gap.min(self.end / 2.0), gap, fault);
             }
             let previous = self.len();
-            self.add_after(previous, gap, 0.0, fault);
-            if previous > 0 && self.chance(0.6) {
-                let (crash, delay) = (self.crash(&target), self.crash_delay());
-                let down = self.instant();
-                self.add_after(previous, gap + delay, down, crash);
-                now += down + self.restart;
-            }
+            self.add_after(previous, gap, 0.0, fault.clone());
             now += gap;
+            // The faults that follow the last round wait for its action.
+            if previous > 0 && now + self.restart < self.end && self.chance(0.6) {
+                let (crash, delay, down) =
+                    (self.crash(&target), self.crash_delay(), self.instant());
+                // A selector is resolved for each fault, and may then select a second server.
+                match self.servers.contains(&target) {
+                    true => self.add_after(previous, gap + delay, down, crash),
+                    false => self.add_after_recovery(delay, down, crash),
+                }
+                now += self.restart;
+            }
         }
     }
 }

@@ -44,6 +44,8 @@ const STALL_SHARE: f64 = 0.4;
 pub(in crate::explore) struct Limits {
     pub no_saturation: bool,
     pub no_upgrade: bool,
+    /// The runs that obligations ask for are too long for the remaining time.
+    pub no_proposal: bool,
     /// Fault kinds that probably cause a known violation.
     pub withheld: BTreeSet<&'static str>,
 }
@@ -69,6 +71,8 @@ impl Limits {
 #[derive(Debug, Clone, Default)]
 pub(in crate::explore) struct Request {
     pub need: Option<Need>,
+    /// The number of earlier runs for that obligation.
+    pub attempt: u32,
     pub workload: Option<(Model, Mode)>,
     pub volume: Option<Volume>,
     pub strategy: Option<Strategy>,
@@ -270,7 +274,7 @@ impl Generator<'_> {
         let (profile, request) = (self.profile, &self.request);
         let mut kinds = weighted(false);
         kinds.retain(|(kind, _)| schedule.kinds.contains(kind.name));
-        let wants_upgrade = request.need.as_ref().map(|it| *it == Need::Upgrade);
+        let wants_upgrade = request.need.as_ref().map(|it| it.final_release().is_some());
         let may_upgrade =
             profile.can_upgrade && (!self.limits.no_upgrade || wants_upgrade == Some(true));
         let upgrades = draw.flag("upgrade", wants_upgrade, weight_if(may_upgrade, 25));
@@ -292,7 +296,8 @@ impl Generator<'_> {
             .chain([none]);
         let name = draw.pick(
             "action",
-            request.strategy.map(|_| request.action.clone()),
+            (request.strategy.is_some() || request.action.is_some())
+                .then(|| request.action.clone()),
             &Vec::from_iter(names),
         )?;
         let action = actions
@@ -405,12 +410,16 @@ impl Generator<'_> {
     /// Returns the servers on which there is room for further faults.
     fn add_faults(&self, schedule: &mut Schedule, faults: &Faults) -> Room {
         let subject = &self.profile.subject;
-        let rolls_back = subject.allows_downgrade() && !self.is_plain() && schedule.chance(0.4);
+        let rolls_back = if self.is_plain() {
+            self.request.need == Some(Need::Rollback)
+        } else {
+            subject.allows_downgrade() && schedule.chance(0.4)
+        };
         let steps = faults.upgrades.then(|| {
             schedule.upgrade_steps(
                 subject.upgradable(schedule.servers.len() as u16),
                 rolls_back,
-                if self.is_plain() { 0.0 } else { 0.4 },
+                self.is_plain(),
             )
         });
         let mut room = Room::None;
@@ -422,6 +431,7 @@ impl Generator<'_> {
             (Some(steps), _) if faults.in_turn => schedule.upgrade_in_turn(
                 steps,
                 (faults.strategy != Strategy::Quiet).then_some(faults.focus),
+                self.request.attempt,
             ),
             (None, Some(action)) if faults.in_turn => schedule.sequential_actions(action),
             (None, None) if faults.in_turn => {

@@ -11,20 +11,21 @@ use crate::fault::FaultKind;
 use crate::fault::restart::RESTART;
 use crate::system::Release;
 
-/// The seconds that a graceful stop may take.
+/// The seconds that a graceful stop may take, and the factor for the second and the third attempt at the upgrade.
 const STOP_TIME: f64 = 1.0;
+const STOP_TIME_FACTOR: f64 = 4.0;
 
 impl Schedule {
-    /// The restarts of an upgrade, in order. A rollback begins after some of the servers, or after all.
+    /// The restarts of an upgrade, in order. Unless it `is_plain`, a rollback may begin early, and servers may restart twice.
     pub(super) fn upgrade_steps(
         &mut self,
         mut servers: Vec<String>,
         rolls_back: bool,
-        repeat_share: f64,
+        is_plain: bool,
     ) -> Vec<Action> {
         self.kinds.insert(RESTART.name);
         servers.shuffle(&mut self.rng);
-        if rolls_back {
+        if rolls_back && !is_plain {
             servers.truncate(self.rng.random_range(1..=servers.len() + 1));
         }
         let restart =
@@ -32,7 +33,7 @@ impl Schedule {
         let mut steps = Vec::new();
         for (index, server) in servers.iter().enumerate() {
             steps.push(restart(server, Release::Current));
-            if self.chance(repeat_share) {
+            if !is_plain && self.chance(0.4) {
                 // The new release reads what it has itself written in a mixed cluster.
                 steps.push(restart(
                     &servers[self.rng.random_range(0..=index)],
@@ -60,10 +61,16 @@ impl Schedule {
     }
 
     /// Each step waits until the system has recovered. A fault of this kind follows some of them.
-    pub(super) fn upgrade_in_turn(&mut self, steps: Vec<Action>, kind: Option<&'static FaultKind>) {
+    pub(super) fn upgrade_in_turn(
+        &mut self,
+        steps: Vec<Action>,
+        kind: Option<&'static FaultKind>,
+        attempt: u32,
+    ) {
+        let stop_time = STOP_TIME * STOP_TIME_FACTOR.powf(f64::from(attempt.min(2)));
         let mut now = 0.0;
         for step in steps {
-            now += self.add_in_turn(0.0, step) + STOP_TIME / self.pace;
+            now += self.add_in_turn(0.0, step) + stop_time / self.pace;
             if let Some(kind) = kind.filter(|_| self.chance(0.5)) {
                 let target = self.one_target();
                 let (action, lasts) = (self.action(kind, &target), self.between(0.1, 3.0));

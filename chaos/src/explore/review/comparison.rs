@@ -13,7 +13,6 @@ use crate::explore::Explorer;
 use crate::explore::candidate::fault::Argument;
 use crate::explore::queue::Rank;
 use crate::explore::summary::finding::{Finding, Origin};
-use crate::explore::summary::obligations::Need;
 use crate::explore::trial::{Purpose, Trial};
 use crate::fault::FaultEffect;
 use crate::fault::restart::RESTART;
@@ -57,14 +56,14 @@ fn final_release(plan: &Plan, result: &RunResult) -> Option<Release> {
     last
 }
 
-/// Whether all servers ended on the current release, and then acknowledged writes until the end.
-pub(super) fn serves_after_upgrade(plan: &Plan, result: &RunResult) -> bool {
+/// Whether all servers ended on this release, and then acknowledged writes until the end.
+pub(super) fn serves_on(release: Release, plan: &Plan, result: &RunResult) -> bool {
     let last = plan
         .faults
         .iter()
         .rfind(|it| *it.spec.kind == RESTART)
         .and_then(|it| injections(it, result).next());
-    final_release(plan, result) == Some(Release::Current)
+    final_release(plan, result) == Some(release)
         && last.is_some_and(|row| row.recovery_us.is_some())
         && result.write_stall.is_none()
 }
@@ -83,10 +82,6 @@ fn precedes_upgrade(finding: &Finding, plan: &Plan, result: &RunResult) -> bool 
         .map(|row| row.fired_at_us)
         .min()
         .is_none_or(|first_us| observed_us.is_some_and(|it| it < first_us))
-}
-
-fn is_plain_upgrade(trial: &Trial) -> bool {
-    trial.need == Some(Need::Upgrade)
 }
 
 impl Explorer {
@@ -111,11 +106,11 @@ impl Explorer {
                     .filter(|it| it.signature == finding.signature)
             };
             // An old bug that needs faults does not explain the failure of an upgrade without any.
-            let is_explained = match is_plain_upgrade(trial) {
+            let is_explained = match trial.is_plain_upgrade() {
                 true => self.comparisons.iter().any(|it| {
                     it.signature == finding.signature
                         && it.origin == Origin::PreviousRelease
-                        && is_plain_upgrade(&it.trial)
+                        && it.trial.need == trial.need
                 }),
                 false => known().any(|it| it.origin == Origin::PreviousRelease),
             };
@@ -251,7 +246,7 @@ impl Explorer {
         comparison.origin = origin;
         self.queue
             .withdraw(|it| matches!(it.purpose, Purpose::Comparison(own, _) if own == index));
-        if origin == Origin::PreviousRelease && is_plain_upgrade(&comparison.trial) {
+        if origin == Origin::PreviousRelease && comparison.trial.is_plain_upgrade() {
             report.add_note("the previous release fails in a mere rolling restart, so an upgrade cannot be checked; leave out `previous`, or choose another --workload".to_owned());
         }
         let is_same =

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::MIN_ACKNOWLEDGED;
-use super::comparison::serves_after_upgrade;
+use super::comparison::serves_on;
 use super::decisions::has_open_check;
 use super::reached::orders;
 use crate::check_spec;
@@ -144,12 +144,18 @@ impl Explorer {
         let is_decided = is_violated || (has_evidence && !has_open_check(result));
         if !candidate.release.is_current() {
             // In other runs, a later restart may have cleared the damage of the upgrade.
-            let is_complete = is_decided
+            if let Some(release) = trial.need.as_ref().and_then(Need::final_release)
+                && is_decided
                 && !is_violated
-                && trial.need == Some(Need::Upgrade)
-                && serves_after_upgrade(plan, result);
-            if is_complete {
-                *self.report.evidence.upgrades.get_or_insert(0) += 1;
+                && serves_on(release, plan, result)
+            {
+                let evidence = &mut self.report.evidence;
+                let passed = if release.is_current() {
+                    &mut evidence.upgrades
+                } else {
+                    &mut evidence.rollbacks
+                };
+                *passed.get_or_insert(0) += 1;
             }
             return;
         }

@@ -8,7 +8,6 @@ use super::recovery::with_traffic_until_settled;
 use super::{MIN_ACKNOWLEDGED, Recorded};
 use crate::explore::Explorer;
 use crate::explore::summary::evidence::Symptom;
-use crate::explore::summary::obligations::Need;
 use crate::explore::trial::{Attempt, Purpose, Trial};
 use crate::result::RunResult;
 
@@ -28,9 +27,7 @@ impl Explorer {
         let is_decisive = match trial.purpose {
             Purpose::Baseline => is_overloaded && !trial.has_failed_to_start,
             Purpose::Search(_) => {
-                trial.attempt != Attempt::First
-                    || trial.runs_alone
-                    || trial.need == Some(Need::Upgrade)
+                trial.attempt != Attempt::First || trial.runs_alone || trial.is_plain_upgrade()
             }
             _ => self.is_claimed(trial),
         };

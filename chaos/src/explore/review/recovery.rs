@@ -23,7 +23,6 @@ use crate::explore::candidate::fault::Argument;
 use crate::explore::modes::Mode;
 use crate::explore::queue::Rank;
 use crate::explore::summary::evidence::{Suspicion, Symptom};
-use crate::explore::summary::obligations::Need;
 use crate::explore::trial::{Attempt, Purpose, Trial};
 use crate::fault::restart::RESTART;
 use crate::history::micros;
@@ -253,7 +252,7 @@ impl Explorer {
             .rfind(|it| *it.action.kind == RESTART);
         let is_rollback =
             last_step.is_some_and(|it| it.action.argument == Argument::Release(Release::Previous));
-        let follows_upgrade = trial.need == Some(Need::Upgrade)
+        let follows_upgrade = trial.is_plain_upgrade()
             || (last_step.is_some() && self.probes.silent_upgrades.insert(is_rollback));
         let is_strong = is_first_saturated || follows_action || follows_upgrade;
         if is_strong || (is_unreadable && self.probes.unreadable == 0) {

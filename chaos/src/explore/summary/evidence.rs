@@ -22,6 +22,9 @@ pub(crate) struct Evidence {
     /// The rolling upgrades without other faults that passed, if the system has a previous release.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrades: Option<u64>,
+    /// Likewise for upgrades that were rolled back, if the system allows that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollbacks: Option<u64>,
     /// Whether an omission already says so.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_unread_assertions: bool,
@@ -145,11 +148,10 @@ impl Evidence {
     }
 
     pub fn merge(&mut self, other: Evidence) {
-        self.upgrades = self
-            .upgrades
-            .into_iter()
-            .chain(other.upgrades)
-            .reduce(|sum, more| sum + more);
+        let sum =
+            |counts: [Option<u64>; 2]| counts.into_iter().flatten().reduce(|sum, more| sum + more);
+        self.upgrades = sum([self.upgrades, other.upgrades]);
+        self.rollbacks = sum([self.rollbacks, other.rollbacks]);
         self.undecided_run = self.undecided_run.take().or(other.undecided_run);
         (self.untried_kinds).retain(|kind| other.untried_kinds.contains(kind));
         for decision in other.decisions {

@@ -99,7 +99,7 @@ impl Finding {
             Origin::NoFaults => ", without any fault".to_owned(),
             Origin::SingleKind => format!(", under {kinds} alone"),
             Origin::Search => String::new(),
-            Origin::Upgrade => ", in a rolling upgrade".to_owned(),
+            Origin::Upgrade => ", in a rolling upgrade or its rollback".to_owned(),
             Origin::PreviousRelease => ", which the previous release also shows alone".to_owned(),
             Origin::Unattributed => {
                 ", in a rolling upgrade, or perhaps in the previous release alone".to_owned()

@@ -12,6 +12,7 @@ use super::evidence::{Decision, ModeStatus};
 use super::finding::Origin;
 use super::{Ending, Exploration, KindStatus};
 use crate::fault::FaultKind;
+use crate::system::Release;
 
 /// A pass needs this many faults that took effect.
 const MIN_EFFECTIVE_FAULTS: u64 = 10;
@@ -44,6 +45,8 @@ pub(crate) enum Need {
     Event(String),
     /// A rolling upgrade was completed.
     Upgrade,
+    /// A rolling upgrade was completed and rolled back.
+    Rollback,
     /// A sign of a violation in this run was cleared.
     Suspicion(Option<String>),
     /// Most runs could be started.
@@ -67,6 +70,17 @@ pub(crate) struct Obligation {
     pub need: Need,
     #[serde(flatten)]
     pub state: State,
+}
+
+impl Need {
+    /// The release on which its run must end, if that starts from the previous release.
+    pub fn final_release(&self) -> Option<Release> {
+        match self {
+            Need::Upgrade => Some(Release::Current),
+            Need::Rollback => Some(Release::Previous),
+            _ => None,
+        }
+    }
 }
 
 impl State {
@@ -219,16 +233,19 @@ impl Exploration {
                 State::open_if(action.has_only_failed(), reason),
             )
         });
-        let reason = || {
-            format!(
-                "no rolling upgrade from the previous release passed; unless a note or a finding gives the cause, {MORE_TIME}"
-            )
-        };
-        actions.chain(
-            self.evidence
-                .upgrades
-                .map(|runs| (Need::Upgrade, State::open_if(runs == 0, reason))),
-        )
+        let advice = format!("unless a note or a finding gives the cause, {MORE_TIME}");
+        let changes = [
+            (
+                Need::Upgrade,
+                self.evidence.upgrades,
+                "rolling upgrade from",
+            ),
+            (Need::Rollback, self.evidence.rollbacks, "rollback to"),
+        ];
+        actions.chain(changes.into_iter().filter_map(move |(need, runs, change)| {
+            let reason = || format!("no {change} the previous release passed; {advice}");
+            Some((need, State::open_if(runs? == 0, reason)))
+        }))
     }
 
     fn workload_states(&self) -> Vec<(Need, State)> {

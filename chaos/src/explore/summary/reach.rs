@@ -120,7 +120,7 @@ impl Reach {
         }
         for (label, names) in [
             ("actions that took effect", run),
-            ("actions never run", never),
+            ("actions never completed", never),
         ] {
             lines.extend((!names.is_empty()).then(|| (label, names.join(", "))));
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::explore::candidate::fault::{PlannedFault, Start};
 use crate::explore::review::reached;
 use crate::fault::FaultEffect;
 use crate::history::micros;
@@ -129,7 +130,7 @@ fn only_safe_actions_run_and_the_others_are_reported() {
         result
     });
     let never = (
-        "actions never run",
+        "actions never completed",
         "promote (not declared `safe`)".to_owned(),
     );
     assert_eq!(explorer.report.reach.lines().last(), Some(&never));
@@ -248,4 +249,44 @@ fn a_cancelled_saturating_run_is_a_suspicion_if_it_had_long_been_silent() {
         explorer.record(&trial, &plan, &silent, trial.length(), false);
         assert_eq!(explorer.report.evidence.suspicions.len(), suspicions);
     }
+}
+
+#[test]
+fn with_a_spared_majority_an_action_overlaps_only_faults_on_its_own_server() {
+    let keys = "leader: {run: probe}, survives: {faults: [kill], spare: majority}, do: {a: {run: a, safe: any}, b: {run: b, safe: follower}}";
+    let mut overlaps = 0;
+    for trial in trials_of(&calibrated(described(3, keys), 1), "quiet", 60) {
+        let awaited = |fault: &PlannedFault| match &fault.start {
+            Start::When(when, _) => Some(when.cause.clone()),
+            Start::At(_) => None,
+        };
+        for pair in trial
+            .candidate
+            .faults
+            .windows(2)
+            .filter(|it| awaited(&it[0]) == awaited(&it[1]))
+        {
+            overlaps += 1;
+            assert_eq!(pair[0].action.target, pair[1].action.target);
+            assert!(
+                ["s1", "s2", "s3"].contains(&&*pair[0].action.target),
+                "{}",
+                trial.body()
+            );
+        }
+    }
+    assert!(overlaps > 0);
+}
+
+#[test]
+fn the_first_runs_of_the_search_try_every_safe_action() {
+    let (_, started) = super::scheduler::explore(described(3, ACTIONS), [1, 3], 4, holds);
+    let first = started
+        .iter()
+        .filter(|it| matches!(it.1.purpose, Purpose::Search(_)))
+        .take(3);
+    assert_eq!(
+        BTreeSet::from_iter(first.flat_map(|it| it.1.candidate.actions())),
+        ["defrag", "remove", "resign"].into()
+    );
 }

@@ -129,3 +129,42 @@ fn an_upgrade_after_which_writes_stop_is_repeated_until_its_limit() {
         (Verdict::Violated, Some(0))
     );
 }
+
+#[test]
+fn a_pass_needs_a_rollback_if_downgrades_are_allowed() {
+    for (is_decided, verdict) in [(true, Verdict::Pass), (false, Verdict::Inconclusive)] {
+        let subject = described(
+            3,
+            "survives: [kill], previous: {program: old, downgrade: true}",
+        );
+        let (report, _) = explore(subject, [1, 3], 4, |plan| {
+            let mut result = holds(plan);
+            if starts(plan, Release::Previous) && !is_decided {
+                result.faults.clear();
+            }
+            result
+        });
+        assert_eq!(report.verdict(), verdict);
+        assert_eq!(
+            report.reasons().concat().contains("no rollback"),
+            !is_decided
+        );
+    }
+}
+
+#[test]
+fn an_upgrade_that_outlasts_its_traffic_gets_more_time() {
+    let (report, _) = explore(
+        described(3, "survives: [kill], previous: old"),
+        [1, 3],
+        4,
+        |plan| {
+            let mut result = holds(plan);
+            if !plan.release.is_current() && plan.traffic[0].ends() < Duration::from_secs(45) {
+                result.faults.truncate(2);
+            }
+            result
+        },
+    );
+    assert_eq!(report.evidence.upgrades, Some(1));
+}

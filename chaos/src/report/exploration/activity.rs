@@ -32,12 +32,17 @@ impl Exploration {
         if activity.is_empty() {
             return lines;
         }
-        lines.extend(self.evidence.upgrades.map(|runs| {
-            (
-                "a rolling upgrade alone",
-                if runs > 0 { "passed" } else { "never passed" }.to_owned(),
-            )
-        }));
+        for (label, runs) in [
+            ("a rolling upgrade alone", self.evidence.upgrades),
+            ("a rollback alone", self.evidence.rollbacks),
+        ] {
+            lines.extend(runs.map(|runs| {
+                (
+                    label,
+                    if runs > 0 { "passed" } else { "never passed" }.to_owned(),
+                )
+            }));
+        }
         lines.push((
             "leader changes",
             activity
