@@ -48,6 +48,14 @@ fn calibrated(subject: Subject, seed: u64) -> Explorer {
     let mut explorer = Explorer::new(subject, seed, Some(FAILOVER));
     explorer.profile.workloads = explorer.profile.subject.workloads.clone();
     explorer.profile.sizes = explorer.profile.subject.sizes.clone();
+    // Until each action has its first run, every plan would be that run.
+    for name in explorer.report.reach.actions.keys() {
+        let need = Some(super::summary::obligations::Need::Action(name.clone()));
+        explorer.attempts.note_start(&Trial {
+            need,
+            ..explorer.baseline()
+        });
+    }
     let mut vocabulary = Vocabulary::default();
     vocabulary.add_output("12:00 s1 became \"leader\": {a: [b]}, at term 3\nsaved a snapshot\n");
     vocabulary.add_output("saved a snapshot\n");
