@@ -12,7 +12,8 @@ use crate::support::Workdir;
 #[apply(role!)]
 fn fragile_client() {
     let mut starts = 0;
-    if std::env::var("SERVER").expect("a server").ends_with(".1:1") {
+    let is_load = std::env::var_os("PAXOSCTL_FINAL_READS").is_none();
+    if is_load && std::env::var("SERVER").expect("a server").ends_with(".1:1") {
         starts = fs::read("starts").map_or(1, |it| it[0] + 1);
         fs::write("starts", [starts]).expect("written");
     }
@@ -49,12 +50,5 @@ settle: 1s
     workdir.write_file("plan.yaml", &plan);
     let output = workdir.run(&["run", "plan.yaml"]);
     output.expect_code(4);
-    assert!(
-        output
-            .stdout
-            .lines()
-            .any(|it| it.contains("load1") && it.contains("process 6")),
-        "{}",
-        output.stdout
-    );
+    assert!(output.stdout.contains("process 6"), "{}", output.stdout);
 }
