@@ -101,6 +101,9 @@ fn fatal_line<'a>(output: &[&'a str]) -> Option<&'a str> {
 
 /// The part of a process's fatal message that is the same in every run.
 fn cause(output: &[&str]) -> Option<String> {
+    if let Some(message) = before_quoted_line(output) {
+        return Some(format!("{} …", constant_words(message)));
+    }
     let line = fatal_line(output)?;
     let cause = match line.split(' ').find(|word| word.contains(".rs:")) {
         // The message of a Rust panic follows the line with its location.
@@ -112,6 +115,19 @@ fn cause(output: &[&str]) -> Option<String> {
         None => constant_words(line),
     };
     Some(cause.trim_end().to_owned())
+}
+
+/// The start of a fatal message that ends by quoting a line of input, with its line break. The input differs between runs.
+fn before_quoted_line<'a>(output: &[&'a str]) -> Option<&'a str> {
+    let (last, earlier) = output.split_last()?;
+    let quote = last
+        .trim()
+        .chars()
+        .next()
+        .filter(|it| "\"'`".contains(*it))?;
+    let line = earlier.last()?.trim();
+    let is_fatal = !last.contains(char::is_alphanumeric) && fatal_line(earlier) == Some(line);
+    Some(line.rsplit_once(quote).filter(|_| is_fatal)?.0)
 }
 
 /// The words of a line without those that have a digit, such as times, ids and addresses.
@@ -137,7 +153,13 @@ mod tests {
 
     #[test]
     fn the_cause_of_an_exit_is_its_most_specific_line() {
-        let cases: [(&[&str], Option<&str>); 9] = [
+        let cases: [(&[&str], Option<&str>); 12] = [
+            (&["error: corrupt file \"\"."], Some("error corrupt file")),
+            (
+                &["error: corrupt file \"a1 replica", "\"."],
+                Some("error corrupt file …"),
+            ),
+            (&["loaded \"a1 replica", "\"."], None),
             (
                 &["assertions enabled", "panic: gap at index 7", "bye"],
                 Some("panic gap at index"),
