@@ -69,7 +69,6 @@ impl DashboardFeed {
     pub fn new() -> DashboardFeed {
         DashboardFeed {
             polled_at: Duration::ZERO,
-
             positions: Box::new(ExternalBackend::positions()),
             turn: None,
             last_ok_at: Duration::ZERO,

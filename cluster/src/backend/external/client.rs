@@ -111,27 +111,21 @@ impl Client {
         Ok(client)
     }
 
+    /// The number of the next process. It selects the server, so a replacement takes that of its predecessor.
+    fn vacant_number(&self, servers: usize) -> usize {
+        if self.processes.is_empty() && self.ready.is_some() {
+            // While no process is left, each attempt tries another server.
+            return self.early_exits as usize % servers.min(self.wanted as usize).max(1);
+        }
+        (0..self.processes.len())
+            .find(|number| self.processes.iter().all(|it| it.number != *number))
+            .unwrap_or(self.processes.len())
+    }
+
     fn spawn_process(&mut self, map: &NodeMap) -> Result<(), StartError> {
-        let is_unserved = |session: &u32| {
-            self.processes
-                .iter()
-                .all(|one| one.own_session != Some(*session))
-        };
-        // While no process is left, each attempt tries another server.
-        let first = match self.processes.is_empty() && self.ready.is_some() {
-            true => self.early_exits % self.wanted.min(map.servers.len() as u32).max(1),
-            false => 0,
-        };
-        let serves = (first..self.wanted)
-            .find(is_unserved)
-            .filter(|_| self.process_per_session);
-        // The number selects the server, so a replacement takes that of its predecessor.
-        let vacant = (first as usize..usize::MAX)
-            .find(|number| self.processes.iter().all(|it| it.number != *number));
-        let process = serves
-            .map(|session| session as usize)
-            .or(vacant)
-            .unwrap_or_default();
+        let process = self.vacant_number(map.servers.len());
+        let serves = Some(process as u32)
+            .filter(|session| self.process_per_session && *session < self.wanted);
         let share = ProcessShare {
             process: process as u32,
             concurrency: match serves {

@@ -48,7 +48,7 @@ pub(super) struct Session<'a> {
     passing: Option<Merit>,
 }
 
-/// How much a passing run shows. Earlier fields weigh more.
+/// The rank of a passing run, in lexicographic order.
 #[derive(PartialEq, PartialOrd)]
 struct Merit {
     named_events: usize,
