@@ -9,6 +9,7 @@
 //! can therefore print progress or read the machine's mount table without changing the execution.
 
 pub mod guest;
+pub mod mount_table;
 mod placement;
 mod summary;
 

@@ -15,6 +15,7 @@ use nix::libc;
 use nix::mount::{MsFlags, mount};
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::{getegid, geteuid};
+use paxosctl_sim::mount_table::unescape;
 
 use super::init_protocol::Setup;
 use super::mounts::{bind, create_mount_point, fd_path, mount_tmpfs, open, set_mount_flags};
@@ -231,29 +232,6 @@ fn remount_read_only(writable: &[&Path]) -> Result<(), SetupFailure> {
     Ok(())
 }
 
-/// Decodes the octal escapes of `mountinfo`, such as `\040` for a space.
-fn unescape(text: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(text.len());
-    let mut rest = text;
-    while let [first, after @ ..] = rest {
-        let octal = after
-            .get(..3)
-            .and_then(|digits| std::str::from_utf8(digits).ok());
-        let code = octal.and_then(|digits| u8::from_str_radix(digits, 8).ok());
-        match code.filter(|_| *first == b'\\') {
-            Some(byte) => {
-                out.push(byte);
-                rest = &after[3..];
-            }
-            None => {
-                out.push(*first);
-                rest = after;
-            }
-        }
-    }
-    out
-}
-
 /// Builds a `/dev` without block devices and other users' terminals.
 fn make_devices(machine: &File) -> Result<(), SetupFailure> {
     mount_tmpfs(Path::new("/dev"), "mode=755")?;
@@ -363,11 +341,4 @@ fn private_file(name: &str, text: &[u8]) -> Result<(), SetupFailure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn paths_of_mounts_are_read_as_the_kernel_writes_them() {
-        assert_eq!(unescape(br"/a\040b\134c"), br"/a b\c");
-        assert_eq!(unescape(br"/a\"), br"/a\");
-        assert_eq!(unescape(br"/a\04"), br"/a\04");
-    }
 }

@@ -1,10 +1,13 @@
 //! The checkout under test, without what differs between two clones: timestamps, inode numbers and Python's bytecode caches.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use super::machine::Machine;
+use crate::mount_table::unescape;
 
 pub struct Project {
     root: PathBuf,
@@ -17,10 +20,10 @@ pub struct Project {
 impl Project {
     pub fn new(root: PathBuf) -> Option<Project> {
         let mounts = std::fs::read("/proc/self/mounts").unwrap_or_default();
-        let mounts = String::from_utf8_lossy(&mounts);
         let points = mounts
-            .lines()
-            .filter_map(|line| Some(mount_point(line.split(' ').nth(1)?)));
+            .split(|it| *it == b'\n')
+            .filter_map(|line| line.split(|it| *it == b' ').nth(1))
+            .map(|field| PathBuf::from(OsString::from_vec(unescape(field))));
         let below = points
             .filter(|it| it.starts_with(&root))
             .flat_map(|it| it.metadata());
@@ -42,22 +45,6 @@ impl Project {
     }
 }
 
-/// Decodes the four escapes of getmntent(3).
-fn mount_point(field: &str) -> PathBuf {
-    let escapes = [
-        (r"\040", " "),
-        (r"\011", "\t"),
-        (r"\012", "\n"),
-        (r"\134", "\\"),
-    ];
-    escapes
-        .iter()
-        .fold(field.to_owned(), |text, (escape, plain)| {
-            text.replace(escape, plain)
-        })
-        .into()
-}
-
 /// The inode number of the project's file at this canonical path.
 pub fn inode_of(path: &str) -> u64 {
     u64::from(crc32c::crc32c(path.as_bytes())) << 12 | path.len() as u64
@@ -66,18 +53,5 @@ pub fn inode_of(path: &str) -> u64 {
 impl Machine {
     pub fn is_hidden(&self, path: &str) -> bool {
         path.contains("/__pycache__") && self.project.as_ref().is_some_and(|it| it.contains(path))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_mount_point_is_unescaped_once() {
-        assert_eq!(
-            mount_point(r"/a\040b\011c\012d\134040"),
-            Path::new("/a b\tc\nd\\040")
-        );
     }
 }
