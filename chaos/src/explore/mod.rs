@@ -130,11 +130,19 @@ impl Explorer {
 
     /// The plan of the search with this number; `None` if no fault kind is left to search with.
     pub fn search(&self, number: u64) -> Option<Trial> {
-        self.search_with(number, number.is_multiple_of(3), Limits::default())
+        self.search_with(number, number.is_multiple_of(3), Limits::default(), &|_| {
+            true
+        })
     }
 
-    /// A plan from the first source that has one: an open obligation, the corpus if it `mutates`, or the generator.
-    fn search_with(&self, number: u64, mutates: bool, mut limits: Limits) -> Option<Trial> {
+    /// A plan from the first source that has one: an open obligation if its run `fits`, the corpus if it `mutates`, or the generator.
+    fn search_with(
+        &self,
+        number: u64,
+        mutates: bool,
+        mut limits: Limits,
+        fits: &dyn Fn(&Trial) -> bool,
+    ) -> Option<Trial> {
         let (profile, corpus, name) = (&self.profile, &self.corpus, format!("run-{number}"));
         limits.withheld.extend(
             self.combinations
@@ -150,8 +158,8 @@ impl Explorer {
             .generate(name.clone(), &self.combinations)
         };
         self.proposal(number)
-            .filter(|_| !limits.no_proposal)
             .and_then(generate)
+            .filter(fits)
             .or_else(|| {
                 mutates
                     .then(|| corpus.mutate(profile, name.clone(), &limits))

@@ -62,7 +62,7 @@ impl Explorer {
             .reach
             .actions
             .iter()
-            .filter(|(_, it)| it.safe && it.effective == it.interrupted);
+            .filter(|(_, it)| it.safe && !it.has_completed());
         let open = open.chain(unproven.map(|(name, _)| Need::Action(name.clone())));
         let turn = self
             .profile

@@ -340,7 +340,7 @@ impl Scheduler {
                 || self.active().any(|it| it.trial.candidate.is_saturating),
             // A violated upgrade needs time for a comparison.
             no_upgrade: is_near_end,
-            no_proposal: false,
+
             withheld: waiting
                 .filter_map(|it| match it.trial.purpose {
                     Purpose::Alone(kind) | Purpose::Failover(kind) => Some(kind),
@@ -350,19 +350,12 @@ impl Scheduler {
         };
         let mutates = costs.mutated < MUTATION_SHARE * ordinary;
         let mut numbers = self.numbers.take()?;
-        let mut trials =
-            numbers
-                .by_ref()
-                .take(MAX_UNFITTING)
-                .enumerate()
-                .filter_map(|(unfitting, number)| {
-                    let limits = Limits {
-                        no_proposal: unfitting >= MAX_UNFITTING / 4,
-                        ..limits.clone()
-                    };
-                    explorer.search_with(number, mutates, limits)
-                });
-        let trial = trials.find(|it| admits(explorer.expected_duration(it)))?;
+        let fits = |trial: &Trial| admits(explorer.expected_duration(trial));
+        let trial = numbers
+            .by_ref()
+            .take(MAX_UNFITTING)
+            .filter_map(|number| explorer.search_with(number, mutates, limits.clone(), &fits))
+            .find(fits)?;
         self.numbers = Some(numbers);
         Some(trial)
     }

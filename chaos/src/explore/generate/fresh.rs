@@ -44,8 +44,7 @@ const STALL_SHARE: f64 = 0.4;
 pub(in crate::explore) struct Limits {
     pub no_saturation: bool,
     pub no_upgrade: bool,
-    /// The runs that obligations ask for are too long for the remaining time.
-    pub no_proposal: bool,
+
     /// Fault kinds that probably cause a known violation.
     pub withheld: BTreeSet<&'static str>,
 }

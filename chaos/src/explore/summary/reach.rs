@@ -40,10 +40,14 @@ pub(crate) struct ActionCoverage {
 }
 
 impl ActionCoverage {
+    pub fn has_completed(&self) -> bool {
+        self.effective > self.interrupted
+    }
+
     /// Whether the action never completed, and failed too often to blame the other faults.
     pub fn has_only_failed(&self) -> bool {
         let needed = if self.retried { 1 } else { MIN_FAILURES };
-        self.effective == self.interrupted && self.injected >= self.effective + needed
+        !self.has_completed() && self.injected >= self.effective + needed
     }
 }
 
@@ -106,7 +110,7 @@ impl Reach {
                 (false, ..) => never.push(format!("{name} (not declared `safe`)")),
                 (_, _, 0) => never.push(format!("{name} (in no finished run)")),
                 (_, 0, all) => never.push(format!("{name} (failed in {})", count(all, "attempt"))),
-                (_, effective, all) if effective == action.interrupted => never.push(format!(
+                (_, _, all) if !action.has_completed() => never.push(format!(
                     "{name} (failed or met a crash in {})",
                     count(all, "attempt")
                 )),

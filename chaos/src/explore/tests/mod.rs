@@ -77,6 +77,7 @@ impl Explorer {
                 no_saturation: true,
                 ..Limits::default()
             },
+            &|_| true,
         )
     }
 }

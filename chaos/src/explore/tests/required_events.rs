@@ -55,3 +55,18 @@ fn a_required_event_must_occur_in_a_decided_run_of_the_current_release_under_cla
         assert_eq!(first.1.purpose, Purpose::Search("outage"));
     }
 }
+
+#[test]
+fn another_run_replaces_a_proposal_that_does_not_fit() {
+    let explorer = Explorer::new(
+        described(3, "events: {restored: restored}, require: [restored]"),
+        1,
+        None,
+    );
+    for fits in [true, false] {
+        let trial = explorer
+            .search_with(1, false, Limits::default(), &|_| fits)
+            .expect("a trial");
+        assert_eq!(trial.need.is_some(), fits);
+    }
+}
