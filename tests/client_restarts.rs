@@ -8,16 +8,20 @@ use serde_json::{Value, json};
 use crate::harness::{Need, ROLE_FLAG, require};
 use crate::support::Workdir;
 
-/// Fails every request. On s1, its first process exits at a request, and the next four exit before they are ready.
+/// Fails every request. The first process of each server exits at a request. On s1, the next `FAILED_STARTS` exit before they are ready.
 #[apply(role!)]
 fn fragile_client() {
+    let [server, failed_starts] =
+        ["SERVER", "FAILED_STARTS"].map(|it| std::env::var(it).expect(it));
     let mut starts = 0;
-    let is_load = std::env::var_os("PAXOSCTL_FINAL_READS").is_none();
-    if is_load && std::env::var("SERVER").expect("a server").ends_with(".1:1") {
-        starts = fs::read("starts").map_or(1, |it| it[0] + 1);
-        fs::write("starts", [starts]).expect("written");
+    if std::env::var_os("PAXOSCTL_FINAL_READS").is_none() {
+        starts = fs::read(&server).map_or(1, |it| it[0] + 1);
+        fs::write(&server, [starts]).expect("written");
     }
-    if (2..=5).contains(&starts) {
+    if server.ends_with(".1:1")
+        && starts > 1
+        && starts - 1 <= failed_starts.parse().expect("a number")
+    {
         return;
     }
     println!("{}", json!({"type": "ready"}));
@@ -32,13 +36,22 @@ fn fragile_client() {
 
 #[apply(simulated!)]
 fn a_replacement_uses_the_same_server_even_after_failed_starts() {
+    expect_replacement(4, "process 6");
+}
+
+#[apply(simulated!)]
+fn a_dead_server_does_not_block_the_replacements_of_others() {
+    expect_replacement(u8::MAX, "process 2");
+}
+
+fn expect_replacement(failed_starts: u8, error: &str) {
     require(&[Need::Hosts]);
     let own = std::env::current_exe().expect("this program");
     let plan = format!(
         r#"version: 1
 system:
   servers: {{start: "'{0}' {ROLE_FLAG} set_server", ready: {{tcp: 7000}}}}
-  clients: {{run: "env SERVER={{server:1}} '{0}' {ROLE_FLAG} fragile_client"}}
+  clients: {{run: "env FAILED_STARTS={failed_starts} SERVER={{server:1}} '{0}' {ROLE_FLAG} fragile_client"}}
   workloads: [set]
 cluster: {{servers: 2}}
 traffic: [{{at: 0s, for: 3s, load: {{clients: 2, rate: 10/s}}}}]
@@ -50,5 +63,5 @@ settle: 1s
     workdir.write_file("plan.yaml", &plan);
     let output = workdir.run(&["run", "plan.yaml"]);
     output.expect_code(4);
-    assert!(output.stdout.contains("process 6"), "{}", output.stdout);
+    assert!(output.stdout.contains(error), "{}", output.stdout);
 }
