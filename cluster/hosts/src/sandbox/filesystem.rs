@@ -337,8 +337,3 @@ fn private_file(name: &str, text: &[u8]) -> Result<(), SetupFailure> {
         Err(_) => Ok(()),
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-}
