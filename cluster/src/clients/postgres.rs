@@ -97,7 +97,7 @@ impl SqlDialect for Postgres {
             TxnStep::Read(_) => return statements(&key, &Action::Read),
             TxnStep::Write(_, value) => literal(value),
             TxnStep::Increase(_, by) => {
-                format!("to_jsonb(coalesce(nullif(value, 'null')::bigint, 0) + {by})")
+                format!("to_jsonb(coalesce(nullif(value, 'null')::text::bigint, 0) + {by})")
             }
             TxnStep::Append(_, value) => format!("value || jsonb_build_array({})", literal(value)),
         };
