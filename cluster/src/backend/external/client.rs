@@ -115,7 +115,12 @@ impl Client {
     fn vacant_number(&self, servers: usize) -> usize {
         if self.processes.is_empty() && self.ready.is_some() {
             // While no process is left, each attempt tries another server.
-            return self.early_exits as usize % servers.min(self.wanted as usize).max(1);
+            let sessions = if self.process_per_session {
+                self.wanted as usize
+            } else {
+                servers
+            };
+            return self.early_exits as usize % servers.min(sessions).max(1);
         }
         (0..self.processes.len())
             .find(|number| self.processes.iter().all(|it| it.number != *number))
