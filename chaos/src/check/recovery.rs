@@ -138,6 +138,17 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
             }
             continue;
         };
+        // A further fault took the quorum within the limit, so its own heal is judged instead.
+        let waited = required_from_us..required_from_us.saturating_add(limit_us);
+        if recovery.took_us.is_some_and(|it| it > limit_us)
+            && base
+                .gaps
+                .no_quorum
+                .iter()
+                .any(|span| waited.contains(&span.0))
+        {
+            continue;
+        }
         comparisons += 1;
         slowest_us = slowest_us.max(recovery.took_us.unwrap_or_default());
         if recovery.took_us.is_none_or(|took_us| took_us > limit_us) {
