@@ -127,7 +127,11 @@ fn before_quoted_line<'a>(output: &[&'a str]) -> Option<&'a str> {
         .filter(|it| "\"'`".contains(*it))?;
     let line = earlier.last()?.trim();
     let is_fatal = !last.contains(char::is_alphanumeric) && fatal_line(earlier) == Some(line);
-    Some(line.rsplit_once(quote).filter(|_| is_fatal)?.0)
+    // The input may have quotes of its own, as JSON does.
+    let parts = line
+        .split_once(&format!(" {quote}"))
+        .or(line.rsplit_once(quote));
+    Some(parts.filter(|_| is_fatal)?.0)
 }
 
 /// The words of a line without those that have a digit, such as times, ids and addresses.
@@ -153,7 +157,11 @@ mod tests {
 
     #[test]
     fn the_cause_of_an_exit_is_its_most_specific_line() {
-        let cases: [(&[&str], Option<&str>); 12] = [
+        let cases: [(&[&str], Option<&str>); 13] = [
+            (
+                &[r#"error: corrupt file "{"peer": "replica"}"#, "\"."],
+                Some("error corrupt file …"),
+            ),
             (&["error: corrupt file \"\"."], Some("error corrupt file")),
             (
                 &["error: corrupt file \"a1 replica", "\"."],
