@@ -3,6 +3,7 @@
 
 mod cancellation;
 mod elsewhere;
+mod failpoints;
 mod group_commit;
 mod http_probes;
 mod introspection;
@@ -303,6 +304,7 @@ fn a_search_replays_its_finding() {
     let output = workdir.run(&[
         "explore",
         "--sim",
+        "--no-coverage",
         "plan.yaml",
         "--fail-fast",
         "--no-shrink",

@@ -30,6 +30,9 @@ const NOT_RUN: &[&str] = &[
     "run --sim random --for",
     "run --sim random --runs 1000000",
     "report merge",
+    // The tests of failpoints run these.
+    "coverage",
+    "run --sim --coverage",
     // The tests of external systems run these plans.
     "run etcd/",
     "run redis/",

@@ -4,6 +4,7 @@ mod bench;
 mod check;
 mod cluster;
 mod compose;
+mod coverage;
 mod examples;
 mod explore;
 mod groups;
@@ -30,6 +31,7 @@ pub use bench::{
 pub use check::{CheckArgs, FailedCasArg, HistoryModel, JepsenArgs, NilReadArg};
 pub use cluster::{ChatArgs, DiskArg, ExecArgs, LogsArgs, PsArgs, UpArgs};
 pub use compose::ComposeOptions;
+pub use coverage::CoverageArgs;
 pub use explore::ExploreArgs;
 pub use image::ImageCommand;
 pub(crate) use index::command_index;
@@ -186,6 +188,8 @@ pub enum CliCommand {
     Crash(CrashArgs),
     /// Minimize the plan of a failed run
     Shrink(ShrinkArgs),
+    /// Show the functions that a simulation reached
+    Coverage(CoverageArgs),
     /// Inject known bugs into the Paxos chat, and verify that the checks find them
     Selftest(SelftestArgs),
     /// Benchmark the Paxos chat (throughput, latency) and paxosctl itself

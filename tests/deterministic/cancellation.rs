@@ -65,7 +65,9 @@ fn an_interrupted_run_is_repeated_without_a_comparison() {
 fn a_cancelled_run_with_a_violation_is_repeated_in_full() {
     require(&[Need::Disks]);
     let (workdir, switch) = computing_plan();
-    let command = "explore --sim plan.yaml --for 10s --fail-fast --no-shrink --report=json";
+    // An unoptimized supervisor takes long to read the functions of this test program.
+    let command =
+        "explore --sim --no-coverage plan.yaml --for 10s --fail-fast --no-shrink --report=json";
     let arguments: Vec<_> = command.split(' ').collect();
     let (search, _) = spawn_until_stderr(&workdir, &arguments, "repeating it in full", 1);
     switch.write_all_at(b"0", 0).expect("a write");

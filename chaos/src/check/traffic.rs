@@ -16,6 +16,7 @@ use paxosctl_text::count;
 
 use super::{CheckBase, Findings, OpenRequest};
 use crate::fault::FaultEffect;
+use crate::fault::stall::STALL;
 use crate::history::Injection;
 use crate::result::CheckResult;
 
@@ -55,12 +56,12 @@ pub(crate) fn check(
     for injection in &injections {
         let from_us = injection.begun_us();
         let healed_us = injection.healed_us().unwrap_or(u64::MAX);
-        let momentary =
-            injection.heal_started_us() == Some(injection.in_force_us())
-                || injection.is_healed_by_others()
-                || base.plan.faults.iter().any(|fault| {
-                    fault.id == injection.fault && acts_afterwards(&fault.spec.effect())
-                });
+        let momentary = injection.heal_started_us() == Some(injection.in_force_us())
+            || injection.is_healed_by_others()
+            || base.plan.faults.iter().any(|fault| {
+                fault.id == injection.fault
+                    && (acts_afterwards(&fault.spec.effect()) || *fault.spec.kind == STALL)
+            });
         let to_us = if momentary { u64::MAX } else { healed_us };
 
         let until =

@@ -38,7 +38,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::plan::{self, Plan, PlanErrors};
+use crate::result::CodeCoverage;
 use corpus::Corpus;
+use corpus::places::Places;
 use durations::Durations;
 use generate::dimensions::Combinations;
 use generate::fresh::{Generator, Limits, Request};
@@ -64,11 +66,21 @@ pub use summary::activity::PASSING_DIR;
 pub use summary::inline_dir;
 pub use trial::Trial;
 
+/// The sources of candidates that share the search's time.
+#[derive(Debug, Clone, Copy)]
+enum Source {
+    Generator,
+    Events,
+    Failpoints,
+}
+
 /// The state of one exploration: what is known about the system, and the results so far.
 #[derive(Debug)]
 pub struct Explorer {
     profile: Profile,
     corpus: Corpus,
+    places: Places,
+    code: CodeCoverage,
     combinations: Combinations,
     attempts: Attempts,
     queue: Queue,
@@ -84,6 +96,8 @@ impl Explorer {
     pub fn new(subject: Subject, seed: u64, failover: Option<Duration>) -> Explorer {
         let mut explorer = Explorer {
             corpus: Corpus::default(),
+            places: Places::default(),
+            code: CodeCoverage::default(),
             combinations: Combinations::default(),
             attempts: Attempts::default(),
             queue: Queue::default(),
@@ -95,8 +109,13 @@ impl Explorer {
             profile: Profile::new(subject, seed, failover),
         };
         explorer.choose_kinds();
+        explorer.report.could_simulate =
+            explorer.profile.subject.is_observable() && !explorer.profile.subject.is_simulated;
         explorer.list_actions();
-        explorer.report.activity = Activity::new(&explorer.profile.subject.base);
+        explorer.report.activity = Activity::new(
+            &explorer.profile.subject.base,
+            explorer.profile.subject.is_simulated,
+        );
         explorer.report.evidence.upgrades = explorer.profile.can_upgrade.then_some(0);
         explorer.report.evidence.rollbacks = (explorer.profile.can_upgrade
             && explorer.profile.subject.allows_downgrade())
@@ -130,16 +149,23 @@ impl Explorer {
 
     /// The plan of the search with this number; `None` if no fault kind is left to search with.
     pub fn search(&self, number: u64) -> Option<Trial> {
-        self.search_with(number, number.is_multiple_of(3), Limits::default(), &|_| {
-            true
-        })
+        self.search_with(
+            number,
+            if number.is_multiple_of(3) {
+                Source::Events
+            } else {
+                Source::Generator
+            },
+            Limits::default(),
+            &|_| true,
+        )
     }
 
-    /// A plan from the first source that has one: an open obligation if its run `fits`, the corpus if it `mutates`, or the generator.
+    /// A plan from the first source that has one: an open obligation if its run `fits`, the `preferred` source, or the generator.
     fn search_with(
         &self,
         number: u64,
-        mutates: bool,
+        preferred: Source,
         mut limits: Limits,
         fits: &dyn Fn(&Trial) -> bool,
     ) -> Option<Trial> {
@@ -160,10 +186,10 @@ impl Explorer {
         self.proposal(number)
             .and_then(generate)
             .filter(fits)
-            .or_else(|| {
-                mutates
-                    .then(|| corpus.mutate(profile, name.clone(), &limits))
-                    .flatten()
+            .or_else(|| match preferred {
+                Source::Events => corpus.mutate(profile, name.clone(), &limits),
+                Source::Failpoints => self.places.trial(profile, name.clone(), &limits),
+                Source::Generator => None,
             })
             .or_else(|| generate(Request::default()))
     }

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use paxosctl_judge::OrderBy;
 
-use super::Explorer;
 use super::generate::fresh::Limits;
 use super::kinds::profile;
 use super::modes::Mode;
 use super::queue::Rank;
 use super::summary::Ending;
 use super::trial::{Purpose, Trial};
+use super::{Explorer, Source};
 use crate::fault::power_off::POWER_OFF;
 
 /// Calibration gets one part in this many of the job time.
@@ -26,6 +26,8 @@ const FAILOVER_ATTEMPTS: usize = 2;
 /// The shares of the search's cost for mutations, and for saturating runs.
 const MUTATION_SHARE: f64 = 0.4;
 const SATURATION_SHARE: f64 = 0.15;
+/// The share of a simulated search for failpoints: if functions are known, and with only clock reads.
+const FAILPOINT_SHARES: [f64; 2] = [0.45, 0.25];
 /// The end is near when one part in this many of the time is left, or time for this many runs of the late trial.
 const LATE_ONE_IN: u32 = 4;
 const LATE_RUNS: u32 = 12;
@@ -55,6 +57,7 @@ struct Costs {
     fresh: f64,
     mutated: f64,
     saturated: f64,
+    failpoints: f64,
     runs: u32,
 }
 
@@ -326,7 +329,8 @@ impl Scheduler {
     fn search(&mut self, explorer: &Explorer, is_near_end: bool, admits: Admits) -> Option<Trial> {
         // Runs in progress count with the mean cost.
         let mut costs = self.costs;
-        let mean = (costs.fresh + costs.mutated + 1.0) / f64::from(costs.runs + 1);
+        let mean =
+            (costs.fresh + costs.mutated + costs.failpoints + 1.0) / f64::from(costs.runs + 1);
         self.running
             .iter()
             .filter(|it| it.trial.is_search())
@@ -348,13 +352,22 @@ impl Scheduler {
                 })
                 .collect(),
         };
-        let mutates = costs.mutated < MUTATION_SHARE * ordinary;
+        let failpoint_share = FAILPOINT_SHARES[usize::from(explorer.places.is_empty())];
+        let source = if explorer.profile.allows_failpoints()
+            && costs.failpoints <= failpoint_share * (ordinary + costs.saturated + costs.failpoints)
+        {
+            Source::Failpoints
+        } else if costs.mutated < MUTATION_SHARE * ordinary {
+            Source::Events
+        } else {
+            Source::Generator
+        };
         let mut numbers = self.numbers.take()?;
         let fits = |trial: &Trial| admits(explorer.expected_duration(trial));
         let trial = numbers
             .by_ref()
             .take(MAX_UNFITTING)
-            .filter_map(|number| explorer.search_with(number, mutates, limits.clone(), &fits))
+            .filter_map(|number| explorer.search_with(number, source, limits.clone(), &fits))
             .find(fits)?;
         self.numbers = Some(numbers);
         Some(trial)
@@ -372,6 +385,7 @@ impl Costs {
         self.runs += 1;
         match trial.aims.is_empty() {
             _ if trial.candidate.is_saturating => self.saturated += cost,
+            _ if trial.candidate.failpoints().next().is_some() => self.failpoints += cost,
             true => self.fresh += cost,
             false => self.mutated += cost,
         }

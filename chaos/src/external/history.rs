@@ -62,6 +62,7 @@ impl OpHistory {
             &self.hits,
         )
         .with_removals(&self.circumstances.removals)
+        .with_thread_holds(&self.course, &self.circumstances.thread_holds)
     }
 
     /// Start of the reads that must show the final state; [`NEVER`] unless the run completed. The last reads of an

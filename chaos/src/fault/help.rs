@@ -19,6 +19,7 @@ impl FaultKind {
             format!(", {}: {}", key.name, key.example())
         });
         match self.target {
+            _ if *self == super::stall::STALL => format!("{name}: trigger()"),
             SelectorKind::Links => format!("{name}: {{link: \"s1 <-> s2\"{param}}}"),
             SelectorKind::Groups => format!("{name}: \"leader | rest\""),
             SelectorKind::Modes => format!("{name}: {{s2: \"p:10\"}}"),

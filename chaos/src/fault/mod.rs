@@ -51,6 +51,7 @@ pub mod reset;
 pub mod restart;
 pub mod roll_back;
 pub mod slow_disk;
+pub mod stall;
 pub mod step;
 pub mod stop;
 pub mod torn_write;
@@ -104,6 +105,7 @@ pub static KINDS: &[&FaultKind] = &[
     &reset::RESET,
     &bandwidth::BANDWIDTH,
     &monotonic_clock::MONOTONIC_CLOCK,
+    &stall::STALL,
 ];
 
 /// A function that generates a random fault, or `None` if the cluster cannot afford one.

@@ -70,7 +70,7 @@ fn legacy_faults_deserialize_unchanged() {
     let missing: Vec<&str> = missing.map(|kind| kind.name).collect();
     assert_eq!(
         missing,
-        ["refuse", "reset", "bandwidth", "monotonic_clock"],
+        ["refuse", "reset", "bandwidth", "monotonic_clock", "stall"],
         "these came later"
     );
 }

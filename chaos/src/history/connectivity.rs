@@ -11,7 +11,7 @@ use paxosctl_tables::link::{LinkFault, MessageKind, Rule, Side};
 
 use super::{FaultSpan, ProcessStates, RunRecord};
 use crate::name;
-use crate::record::Removal;
+use crate::record::{Removal, ThreadHold};
 use crate::system::Layout;
 use crate::under_test::{Action, LinkHits, NodeChange};
 
@@ -126,6 +126,20 @@ impl Connectivity {
         self.change_times.extend(times.flatten());
         self.change_times.sort_unstable();
         self.change_times.dedup();
+        self
+    }
+
+    pub(crate) fn with_thread_holds(
+        mut self,
+        record: &RunRecord,
+        holds: &[ThreadHold],
+    ) -> Connectivity {
+        if !holds.is_empty() {
+            self.lifetimes.add_thread_holds(record, holds);
+            self.change_times.extend(self.lifetimes.change_times());
+            self.change_times.sort_unstable();
+            self.change_times.dedup();
+        }
         self
     }
 

@@ -6,6 +6,7 @@ use paxosctl_judge::OrderBy;
 
 use super::RunRecord;
 use crate::name::server_of;
+use crate::record::ThreadHold;
 use crate::under_test::{Action, NodeChange, Readiness};
 
 /// The period of a fault, with uncertain ends. The injection started at `from_us` and was observed at `surely_from_us`;
@@ -90,6 +91,36 @@ impl ProcessStates {
         }
         states.record_readiness(&record.readiness);
         states
+    }
+
+    /// Counts a server as paused while one of its threads was held, whatever the actions of stalls say.
+    pub(crate) fn add_thread_holds(&mut self, record: &RunRecord, holds: &[ThreadHold]) {
+        let mut others = RunRecord {
+            deaths: record.deaths.clone(),
+            actions: record.actions.clone(),
+            ..RunRecord::new(record.header.clone())
+        };
+        others
+            .actions
+            .retain(|line| !holds.iter().any(|it| it.is_stall && it.fault == line.fault));
+        self.paused = ProcessStates::new(&others, &[]).paused;
+        for ThreadHold {
+            server,
+            from_us,
+            to_us,
+            ..
+        } in holds.iter().cloned()
+        {
+            self.paused.entry(server).or_default().push(FaultSpan {
+                from_us,
+                surely_from_us: from_us,
+                surely_to_us: to_us,
+                to_us,
+            });
+        }
+        self.paused
+            .values_mut()
+            .for_each(|spans| spans.order_by(|it| it.to_us));
     }
 
     /// A server is starting until it is ready, restarts again, or goes down.

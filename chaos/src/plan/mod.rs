@@ -20,6 +20,7 @@ mod events;
 #[cfg(test)]
 mod example_tests;
 pub(crate) mod expect;
+mod failpoint;
 mod files;
 mod http_matchers;
 mod json;
@@ -56,6 +57,7 @@ use error::{Diagnostics, FileId};
 pub use error::{PlanError, PlanErrors, error_message};
 pub use events::{PlanEvents, Requirement};
 pub use expect::{AckLatency, Expect, MinTraffic};
+pub use failpoint::Failpoint;
 pub use http_matchers::parse_http_matchers;
 pub use lints::{Lint, lints};
 pub use load::Load;
@@ -114,6 +116,7 @@ pub fn require_released_features(plan: Plan) -> Result<Plan, PlanErrors> {
         Some(_) => "`stalls` has no Rust API".to_owned(),
         None if !plan.prepare_for.is_empty() => "`prepare_for` has no Rust API".to_owned(),
         None if !plan.events.is_empty() => "`events` and `require` have no Rust API".to_owned(),
+        None if plan.has_failpoints() => "failpoints have no Rust API".to_owned(),
         None if !plan.release.is_current() => "`release` has no Rust API".to_owned(),
         None if plan.workload.is_released() => return Ok(plan),
         None => format!("the {} workload has no Rust API", plan.workload.as_str()),

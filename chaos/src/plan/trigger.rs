@@ -7,7 +7,7 @@ use std::time::Duration;
 use paxosctl_tables::ServerId;
 use serde::{Deserialize, Serialize};
 
-use super::Fault;
+use super::{Failpoint, Fault};
 use crate::fault::FilePattern;
 use crate::units::{format_duration, format_share};
 
@@ -107,6 +107,8 @@ pub enum Activity {
     File(FileActivity),
     /// It satisfies the assertion with this message for the first time.
     Reaches(String),
+    #[doc(hidden)]
+    Failpoint(Failpoint),
 }
 
 /// An operation on a matching file.
@@ -196,6 +198,7 @@ impl fmt::Display for Activity {
         match self {
             Activity::Prints(text) => write!(f, "prints `{text}`"),
             Activity::Reaches(id) => write!(f, "reaches `{id}`"),
+            Activity::Failpoint(failpoint) => write!(f, "{failpoint}"),
             Activity::File(file) => write!(f, "{} `{}`", file.event, file.pattern),
         }
     }
@@ -259,6 +262,18 @@ mod tests {
                 false,
             ),
             (
+                r#"{when: {calls: {any: "a.(*b).c"}, site: 2, nth: 3, and: 1s}, kill: "trigger()"}"#,
+                false,
+            ),
+            (
+                r#"{when: {calls: {s2: f}, site: any}, times: 3, for: 1s, stall: "trigger()"}"#,
+                false,
+            ),
+            (
+                r#"{when: {reads_clock: leader, probability: 1%}, for: 1s, stall: "trigger()"}"#,
+                false,
+            ),
+            (
                 r#"{when: {leader_changed: 1, from: f1}, kill: leader}"#,
                 false,
             ),
@@ -287,6 +302,22 @@ mod tests {
     #[test]
     fn misplaced_keys_are_errors() {
         for (fault, expected) in [
+            (
+                "{at: 2s, for: 1s, stall: s1}",
+                "`stall` needs a failpoint, `trigger()` and `for`",
+            ),
+            (
+                "{when: {reads_clock: any}, stall: trigger()}",
+                "`stall` needs a failpoint, `trigger()` and `for`",
+            ),
+            (
+                "{when: {reads_clock: any, site: 1}, kill: s1}",
+                "`site` cannot be combined with `reads_clock`",
+            ),
+            (
+                "{when: {reads_clock: any}, every: 2s, times: 2, for: 1s, pause: s2}",
+                "`every` cannot be combined with a failpoint",
+            ),
             (
                 "{at: 2s, kill: trigger()}",
                 "`trigger()` needs a trigger that a server fires",

@@ -28,6 +28,8 @@ pub struct Circumstances {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<Removal>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub thread_holds: Vec<ThreadHold>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub shutdown_crashes: Vec<ShutdownCrash>,
     /// The servers whose readiness probe did not pass after healing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -57,6 +59,17 @@ pub struct Removal {
     /// The action during which the server exited in a way that may have been a crash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unclear_exit: Option<String>,
+}
+
+/// The time for which a failpoint held a thread. The actions of a `stall` have only the times at which the run loop noticed that.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ThreadHold {
+    /// The id of the fault.
+    pub fault: String,
+    pub is_stall: bool,
+    pub server: String,
+    pub from_us: u64,
+    pub to_us: u64,
 }
 
 /// A process that was asked to stop, and died of a signal such as SIGSEGV instead.

@@ -12,6 +12,7 @@ pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
 pub use circumstances::{
     Circumstances, CpuWait, CutWrite, Recreation, Removal, RoleLeader, ShutdownCrash, SidecarState,
+    ThreadHold,
 };
 pub use clock_gaps::ClockGaps;
 pub(crate) use digests::NO_REPLICA;

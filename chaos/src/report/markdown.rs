@@ -5,6 +5,7 @@ use std::fmt::Write;
 use paxosctl_judge::OrderBy;
 
 use super::ascii_timeline::render_timeline;
+use super::code_coverage::FEW_UNITS;
 use super::group_failures::{FailureGroups, describe_repeats};
 use super::key_events::short_form;
 use super::notes::{notes, shrink_command};
@@ -94,6 +95,8 @@ fn bounded_markdown(result: &RunResult, max_bytes: usize) -> String {
     let title = format!("{title} without findings");
     page.table(&fine, (result.verdict != Verdict::Pass).then_some(&title));
     for section in [
+        super::stacks::table(result, false),
+        result.code_table(FEW_UNITS),
         table::faults(&result.faults),
         table::effects(&result.faults),
         table::links(&result.faults),

@@ -4,6 +4,7 @@
 
 mod annotations;
 mod ascii_timeline;
+mod code_coverage;
 mod exploration;
 mod footer;
 mod group_failures;
@@ -20,6 +21,7 @@ mod real_vs_sim;
 mod render;
 mod schema;
 mod series;
+mod stacks;
 mod table;
 mod terminal;
 #[cfg(test)]

@@ -30,6 +30,12 @@ pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
         .into_iter()
         .flatten()
         .chain(simulation)
+        .chain(
+            result
+                .code_summary()
+                .and_then(|it| it.gaps())
+                .map(|(label, names)| format!("{label}: {names}")),
+        )
         .map(|note| sanitize(&note))
         .collect()
 }

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::code_coverage::FEW_UNITS;
 use super::key_events::short_form;
 use super::phrases;
 use super::table;
@@ -52,6 +53,7 @@ impl RunResult {
         let mut out = TerminalWriter::new(style);
         lead(&mut out, self);
         key_events(&mut out, self);
+        out.sheet(&super::stacks::table(self, every_check));
         if every_check {
             out.sheet(&table::checks_with_comparisons(self));
             violations(&mut out, self);
@@ -66,6 +68,7 @@ impl RunResult {
         if every_check {
             out.sheet(&table::links(&self.faults));
         }
+        out.sheet(&self.code_table(FEW_UNITS));
         if !self.clients.is_empty() {
             out.title("Traffic");
             for line in phrases::traffic(self) {

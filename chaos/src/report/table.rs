@@ -41,12 +41,14 @@ pub(crate) enum Tone {
 pub(crate) fn all_tables(result: &RunResult) -> Vec<ReportTable> {
     [
         checks(result, &result.checks),
+        super::stacks::table(result, true),
         replicas(result),
         faults(&result.faults),
         effects(&result.faults),
         links(&result.faults),
         clients(result),
         errors(&result.errors),
+        result.code_table(usize::MAX),
     ]
     .into_iter()
     .filter(|table| !table.rows.is_empty())
@@ -479,7 +481,7 @@ fn cell(text: &str) -> TableCell {
     toned_cell(text, Tone::Plain)
 }
 
-fn toned_cell(text: &str, tone: Tone) -> TableCell {
+pub(super) fn toned_cell(text: &str, tone: Tone) -> TableCell {
     TableCell {
         text: sanitize(text),
         tone,

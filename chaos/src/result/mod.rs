@@ -3,6 +3,7 @@
 pub(crate) mod anomalies;
 mod assertions;
 mod check;
+mod code_coverage;
 mod damage;
 mod delays;
 mod key_event;
@@ -11,6 +12,7 @@ mod model;
 mod reason;
 mod signature;
 mod simulation;
+mod stack;
 
 mod traffic;
 mod violation;
@@ -18,6 +20,10 @@ mod violation;
 pub use crate::check_spec::check_title;
 pub(crate) use crate::check_spec::titled;
 pub use assertions::{AssertionKind, AssertionRow, AssertionStatus};
+pub use code_coverage::{
+    CodeCoverage, CodeHit, CodeOrigin, CodeSummary, FunctionCoverage, ProgramCoverage, ProgramRun,
+    Reached, UnitCoverage,
+};
 pub use damage::Damage;
 pub(crate) use damage::OpDamage;
 pub use delays::{MachineDelays, WriteStall};
@@ -32,5 +38,6 @@ pub(crate) use reason::EXAMPLE;
 pub use reason::Reason;
 pub use signature::FailureSignature;
 pub use simulation::{Replay, Simulation, SimulationGap, Throttling};
+pub use stack::{SourceLocation, Stack};
 pub use traffic::{ClientRow, ErrorRow, Latency, MessageCounts, Stable, TrafficSummary};
 pub use violation::ViolationKind;

@@ -5,6 +5,8 @@ use std::fmt;
 use paxosctl_text::{count, time};
 use serde::{Deserialize, Serialize};
 
+use super::{CodeSummary, Stack};
+
 /// Reports mention throttling from this delay on.
 const NOTABLE_THROTTLING_US: u64 = 1_000_000;
 const MAX_NAMED_FILES: usize = 5;
@@ -28,6 +30,15 @@ pub struct Simulation {
     pub fallbacks: Vec<String>,
     /// Present if the run repeated a saved one.
     pub replay: Option<Replay>,
+    /// The threads that failpoints stopped, in time order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failpoints: Vec<Stack>,
+    /// Present with `--coverage`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code_coverage: Option<CodeSummary>,
+    /// The limits of failpoints and coverage in the servers' executables.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub code_notes: Vec<String>,
 }
 
 /// A system call that was not modelled, or a forced preemption.
@@ -91,6 +102,7 @@ impl Simulation {
         notes
             .into_iter()
             .flatten()
+            .chain(self.code_notes.clone())
             .map(|note| format!("note: {note}"))
     }
 

@@ -10,6 +10,7 @@ use rand::RngExt;
 use super::faults::InjectionId;
 use super::{Run, TICK, Task, TaskQueue};
 use crate::fault::FaultEffect;
+use crate::fault::stall::STALL;
 use crate::history::ActionLine;
 use crate::name::server_of;
 use crate::plan::{Activity, Arming, Match, Trigger, TriggerEvent, Watch, WatchedServer};
@@ -160,7 +161,11 @@ impl Run<'_> {
             let first = self.triggers.states[&index].number;
             self.arm_if_due(index, now);
             // Faults that rearm could otherwise keep each other going long after the traffic.
-            if (first > 1 && now >= end) || !self.is_triggered(index) {
+            if first > 1 && now >= end {
+                self.backend.end_watch(index);
+                continue;
+            }
+            if !self.is_triggered(index) {
                 self.waiting.push(index);
                 continue;
             }
@@ -269,9 +274,11 @@ impl Run<'_> {
     /// Releases a held file operation after an attempt to inject its fault. If the attempt must be repeated, the fault
     /// may be waiting for something that the held server has to do, such as win an election.
     pub(super) fn after_injection(&mut self, injection: InjectionId, has_fired: bool) {
-        self.backend.end_watch(injection.fault);
+        let fault = &self.plan.faults[injection.fault];
+        if !has_fired || *fault.spec.kind != STALL {
+            self.backend.end_watch(injection.fault);
+        }
         if has_fired {
-            let fault = &self.plan.faults[injection.fault];
             self.triggers.injected.insert(fault.id.clone());
         }
     }

@@ -16,7 +16,7 @@ pub struct Events {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NamedEvent {
     pub source: EventSource,
-    /// Alternative texts, file patterns or assertions.
+    /// Alternative texts, file patterns, assertions or functions.
     pub patterns: Vec<String>,
 }
 
@@ -27,6 +27,7 @@ pub enum EventSource {
     /// A file operation, by its key in a plan.
     File(String),
     Assertion,
+    Function,
 }
 
 impl EventSource {
@@ -34,6 +35,7 @@ impl EventSource {
         match key {
             "prints" => EventSource::Output,
             "reaches" => EventSource::Assertion,
+            "calls" => EventSource::Function,
             key => EventSource::File(key.to_owned()),
         }
     }
@@ -44,6 +46,7 @@ impl EventSource {
             EventSource::Output => "prints",
             EventSource::File(key) => key,
             EventSource::Assertion => "reaches",
+            EventSource::Function => "calls",
         }
     }
 

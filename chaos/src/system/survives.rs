@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Description;
 use crate::fault::kill::KILL;
+use crate::fault::pause::PAUSE;
+use crate::fault::stall::STALL;
 use crate::fault::{FaultGroup, FaultKind, KINDS};
 
 /// The faults that a system claims to survive, as its description states them.
@@ -28,6 +30,7 @@ impl Survives {
     /// Whether this fault kind is claimed. The default is every group, without `power` if a power loss may discard
     /// acknowledged writes.
     pub(crate) fn claims(&self, kind: &FaultKind, may_lose: bool) -> bool {
+        let kind = if *kind == STALL { &PAUSE } else { kind };
         let group = kind.survives.and_then(|entry| entry.group);
         let is_named =
             |name: &String| name == kind.name || group.is_some_and(|it| name == it.name());

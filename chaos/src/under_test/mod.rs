@@ -128,6 +128,11 @@ pub trait Backend {
     /// Disarms a trigger, if it is armed, and releases the file operation that it holds.
     fn end_watch(&mut self, _id: usize) {}
 
+    /// Whether the thread at a failpoint has gone on or ended, so that the fault would miss it.
+    fn has_lost_thread(&mut self, _id: usize) -> bool {
+        false
+    }
+
     /// Advances the final polls of the `watch` workload, and returns whether some stream still needs one. `is_late` says
     /// whether their time limit has passed.
     fn poll_watches(&mut self, _acks: &LastAcks, _is_late: bool) -> bool {

@@ -59,6 +59,7 @@ const INTERCEPTED_WITH: &[(Sysno, u32, u32)] = &[
     (mmap, 2, (libc::PROT_READ | libc::PROT_EXEC) as u32),
     (rt_sigaction, 0, libc::SIGSEGV as u32),
     (rt_sigaction, 0, libc::SIGCHLD as u32),
+    (rt_sigaction, 0, libc::SIGTRAP as u32),
 ];
 
 /// Listed only so that the filter ends early.

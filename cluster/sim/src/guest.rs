@@ -19,6 +19,7 @@ use nix::errno::Errno;
 use nix::sys::eventfd::EventFd;
 use nix::sys::signal::SigSet;
 
+use crate::code::{Reply, Request};
 use crate::page::{self, Page, request};
 
 type Device = Box<dyn FnOnce() + Send>;
@@ -37,7 +38,8 @@ const HARNESS_STACK: usize = 8 << 20;
 pub fn is_simulated() -> bool {
     static IS_SIMULATED: OnceLock<bool> = OnceLock::new();
     // SAFETY: the call takes no pointers.
-    *IS_SIMULATED.get_or_init(|| unsafe { libc::getauxval(libc::AT_FLAGS) } == page::MARK as _)
+    *IS_SIMULATED
+        .get_or_init(|| unsafe { libc::getauxval(libc::AT_FLAGS) } == page::MARK as libc::c_ulong)
 }
 
 fn page() -> &'static Page {
@@ -292,6 +294,31 @@ pub fn tick() {
     }
 }
 
+/// Makes a request about the servers' code. Outside a simulation, it does nothing.
+pub fn ask(request: &Request) -> Reply {
+    if !is_simulated() {
+        return Reply::Done;
+    }
+    let (input, mut output) = (
+        serde_json::to_vec(request).expect("a request is JSON"),
+        vec![0_u8; page::REPLY_BYTES],
+    );
+    let length = hypercall(
+        request::CODE,
+        [
+            input.as_ptr() as u64,
+            input.len() as u64,
+            output.as_mut_ptr() as u64,
+        ],
+    );
+    serde_json::from_slice(&output[..length.unwrap_or(0) as usize]).unwrap_or_default()
+}
+
+/// The number of threads that failpoints have stopped. Reading it costs no intercepted call.
+pub fn firings() -> u64 {
+    page().firings.load(SeqCst)
+}
+
 /// Leaves room to add the current time.
 fn nanos(duration: Duration) -> u64 {
     duration.as_nanos().min(i64::MAX as u128 / 2) as u64
@@ -309,6 +336,6 @@ pub fn on_sync(path: &OsStr, attribute: &str) {
 }
 
 fn hypercall(request: u64, [a, b, c]: [u64; 3]) -> nix::Result<i64> {
-    // SAFETY: the supervisor only reads through the arguments.
+    // SAFETY: the supervisor writes only to the buffer of a reply.
     Errno::result(unsafe { libc::syscall(page::HYPERCALL as _, request, a, b, c) } as i64)
 }

@@ -8,6 +8,7 @@
 //! *subjects*. Only subjects are preempted, are charged virtual time for their calls, and enter the digest. The harness
 //! can therefore print progress or read the machine's mount table without changing the execution.
 
+pub mod code;
 pub mod guest;
 pub mod mount_table;
 mod placement;
@@ -18,6 +19,8 @@ mod filter;
 mod page;
 #[cfg(target_arch = "x86_64")]
 mod supervisor;
+#[cfg(target_arch = "x86_64")]
+mod symbols;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -57,6 +60,9 @@ pub struct Options {
     pub project: Option<PathBuf>,
     /// The entries that the project's directories appear to have, by path.
     pub listings: BTreeMap<String, Listing>,
+    /// Whether the harness may arm failpoints.
+    pub has_failpoints: bool,
+    pub coverage: Option<code::CoverageOptions>,
 }
 
 #[cfg(target_arch = "x86_64")]

@@ -11,6 +11,9 @@ pub const MARK: u64 = 0x5349_4d00;
 /// A system call number that Linux does not have. The first argument selects one of [`request`].
 pub const HYPERCALL: i64 = 0x5349;
 
+/// The room for the reply to [`request::CODE`].
+pub const REPLY_BYTES: usize = 64 << 10;
+
 pub mod request {
     pub const ATTACH: u64 = 0;
     pub const BYPASS: u64 = 1;
@@ -21,6 +24,7 @@ pub mod request {
     pub const ALLOW_STALLS: u64 = 6;
     pub const STOP_AFTER: u64 = 7;
     pub const TICK: u64 = 8;
+    pub const CODE: u64 = 9;
 }
 
 /// All times are in nanoseconds.
@@ -50,4 +54,6 @@ pub struct Page {
     /// A device's request for a follow-up call after the hold, and whether this is that call.
     pub needs_follow_up: AtomicBool,
     pub is_follow_up: AtomicBool,
+    /// The number of threads that failpoints have stopped.
+    pub firings: AtomicU64,
 }

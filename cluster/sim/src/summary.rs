@@ -1,5 +1,6 @@
 //! A supervisor's report on a finished simulation.
 
+use crate::code::{Coverage, Firing};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufReader};
@@ -45,6 +46,13 @@ pub struct Summary {
     /// The subjects, if the simulation ended at [`crate::guest::stop_after`]. They exist until the supervisor exits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<Vec<StoppedProcess>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub firings: Vec<Firing>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub coverage: Vec<Coverage>,
+    /// The limits of failpoints and coverage in these programs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub code_notes: Vec<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

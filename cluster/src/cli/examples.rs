@@ -55,6 +55,8 @@ report .paxosctl/runs/latest --verbose # all evidence
 report .paxosctl/runs/latest --report html=run.html # as a page
 report merge shards/* # one verdict for all shards
 shrink .paxosctl/runs/latest # minimize the most recent run
+coverage search --function restore # did it run?
+coverage shards --lcov all.lcov # merge and export
 export .paxosctl/runs/latest --format edn -o run.edn # for Jepsen
 schema > result.schema.json # save the schema
 image pull redis:7 # from a registry

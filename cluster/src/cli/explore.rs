@@ -18,9 +18,12 @@ pub struct ExploreArgs {
     /// Time budget for calibration and search
     #[arg(long = "for", value_name = "TIME", value_parser = parse_positive, default_value = "10m")]
     pub lasts: Duration,
-    /// Run deterministically, in virtual time; replay each finding, and try its minimized plan in real time
+    /// Run deterministically, in virtual time, with failpoints and code coverage; replay each finding, and try its minimized plan in real time
     #[arg(long)]
     pub sim: bool,
+    /// Set no breakpoints in the servers' functions, as for a program that verifies its own code
+    #[arg(long, requires = "sim")]
+    pub no_coverage: bool,
     /// End the search after N runs, if its time has not run out by then
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub runs: Option<u64>,

@@ -19,8 +19,8 @@ const EXAMPLES: [(&str, &str); 2] = [
 /// The main commands, each row with a summary.
 const MAIN: [(&str, &str); 8] = [
     (
-        "run",
-        "Run a plan: start a cluster, inject faults, check the history",
+        "run, maelstrom",
+        "Run a plan or a Maelstrom test: inject faults, check results",
     ),
     (
         "explore",
@@ -52,7 +52,7 @@ const MAIN: [(&str, &str); 8] = [
     ),
 ];
 
-const OTHER: &str = "export schema image maelstrom speak serve completions commands help";
+const OTHER: &str = "coverage export schema image speak serve completions commands help";
 pub(super) const CHAT_ONLY: &str = "chat members add remove replace mode log selftest bench node";
 
 /// A group of the fault commands that are not specific to the chat.

@@ -91,6 +91,9 @@ pub struct DebuggerArgs {
     /// Simulate until this time of the run, and leave the processes stopped for `gdb -p`, until `paxosctl down`
     #[arg(long, value_name = "TIME", value_parser = parse_duration, requires = "sim", conflicts_with_all = ["dry_run", "reports"])]
     pub stop_at: Option<Duration>,
+    /// Report the functions that the servers reached, and save them for `paxosctl coverage`
+    #[arg(long, requires = "sim", conflicts_with = "stop_at")]
+    pub coverage: bool,
 }
 
 #[derive(Debug, Args)]

@@ -12,7 +12,7 @@ use paxosctl_engine::checker::{ParsedHistory, RunChecker};
 use paxosctl_engine::history::FaultStep;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::report::Timeline;
-use paxosctl_engine::result::{CheckResult, RunResult, Verdict};
+use paxosctl_engine::result::{CheckResult, ProgramRun, RunResult, Simulation, Verdict};
 use paxosctl_engine::run::shell_quote;
 use paxosctl_judge::OrderBy;
 use paxosctl_tables::ServerId;
@@ -20,7 +20,7 @@ use paxosctl_tables::ServerId;
 use crate::program::backend::chat::log_on_disk;
 use crate::program::exit::{Exit, Failure};
 use crate::program::output::note;
-use crate::program::state::{ChecksummedFile, Execution, RunDir};
+use crate::program::state::{ChecksummedFile, Execution, RunDir, code};
 
 /// A run's result, with the timeline and message sequence for reports.
 #[derive(Debug)]
@@ -30,6 +30,8 @@ pub struct CheckedRun {
     pub timeline: Option<Timeline>,
     /// The events leading to the first violation, if the run was traced or its messages were recorded.
     pub sequence: Option<Sequence>,
+    /// The code that a run of a search reached.
+    pub code: Vec<ProgramRun>,
 }
 
 impl CheckedRun {
@@ -48,6 +50,7 @@ impl From<RunResult> for CheckedRun {
             result,
             timeline: None,
             sequence: None,
+            code: Vec::new(),
         }
     }
 }
@@ -144,6 +147,7 @@ impl<'a> SavedRun<'a> {
         CheckedRun {
             timeline: Some(context.timeline(&result)),
             sequence: self.message_sequence(&result),
+            code: Vec::new(),
             result,
         }
     }
@@ -208,7 +212,11 @@ pub fn while_running(
     saved.verify_checksum(&mut result);
     saved.add_crash_check(&mut result)?;
     if let Some(execution) = Execution::load(dir)? {
-        result.add_simulation(execution.into_result(), &saved.history, plan);
+        let simulation = Simulation {
+            code_coverage: code::load(dir.path(), 0)?.summary(),
+            ..execution.into_result()
+        };
+        result.add_simulation(simulation, &saved.history, plan);
         result.command = Execution::replay_command(dir);
     }
     if have_stopped(&result) {

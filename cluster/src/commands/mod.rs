@@ -6,6 +6,7 @@ mod check;
 mod check_history;
 mod check_run;
 mod completions;
+mod coverage;
 mod crash;
 mod down;
 mod event_format;
@@ -65,7 +66,10 @@ pub fn execute(args: Cli) -> Result<Exit, Failure> {
     let clusters = Clusters::new(&home());
     match args.command {
         CliCommand::Run { args, debugger } => {
-            let request = RunRequest::new(args, clusters)?;
+            let mut request = RunRequest::new(args, clusters)?;
+            if debugger.coverage {
+                request.report_coverage()?;
+            }
             match debugger.stop_at {
                 Some(time) => run::deterministic::stop_at::run(&request, time),
                 None => run::run(&request),
@@ -76,6 +80,7 @@ pub fn execute(args: Cli) -> Result<Exit, Failure> {
             Err(maelstrom::unsupported_command(&argv))
         }
         CliCommand::Report(report) => report::report(report),
+        CliCommand::Coverage(args) => coverage::coverage(&args),
         CliCommand::Commands => print(&command_index(Cli::command())).map(|()| Exit::Success),
         CliCommand::Schema { of } => schema::schema(of),
         CliCommand::Check(check) => match check.model {

@@ -185,6 +185,14 @@ impl Execution {
             gaps,
             fallbacks: Vec::from_iter(fallbacks),
             replay: self.replay,
+            failpoints: self
+                .summary
+                .firings
+                .into_iter()
+                .map(super::code::stack)
+                .collect(),
+            code_coverage: None,
+            code_notes: self.summary.code_notes,
         }
     }
 }

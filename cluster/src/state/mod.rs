@@ -2,6 +2,7 @@
 
 mod checksummed;
 mod cluster;
+pub(crate) mod code;
 mod execution;
 mod external;
 mod inputs;

@@ -3,6 +3,7 @@
 use crate::explore::corpus::event::Event;
 use crate::fault::search::millis;
 use crate::fault::{FaultKind, HealPolicy};
+use crate::plan::Failpoint;
 use crate::plan::emit::quoted;
 use crate::system::Release;
 
@@ -41,6 +42,7 @@ pub(in crate::explore) enum Cause {
     LeaderChanges(u32),
     /// An event on a server.
     Event(Event, String),
+    Failpoint(Failpoint, String),
 }
 
 /// A fault without its times.
@@ -86,6 +88,13 @@ impl When {
         let mut text = match &self.cause {
             Cause::Recovery(id) => format!("after: f{id}"),
             Cause::LeaderChanges(count) => format!("leader_changed: {count}"),
+            Cause::Failpoint(failpoint, server) => Vec::from_iter(
+                failpoint
+                    .entries(server)
+                    .iter()
+                    .map(|(key, value)| format!("{key}: {value}")),
+            )
+            .join(", "),
             Cause::Event(event, server) => {
                 format!(
                     "{}: {{{server}: {}}}",

@@ -10,7 +10,7 @@ use super::corpus::event::Event;
 use super::modes::Mode;
 use super::subject::Subject;
 use crate::fault::search::millis;
-use crate::plan::emit;
+use crate::plan::{Failpoint, emit};
 use crate::system::Release;
 use crate::workload::Model;
 use fault::{Cause, PlannedFault, Start, When};
@@ -104,6 +104,23 @@ impl Candidate {
                     },
                     _,
                 ) => Some((position, event)),
+                _ => None,
+            })
+    }
+
+    /// The failpoints that faults wait for, each with the fault's position.
+    pub fn failpoints(&self) -> impl Iterator<Item = (usize, &Failpoint)> {
+        self.faults
+            .iter()
+            .enumerate()
+            .filter_map(|(position, fault)| match &fault.start {
+                Start::When(
+                    When {
+                        cause: Cause::Failpoint(failpoint, _),
+                        ..
+                    },
+                    _,
+                ) => Some((position, failpoint)),
                 _ => None,
             })
     }

@@ -2,7 +2,9 @@
 
 mod branch;
 pub(super) mod event;
+pub(super) mod failpoints;
 pub(super) mod mutation;
+pub(super) mod places;
 pub(super) mod vocabulary;
 
 use std::collections::BTreeMap;
@@ -184,12 +186,19 @@ impl Explorer {
                 .activity
                 .add_run(events.collect(), !candidate.faults.is_empty());
         }
-        let is_open = candidate.room != Room::None
-            && !candidate
-                .faults
-                .iter()
-                .any(|it| is_destructive(it.action.kind));
-        let is_parent = is_open && trial.attempt == Attempt::First && !candidate.faults.is_empty();
-        self.corpus.add(vocabulary, is_parent.then_some(candidate));
+        self.corpus
+            .add(vocabulary, trial.is_parent().then_some(candidate));
+    }
+}
+
+impl Trial {
+    /// Whether further faults may be added to its candidate.
+    fn is_parent(&self) -> bool {
+        let Candidate { faults, room, .. } = &self.candidate;
+        *room != Room::None
+            && self.attempt == Attempt::First
+            && !faults.is_empty()
+            && !faults.iter().any(|it| is_destructive(it.action.kind))
+            && self.candidate.failpoints().next().is_none()
     }
 }

@@ -30,7 +30,7 @@ use crate::plan::Plan;
 use crate::system::EventSource;
 
 /// The server that fired a trigger.
-const TRIGGER: &str = "trigger()";
+pub(super) const TRIGGER: &str = "trigger()";
 /// The share of the aims at file operations. A server has far more kinds of lines, most of which change no state.
 const FILE_SHARE: f64 = 0.6;
 /// The share of the mutations that aim at one occurrence, and end soon after it. The others aim at many.
@@ -73,7 +73,7 @@ impl Event {
                     _ => 2,
                 }) * if mentions_protocol(&self.text) { 3 } else { 1 }
             }
-            EventSource::Assertion => 8,
+            EventSource::Assertion | EventSource::Function => 8,
         }
     }
 }

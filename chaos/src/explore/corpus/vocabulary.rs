@@ -168,7 +168,9 @@ pub fn observe(
         vocabulary.add(Event::new(EventSource::Assertion, &row.id), 1);
     }
     for (name, event) in plan.named_events() {
-        if let ([text], Some(&count @ 1..)) = (&event.patterns[..], result.events.get(name)) {
+        if let ([text], Some(&count @ 1..)) = (&event.patterns[..], result.events.get(name))
+            && event.source != EventSource::Function
+        {
             vocabulary
                 .counts
                 .insert(Event::new(event.source.clone(), text), count);

@@ -138,6 +138,13 @@ impl Explorer {
         self.corpus.note_end(trial, is_violated, |position| {
             rows(position).next().is_some()
         });
+        self.places.note_end(candidate, is_violated, |position| {
+            rows(position).next().is_some()
+        });
+        self.report.activity.failpoints += result
+            .simulation
+            .as_ref()
+            .map_or(0, |it| it.failpoints.len() as u64);
         if trial.is_search() {
             self.combinations.note_end(trial, is_violated);
         }

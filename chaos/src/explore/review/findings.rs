@@ -4,6 +4,7 @@ use paxosctl_text::sanitize;
 
 use super::Recorded;
 use crate::explore::Explorer;
+use crate::explore::corpus::failpoints::REQUEST_PATH;
 use crate::explore::summary::KindStatus;
 use crate::explore::summary::finding::{Finding, Origin};
 use crate::explore::trial::{Purpose, Trial};
@@ -86,7 +87,7 @@ impl Explorer {
         let explained = findings.iter().position(|finding| {
             known.is_none()
                 && new.counts()
-                && origin != Origin::Upgrade
+                && !matches!(origin, Origin::Upgrade | Origin::Search)
                 && finding.origin == Origin::Search
                 && finding.signature == new.signature
         });
@@ -155,6 +156,8 @@ pub(super) fn findings(trial: &Trial, result: &RunResult, origin: Origin) -> Vec
             finding.workload = trial.candidate.workload.as_str().to_owned();
         }
         finding.servers = trial.candidate.servers;
+        finding.by_failpoints = trial.purpose == Purpose::Search(REQUEST_PATH);
+        finding.stacks = result.stacks().into_iter().cloned().collect();
     }
     findings
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use paxosctl_tables::link::LinkFault;
 
+use crate::fault::stall::STALL;
 use crate::fault::{FaultEffect, FaultSpec, HealPolicy};
 use crate::history::micros;
 use crate::name::{parse_link, server_of};
@@ -61,6 +62,7 @@ pub(in crate::explore) fn orders(
 /// The names of a fault's injection and heal; `None` if it makes no server absent.
 fn verbs(spec: &FaultSpec, min_hold: Duration) -> Option<[&'static str; 2]> {
     match spec.effect() {
+        FaultEffect::Pause if *spec.kind == STALL => None,
         FaultEffect::Pause => Some(["pause", "resume"]),
         FaultEffect::Links(LinkFault::Drop) if !spec.is_partial() => Some(["cut", "heal"]),
         FaultEffect::Links(LinkFault::Delay { by_us, .. }) if by_us >= micros(min_hold) => {

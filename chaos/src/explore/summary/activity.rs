@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::plan::Plan;
+use crate::system::EventSource;
 
 /// Bound on the events of a report. Those of a single run make room first.
 const MAX_EVENTS: usize = 2000;
@@ -23,6 +24,8 @@ pub(crate) struct Activity {
     pub events: BTreeMap<String, EventCoverage>,
     pub named: BTreeMap<String, NamedCoverage>,
     pub passing_run: Option<String>,
+    /// The threads that failpoints stopped.
+    pub failpoints: u64,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -42,12 +45,15 @@ pub(crate) struct EventCoverage {
 pub(crate) struct NamedCoverage {
     pub definition: String,
     pub required: bool,
+    /// Whether it is a function, in a search in real time.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub needs_simulation: bool,
     /// The decided runs under claimed faults in which it occurred.
     pub runs: u64,
 }
 
 impl Activity {
-    pub fn new(plan: &Plan) -> Activity {
+    pub fn new(plan: &Plan, is_simulated: bool) -> Activity {
         let required = plan.required_events();
         let named = plan.named_events().into_iter().map(|(name, event)| {
             (
@@ -55,6 +61,7 @@ impl Activity {
                 NamedCoverage {
                     definition: event.to_string(),
                     required: required.contains_key(name),
+                    needs_simulation: !is_simulated && event.source == EventSource::Function,
                     runs: 0,
                 },
             )
@@ -119,6 +126,7 @@ impl Activity {
             self.add(event, more);
         }
         self.runs += other.runs;
+        self.failpoints += other.failpoints;
         for (name, more) in other.named {
             self.named
                 .entry(name)

@@ -18,11 +18,15 @@ impl Confirmation {
         finding.simulation.get_or_insert_default()
     }
 
-    pub(crate) fn rows(self) -> [(&'static str, String); 2] {
+    pub(crate) fn rows(self, has_failpoints: bool) -> [(&'static str, String); 2] {
         let replay = match self.replays {
             Some(true) => "yes, a second run was identical",
             Some(false) => "no, a second run diverged",
             None => "not verified",
+        };
+        let reason = match has_failpoints {
+            true => "only a simulation can hold a thread at a failpoint",
+            false => "that takes a minimized plan without `monotonic_clock`",
         };
         let real_time = self
             .real_time
@@ -31,9 +35,7 @@ impl Confirmation {
             ("replayable", replay.to_owned()),
             (
                 "in real time",
-                real_time.unwrap_or_else(|| {
-                    "not tried; that takes a minimized plan without `monotonic_clock`".to_owned()
-                }),
+                real_time.unwrap_or_else(|| format!("not tried; {reason}")),
             ),
         ]
     }

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::confirmation::Confirmation;
+use crate::result::Stack;
 
 /// A group of runs that violate the same check in the same way.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +35,13 @@ pub struct Finding {
     /// Present in a search with `--sim`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) simulation: Option<Confirmation>,
+    /// Whether failpoints on the request path found it. Other faults probably have another cause for the same violation.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) by_failpoints: bool,
+    /// At the failpoints of the minimized plan, or else of the first run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub stacks: Vec<Stack>,
 }
 
 /// The circumstances of a finding.
@@ -81,7 +89,9 @@ impl Finding {
     }
 
     pub(crate) fn has_same_origin(&self, other: &Finding) -> bool {
-        self.origin == other.origin && self.is_at_other_size() == other.is_at_other_size()
+        self.origin == other.origin
+            && self.is_at_other_size() == other.is_at_other_size()
+            && self.by_failpoints == other.by_failpoints
     }
 
     /// Takes over the runs of a finding that this one replaces.
@@ -98,6 +108,7 @@ impl Finding {
         let circumstances = match self.origin {
             Origin::NoFaults => ", without any fault".to_owned(),
             Origin::SingleKind => format!(", under {kinds} alone"),
+            Origin::Search if !self.stacks.is_empty() => ", with failpoints".to_owned(),
             Origin::Search => String::new(),
             Origin::Upgrade => ", in a rolling upgrade or its rollback".to_owned(),
             Origin::PreviousRelease => ", which the previous release also shows alone".to_owned(),

@@ -17,7 +17,7 @@ use std::path::Path;
 use paxosctl_text::truncate;
 use serde::{Deserialize, Serialize};
 
-use crate::result::Verdict;
+use crate::result::{CodeSummary, Verdict};
 use crate::stored::finding::have_same_signature;
 use activity::Activity;
 pub use confirmation::Confirmation;
@@ -81,6 +81,12 @@ pub struct Exploration {
     pub(crate) reach: Reach,
     #[serde(skip_serializing_if = "Activity::is_empty")]
     pub(crate) activity: Activity,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub code_coverage: Option<CodeSummary>,
+    /// Whether the search ran in real time, on a system for which `--sim` has failpoints.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) could_simulate: bool,
     /// Remarks that do not affect the verdict.
     pub notes: Vec<String>,
 }
@@ -200,6 +206,7 @@ impl Exploration {
                 && other.origin == Origin::Search
                 && other.signature == other.check
                 && other.check != source.check
+                && other.by_failpoints == source.by_failpoints
         };
         for other in self.findings.iter_mut().filter(is_open) {
             let failed = violations.get(&other.check).copied().unwrap_or(0);

@@ -113,7 +113,18 @@ impl Exploration {
         all.extend(self.workload_states());
         all.extend(self.suspicion_states());
         for (name, event) in self.activity.named.iter().filter(|(_, it)| it.required) {
-            all.push((Need::Event(name.clone()), State::open_if(event.runs == 0, || format!("the required event `{name}` occurred in no decided run: no server {}; configure the system to reach it sooner, or {MORE_TIME}", event.definition))));
+            let state = match event.needs_simulation {
+                true => State::Abandoned(format!(
+                    "the required event `{name}` is a function, which only `explore --sim` observes"
+                )),
+                false => State::open_if(event.runs == 0, || {
+                    format!(
+                        "the required event `{name}` occurred in no decided run: no server {}; configure the system to reach it sooner, or {MORE_TIME}",
+                        event.definition
+                    )
+                }),
+            };
+            all.push((Need::Event(name.clone()), state));
         }
         let fails_often = runs.could_not_run * MIN_USEFUL_ONE_IN > runs.search + runs.calibration;
         all.push((

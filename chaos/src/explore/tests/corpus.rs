@@ -20,7 +20,7 @@ fn mutations(explorer: &mut Explorer) -> [Vec<Trial>; 2] {
     }
     let mutate = |number| {
         let trial = explorer
-            .search_with(number, true, Limits::default(), &|_| true)
+            .search_with(number, Source::Events, Limits::default(), &|_| true)
             .expect("a trial");
         explorer.corpus.note_start(&trial);
         trial
@@ -122,8 +122,9 @@ fn a_branch_keeps_the_faults_before_its_event_and_ends_soon_after_it() {
                 .map(|it| (it.id.clone(), it.at, it.spec.clone())),
         )
     };
-    let trials = (1..=30)
-        .filter_map(|number| explorer.search_with(number, true, Limits::default(), &|_| true));
+    let trials = (1..=30).filter_map(|number| {
+        explorer.search_with(number, Source::Events, Limits::default(), &|_| true)
+    });
     let branches = Vec::from_iter(trials.filter(|it| it.length() < parent.length()));
     assert!(branches.len() >= 5 && !early(&plan).is_empty());
     for branch in branches {

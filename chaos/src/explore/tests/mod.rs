@@ -3,6 +3,7 @@
 mod corpus;
 mod decisions;
 mod evidence;
+mod failpoints;
 mod generation;
 mod merge;
 mod required_events;
@@ -13,6 +14,7 @@ mod verdict;
 use std::path::Path;
 use std::time::Duration;
 
+use super::Source;
 use super::candidate::fault::Start;
 use super::generate::fresh::Limits;
 use super::queue::Rank;
@@ -72,7 +74,7 @@ impl Explorer {
     fn ordinary(&self, number: u64) -> Option<Trial> {
         self.search_with(
             number,
-            false,
+            Source::Generator,
             Limits {
                 no_saturation: true,
                 ..Limits::default()

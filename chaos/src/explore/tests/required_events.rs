@@ -65,7 +65,7 @@ fn another_run_replaces_a_proposal_that_does_not_fit() {
     );
     for fits in [true, false] {
         let trial = explorer
-            .search_with(1, false, Limits::default(), &|_| fits)
+            .search_with(1, Source::Generator, Limits::default(), &|_| fits)
             .expect("a trial");
         assert_eq!(trial.need.is_some(), fits);
     }

@@ -205,6 +205,7 @@ fn only_a_simulated_search_stalls_threads_and_tries_monotonic_clocks() {
                 .any(|(_, trial)| trial.is_search() && trial.body().contains(text))
         };
         assert_eq!(searches("\nstalls: "), is_simulated);
+        assert_eq!(searches("reads_clock"), is_simulated);
         assert_eq!(report.kinds.contains_key("monotonic_clock"), is_simulated);
         assert!(!searches("monotonic_clock"), "it is not claimed");
     }

@@ -32,6 +32,9 @@ pub(super) fn check(context: &Context, result: &RunResult) -> Option<CheckResult
         .iter()
         .filter_map(|(name, event)| match result.events.get(*name) {
             Some(1..) => None,
+            None if event.source == EventSource::Function => Some(format!(
+                "`{name}` can be observed only with --sim, in an executable with symbols"
+            )),
             None if event.source.is_file() => {
                 Some(format!("`{name}` can be observed only on a breakable disk"))
             }

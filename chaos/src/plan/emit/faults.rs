@@ -70,19 +70,21 @@ fn trigger_map(when: &Trigger, and: Duration) -> YamlMap {
 }
 
 fn match_map(wanted: &Match) -> YamlMap {
-    let (key, text, is_before) = match &wanted.activity {
-        Activity::Prints(text) => ("prints", text.clone(), false),
-        Activity::Reaches(id) => ("reaches", id.clone(), false),
-        Activity::File(file) => (
-            file.event.as_str(),
-            file.pattern.to_string(),
-            file.is_before,
-        ),
-    };
-    let (mut map, mut watched) = (YamlMap::default(), YamlMap::default());
-    watched.put(&wanted.server.to_string(), quoted(&text));
-    map.put(key, watched.flow());
-    map.put_some("stage", is_before.then_some("before"));
+    let (mut map, server) = (YamlMap::default(), wanted.server.to_string());
+    let watched = |text: &str| format!("{{{server}: {}}}", quoted(text));
+    match &wanted.activity {
+        Activity::Prints(text) => map.put("prints", watched(text)),
+        Activity::Reaches(id) => map.put("reaches", watched(id)),
+        Activity::File(file) => {
+            map.put(&file.event, watched(&file.pattern.to_string()));
+            map.put_some("stage", file.is_before.then_some("before"));
+        }
+        Activity::Failpoint(failpoint) => failpoint
+            .entries(&server)
+            .into_iter()
+            .for_each(|(key, value)| map.put(key, value)),
+    }
+
     map.put_some("nth", (wanted.nth > 1).then(|| wanted.nth.to_string()));
     let probability = Some(wanted.probability).filter(|share| *share < 1.0);
     map.put_some("probability", probability.map(format_share));

@@ -6,8 +6,8 @@ use crate::plan::yaml::Content;
 use crate::plan::{PlanEvents, Requirement};
 use crate::system::{EventSource, Events, NamedEvent};
 
-const KEYS: [&str; 6] = [
-    "prints", "creates", "syncs", "renames", "removes", "reaches",
+const KEYS: [&str; 7] = [
+    "prints", "creates", "syncs", "renames", "removes", "reaches", "calls",
 ];
 const EXAMPLE: &str = "events: {restored: {prints: \"installed a snapshot\"}}";
 /// Each pattern is searched for in all output.

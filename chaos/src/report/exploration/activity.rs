@@ -59,6 +59,7 @@ impl Exploration {
             }),
         ));
         let named = activity.named.iter().map(|(name, it)| match it.runs {
+            0 if it.needs_simulation => format!("{name} (needs --sim)"),
             0 => format!("{name} (never)"),
             runs => format!("{name} ({})", count(runs, "run")),
         });
@@ -79,6 +80,24 @@ impl Exploration {
             ));
         }
         lines
+    }
+
+    /// The measures of failpoints and code coverage.
+    pub(super) fn code_lines(&self) -> Vec<(&'static str, String)> {
+        let fired = (self.activity.failpoints > 0).then(|| {
+            (
+                "failpoints",
+                format!("{} fired", grouped(self.activity.failpoints)),
+            )
+        });
+        fired
+            .into_iter()
+            .chain(self.code_coverage.as_ref().and_then(|it| it.gaps()))
+            .collect()
+    }
+
+    pub(super) fn simulation_advice(&self) -> Option<&'static str> {
+        (self.could_simulate && self.activity.runs > 0).then_some("With `--sim`, the search would also stall single threads at failpoints to find races, report the functions that a compiled server never reached, and replay each finding exactly.")
     }
 
     /// At most `limit` of the events that only runs with faults had. Recurring steps of a protocol come first, the rarest at the top.

@@ -51,6 +51,10 @@ impl Exploration {
             "<section>run again: {}</section>",
             code(&self.shard_command())
         );
+        body.extend(
+            self.simulation_advice()
+                .map(|it| format!("<section>{}</section>", prose(it))),
+        );
         let title = format!("{}: {}", self.verdict().label(), self.facts().join(" · "));
         static_page(&title, &self.page_header(), &body)
     }
@@ -95,7 +99,12 @@ impl Exploration {
             ("seen", text(&finding.frequency())),
             ("minimization", prose(finding.minimization())),
         ];
-        rows.extend(finding.simulation.iter().flat_map(|it| it.rows()));
+        rows.extend(
+            finding
+                .simulation_rows(usize::MAX)
+                .into_iter()
+                .map(|(label, it)| (label, prose(&it))),
+        );
         let rate = |[failed, runs]: [u32; 2]| ("failure rate", format!("{failed} of {runs} runs"));
         // The summary of a minimization includes its rate.
         rows.extend(

@@ -9,6 +9,7 @@ use super::{Exploration, Finding, KindStatus};
 use crate::plan::shell_quote;
 use crate::report::junit::{Suite, document};
 use crate::report::markdown::{self, code_block, escaped, mark};
+use crate::report::stacks::FEW_STACKS;
 use crate::report::table::{ReportTable, TableCell, Tone};
 use crate::report::terminal::{TerminalStyle, TerminalWriter};
 use crate::report::text::{count, grouped, sanitize, time};
@@ -17,8 +18,8 @@ use crate::result::{Verdict, titled};
 /// Unreached assertions that are named.
 const MAX_ASSERTIONS_LISTED: usize = 10;
 
-/// Events that are listed, except on the page.
-const MAX_EVENTS_LISTED: usize = 12;
+/// Events and packages that are listed, except on the page.
+const MAX_ROWS: usize = 12;
 
 pub(super) fn row<const N: usize>(tone: Tone, texts: [String; N]) -> Vec<TableCell> {
     let cells = texts.iter().enumerate().map(|(column, text)| TableCell {
@@ -47,6 +48,30 @@ impl Finding {
             self.found_after_us / 1_000_000,
             count(self.servers.into(), "server")
         )
+    }
+
+    pub(super) fn simulation_rows(&self, max_stacks: usize) -> Vec<(&'static str, String)> {
+        let mut rows = Vec::from_iter(
+            self.simulation
+                .iter()
+                .flat_map(|it| it.rows(!self.stacks.is_empty())),
+        );
+        rows.extend(
+            self.stacks
+                .iter()
+                .take(max_stacks)
+                .map(|it| ("failpoint", it.text())),
+        );
+        rows.extend((self.stacks.len() > max_stacks).then(|| {
+            (
+                "failpoints",
+                format!(
+                    "{} more in the HTML and JSON reports",
+                    self.stacks.len() - max_stacks
+                ),
+            )
+        }));
+        rows
     }
 
     pub(super) fn minimization(&self) -> &str {
@@ -142,6 +167,7 @@ impl Exploration {
         }
         lines.extend(self.reach.lines());
         lines.extend(self.activity_lines());
+        lines.extend(self.code_lines());
         if self.triggers.armed > 0 {
             let (fired, armed) = (self.triggers.fired, self.triggers.armed);
             lines.push(("triggers", format!("{fired} of {armed} fired")));
@@ -163,7 +189,7 @@ impl Exploration {
         lines
     }
 
-    pub(super) fn tables(&self, max_events: usize) -> Vec<ReportTable> {
+    pub(super) fn tables(&self, max_rows: usize) -> Vec<ReportTable> {
         let kinds = self.kinds.iter().map(|(name, kind)| {
             let (tone, status) = match kind.status {
                 KindStatus::Claimed if kind.injected == 0 => (Tone::Doubt, "claimed; not tried"),
@@ -217,7 +243,8 @@ impl Exploration {
                 checks.collect(),
             ),
         ];
-        tables.extend(Some(self.event_table(max_events)).filter(|it| !it.rows.is_empty()));
+        tables.extend(Some(self.event_table(max_rows)).filter(|it| !it.rows.is_empty()));
+        tables.extend(self.code_coverage.as_ref().map(|it| it.table(max_rows)));
         tables
     }
 
@@ -228,7 +255,7 @@ impl Exploration {
             ("seen", finding.frequency()),
             ("minimization", finding.minimization().to_owned()),
         ];
-        details.extend(finding.simulation.iter().flat_map(|it| it.rows()));
+        details.extend(finding.simulation_rows(FEW_STACKS));
         details.extend(
             finding
                 .runs
@@ -283,7 +310,7 @@ impl Exploration {
         let mut out = TerminalWriter::new(style);
         let verdict = self.verdict();
         if verdict != Verdict::CouldNotRun {
-            self.tables(MAX_EVENTS_LISTED)
+            self.tables(MAX_ROWS)
                 .iter()
                 .for_each(|table| out.sheet(table));
             out.title("Coverage");
@@ -328,6 +355,9 @@ impl Exploration {
             out.field("directory", &self.dir);
         }
         out.field("run again", &self.shard_command());
+        if let Some(advice) = self.simulation_advice() {
+            out.wrapped(advice, 0, 2);
+        }
         out.finish()
     }
 
@@ -363,13 +393,18 @@ impl Exploration {
                 .collect();
             list(&mut out, &details);
         }
+        list(
+            &mut out,
+            &Vec::from_iter(self.simulation_advice().map(str::to_owned)),
+        );
         out.push_str("### Coverage\n\n");
         list(&mut out, &[self.coverage_lines(), self.remarks()].concat());
-        for table in self.tables(MAX_EVENTS_LISTED) {
+        for table in self.tables(MAX_ROWS) {
             let _ = writeln!(
                 out,
-                "| {} |\n|---|---|{}",
+                "| {} |\n|{}{}",
                 table.header.join(" | "),
+                "---|".repeat(table.header.len() - table.right.len()),
                 "---:|".repeat(table.right.len())
             );
             for row in &table.rows {

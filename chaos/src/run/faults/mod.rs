@@ -9,6 +9,7 @@ mod members;
 mod operator;
 mod removals;
 mod rules;
+mod stalls;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,6 +24,7 @@ pub use rules::rules;
 use rules::target_names;
 
 use super::{Progress, RESOLVE_TIMEOUT, Run, RunAbort};
+use crate::fault::stall::STALL;
 use crate::fault::{FaultEffect, FaultSpec, NodeSelector};
 use crate::history::{ActionLine, FaultStep, HEAL, Line, Phase, micros};
 use crate::schedule::{ResolveError, ResolvedTarget, injection_rng, resolve_in};
@@ -41,6 +43,8 @@ pub(super) struct InjectionId {
 #[derive(Debug, Default)]
 pub(super) struct ActiveFaults {
     holds: Holds,
+    /// The server of each stalled thread.
+    stalls: BTreeMap<InjectionId, String>,
     /// The active link faults, with their rules.
     links: BTreeMap<InjectionId, Vec<Rule>>,
     host_faults: ActiveHostFaults,
@@ -70,6 +74,15 @@ impl Run<'_> {
     /// its selector does not resolve yet or another fault must come first.
     pub(super) fn inject(&mut self, injection: InjectionId, late: Duration) -> Option<bool> {
         let fault = &self.plan.faults[injection.fault];
+        if self.backend.has_lost_thread(injection.fault) {
+            let reason = ResolveError("the thread at its failpoint had gone on or ended before the fault could be injected".to_owned());
+            self.record_unresolved(
+                &self.cause(injection, FaultStep::Break),
+                &fault.spec,
+                &reason,
+            );
+            return Some(false);
+        }
         if self.waits_for_turn(fault, late) {
             return None;
         }
@@ -137,6 +150,9 @@ impl Run<'_> {
                     self.change_members(&cause, change, server);
                 }
             }
+            FaultEffect::Pause if *fault.spec.kind == STALL => nodes
+                .into_iter()
+                .for_each(|node| self.begin_stall(injection, &cause, node)),
             FaultEffect::Pause => {
                 let paused = nodes.clone();
                 self.act(&cause, Action::Pause { nodes: paused });
@@ -154,6 +170,9 @@ impl Run<'_> {
     /// Heals one injection, except on nodes that another fault still holds.
     pub(super) fn heal(&mut self, injection: InjectionId) {
         let cause = self.cause(injection, FaultStep::Heal);
+        if let Some(node) = self.faults.stalls.remove(&injection) {
+            return self.end_stall(injection, &cause, node);
+        }
         match self.plan.faults[injection.fault].spec.effect() {
             FaultEffect::Kill | FaultEffect::Stop | FaultEffect::Damage(_) => {
                 let released = self.faults.holds.release(injection);
@@ -343,7 +362,7 @@ impl Run<'_> {
         self.record_noop(cause, held, action(Vec::new()), observed);
     }
 
-    /// Records a skipped action and the reason.
+    /// Records an action that the backend did not apply.
     fn record_noop(
         &mut self,
         cause: &ActionOrigin,

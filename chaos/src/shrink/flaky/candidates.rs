@@ -15,9 +15,12 @@ use paxosctl_text::count;
 
 use super::repeat::{is_repeatable, recovery_gap, repeated, span, traffic_end};
 use super::rewrite::{
-    Naming, as_happened, by_events, pruned, retargeted, round_up, start, whole_millis, with_faults,
+    Naming, as_happened, by_events, by_name, pruned, retargeted, round_up, start, whole_millis,
+    with_faults,
 };
 use super::trace::{Firing, Trace};
+use crate::fault::pause::PAUSE;
+use crate::fault::stall::STALL;
 use crate::fault::{NodeSelector, Partition, PartitionShape, Selector};
 use crate::plan::{Fault, Plan, TriggerEvent};
 use crate::shrink::lists::without_traffic;
@@ -59,6 +62,7 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
     generator.windows();
     generator.removals();
     generator.less_traffic();
+    generator.without_failpoints();
     let unstalled = plan.stalls.map(|_| Plan {
         stalls: None,
         ..plan.clone()
@@ -86,9 +90,12 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
     generator.found
 }
 
-/// The number of facilities that a run sets up.
+/// The number of facilities that a run sets up, with each failpoint as one.
 pub(super) fn setup_size(plan: &Plan) -> usize {
-    usize::from(plan.needs_disks()) + plan.prepared_actions().len()
+    usize::from(plan.needs_disks())
+        + plan.prepared_actions().len()
+        + usize::from(plan.stalls.is_some())
+        + plan.faults.iter().filter_map(Fault::failpoint).count()
 }
 
 struct Generator<'a> {
@@ -108,7 +115,6 @@ impl Generator<'_> {
             return;
         };
         let is_smaller = plan.faults.len() < self.plan.faults.len()
-            || plan.stalls < self.plan.stalls
             || setup_size(&plan) < setup_size(self.plan)
             || plan.traffic.len() < self.plan.traffic.len()
             || traffic_end(&plan) < traffic_end(self.plan);
@@ -241,6 +247,33 @@ impl Generator<'_> {
         if early.faults.len() < self.plan.faults.len() {
             let what = "without the faults that did not fire or came after the violation";
             self.add(what.to_owned(), 3.0, Some(early));
+        }
+    }
+
+    /// The plan with a time in place of a failpoint. Without any, it also runs in real time.
+    fn without_failpoints(&mut self) {
+        let (singles, trace) = (self.singles.clone(), self.trace);
+        for (index, fault) in singles
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| singles.len() <= SMALL && it.failpoint().is_some())
+        {
+            let Some(firing) = trace.firing(&fault.id) else {
+                continue;
+            };
+            let mut faults = singles.clone();
+            let timed = &mut faults[index];
+            (timed.when, timed.at) = (None, whole_millis(firing.at));
+            timed.spec.on = by_name(&fault.spec.on, firing).unwrap_or(fault.spec.on.clone());
+            if *fault.spec.kind == STALL {
+                timed.spec.kind = &PAUSE;
+            }
+            let rounds = self.repeated(&faults, self.gap, self.rounds_end());
+            self.add(
+                format!("without the failpoint of {}", fault.id),
+                1.0,
+                rounds.or_else(|| Some(with_faults(self.plan, faults))),
+            );
         }
     }
 

@@ -120,7 +120,9 @@ fn excesses(plan: &Plan, trace: &Trace, original: &Layout) -> BTreeSet<Excess> {
             let healed = firing.healed.or(is_instantaneous.then_some(firing.at));
             outages.push(Outage {
                 servers: faulty_servers(plan, trace, fault, firing, number),
-                from: firing.at,
+                from: firing
+                    .at
+                    .saturating_sub(fault.failpoint().map_or(Duration::ZERO, |_| fault.at)),
                 until: (healed.filter(|_| !is_permanent))
                     .map_or(Duration::MAX, |healed| healed + firing.ready),
             });

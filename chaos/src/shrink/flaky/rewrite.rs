@@ -9,7 +9,7 @@ use super::repeat::{TAIL, fault_end, traffic_end, with_traffic_until};
 use super::trace::{Firing, Trace};
 use crate::fault::{GroupMember, LinkSelector, NodeSelector, Partition, PartitionShape, Selector};
 use crate::name::parse_link;
-use crate::plan::{Arming, Fault, Plan, Trigger, TriggerEvent};
+use crate::plan::{Arming, Failpoint, Fault, Plan, Trigger, TriggerEvent};
 
 /// Margin for the difference between the clocks of a violation and of a fault's record.
 const MARGIN: Duration = Duration::from_millis(50);
@@ -101,6 +101,10 @@ pub(super) fn as_happened(plan: &Plan, trace: &Trace) -> Vec<Fault> {
                 let armed = whole_millis(happened.saturating_sub(fault.at + MARGIN));
                 when.from = Some(Arming::Time(armed));
                 if let TriggerEvent::Match(wanted) = &mut when.event {
+                    // The first clock read after an arming is mostly that of the same timer.
+                    if fault.failpoint() == Some(&Failpoint::ClockRead) && wanted.nth > 1 {
+                        wanted.probability = (100 / wanted.nth).max(1) as f64 / 100.0;
+                    }
                     wanted.nth = 1;
                 }
                 single.when = Some(when);
@@ -150,6 +154,13 @@ pub(super) fn retargeted(plan: &Plan, trace: &Trace, naming: Naming) -> Plan {
         }
     }
     plan
+}
+
+/// The selector that names what a firing hit.
+pub(super) fn by_name(planned: &Selector, firing: &Firing) -> Option<Selector> {
+    selector(planned, firing, Naming::Name, &|nodes| {
+        Some(NodeSelector::Named(nodes.to_vec()))
+    })
 }
 
 fn role(nodes: &[String], leader: &str, servers: &[String]) -> Option<NodeSelector> {

@@ -114,7 +114,7 @@ struct Search<'a> {
     progress: &'a mut dyn FnMut(&str),
     /// The first is the pruned original.
     entries: Vec<Entry>,
-    /// Indexes of the entries, by their faults and traffic.
+    /// Indexes of the entries, by their faults, traffic and setup.
     known: BTreeMap<String, usize>,
     current: usize,
     /// The number of runs that had started when the current plan was chosen.
@@ -189,7 +189,8 @@ impl Search<'_> {
         (plan.faults.iter_mut()).for_each(|fault| (fault.line, fault.drawn_by) = (0, None));
         plan.traffic.iter_mut().for_each(|traffic| traffic.line = 0);
         plan.source.clear();
-        let key = serde_json::to_string(&(&plan.faults, &plan.traffic)).expect("a plan is JSON");
+        let key = serde_json::to_string(&(&plan.faults, &plan.traffic, setup_size(&plan)))
+            .expect("a plan is JSON");
         *self.known.entry(key).or_insert_with(|| {
             self.entries.push(Entry {
                 plan,

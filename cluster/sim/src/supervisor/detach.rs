@@ -12,7 +12,8 @@ impl Machine {
     pub fn detach_subjects(&mut self) -> Vec<StoppedProcess> {
         (self.processes[ROOT].page.caller).store(0, std::sync::atomic::Ordering::Relaxed);
         let mut stopped = Vec::new();
-        for (_, process) in self.processes.iter().filter(|(_, it)| !it.is_harness) {
+        for (id, process) in self.processes.iter().filter(|(_, it)| !it.is_harness) {
+            self.clear_breakpoints(id);
             for &id in &process.threads {
                 let thread = &mut self.threads[id];
                 if let Some(pending) = thread.pending.take() {

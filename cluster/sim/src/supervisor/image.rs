@@ -11,6 +11,7 @@ use std::os::unix::fs::FileExt;
 use nix::errno::Errno;
 use syscalls::Sysno;
 
+use super::breakpoints::INT3;
 use super::clock::{MICROSECOND, Nanos};
 use super::descriptors::Descriptors;
 use super::tracee::{Frame, PAGE_SIZE, Tid};
@@ -23,6 +24,10 @@ pub const OWN_PROGRAM: &str = "/proc/self/exe";
 const CODE: u64 = ADDRESS + PAGE_SIZE;
 pub const SCRATCH: u64 = CODE + PAGE_SIZE;
 pub const SYSCALL_INSTRUCTION: u64 = SCRATCH - 8;
+/// An `INT3` that serves as a handler of SIGTRAP.
+pub const SENTINEL: u64 = SCRATCH - 16;
+/// The first byte of each redirected function of the vDSO.
+pub const REDIRECTION_OPCODE: u8 = 0xb8;
 const MAPPING_BYTES: u64 = 4 * PAGE_SIZE;
 
 /// The virtual time of one clock read, so that a loop which waits for the clock ends.
@@ -173,7 +178,7 @@ impl Drop for Mapping {
 /// `mov eax, value`, and three more bytes of code.
 fn load_eax(value: u32, [x, y, z]: [u8; 3]) -> [u8; 8] {
     let [a, b, c, d] = value.to_le_bytes();
-    [0xb8, a, b, c, d, x, y, z]
+    [REDIRECTION_OPCODE, a, b, c, d, x, y, z]
 }
 const SYSCALL_AND_RETURN: [u8; 3] = [0x0f, 0x05, 0xc3];
 const JUMP_TO_RAX: [u8; 3] = [0xff, 0xe0, 0xcc];
@@ -197,6 +202,14 @@ impl Vdso {
         }
     }
 
+    /// The addresses of a program's functions that read a clock.
+    pub fn clock_functions(&self, start: &Start) -> nix::Result<[Option<u64>; 3]> {
+        let base = start.value(libc::AT_SYSINFO_EHDR)?;
+        Ok(std::array::from_fn(|index| {
+            self.offsets[index].map(|offset| base + offset)
+        }))
+    }
+
     /// Maps a new page into a program that has not run yet, and redirects its vDSO there.
     pub fn replace(&self, start: &Start, descriptors: &Descriptors) -> io::Result<Mapping> {
         let (tid, registers) = (start.tid, start.tid.registers());
@@ -210,6 +223,7 @@ impl Vdso {
         file.set_len(MAPPING_BYTES)?;
         file.write_all_at(&paxosctl_sim_vdso, CODE - ADDRESS)?;
         file.write_all_at(&SYSCALL_AND_RETURN, SYSCALL_INSTRUCTION - ADDRESS)?;
+        file.write_all_at(&[INT3], SENTINEL - ADDRESS)?;
         let (data, flags) = (
             libc::PROT_READ | libc::PROT_WRITE,
             libc::MAP_SHARED | libc::MAP_FIXED_NOREPLACE,

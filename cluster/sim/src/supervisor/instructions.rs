@@ -31,6 +31,24 @@ pub struct CodeMapping {
     pub offset: u64,
 }
 
+impl CodeMapping {
+    /// The mappings of a process, with the paths of their files. The executable lies below its interpreter.
+    pub fn all(tid: Tid) -> Vec<(CodeMapping, String)> {
+        let hex = |text: &str| u64::from_str_radix(text, 16).ok();
+        let parse = |line: &str| {
+            let (range, rest) = line.split_once(" r-xp ")?;
+            let (start, end) = range.split_once('-')?;
+            let mapping = CodeMapping {
+                address: hex(start)?,
+                length: hex(end)? - hex(start)?,
+                offset: hex(rest.split(' ').next()?)?,
+            };
+            Some((mapping, rest[rest.find('/')?..].to_owned()))
+        };
+        tid.proc_file("maps").lines().filter_map(parse).collect()
+    }
+}
+
 fn read<const N: usize>(file: &File, offset: u64) -> Option<[u8; N]> {
     let mut bytes = [0; N];
     file.read_exact_at(&mut bytes, offset).ok().map(|()| bytes)
@@ -146,10 +164,7 @@ impl Machine {
             .map(|offset| offset.wrapping_sub(mapping.offset))
             .filter(|&inside| inside < mapping.length)
         {
-            let word = mapping.address + inside / 8 * 8;
-            let mut code: [u8; 8] = tid.read(word)?;
-            code[inside as usize % 8] = HLT;
-            tid.patch(word, code)?;
+            tid.patch_byte(mapping.address + inside, HLT)?;
         }
         Ok(())
     }

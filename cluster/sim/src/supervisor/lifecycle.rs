@@ -66,6 +66,7 @@ impl Machine {
             idle_fd: None,
 
             spins: 0,
+            counted_at: None,
             scheduling,
         });
         self.processes[process].threads.push(id);
@@ -138,6 +139,7 @@ impl Machine {
         process.fault_action = None;
         let is_helper =
             || pid.proc_file("cmdline").split('\0').next() == Some(crate::guest::HELPER);
+        let was_harness = process.is_harness;
         process.is_harness &= process.node == ROOT && (is_own || is_helper());
         process.page = Rc::new(self.vdso.replace(&start, &process.descriptors)?);
         if process.is_harness {
@@ -147,8 +149,10 @@ impl Machine {
                 .command(pid, &String::from_utf8_lossy(&command));
             let link = format!("/proc/{}/exe", pid.0);
             // An executable that may not be read stays as it is.
-            if let (Ok(file), Some(mapping)) = (fs::File::open(&link), first_code_mapping(pid)) {
-                self.patch_code(pid, &file, &mapping)?;
+            if let (Ok(file), Some((mapping, _))) =
+                (fs::File::open(&link), CodeMapping::all(pid).first())
+            {
+                self.patch_code(pid, &file, mapping)?;
             }
             self.recorder
                 .program_at(&fs::read_link(&link)?.to_string_lossy(), &link);
@@ -156,6 +160,9 @@ impl Machine {
                 .split('\0')
                 .skip(1)
                 .for_each(|argument| self.recorder.program(pid, argument));
+        }
+        if !self.processes[id].is_harness {
+            self.instrument(id, &start, was_harness)?;
         }
         Ok(pid.write_all(start.value(libc::AT_RANDOM)?, &self.random_bytes(id, 16))?)
     }
@@ -251,6 +258,7 @@ impl Machine {
     }
 
     fn remove_thread(&mut self, id: ThreadId) {
+        self.breakpoints.note_exit(id, self.now);
         self.wake(id, Wake::Event);
         self.dequeue(id);
         if let Some(thread) = self.threads.remove(id) {
@@ -259,20 +267,4 @@ impl Machine {
                 .retain(|&other| other != id);
         }
     }
-}
-
-/// The code of a new program's executable, which lies below its interpreter.
-fn first_code_mapping(pid: Tid) -> Option<CodeMapping> {
-    let maps = pid.proc_file("maps");
-    let (range, rest) = maps
-        .lines()
-        .find_map(|line| line.split_once(" r-xp ").filter(|_| line.contains('/')))?;
-    let ((start, end), hex) = (range.split_once('-')?, |text| {
-        u64::from_str_radix(text, 16).ok()
-    });
-    Some(CodeMapping {
-        address: hex(start)?,
-        length: hex(end)? - hex(start)?,
-        offset: hex(rest.split(' ').next()?)?,
-    })
 }

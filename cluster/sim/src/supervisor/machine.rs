@@ -11,6 +11,7 @@ use std::rc::Rc;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::breakpoints::{Breakpoints, Space, TrapAction};
 use super::calls::{Directories, FileTable, FileTimes, FutexQueue, Pending, Timer};
 use super::clock::{ClockKind, Clocks, Nanos};
 use super::descriptors::{Descriptors, Objects};
@@ -19,7 +20,7 @@ use super::net::Network;
 use super::project::Project;
 use super::recorder::Recorder;
 use super::stalls::Stalls;
-use super::tracee::Tid;
+use super::tracee::{Frame, Tid};
 use crate::{GapKind, Options};
 
 pub type NodeId = usize;
@@ -66,6 +67,10 @@ pub struct Inherited {
     /// `SA_NOCLDSTOP`.
     pub ignores_child_stops: bool,
     pub has_traced_pread: bool,
+    /// `None` if it can have no breakpoints.
+    pub space: Option<Space>,
+    /// Tracked only with a `space`.
+    pub trap_action: TrapAction,
 }
 
 /// The settings of a thread that it can read back. They do not affect the schedule.
@@ -93,6 +98,8 @@ pub struct Thread {
     pub idle_fd: Option<u64>,
     /// Consecutive preemptions without a system call.
     pub spins: u32,
+    /// The instruction and stack pointers of a breakpoint that has counted the thread, and that it will hit again.
+    pub counted_at: Option<[u64; 2]>,
     pub scheduling: Scheduling,
 }
 
@@ -105,6 +112,7 @@ pub enum State {
     Parked,
     /// Parked by [`Stalls`].
     Stalled,
+    AtFailpoint,
     /// Parked by a device, with this token.
     Held(u64),
 }
@@ -183,6 +191,9 @@ pub struct Machine {
     /// A subject is preempted at one in this many calls.
     pub preemption_odds: u32,
     pub stalls: Stalls,
+    pub breakpoints: Breakpoints,
+    /// The call at which the running thread has just stopped.
+    pub stopped_call: Option<Frame>,
     /// The virtual time at which the subjects are left to a debugger.
     pub stop_at: Option<Nanos>,
     pub nodes: Vec<Node>,
@@ -237,6 +248,8 @@ impl Machine {
             preemption_odds: 4 << random.random_range(0..5),
             random,
             stalls: Stalls::default(),
+            breakpoints: Breakpoints::new(options.has_failpoints, options.coverage.take()),
+            stopped_call: None,
             stop_at: None,
             nodes: Vec::new(),
             processes: Table::default(),

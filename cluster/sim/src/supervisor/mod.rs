@@ -1,6 +1,7 @@
 //! The supervisor process: its namespaces, and the start of the harness.
 
 mod beacon;
+mod breakpoints;
 mod calls;
 mod clock;
 mod descriptors;
@@ -131,7 +132,9 @@ impl Supervisor {
         // In this PID namespace, -1 reaches only the simulation's processes.
         let _ = nix::sys::signal::kill(Pid::from_raw(-1), Signal::SIGKILL);
         while tracee::wait(None).is_ok() {}
-        machine.recorder.finish(machine.now, done)
+        machine
+            .breakpoints
+            .summarize(machine.recorder.finish(machine.now, done))
     }
 }
 

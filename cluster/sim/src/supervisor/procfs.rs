@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs::read_link;
 
+use super::breakpoints::TrapAction;
 use super::calls::Call;
 use super::clock::{ClockKind, MILLISECOND, SECOND, UPTIME};
 use super::descriptors::Object;
@@ -178,6 +179,8 @@ impl Machine {
                 });
                 let lines = text.lines().map(|line| match line.split(':').next() {
                     Some("State") => format!("State:\t{state}\n"),
+                    Some("SigCgt") => signal_set(line, process, TrapAction::caught),
+                    Some("SigIgn") => signal_set(line, process, TrapAction::ignored),
                     Some("Groups") => "Groups:\t\n".into(),
                     Some("SigQ") => "SigQ:\t0/65536\n".into(),
                     Some("Cpus_allowed_list") => format!("Cpus_allowed_list:\t0-{}\n", CORES - 1),
@@ -263,6 +266,8 @@ fn process_stat(real: &str, state: &str, process: Option<&Process>) -> String {
             22 => ((UPTIME + started) / TICK).to_string(),
             23 => (RESIDENT_KB << 10).to_string(),
             24 => (RESIDENT_KB / 4).to_string(),
+            33 => corrected(value.parse().unwrap_or(0), process, TrapAction::ignored).to_string(),
+            34 => corrected(value.parse().unwrap_or(0), process, TrapAction::caught).to_string(),
             7..=19 | 29 | 30 | 35..=37 | 39..=44 | 52 => "0".into(),
             _ => value.to_owned(),
         });
@@ -331,4 +336,27 @@ fn mount_table(mountinfo: &str, is_short: bool) -> String {
         false => format!("{id} 1 0:1 / {path} rw,noatime - {kind} {kind} rw\n"),
     };
     mounts.into_iter().zip(2..).map(line).collect()
+}
+
+/// A line of `status` with a set of signals, as it would be without breakpoints.
+fn signal_set(
+    line: &str,
+    process: Option<&Process>,
+    correct: fn(TrapAction, u64) -> u64,
+) -> String {
+    let (name, digits) = line.split_once('\t').unwrap_or_default();
+    format!(
+        "{name}\t{:016x}\n",
+        corrected(
+            u64::from_str_radix(digits, 16).unwrap_or(0),
+            process,
+            correct
+        )
+    )
+}
+
+fn corrected(set: u64, process: Option<&Process>, correct: fn(TrapAction, u64) -> u64) -> u64 {
+    process
+        .filter(|it| it.inherited.space.is_some())
+        .map_or(set, |it| correct(it.inherited.trap_action, set))
 }

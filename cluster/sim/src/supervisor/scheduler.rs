@@ -5,12 +5,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use nix::errno::Errno;
 use rand::RngExt;
 
+use super::breakpoints::Screened;
 use super::calls::{Call, Next, Pending, Wake};
 use super::clock::{ClockKind, MICROSECOND, MILLISECOND, Nanos};
 use super::image::CLOCK_READ;
 use super::machine::{Event, Machine, ROOT, State, ThreadId};
 use super::signals::{SignalSets, bit};
-use super::tracee::{self, Frame, Stop, Tid};
+use super::tracee::{self, Stop, Tid};
 use super::watchdog::{self, Finding, Watchdog};
 use crate::GapKind;
 
@@ -116,7 +117,7 @@ impl Machine {
         match self.threads[id].state {
             State::Runnable => return,
             State::Blocked => self.end_wait(id, reason),
-            State::Parked | State::Stalled | State::Held(_) => {}
+            State::Parked | State::Stalled | State::AtFailpoint | State::Held(_) => {}
         }
         self.suspend(id, State::Runnable, None);
         self.enqueue(id);
@@ -234,10 +235,25 @@ impl Machine {
             .page
             .core
             .store(core as i32, Relaxed);
-        tid.resume(signal);
+        self.update_breakpoints(tid, process);
+        tid.resume(if signal == libc::SIGTRAP {
+            self.deliver_sigtrap(id)
+        } else {
+            signal
+        });
         let mut watchdog = Watchdog::new(tid, !self.processes[process].is_harness);
         let stop = loop {
-            match tracee::wait((!may_die).then_some(tid)) {
+            let waited = tracee::wait((!may_die).then_some(tid));
+            if let Ok((other, stop)) = waited
+                && other == tid
+            {
+                match self.screen(id, stop) {
+                    Screened::Hidden => continue,
+                    Screened::Held => break Some(Stop::Trap),
+                    Screened::Visible => {}
+                }
+            }
+            match waited {
                 Ok((other, Stop::Exited(code))) => {
                     self.reaped.insert(other, code);
                     if other == tid {
@@ -280,7 +296,10 @@ impl Machine {
     fn intercept(&mut self, id: ThreadId) {
         self.charge(id, CALL_TIME);
         let thread = &mut self.threads[id];
-        let (process, frame) = (&self.processes[thread.process], Frame::at_entry(thread.tid));
+        let (process, frame) = (
+            &self.processes[thread.process],
+            self.stopped_call.take().expect("every stop is screened"),
+        );
         let call = Call::new(&frame, id, thread.process, process);
         if !process.is_harness {
             let at = &frame.registers;

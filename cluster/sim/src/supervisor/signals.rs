@@ -61,7 +61,11 @@ impl Machine {
         let pending = thread.pending.as_ref();
         let mask = pending.and_then(|pending| thread.tid.read::<u64>(pending.mask?).ok());
         let awaited = pending.map_or(0, |pending| pending.awaited_signals);
-        sets.pending & (awaited | !(mask.unwrap_or(sets.blocked) | sets.ignored)) != 0
+        let ignored = self.processes[thread.process]
+            .inherited
+            .trap_action
+            .ignored(sets.ignored);
+        sets.pending & (awaited | !(mask.unwrap_or(sets.blocked) | ignored)) != 0
     }
 
     /// Reacts to a signal that a process may have received. As in Linux, the main thread is preferred.

@@ -1,6 +1,7 @@
 //! Access to a thread under `ptrace`: its stops, registers and memory, and system calls made in its name.
 
 use std::mem::MaybeUninit;
+use std::path::{Path, PathBuf};
 
 use libc::{c_uint, user_regs_struct};
 use nix::errno::Errno;
@@ -124,7 +125,12 @@ impl Tid {
     }
 
     pub fn step(self) -> Stop {
-        let _ = self.command(libc::PTRACE_SINGLESTEP, 0);
+        self.step_into_handler(0)
+    }
+
+    /// Delivers a signal, and stops at the first instruction of its handler.
+    pub fn step_into_handler(self, signal: i32) -> Stop {
+        let _ = self.command(libc::PTRACE_SINGLESTEP, signal);
         self.wait()
     }
 
@@ -187,10 +193,16 @@ impl Tid {
         self.set(libc::PTRACE_SETSIGINFO, info);
     }
 
-    /// Runs `action` with a changed signal mask.
-    pub fn with_mask<T>(self, change: impl FnOnce(u64) -> u64, action: impl FnOnce() -> T) -> T {
+    /// Returns the previous signal mask.
+    pub fn change_mask(self, change: impl FnOnce(u64) -> u64) -> u64 {
         let mask: u64 = self.get(libc::PTRACE_GETSIGMASK).unwrap_or_default();
         self.set(libc::PTRACE_SETSIGMASK, &change(mask));
+        mask
+    }
+
+    /// Runs `action` with a changed signal mask.
+    pub fn with_mask<T>(self, change: impl FnOnce(u64) -> u64, action: impl FnOnce() -> T) -> T {
+        let mask = self.change_mask(change);
         let result = action();
         self.set(libc::PTRACE_SETSIGMASK, &mask);
         result
@@ -208,6 +220,12 @@ impl Tid {
             )
         })
         .map(drop)
+    }
+
+    pub fn patch_byte(self, address: u64, byte: u8) -> nix::Result<()> {
+        let mut code: [u8; 8] = self.read(address / 8 * 8)?;
+        code[address as usize % 8] = byte;
+        self.patch(address / 8 * 8, code)
     }
 
     /// Fills `values` from consecutive buffers.
@@ -285,15 +303,21 @@ impl Tid {
 
     /// The canonical path of a descriptor, or of the working directory for `AT_FDCWD`, as the thread sees it.
     pub fn path_of(self, fd: i32) -> String {
-        let link =
-            |name: &str| std::fs::read_link(format!("/proc/{}/{name}", self.0)).unwrap_or_default();
-        let path = link(&if fd == libc::AT_FDCWD {
+        self.inner_path(&self.link(&if fd == libc::AT_FDCWD {
             "cwd".to_owned()
         } else {
             format!("fd/{fd}")
-        });
-        std::path::Path::new("/")
-            .join(path.strip_prefix(link("root")).unwrap_or(&path))
+        }))
+    }
+
+    fn link(self, name: &str) -> PathBuf {
+        std::fs::read_link(format!("/proc/{}/{name}", self.0)).unwrap_or_default()
+    }
+
+    /// A path from the thread's `/proc` directory, as the thread sees it.
+    pub fn inner_path(self, path: &Path) -> String {
+        Path::new("/")
+            .join(path.strip_prefix(self.link("root")).unwrap_or(path))
             .to_string_lossy()
             .into_owned()
     }

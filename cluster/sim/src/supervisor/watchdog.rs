@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 
+use super::breakpoints::INT3;
 use super::descriptors::poll_now;
 use super::signals::bit;
 use super::tracee::{Stop, Tid};
@@ -232,7 +233,7 @@ impl Watchdog {
     /// recurs when the thread resumes.
     fn step(&self) -> Option<()> {
         const PUSHF: u8 = 0x9c;
-        const INT3: u8 = 0xcc;
+
         let registers = self.tid.registers();
         let code = self.tid.read::<[u8; 2]>(registers.rip).ok()?;
         let is_safe =

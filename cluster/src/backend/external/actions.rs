@@ -183,6 +183,9 @@ impl ExternalBackend {
         }
         // A process cannot exit while a trigger holds one of its file operations.
         self.watches.release_server(node);
+        if !matches!(mode, StopMode::Kill) {
+            self.failpoints.release_server(node);
+        }
         None
     }
 

@@ -35,7 +35,7 @@ impl EventCounter {
                         .files
                         .insert(name.clone(), (event.file_activities(), 0))
                 }
-                EventSource::File(_) | EventSource::Assertion => {}
+                EventSource::File(_) | EventSource::Assertion | EventSource::Function => {}
             }
         }
         for log in logs.filter(|_| !counter.lines.is_empty()) {

@@ -12,6 +12,7 @@ mod diagnose;
 mod disks;
 mod events;
 mod exec;
+mod failpoints;
 mod file_operations;
 mod final_polls;
 mod final_reads;
@@ -119,6 +120,7 @@ pub struct ExternalBackend {
     reported_leader: Option<String>,
     terms: Terms,
     watches: watches::Watches,
+    failpoints: failpoints::Failpoints,
     reads: FinalReadOps,
     final_reads: FinalReads,
     /// Monotonic time at which the time limit of the final polls passed.
@@ -304,6 +306,7 @@ impl ExternalBackend {
             self.reported_leader.clone_from(&server);
             self.terms.begin(server.as_deref());
             self.watches.set_leader(server.as_deref());
+            self.failpoints.set_leader(server.as_deref());
             let at_us = self.now_us();
             self.inbox.push(Observation::Leader { at_us, server });
         }
@@ -564,7 +567,11 @@ impl Backend for ExternalBackend {
     }
 
     fn end_watch(&mut self, id: usize) {
-        self.watches.disarm(id);
+        self.disarm(id);
+    }
+
+    fn has_lost_thread(&mut self, id: usize) -> bool {
+        self.failpoints.has_lost_thread(id, self.now_us())
     }
 
     fn client_startup(&self) -> Duration {

@@ -355,9 +355,11 @@ impl Server {
         let program = self.program(&process.command, words.as_deref(), map)?;
         let mut program = program(stdout, stderr);
         super::assertions::assign_file(&mut program.env, &self.name, words.is_some(), map);
-        let pid = self.sandbox.spawn(|host| match words {
-            Some(_) => host.run_entrypoint(program),
-            None => host.run(program),
+        let pid = super::failpoints::launch(&self.name, || {
+            self.sandbox.spawn(|host| match words {
+                Some(_) => host.run_entrypoint(program),
+                None => host.run(program),
+            })
         })?;
         self.programs.push(ServerProcess {
             name: process.name,

@@ -13,6 +13,11 @@ use super::node_map::NodeMap;
 
 /// The reason that a plan cannot run in real time, if there is one.
 pub(crate) fn real_time_refusal(plan: &Plan) -> Option<String> {
+    if plan.has_failpoints() {
+        return Some(
+            "only a simulation can hold a thread at a failpoint: use `run --sim`".to_owned(),
+        );
+    }
     let mut kinds = plan.faults.iter().map(|fault| fault.spec.kind);
     let kind = kinds.find(|kind| kind.needs_simulation)?;
     Some(format!(

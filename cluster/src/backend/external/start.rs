@@ -11,6 +11,7 @@ use paxosctl_hosts::{HostError, Network};
 
 use super::client_access::{RefusalWatch, refused_probe};
 use super::exec::ExecResult;
+use super::failpoints::Failpoints;
 use super::final_reads::FinalReads;
 use super::leader::LeaderTracker;
 use super::node_map::NodeMap;
@@ -178,6 +179,7 @@ impl ExternalBackend {
         let written = output_timestamps::record_run_start(cluster.dir(), ready);
         written.map_err(|error| StartError::File(cluster.dir().to_owned(), error))?;
         cluster.ready = Some(ready);
+        cluster.failpoints = Failpoints::begin(plan).map_err(StartError::Description)?;
         cluster.count_events(plan);
         cluster.observe_disks();
         cluster.allow_stalls(plan.stalls);
@@ -256,6 +258,7 @@ impl ExternalBackend {
             ready: None,
             links: super::LinkFaults::default(),
             terms: super::Terms::default(),
+            failpoints: Failpoints::default(),
             watches: super::watches::Watches::default(),
             host_faults: HostFaultTables::default(),
             restarting: BTreeMap::new(),

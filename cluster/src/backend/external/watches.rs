@@ -23,8 +23,8 @@ use super::triggers::DETECTION_LAG;
 use crate::program::clock::monotonic;
 use crate::program::sync_util::lock;
 
-/// Time for which a file operation is held after its fault was due.
-const HOLD_LIMIT: Duration = Duration::from_secs(5);
+/// Time for which a file operation or a thread is held after its fault was due.
+pub(super) const HOLD_LIMIT: Duration = Duration::from_secs(5);
 
 /// The armed triggers, shared with the disks' threads.
 #[derive(Debug, Default)]
@@ -84,10 +84,15 @@ impl Watches {
             firing.hold = None;
         }
     }
+}
 
-    /// Forgets a trigger, and lets its held file operation proceed.
-    pub fn disarm(&self, id: usize) {
-        lock(&self.0).armed.remove(&id);
+/// Whether `who`, a name or a role, includes the server.
+pub(super) fn is_watched(who: &str, server: &str, leader: Option<&str>) -> bool {
+    match who {
+        "any" => true,
+        "leader" => leader == Some(server),
+        "follower" => leader.is_some_and(|leader| leader != server),
+        named => named == server,
     }
 }
 
@@ -102,14 +107,9 @@ impl State {
             let Activity::File(file) = &armed.watch.activity else {
                 continue;
             };
-            let is_watched = match (armed.watch.server.as_str(), self.leader.as_deref()) {
-                ("any", _) => true,
-                ("leader", leader) => leader == Some(server),
-                ("follower", leader) => leader.is_some_and(|leader| leader != server),
-                (named, _) => named == server,
-            };
+
             let mut paths = event.old_path.iter().chain([&event.path]);
-            if !is_watched
+            if !is_watched(&armed.watch.server, server, self.leader.as_deref())
                 || file.event != name
                 || file.is_before == event.is_done
                 || !paths.any(|path| file.matches(path))
@@ -154,7 +154,11 @@ impl ExternalBackend {
     /// The occurrences of the named events, at the end of a run.
     pub(super) fn take_events(&self) -> BTreeMap<String, u64> {
         let counter = std::mem::take(&mut lock(&self.watches.0).events);
-        counter.finish()
+        counter
+            .finish()
+            .into_iter()
+            .chain(self.failpoints.finish())
+            .collect()
     }
 
     pub(super) fn save_file_operations(&self) {
@@ -173,6 +177,8 @@ impl ExternalBackend {
             let disks = self.servers.iter().flat_map(|server| &server.disk);
             disks.for_each(|disk| disk.observe_writes());
         }
+        self.failpoints
+            .arm(id, watch, self.reported_leader.as_deref());
         let armed = Armed {
             watch: watch.clone(),
             matches: 0,
@@ -180,6 +186,13 @@ impl ExternalBackend {
             fired: None,
         };
         lock(&self.watches.0).armed.insert(id, armed);
+    }
+
+    /// Forgets a trigger, and lets its held file operation or thread proceed.
+    pub(super) fn disarm(&mut self, id: usize) {
+        lock(&self.watches.0).armed.remove(&id);
+        let hold = self.failpoints.disarm(id, self.now_us());
+        self.circumstances.thread_holds.extend(hold);
     }
 
     /// The server on which a trigger fired, if it did.
@@ -191,8 +204,17 @@ impl ExternalBackend {
         if let Some(text) = text {
             self.match_output(&text);
         }
+        let held = self.failpoints.poll(id);
         let mut state = lock(&self.watches.0);
-        let firing = state.armed.get_mut(&id)?.fired.as_mut()?;
+        let armed = state.armed.get_mut(&id)?;
+        if let Some(server) = held {
+            armed.fired = Some(Firing {
+                text: format!("{server} {}", message(&armed.watch.activity.to_string())),
+                server,
+                hold: None,
+            });
+        }
+        let firing = armed.fired.as_mut()?;
         let text = std::mem::take(&mut firing.text);
         if !text.is_empty() {
             (self.inbox).push(Observation::Logged(format!("trigger: {text}")));
@@ -240,8 +262,9 @@ impl ExternalBackend {
     pub(super) fn watch_hint(&self, id: usize) -> Option<String> {
         let state = lock(&self.watches.0);
         let Armed { watch, matches, .. } = state.armed.get(&id)?;
-        if *matches > 0 {
-            let seen = count(*matches, "time");
+        let matches = matches + self.failpoints.hits(id);
+        if matches > 0 {
+            let seen = count(matches, "time");
             let wanted = watch.occurrence;
             return Some(format!(
                 "it matched {seen}, and was to fire at match {wanted}"
@@ -252,6 +275,7 @@ impl ExternalBackend {
                 "it was printed only before the trigger was armed".to_owned()
             }
             Activity::Prints(text) => self.trigger_hint(&watch.server, text),
+            Activity::Failpoint(failpoint) => super::failpoints::hint(failpoint),
             Activity::File(file) => {
                 let seen: BTreeSet<&str> = state.counts.patterns(&file.event).take(6).collect();
                 let seen: Vec<String> =

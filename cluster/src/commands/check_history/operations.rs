@@ -75,6 +75,7 @@ impl OperationsRequest {
             checked.result.attribute(&self.limits.nemesis(&self.file));
         }
         let run = CheckedRun {
+            code: Vec::new(),
             timeline: checked.timeline,
             result: checked.result,
             sequence: None,

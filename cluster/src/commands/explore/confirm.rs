@@ -1,14 +1,15 @@
 //! Repeats the findings of a simulated search: exactly, and in real time.
 
 use std::fs;
-use std::path::Path;
 
+use paxosctl_engine::plan::Plan;
 use paxosctl_engine::report::Confirmation;
-use paxosctl_engine::result::Verdict;
+use paxosctl_engine::result::{RunResult, Verdict};
 use paxosctl_engine::shrink::flaky::Signature;
 use paxosctl_engine::under_test::ExecutionMode;
 
 use super::super::check_run::saved_plan;
+use super::super::run::deterministic::CoverageUse;
 use super::super::run::unattended;
 use super::session::Session;
 use super::storage;
@@ -37,9 +38,21 @@ impl Session<'_> {
             };
             let replays = self.replays(run)?;
             let mut real_time = None;
-            if let Some(plan) = &finding.plan {
-                self.progress.event(&format!("running {plan} in real time"));
-                real_time = self.rate_in_real_time(&self.dir.join(plan), &finding.signature)?;
+            if let Some(path) = &finding.plan {
+                let plan = plans::load(&self.dir.join(path)).map_err(Failure::invalid_plan)?;
+                let simulated = plan
+                    .has_failpoints()
+                    .then(|| self.run_once(&plan, ExecutionMode::Simulation))
+                    .transpose()?;
+                self.explorer.report_mut().findings[index].stacks = simulated
+                    .iter()
+                    .flat_map(RunResult::stacks)
+                    .cloned()
+                    .collect();
+                if real_time_refusal(&plan).is_none() {
+                    self.progress.event(&format!("running {path} in real time"));
+                    real_time = self.rate_in_real_time(&plan, &finding.signature)?;
+                }
             }
             *Confirmation::of(&mut self.explorer.report_mut().findings[index]) =
                 Confirmation { replays, real_time };
@@ -57,28 +70,35 @@ impl Session<'_> {
         }
         self.progress.event(&format!("replaying {run}"));
         let (plan, dir) = (saved_plan(first)?, self.storage.work_dir("replay"));
-        unattended::run(&plan, ExecutionMode::Simulation, &dir, self.interrupt, None)?;
+        unattended::run(
+            &plan,
+            ExecutionMode::Simulation,
+            &dir,
+            self.interrupt,
+            None,
+            CoverageUse::None,
+        )?;
         let is_same =
             RunDir::open(&dir).is_ok_and(|second| is_replay(first, &second) == Some(true));
         storage::remove(&dir);
         Ok((!self.interrupt.is_set()).then_some(is_same))
     }
 
+    fn run_once(&mut self, plan: &Plan, mode: ExecutionMode) -> Result<RunResult, Failure> {
+        let dir = self.storage.work_dir("minimized");
+        let checked = unattended::run(plan, mode, &dir, self.interrupt, None, CoverageUse::None)?;
+        storage::remove(&dir);
+        Ok(checked.result)
+    }
+
     fn rate_in_real_time(
         &mut self,
-        plan: &Path,
+        plan: &Plan,
         signature: &str,
     ) -> Result<Option<[u32; 2]>, Failure> {
-        let (plan, mut runs) = (plans::load(plan).map_err(Failure::invalid_plan)?, 0);
-        if real_time_refusal(&plan).is_some() {
-            return Ok(None);
-        }
+        let mut runs = 0;
         for _ in (0..MAX_REAL_RUNS).take_while(|_| !self.interrupt.is_set()) {
-            let dir = self.storage.work_dir("real-time");
-            let result =
-                unattended::run(&plan, ExecutionMode::Processes, &dir, self.interrupt, None)?
-                    .result;
-            storage::remove(&dir);
+            let result = self.run_once(plan, ExecutionMode::Processes)?;
             if Signature::with_key(&result, signature).is_some() {
                 return Ok(Some([1, runs + 1]));
             }

@@ -12,6 +12,7 @@ use paxosctl_engine::result::Verdict;
 use paxosctl_engine::under_test::ExecutionMode;
 
 use super::super::check_run::CheckedRun;
+use super::super::run::deterministic::CoverageUse;
 use super::super::run::unattended;
 use crate::program::backend::external::file_operations;
 use crate::program::exit::Failure;
@@ -30,6 +31,7 @@ pub(super) struct Job {
     pub trial: Trial,
     pub plan: Plan,
     pub dir: PathBuf,
+    pub coverage: CoverageUse,
     pub cancellation: Interrupt,
     pub started: Instant,
     /// Its share of the machine's CPU time.
@@ -57,6 +59,7 @@ impl Job {
             trial,
             plan,
             dir,
+            coverage: CoverageUse::None,
             cancellation: Interrupt::default(),
             started: Instant::now(),
             cost: Duration::ZERO,
@@ -101,6 +104,7 @@ impl Job {
             &self.dir,
             &self.cancellation,
             Some(&self.gauge),
+            self.coverage.clone(),
         );
         let took = self.started.elapsed();
         let result = checked.as_ref().ok().map(|it| &it.result);

@@ -155,6 +155,7 @@ fn subject(args: &ExploreArgs) -> Result<Subject, Failure> {
 fn options(args: &ExploreArgs) -> String {
     let options = [
         args.sim.then(|| " --sim".to_owned()),
+        args.no_coverage.then(|| " --no-coverage".to_owned()),
         (args.workload.as_ref()).map(|workload| format!(" --workload {workload}")),
         args.servers.map(|servers| format!(" --servers {servers}")),
         (args.failover).map(|time| format!(" --failover {}s", time.as_secs_f64())),

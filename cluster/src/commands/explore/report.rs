@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 use nix::unistd::{AccessFlags, access, unlink};
 use paxosctl_engine::report::{Ending, Exploration, TerminalStyle};
-use paxosctl_engine::result::Verdict;
+use paxosctl_engine::result::{CodeCoverage, Verdict};
 
 use super::super::event_format::count;
 use super::super::reporting::write;
@@ -15,6 +15,7 @@ use crate::program::cli::{Report, ReportKind};
 use crate::program::exit::{Exit, Failure};
 use crate::program::output::{self, Stream, width};
 use crate::program::private_fs;
+use crate::program::state::code;
 
 /// The JSON report in an exploration's directory.
 pub(super) const FILE: &str = "exploration.json";
@@ -201,7 +202,12 @@ pub(in crate::program::commands) fn merge(
             return Err(Failure::Usage(reason));
         }
     }
-    let merged = combine(shards, shard_count(&first));
+    let mut coverage = CodeCoverage::default();
+    for shard in shards.values() {
+        coverage.merge(code::load(Path::new(&shard.dir), 0)?);
+    }
+    let mut merged = combine(shards, shard_count(&first));
+    merged.code_coverage = coverage.summary();
     show(&merged, requested)?;
     exit_status(&merged).map(Some)
 }

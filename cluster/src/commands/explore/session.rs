@@ -12,7 +12,9 @@ use paxosctl_engine::history::micros;
 use paxosctl_engine::report::{Confirmation, Ending, Exploration, leader_changes};
 use paxosctl_engine::result::{RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
+use paxosctl_sim::code::CoverageOptions;
 
+use super::super::run::deterministic::CoverageUse;
 use super::budget::Budget;
 use super::capacity::{self, Capacity};
 use super::job::{Finished, Job};
@@ -23,6 +25,7 @@ use crate::program::cli::ExploreArgs;
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
 use crate::program::process::cpu_wait;
+use crate::program::state::code;
 
 /// Interval at which progress is updated and further runs may start.
 const TICK: Duration = Duration::from_millis(100);
@@ -107,7 +110,10 @@ impl<'a> Session<'a> {
             }
         }
         self.run_all()?;
+        code::save(self.explorer.code_coverage(), self.dir)?;
+        let code_coverage = self.explorer.code_coverage().summary();
         let report = self.explorer.report_mut();
+        report.code_coverage = code_coverage;
         if report.ending != Ending::CouldNotRun {
             report.ending = Ending::Complete;
             self.capacity
@@ -216,7 +222,21 @@ impl<'a> Session<'a> {
         match self.explorer.plan(&trial, &saved.join("plan.yaml")) {
             Ok(plan) => {
                 let dir = self.storage.work_dir(trial.name());
-                self.jobs.push(Job::new(trial, plan, dir));
+                let mut job = Job::new(trial, plan, dir);
+                if !self.args.no_coverage {
+                    let known = self
+                        .explorer
+                        .code_coverage()
+                        .programs
+                        .iter()
+                        .map(|it| it.checksum)
+                        .collect();
+                    job.coverage = CoverageUse::Search(CoverageOptions {
+                        has_sites: job.trial.profiles_sites(),
+                        known,
+                    });
+                }
+                self.jobs.push(job);
                 self.jobs.last().cloned()
             }
             Err(errors) => {
@@ -284,7 +304,7 @@ impl<'a> Session<'a> {
     /// Records a run, and keeps or removes its directory. Returns a trial that must be repeated.
     fn record(&mut self, job: &Job, run: Finished) -> Result<Option<Trial>, Failure> {
         let (trial, plan) = (&job.trial, &job.plan);
-        let checked = match run.checked.inspect_err(|_| storage::remove(&job.dir)) {
+        let mut checked = match run.checked.inspect_err(|_| storage::remove(&job.dir)) {
             Err(Failure::Interrupted { .. }) => return Ok(None),
             checked => checked?,
         };
@@ -306,6 +326,7 @@ impl<'a> Session<'a> {
         if explorer.needs_history(trial) && result.verdict != Verdict::CouldNotRun {
             explorer.record_history(trial, &job.history());
         }
+        explorer.learn_code(trial, result, std::mem::take(&mut checked.code));
         let recorded = explorer.record(trial, plan, result, took, is_overloaded);
         if job.was_cut_off && result.verdict == Verdict::Interrupted && !is_violated {
             explorer.record_unrecovered(trial);

@@ -192,6 +192,7 @@ impl Runner<'_> {
                 seed: planned.seed,
                 original: planned.original.as_deref(),
                 traces: request.trace,
+                coverage: request.coverage.clone(),
                 interrupt: self.interrupt,
             };
             let done = run.execute(&request.index, &mut display);

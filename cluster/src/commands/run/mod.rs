@@ -55,6 +55,7 @@ pub struct RunRequest {
     pub progress: ProgressKind,
     /// Whether to show the messages and events that precede a violation.
     pub trace: bool,
+    pub coverage: deterministic::CoverageUse,
     /// Whether to shrink the first simulated run with a violation.
     pub shrink: bool,
     /// Bug to plant in all simulated clusters.

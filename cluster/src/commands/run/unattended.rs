@@ -9,7 +9,7 @@ use paxosctl_engine::under_test::ExecutionMode;
 
 use super::super::check_run::CheckedRun;
 use super::Keep;
-use super::deterministic::DeterministicRun;
+use super::deterministic::{CoverageUse, DeterministicRun};
 use super::simulated::{self, SavePolicy};
 use super::single::SingleRun;
 use crate::program::cli::ProgressKind;
@@ -29,6 +29,7 @@ pub(in crate::program::commands) fn run(
     dir: &Path,
     interrupt: &Interrupt,
     gauge: Option<&Gauge>,
+    coverage: CoverageUse,
 ) -> Result<CheckedRun, Failure> {
     let board = ProgressBoard::new(ProgressKind::None, 0);
     let mut display = board.run(None);
@@ -54,6 +55,7 @@ pub(in crate::program::commands) fn run(
             seed,
             original: None,
             traces: false,
+            coverage,
             interrupt,
         };
         return trial::scope(|| run.execute(place, &mut display));

@@ -10,6 +10,7 @@ use paxosctl_engine::result::mode_name;
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::sanitize;
 
+use super::deterministic::CoverageUse;
 use super::matrix::{self, PlannedRun, RunMatrix};
 use super::{Keep, RunRequest, series_dir, shard};
 use crate::program::backend::external::simulation::real_time_refusal;
@@ -24,6 +25,21 @@ use crate::program::randomness::default_seed;
 use crate::program::state::{Clusters, Execution, RunDir, RunLocation, home};
 
 impl RunRequest {
+    /// # Errors
+    /// A plan has no servers of an external system.
+    pub fn report_coverage(&mut self) -> Result<(), Failure> {
+        if self.runs.firsts.iter().any(|run| {
+            run.written
+                .system
+                .description()
+                .is_none_or(|it| it.maelstrom.is_some())
+        }) {
+            return Err(Failure::Usage("--coverage needs a system description; it supports neither the chat nor Maelstrom nodes".into()));
+        }
+        self.coverage = CoverageUse::Report;
+        Ok(())
+    }
+
     /// Loads all plans before anything starts, and reports all their errors together.
     pub(in crate::program::commands) fn new(
         args: RunArgs,
@@ -73,6 +89,7 @@ impl RunRequest {
             reports: Reports::new(args.reports, several)?.with_verbose(args.verbose),
             progress: args.progress,
             trace: args.trace,
+            coverage: CoverageUse::None,
             shrink: !args.no_shrink,
             plant,
             clusters,

@@ -1,6 +1,7 @@
 //! Lowers `faults`: each fault's kind, timing, repetition and duration.
 
 mod concurrency_limits;
+mod failpoints;
 mod kinds;
 mod members;
 mod modes;
@@ -106,6 +107,7 @@ impl Lowering {
         };
         self.check_repetition(raw, &fault);
         self.check_trigger_use(raw, entry, &mut fault);
+        self.check_failpoint_use(raw, entry, &fault);
         Some(fault)
     }
 

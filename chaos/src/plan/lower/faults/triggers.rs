@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use super::failpoints::MAX_HITS;
 use crate::fault::{FilePattern, SystemClass};
 use crate::plan::error::{SourceSpan, did_you_mean};
 use crate::plan::lower::Lowering;
 use crate::plan::raw::{RawEntry, RawFault, RawWhen};
 use crate::plan::{
-    Activity, Arming, DiskKind, Fault, FileActivity, Match, Trigger, TriggerEvent, WatchedServer,
+    Activity, Arming, DiskKind, Failpoint, Fault, FileActivity, Match, Trigger, TriggerEvent,
+    WatchedServer,
 };
 use crate::units;
 
@@ -68,6 +70,8 @@ impl Lowering {
             raw.renames,
             raw.removes,
             raw.reaches,
+            raw.calls,
+            raw.reads_clock,
         ];
         let mut events = events.into_iter().flatten();
         let (first, second) = (events.next(), events.next());
@@ -80,9 +84,16 @@ impl Lowering {
         let Some(event) = first else {
             let was_misspelled = RawWhen::KEYS.iter().any(|key| raw.is_meant(key));
             if !was_misspelled
-                || [raw.and, raw.from, raw.nth, raw.probability, raw.stage]
-                    .iter()
-                    .any(Option::is_some)
+                || [
+                    raw.and,
+                    raw.from,
+                    raw.nth,
+                    raw.probability,
+                    raw.stage,
+                    raw.site,
+                ]
+                .iter()
+                .any(Option::is_some)
             {
                 self.errors.error_with_help(
                     entry.value.span,
@@ -111,12 +122,14 @@ impl Lowering {
 
     /// Reports the keys that do not apply to this event.
     fn reject_foreign_keys(&mut self, event: &str, raw: &RawWhen) {
-        const COUNTED: &str = "it applies to `prints` and to file operations, such as `syncs`";
+        const COUNTED: &str =
+            "it applies to `prints`, to failpoints and to file operations, such as `syncs`";
         let is_file = FileActivity::EVENTS.contains(&event);
         // The kernel splits a write into several requests, so there is no moment before it.
-        let is_counted = is_file || ["prints", "writes"].contains(&event);
+        let is_counted = is_file || ["prints", "writes", "calls", "reads_clock"].contains(&event);
         let keys = [
             (raw.nth, is_counted, COUNTED),
+            (raw.site, event == "calls", "it applies to `calls`"),
             (raw.probability, is_counted, COUNTED),
             (
                 raw.stage,
@@ -267,13 +280,18 @@ impl Lowering {
 
     /// `prints: {s2: "installing snapshot"}` or `syncs: {s2: "wal/*"}`, with the keys that choose among the matches.
     fn match_trigger(&mut self, entry: RawEntry, raw: &RawWhen) -> Option<TriggerEvent> {
+        let key = entry.key.text().unwrap_or_default();
+        let most = if matches!(key, "calls" | "reads_clock") {
+            MAX_HITS
+        } else {
+            MAX_EVENTS
+        };
         let nth = raw
             .nth
-            .map_or(Some(1), |nth| self.whole_number(nth, 1, MAX_EVENTS));
+            .map_or(Some(1), |nth| self.whole_number(nth, 1, most));
         let probability = raw
             .probability
             .map_or(Some(1.0), |it| self.parse_scalar(it, units::share));
-        let key = entry.key.text().unwrap_or_default();
         let (server, pattern) = self.watched_server(entry, key)?;
         let activity = if key == "prints" {
             let text = self.text(pattern)?.to_owned();
@@ -281,6 +299,10 @@ impl Lowering {
                 return Some(TriggerEvent::Prints { server, text });
             }
             Activity::Prints(text)
+        } else if key == "calls" {
+            Activity::Failpoint(self.function_failpoint(pattern, raw.site)?)
+        } else if key == "reads_clock" {
+            Activity::Failpoint(Failpoint::ClockRead)
         } else if key == "reaches" {
             Activity::Reaches(self.text(pattern)?.to_owned())
         } else {
@@ -337,6 +359,7 @@ impl Lowering {
         let example = match key {
             "prints" => "prints: {s2: \"installing snapshot\"}".to_owned(),
             "reaches" => "reaches: {any: \"a snapshot is sent\"}".to_owned(),
+            "calls" => "calls: {any: \"store.Apply\"}".to_owned(),
             key => format!("{key}: {{any: \"wal/*\"}}"),
         };
         if !self.system_classes().contains(&SystemClass::InHosts) {
@@ -346,6 +369,9 @@ impl Lowering {
                 "wait for {acked: 100}, {leader_changed: 1} or {ready: s2}",
             );
             return None;
+        }
+        if key == "reads_clock" {
+            return Some((self.server_or_role(entry)?, entry));
         }
         let pairs = self.pairs(entry, &example);
         let [(_, pattern)] = pairs.as_slice() else {
@@ -357,15 +383,15 @@ impl Lowering {
             return None;
         };
         let key = pattern.key;
-        let who = RawEntry { key, value: key };
-        let name = key.text().filter(|name| !self.names.is_server(name));
+        Some((self.server_or_role(RawEntry { key, value: key })?, *pattern))
+    }
+
+    fn server_or_role(&mut self, who: RawEntry) -> Option<WatchedServer> {
+        let name = who.value.text().filter(|name| !self.names.is_server(name));
         let role = name.and_then(WatchedServer::from_keyword);
         if role.is_some_and(|role| role != WatchedServer::Any) {
             self.require_leader(who);
         }
-        Some((
-            role.or_else(|| self.server(who).map(WatchedServer::Server))?,
-            *pattern,
-        ))
+        role.or_else(|| self.server(who).map(WatchedServer::Server))
     }
 }

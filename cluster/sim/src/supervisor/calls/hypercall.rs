@@ -10,7 +10,7 @@ use super::io::MAX_TRANSFER;
 use super::message::Message;
 use super::sync::Disk;
 use super::{Answer, Call, Outcome, SUCCESS, Wake};
-use crate::page::request;
+use crate::page::{REPLY_BYTES, request};
 use crate::supervisor::beacon::Readiness;
 use crate::supervisor::clock::{Clock, ClockKind, MICROSECOND};
 use crate::supervisor::descriptors::{Descriptor, Handle, Object};
@@ -63,6 +63,17 @@ impl Machine {
                 self.reschedule_deadlines();
             }
             request::ALLOW_STALLS => self.allow_stalls(address, second as i64),
+            request::CODE => {
+                let request =
+                    serde_json::from_slice(&call.tid.read_all::<u8>(first, second as usize)?)
+                        .or(Err(Errno::EINVAL))?;
+                let mut reply = serde_json::to_vec(&self.serve(request)).expect("a reply is JSON");
+                reply.truncate(REPLY_BYTES);
+                return call
+                    .tid
+                    .write_all(third, &reply)
+                    .map(|()| Outcome::Return(reply.len() as u64));
+            }
             request::TICK => self.now += MICROSECOND,
             request::STOP_AFTER => self.stop_at = Some(self.now + first as i64),
             request::ON_SYNC => {

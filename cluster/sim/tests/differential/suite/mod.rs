@@ -8,6 +8,7 @@ macro_rules! call {
 }
 
 mod actors;
+mod breakpoints;
 mod descriptors;
 mod files;
 mod program;
@@ -77,18 +78,18 @@ fn simulate(work: &str) {
     );
 }
 
-fn output(side: &str, work: &str) -> Result<String, Failed> {
+fn output(arguments: &[&str]) -> Result<String, Failed> {
     let dir = tempfile::tempdir()?;
-    let output = own_command(&[side, work]).current_dir(&dir).output()?;
+    let output = own_command(arguments).current_dir(&dir).output()?;
     match output.status.success() {
         true => Ok(String::from_utf8(output.stdout)?),
-        false => Err(format!("{side} {work}: {}", output.status).into()),
+        false => Err(format!("{arguments:?}: {}", output.status).into()),
     }
 }
 
 /// Shows each program that differs, up to its first difference.
 fn compare(work: &str) -> Result<(), Failed> {
-    let (native, simulated) = (output("--native", work)?, output("--simulate", work)?);
+    let (native, simulated) = (output(&["--native", work])?, output(&["--simulate", work])?);
     let mut report = String::new();
     for (native, simulated) in native
         .split("\n\n")
@@ -124,8 +125,20 @@ fn trials() -> Vec<Trial> {
         .iter()
         .map(|(name, _)| name.to_string())
         .chain(batches);
+    let observed = [
+        "sigtrap".to_owned(),
+        "child_stops".to_owned(),
+        format!("{first}..{}", first + test_settings::sample_or_all(20, 500)),
+    ];
+    let observed = observed.map(|work| {
+        Trial::test(format!("{work}_with_breakpoints"), move || {
+            breakpoints::compare(&work)
+        })
+    });
     // They need user namespaces, and so belong to the full tier.
-    all.map(|work| Trial::test(work.clone(), move || compare(&work)).with_ignored_flag(true))
+    all.map(|work| Trial::test(work.clone(), move || compare(&work)))
+        .chain(observed)
+        .map(|it| it.with_ignored_flag(true))
         .collect()
 }
 
@@ -149,6 +162,10 @@ pub fn main() {
                     .status()
             });
             assert!(status.expect("a supervisor").expect("a subject").success());
+        }
+        ["--simulate-server", mode, program, work] => breakpoints::simulate(mode, program, work),
+        ["--server-harness", mode, program, work] => {
+            guest::run(|| breakpoints::harness(mode, program, work)).expect("a supervisor")
         }
         ["--native-subject", work] => subject(work, false),
         ["--simulated-subject", work] => subject(work, true),

@@ -13,6 +13,7 @@ use libc::{SOCK_DGRAM, SOCK_STREAM, SOL_SOCKET};
 use nix::sys::signal::{SaFlags, SigSet, Signal};
 use nix::sys::wait::waitpid;
 
+use super::breakpoints::sigtrap;
 use super::program::FDS;
 use super::sockets::{self, address, set_option};
 use super::{actors, descriptors, files, signals};
@@ -38,7 +39,8 @@ pub const ALL: &[Scenario] = named![
     child_stops,
     proc_files,
     scheduling,
-    calibration_loop
+    calibration_loop,
+    sigtrap
 ];
 
 pub fn run(name: &str) -> String {

@@ -39,7 +39,7 @@ pub fn serve_simulation() -> Option<ExitCode> {
             };
             let summary = supervise(Path::new(&arguments.next()?)).unwrap_or_else(failed);
             let is_stopped = summary.stopped.is_some();
-            send(&Message::Summary(summary));
+            send(&Message::Summary(summary.into()));
             // A second line of input says that `down` knows of the stopped processes.
             if is_stopped && io::stdin().lines().next().is_some() {
                 loop {
@@ -94,6 +94,8 @@ fn supervise(dir: &Path) -> io::Result<Summary> {
         trace,
         project: surroundings.inputs.checkout.map(|it| it.root),
         listings: surroundings.listings,
+        has_failpoints: job.plan.needs_breakpoints(),
+        coverage: job.coverage,
     });
     if Path::new(RUN_DIR).exists() {
         let outside = PathBuf::from(format!("/proc/self/fd/{}", dir.as_raw_fd()));

@@ -20,11 +20,12 @@ use std::{fs, thread};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::result::{Reason, Verdict};
+use paxosctl_engine::result::{CodeCoverage, Reason, Verdict};
 use paxosctl_engine::run as run_loop;
 use paxosctl_engine::system::UidMode;
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_sim::Summary;
+use paxosctl_sim::code::CoverageOptions;
 use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
 
@@ -34,7 +35,7 @@ use crate::program::commands::check_run::{self, CheckedRun};
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
 use crate::program::progress::{RunProgress, Update};
-use crate::program::state::{Execution, RunDir, RunLocation};
+use crate::program::state::{Execution, RunDir, RunLocation, code};
 pub use inside::serve_simulation;
 use surroundings::Surroundings;
 
@@ -49,6 +50,7 @@ struct Job {
     seed: u64,
     epoch: u64,
     traces: bool,
+    coverage: Option<CoverageOptions>,
     /// A time of the run at which its processes are left to a debugger.
     stop_at: Option<Duration>,
     surroundings: Surroundings,
@@ -61,7 +63,18 @@ enum Message {
     Progress(Update),
     /// The reason for a truncated history, or for having none.
     Recorded(Result<Option<String>, String>),
-    Summary(Summary),
+    Summary(Box<Summary>),
+}
+
+/// The destination of a run's code coverage.
+#[derive(Debug, Clone, Default)]
+pub enum CoverageUse {
+    #[default]
+    None,
+    /// The run's report and directory.
+    Report,
+    /// [`CheckedRun::code`].
+    Search(CoverageOptions),
 }
 
 pub(in crate::program::commands) struct DeterministicRun<'a> {
@@ -72,6 +85,7 @@ pub(in crate::program::commands) struct DeterministicRun<'a> {
     pub original: Option<&'a Execution>,
     /// Whether to save a line for each intercepted system call.
     pub traces: bool,
+    pub coverage: CoverageUse,
     pub interrupt: &'a Interrupt,
 }
 
@@ -89,6 +103,15 @@ pub(in crate::program::commands) fn refusal(plan: &Plan) -> Option<&'static str>
 
 fn start_failure(error: io::Error) -> Failure {
     Failure::Cluster(format!("cannot start the supervisor: {error}"))
+}
+
+fn report_coverage(checked: &mut CheckedRun, dir: &RunDir) -> Result<(), Failure> {
+    let mut coverage = CodeCoverage::default();
+    coverage.add_run(&std::mem::take(&mut checked.code), &checked.result);
+    if let Some(simulation) = &mut checked.result.simulation {
+        simulation.code_coverage = coverage.summary();
+    }
+    code::save(&coverage, dir.path())
 }
 
 impl DeterministicRun<'_> {
@@ -133,7 +156,7 @@ impl DeterministicRun<'_> {
             Message::Note(text) => display.message(&text),
             Message::Progress(update) => display.show_update(update),
             Message::Recorded(result) => recorded = result,
-            Message::Summary(result) => summary = Some(result),
+            Message::Summary(result) => summary = Some(*result),
         });
         supervised.map_err(start_failure)?;
         let killed = || Summary {
@@ -146,6 +169,7 @@ impl DeterministicRun<'_> {
             secrets::remove(description, &mut execution, &trace)
                 .map_err(|error| Failure::file("write", &trace, error))?;
         }
+        let reached = std::mem::take(&mut execution.summary.coverage);
         execution.was_interrupted = self.interrupt.is_set();
         execution.replay = self
             .original
@@ -179,6 +203,10 @@ impl DeterministicRun<'_> {
                 execution,
             ),
         };
+        checked.code = reached.into_iter().map(code::program_run).collect();
+        if let CoverageUse::Report = self.coverage {
+            report_coverage(&mut checked, &dir)?;
+        }
         if self.original.is_some() {
             // The plan's recorded path may lead to another checkout.
             checked.result.command = Execution::replay_command(&dir);
@@ -197,6 +225,11 @@ impl DeterministicRun<'_> {
             epoch: (self.original)
                 .map_or_else(|| epoch::for_plan(self.plan), |original| original.epoch),
             traces: self.traces,
+            coverage: match &self.coverage {
+                CoverageUse::None => None,
+                CoverageUse::Report => Some(CoverageOptions::default()),
+                CoverageUse::Search(options) => Some(options.clone()),
+            },
             surroundings: Surroundings::new(self.plan, self.original),
             stop_at,
         }

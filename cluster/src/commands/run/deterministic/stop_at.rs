@@ -40,6 +40,7 @@ pub(in crate::program::commands) fn run(
         seed: planned.seed,
         original: planned.original.as_deref(),
         traces: request.trace,
+        coverage: super::CoverageUse::None,
         interrupt: &interrupt,
     };
     let (job, at) = (run.job(Some(at)), time(micros(at)));
@@ -54,7 +55,7 @@ pub(in crate::program::commands) fn run(
         Message::Note(text) => note(&text),
         Message::Progress(_) => {}
         Message::Recorded(result) => failure = result.err(),
-        Message::Summary(result) => summary = Some(result),
+        Message::Summary(result) => summary = Some(*result),
     });
     // Without a verdict or a digest, the history must not pass for that of a run.
     let _ = std::fs::remove_file(dir.history());

@@ -1,0 +1,113 @@
+//! Shows the stacks at failpoints. The JSON report has the full names and paths.
+
+use super::table::{ReportTable, Tone, toned_cell};
+use super::text::{count, timestamp};
+use crate::result::{RunResult, SourceLocation, Stack};
+
+/// Limits of the short form.
+pub(super) const FEW_STACKS: usize = 3;
+const FEW_FRAMES: usize = 12;
+const MAX_NAME_LENGTH: usize = 90;
+
+/// A function's name without the directories of its Go package, or the parameters of C++.
+pub(super) fn short_name(function: &str) -> String {
+    let function = function.replace("(anonymous namespace)::", "");
+    let is_cpp =
+        function.trim_end_matches(" const").ends_with(')') && !function.contains("operator()");
+    let function = function
+        .split_once('(')
+        .filter(|_| is_cpp)
+        .map_or(&*function, |it| it.0);
+    let start = function
+        .rfind('/')
+        .filter(|_| !function.contains("operator/"))
+        .map_or(0, |at| at + 1);
+    // A module's major version does not name its package.
+    let is_version = function[start..]
+        .split('.')
+        .next()
+        .and_then(|it| it.strip_prefix('v'))
+        .is_some_and(|it| it.parse::<u32>().is_ok());
+    let start = if is_version && start > 0 {
+        function[..start - 1].rfind('/').map_or(0, |at| at + 1)
+    } else {
+        start
+    };
+    paxosctl_text::truncate(&function[start..], MAX_NAME_LENGTH)
+}
+
+impl SourceLocation {
+    /// `lease/lessor.go:416`; empty if it is unknown.
+    pub(super) fn position(&self) -> String {
+        let file = self.file.as_deref().unwrap_or_default();
+        let file = &file[file.rmatch_indices('/').nth(1).map_or(0, |it| it.0 + 1)..];
+        self.line
+            .map_or(file.to_owned(), |line| format!("{file}:{line}"))
+    }
+}
+
+impl Stack {
+    fn heading(&self) -> String {
+        format!(
+            "{} held thread `{}` of {} at {}",
+            self.fault,
+            self.thread,
+            self.server,
+            timestamp(self.at_us)
+        )
+    }
+
+    /// The heading, and a line for each of the first frames.
+    pub(super) fn text(&self) -> String {
+        let frames = self
+            .frames
+            .iter()
+            .take(FEW_FRAMES)
+            .map(|it| match it.position() {
+                position if position.is_empty() => format!("\n{}", short_name(&it.function)),
+                position => format!("\n{} at {position}", short_name(&it.function)),
+            });
+        self.heading() + &String::from_iter(frames)
+    }
+}
+
+pub(super) fn table(result: &RunResult, is_complete: bool) -> ReportTable {
+    let (stacks, mut rows) = (result.stacks(), Vec::new());
+    let (max_stacks, max_frames) = if is_complete {
+        (usize::MAX, usize::MAX)
+    } else {
+        (FEW_STACKS, FEW_FRAMES)
+    };
+    let mut add =
+        |tone, texts: [String; 2]| rows.push(Vec::from(texts.map(|it| toned_cell(&it, tone))));
+    for stack in stacks.iter().take(max_stacks) {
+        if *stack != stacks[0] {
+            add(Tone::Plain, Default::default());
+        }
+        add(Tone::Doubt, [stack.heading() + ":", String::new()]);
+        stack
+            .frames
+            .iter()
+            .take(max_frames)
+            .for_each(|it| add(Tone::Plain, [short_name(&it.function), it.position()]));
+    }
+    if stacks.len() > max_stacks {
+        add(
+            Tone::Faint,
+            [
+                format!(
+                    "{} in the HTML and JSON reports",
+                    count((stacks.len() - max_stacks) as u64, "more stack")
+                ),
+                String::new(),
+            ],
+        );
+    }
+    ReportTable {
+        title: "Stacks at failpoints",
+        header: vec!["function", "source"],
+        right: Vec::new(),
+        wraps: vec![0, 1],
+        rows,
+    }
+}

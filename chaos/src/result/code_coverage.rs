@@ -1,0 +1,222 @@
+//! Code coverage: the functions that the servers reached, in a run or a search.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{RunResult, SourceLocation};
+
+const VERSION: u32 = 1;
+
+/// The contents of `coverage.json`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct CodeCoverage {
+    version: u32,
+    pub programs: Vec<ProgramCoverage>,
+    /// The limits of the observation.
+    pub notes: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ProgramCoverage {
+    pub path: String,
+    pub checksum: u32,
+    pub functions: Vec<FunctionCoverage>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct FunctionCoverage {
+    #[serde(flatten)]
+    pub definition: SourceLocation,
+    /// A package or a source file.
+    pub unit: String,
+    pub origin: CodeOrigin,
+    pub reached: Reached,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CodeOrigin {
+    Own,
+    Dependency,
+    /// The standard library, which reports omit.
+    Standard,
+}
+
+/// The coverage of several runs is the maximum.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Reached {
+    Never,
+    NotObservable,
+    WithFaults,
+    WithoutFaults,
+}
+
+/// One run's observation of one executable. Its `functions` are empty if the caller has them already.
+#[derive(Debug, Clone)]
+pub struct ProgramRun {
+    pub program: ProgramCoverage,
+    pub hits: Vec<CodeHit>,
+}
+
+/// The first execution of a function's entry or site during startup, or the first afterwards.
+#[derive(Debug, Clone, Copy)]
+pub struct CodeHit {
+    /// An index into the program's functions.
+    pub function: usize,
+    pub site: Option<u32>,
+    pub synchronizes: bool,
+    /// `None` during startup.
+    pub at_us: Option<u64>,
+}
+
+/// The part of the coverage that reports show.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct CodeSummary {
+    /// The program's own code comes first.
+    pub units: Vec<UnitCoverage>,
+    /// Some of its own functions that never ran. Those whose names suggest recovery or replication come first.
+    pub never_reached: Vec<String>,
+}
+
+/// The numbers of functions in a package or a source file.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct UnitCoverage {
+    pub name: String,
+    /// False for a dependency.
+    pub is_own: bool,
+    pub without_faults: u64,
+    /// Reached only after a fault.
+    pub with_faults: u64,
+    pub never: u64,
+    /// Inlined, and not seen to run.
+    pub not_observable: u64,
+}
+
+impl RunResult {
+    /// The time from which the servers may have been disturbed.
+    pub(crate) fn first_fault_us(&self) -> u64 {
+        let faults = self
+            .faults
+            .iter()
+            .filter(|it| !it.never_fired())
+            .map(|it| it.fired_at_us);
+        let stalls = self.simulation.iter().flat_map(|it| {
+            it.failpoints
+                .iter()
+                .map(|stack| stack.at_us + 1)
+                .chain((it.stalls > 0).then_some(0))
+        });
+        faults.chain(stalls).min().unwrap_or(u64::MAX)
+    }
+}
+
+impl CodeCoverage {
+    pub fn is_empty(&self) -> bool {
+        self.programs.is_empty() && self.notes.is_empty()
+    }
+
+    pub(crate) fn program(&self, checksum: u32) -> Option<&ProgramCoverage> {
+        self.programs.iter().find(|it| it.checksum == checksum)
+    }
+
+    fn add_notes(&mut self, notes: &[String]) {
+        self.notes.extend_from_slice(notes);
+        self.notes.sort();
+        self.notes.dedup();
+    }
+
+    pub fn add_run(&mut self, runs: &[ProgramRun], result: &RunResult) {
+        let first_fault_us = Some(result.first_fault_us());
+        result
+            .simulation
+            .iter()
+            .for_each(|it| self.add_notes(&it.code_notes));
+        for ProgramRun { program, hits } in runs {
+            if self.program(program.checksum).is_none() {
+                self.programs.push(program.clone());
+            }
+            for known in self
+                .programs
+                .iter_mut()
+                .filter(|it| it.checksum == program.checksum)
+            {
+                for hit in hits {
+                    let reached = &mut known.functions[hit.function].reached;
+                    *reached = (*reached).max(if hit.at_us < first_fault_us {
+                        Reached::WithoutFaults
+                    } else {
+                        Reached::WithFaults
+                    });
+                }
+            }
+        }
+    }
+
+    /// Different builds of a program stay apart.
+    pub fn merge(&mut self, other: CodeCoverage) {
+        self.add_notes(&other.notes);
+        for program in other.programs {
+            match self.programs.iter_mut().find(|it| {
+                it.checksum == program.checksum && it.functions.len() == program.functions.len()
+            }) {
+                Some(known) => known
+                    .functions
+                    .iter_mut()
+                    .zip(program.functions)
+                    .for_each(|(sum, more)| sum.reached = sum.reached.max(more.reached)),
+                None => self.programs.push(program),
+            }
+        }
+    }
+
+    /// The functions by origin and unit. One without a unit is listed under its executable.
+    pub(crate) fn by_unit(&self) -> BTreeMap<(CodeOrigin, &str), Vec<&FunctionCoverage>> {
+        let mut units = BTreeMap::<_, Vec<_>>::new();
+        for program in &self.programs {
+            for function in program
+                .functions
+                .iter()
+                .filter(|it| it.origin != CodeOrigin::Standard)
+            {
+                let unit = if function.unit.is_empty() {
+                    &program.path
+                } else {
+                    &function.unit
+                };
+                units
+                    .entry((function.origin, unit.as_str()))
+                    .or_default()
+                    .push(function);
+            }
+        }
+        units
+    }
+
+    pub fn json(&self) -> String {
+        let mut saved = CodeCoverage {
+            version: VERSION,
+            ..self.clone()
+        };
+        saved.programs.iter_mut().for_each(|program| {
+            program
+                .functions
+                .retain(|it| it.origin != CodeOrigin::Standard)
+        });
+        serde_json::to_string(&saved).expect("coverage is JSON")
+    }
+
+    /// # Errors
+    /// The file is damaged, or from a later release.
+    pub fn from_json(bytes: &[u8]) -> Result<CodeCoverage, String> {
+        let coverage: CodeCoverage =
+            serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+        match coverage.version {
+            VERSION => Ok(coverage),
+            other => Err(format!("its version is {other}; upgrade paxosctl")),
+        }
+    }
+}

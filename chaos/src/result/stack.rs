@@ -1,0 +1,52 @@
+//! The stacks of the threads that failpoints stopped.
+
+use serde::{Deserialize, Serialize};
+
+use super::RunResult;
+
+/// A thread at a failpoint.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Stack {
+    /// The ids of the faults that waited for the failpoint, separated by commas.
+    pub fault: String,
+    pub server: String,
+    /// The thread's name.
+    pub thread: String,
+    /// The time of the run.
+    pub at_us: u64,
+    /// The innermost comes first. Empty for a language runtime.
+    pub frames: Vec<SourceLocation>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct SourceLocation {
+    pub function: String,
+    pub file: Option<String>,
+    pub line: Option<u32>,
+}
+
+impl RunResult {
+    /// The distinct stacks at the run's failpoints, beginning with the nearest to the first violation.
+    pub fn stacks(&self) -> Vec<&Stack> {
+        let mut all = Vec::from_iter(self.simulation.iter().flat_map(|it| &it.failpoints));
+        let violated_us = self
+            .violations()
+            .filter_map(|it| it.at_us)
+            .min()
+            .unwrap_or(0);
+        all.sort_by_key(|it| it.at_us.abs_diff(violated_us));
+        let mut distinct: Vec<&Stack> = Vec::new();
+        for stack in all {
+            let is_same = |known: &&Stack| {
+                known.frames == stack.frames
+                    && (!stack.frames.is_empty() || known.thread == stack.thread)
+            };
+            if !distinct.iter().any(is_same) {
+                distinct.push(stack);
+            }
+        }
+        distinct
+    }
+}

@@ -1,0 +1,279 @@
+//! Breakpoints in the servers' executables, for coverage and failpoints.
+//!
+//! A hit is handled while the scheduler believes the thread to be running. It takes no virtual time, draws no random number
+//! and preempts nothing, so the execution is the same as without breakpoints until a failpoint holds a thread.
+//!
+//! Each change of a breakpoint enters a journal. A process catches up on that just before it runs, so its memory then has exactly
+//! the breakpoints that are wanted, whichever process it was forked from.
+
+mod coverage;
+mod failpoints;
+mod programs;
+mod sigtrap;
+mod stacks;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+
+use super::clock::{MICROSECOND, Nanos};
+use super::image::REDIRECTION_OPCODE;
+use super::machine::{Machine, ProcessId, ThreadId};
+use super::tracee::{Frame, Stop, Tid};
+use crate::Summary;
+use crate::code::CoverageOptions;
+use failpoints::Armed;
+use programs::{Program, ProgramId};
+pub use sigtrap::TrapAction;
+use stacks::RawFiring;
+
+pub const INT3: u8 = 0xcc;
+/// From this many changes on, code is patched in blocks of that size.
+const BULK_CHANGES: usize = 32;
+const BLOCK_BYTES: u64 = 16 << 10;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Point {
+    /// The functions of the vDSO that read a clock.
+    Clock,
+    /// An address in an executable's file.
+    Code(ProgramId, u64),
+}
+
+/// The code of a server's process.
+#[derive(Clone, Copy)]
+pub struct Space {
+    /// An index into [`Breakpoints::servers`].
+    server: usize,
+    program: ProgramId,
+    /// The difference between addresses in memory and in the file.
+    bias: u64,
+    clock_functions: [Option<u64>; 3],
+    /// The entries of the journal that have been applied.
+    applied: usize,
+}
+
+#[derive(Default)]
+pub struct Breakpoints {
+    is_enabled: bool,
+    coverage: Option<CoverageOptions>,
+    servers: Vec<String>,
+    /// The server whose program the harness is starting.
+    launching: Option<usize>,
+    began: Option<Nanos>,
+    programs: Vec<Program>,
+    journal: Vec<Point>,
+    armed: BTreeMap<usize, Armed>,
+    firings: Vec<RawFiring>,
+    /// The functions of all failpoints, and whether each was hit.
+    named: BTreeMap<String, bool>,
+}
+
+/// The meaning of a thread's stop.
+pub enum Screened {
+    /// The program must not notice it, and has been resumed.
+    Hidden,
+    /// A failpoint holds the thread.
+    Held,
+    Visible,
+}
+
+impl Breakpoints {
+    pub fn new(has_failpoints: bool, coverage: Option<CoverageOptions>) -> Breakpoints {
+        Breakpoints {
+            is_enabled: has_failpoints || coverage.is_some(),
+            coverage,
+            ..Breakpoints::default()
+        }
+    }
+
+    fn run_time_us(&self, now: Nanos) -> Option<u64> {
+        self.began.map(|began| ((now - began) / MICROSECOND) as u64)
+    }
+
+    fn is_wanted(&self, space: &Space, point: Point) -> bool {
+        matches!(point, Point::Code(program, address) if self.programs[program].probes.pending.contains_key(&address))
+            || self
+                .armed
+                .values()
+                .any(|it| it.counts(&self.servers[space.server], point))
+    }
+
+    /// Inserts or removes breakpoints.
+    fn write(
+        &self,
+        tid: Tid,
+        space: &Space,
+        points: &[Point],
+        is_inserted: impl Fn(Point) -> bool,
+    ) {
+        let mut bytes = Vec::new();
+        for &point in points {
+            let byte = |original| if is_inserted(point) { INT3 } else { original };
+            match point {
+                Point::Clock => bytes.extend(
+                    space
+                        .clock_functions
+                        .iter()
+                        .flatten()
+                        .map(|&at| (at, byte(REDIRECTION_OPCODE))),
+                ),
+                Point::Code(program, address) if program == space.program => {
+                    let original = self.programs[program]
+                        .symbols()
+                        .and_then(|it| it.opcode(address));
+                    bytes.extend(original.map(|it| (address.wrapping_add(space.bias), byte(it))));
+                }
+                Point::Code(..) => {}
+            }
+        }
+        bytes.sort_unstable();
+        let memory = (bytes.len() >= BULK_CHANGES)
+            .then(|| {
+                File::options()
+                    .read(true)
+                    .write(true)
+                    .open(format!("/proc/{}/mem", tid.0))
+                    .ok()
+            })
+            .flatten();
+        for block in bytes.chunk_by(|one, other| one.0 / BLOCK_BYTES == other.0 / BLOCK_BYTES) {
+            if memory
+                .as_ref()
+                .is_none_or(|memory| write_block(memory, block).is_err())
+            {
+                // A program may have unmapped its code.
+                block
+                    .iter()
+                    .for_each(|&(address, byte)| _ = tid.patch_byte(address, byte));
+            }
+        }
+    }
+
+    /// Adds the stacks, the coverage and the notes.
+    pub fn summarize(&self, summary: Summary) -> Summary {
+        Summary {
+            firings: self.firings.iter().map(|it| self.symbolize(it)).collect(),
+            coverage: self.coverage(),
+            code_notes: self.notes(),
+            ..summary
+        }
+    }
+}
+
+fn write_block(memory: &File, bytes: &[(u64, u8)]) -> std::io::Result<()> {
+    let start = bytes[0].0;
+    let mut code = vec![0; (bytes[bytes.len() - 1].0 - start) as usize + 1];
+    memory.read_exact_at(&mut code, start)?;
+    bytes
+        .iter()
+        .for_each(|&(address, byte)| code[(address - start) as usize] = byte);
+    memory.write_all_at(&code, start)
+}
+
+impl Machine {
+    /// Applies the journal to the process of a thread that is about to run.
+    pub fn update_breakpoints(&mut self, tid: Tid, process: ProcessId) {
+        let all = &self.breakpoints;
+        if let Some(space) = self.processes[process]
+            .inherited
+            .space
+            .as_mut()
+            .filter(|it| it.applied < all.journal.len())
+        {
+            all.write(tid, space, &all.journal[space.applied..], |point| {
+                all.is_wanted(space, point)
+            });
+            space.applied = all.journal.len();
+        }
+    }
+
+    /// Removes all breakpoints of a process, for a debugger.
+    pub fn clear_breakpoints(&self, process: ProcessId) {
+        let process = &self.processes[process];
+        if let Some(space) = &process.inherited.space {
+            self.breakpoints
+                .write(process.pid, space, &self.breakpoints.journal, |_| false);
+        }
+    }
+
+    /// The breakpoint that a thread has just executed.
+    fn executed_breakpoint(&self, id: ThreadId) -> Option<(Space, Point)> {
+        let thread = &self.threads[id];
+        let space = self.processes[thread.process].inherited.space?;
+        let address = thread.tid.registers().rip.wrapping_sub(1);
+        let point = if space.clock_functions.contains(&Some(address)) {
+            Point::Clock
+        } else {
+            Point::Code(space.program, address.wrapping_sub(space.bias))
+        };
+        self.breakpoints
+            .is_wanted(&space, point)
+            .then_some((space, point))
+    }
+
+    /// Handles a stop of the running thread if breakpoints caused it.
+    pub fn screen(&mut self, id: ThreadId, stop: Stop) -> Screened {
+        let tid = self.threads[id].tid;
+        let hit = matches!(stop, Stop::Trap | Stop::Signal(libc::SIGTRAP))
+            .then(|| self.executed_breakpoint(id))
+            .flatten();
+        match (stop, hit) {
+            // The watchdog's interruption overtook the signal, which its single steps would swallow.
+            (Stop::Trap, Some(_)) => tid.resume(0),
+            (_, Some((space, point))) => return self.hit(id, space, point),
+            (Stop::Call, _) => {
+                self.stopped_call = Some(Frame::at_entry(tid));
+                let Some(frame) = self.stopped_call.take_if(|it| sigtrap::is_sigaction(it)) else {
+                    return Screened::Visible;
+                };
+                self.change_trap_action(id, frame);
+                tid.resume(0);
+            }
+            (Stop::Signal(libc::SIGTRAP), _) if sigtrap::is_in_sentinel(tid) => {
+                tid.resume(libc::SIGTRAP)
+            }
+            _ => return Screened::Visible,
+        }
+        Screened::Hidden
+    }
+
+    fn hit(&mut self, id: ThreadId, space: Space, point: Point) -> Screened {
+        let (tid, process) = (self.threads[id].tid, self.threads[id].process);
+        let mut registers = tid.registers();
+        registers.rip -= 1;
+        tid.set_registers(&registers);
+        let disturbance = sigtrap::Disturbance::read(tid);
+        self.breakpoints.cover(point, self.now);
+        let was_counted = self.threads[id]
+            .counted_at
+            .take_if(|it| *it == [registers.rip, registers.rsp])
+            .is_some();
+        let is_held = !was_counted && self.count_hit(id, space, point);
+        self.update_breakpoints(tid, process);
+        let is_inserted = self.breakpoints.is_wanted(&space, point);
+        match is_inserted {
+            true if is_held => self.threads[id].counted_at = Some([registers.rip, registers.rsp]),
+            true => disturbance.apply_mask(tid, || self.step_over(tid, &space, point)),
+            false => {}
+        }
+        self.repair_sigtrap(id, disturbance);
+        if is_held {
+            return Screened::Held;
+        }
+        tid.resume(0);
+        Screened::Hidden
+    }
+
+    /// Executes the instruction under a breakpoint that stays.
+    fn step_over(&mut self, tid: Tid, space: &Space, point: Point) {
+        self.breakpoints.write(tid, space, &[point], |_| false);
+        match std::iter::repeat_with(|| tid.step()).find(|it| *it != Stop::Trap) {
+            Some(Stop::Signal(libc::SIGTRAP)) => {
+                self.breakpoints.write(tid, space, &[point], |_| true)
+            }
+            // The instruction faults again when the thread resumes. The breakpoint returns after that stop.
+            _ => self.breakpoints.journal.push(point),
+        }
+    }
+}
