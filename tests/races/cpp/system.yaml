@@ -1,0 +1,16 @@
+version: 1
+name: races-cpp
+about: a store of append-only topics
+servers:
+  count: 1
+  start: "races-cpp {ip} 7000"
+  ready: {tcp: 7000}
+clients:
+  speaks: http
+  port: 7000
+  read: "GET /topics/{key}"
+  append: "POST /topics/{key}/{value}"
+  add: "POST /topics/{key}/{value}"
+workloads: [log, set]
+claims: linearizable
+survives: [process, network, power, clock]
