@@ -130,6 +130,7 @@ fn missing_directory_fsync_loses_acknowledged_writes() {
 
 #[apply(slow!)]
 fn silent_loss_is_reported_before_startup_failure() {
+    require(&[Need::AllTests]);
     let (_, cuts) = crash_test_flaw("wrong-order no-sync");
     let violations = cuts["violations"].as_array().expect("violations");
     let kinds = violations.iter().filter_map(|one| {

@@ -359,7 +359,7 @@ settle: 2s
 
 #[apply(slow!)]
 fn a_python_system_replays_its_stale_read() {
-    require(&[Need::Hosts, Need::Python]);
+    require(&[Need::AllTests, Need::Hosts, Need::Python]);
     let workdir = Workdir::new();
     workdir.run(&["system", "new", "--example"]).expect_code(0);
     // The scripted write and read show the anomaly, so a light load is enough.
@@ -405,7 +405,7 @@ fn only_a_monotonic_clock_fault_changes_timeouts() {
 
 #[apply(slow!)]
 fn a_stall_delays_one_thread_of_a_process() {
-    require(&[Need::Hosts]);
+    require(&[Need::AllTests, Need::Hosts]);
     for (more, drifts) in [("", false), ("stalls: 4s\n", true)] {
         let workdir = ticking_plan("{at: 0s, for: 60s, clock: {node: s1, jump: 1s}}", more);
         let result = assert_replays(&workdir, "plan.yaml");

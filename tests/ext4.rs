@@ -23,6 +23,7 @@ use paxosctl_hosts::{Condition, CrashChoice, DiskSnapshot, Scenario, UnsyncedPol
 
 use self::real::{Step, Trial, crash_states};
 use self::sequences::{Caller, REPLACE, SEQUENCES, Sequence, prepare, show};
+use crate::harness::{Need, require};
 use crate::support::disk_host::DiskHost;
 use crate::support::hosts::{role_arg, spawn_role, wait_for_program};
 
@@ -147,6 +148,7 @@ fn schedules(sequence: Sequence) -> Vec<(Trial, Vec<Condition>)> {
 
 #[apply(slow!)]
 fn the_model_and_real_ext4_leave_the_same_states() {
+    require(&[Need::AllTests]);
     let mut trials = Vec::new();
     let mut provided = Vec::new();
     for (index, sequence) in SEQUENCES.iter().enumerate() {

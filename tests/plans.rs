@@ -63,6 +63,7 @@ inventory::submit!(Tests(|| {
 
 #[apply(slow!)]
 fn the_output_of_plan_example_runs_unchanged() {
+    require(&[Need::AllTests]);
     let workdir = Workdir::new();
     assert_run_passes(
         &workdir,

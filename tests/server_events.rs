@@ -199,6 +199,7 @@ fn a_release_or_an_event_that_cannot_apply_is_refused() {
 
 #[apply(slow!)]
 fn a_simulated_server_may_use_its_disk_while_that_is_copied() {
+    require(&[Need::AllTests]);
     let workdir = project("");
     server(
         &workdir,

@@ -86,7 +86,7 @@ settle: 2s
 
 #[apply(alone!)]
 fn a_starved_server_is_excused_but_not_one_that_hangs_or_spins() {
-    require(&[Need::Hosts]);
+    require(&[Need::AllTests, Need::Hosts]);
     let spins = settled("spins")();
     let start = |_| {
         let mut command = Command::new(env::current_exe().expect("this program"));

@@ -375,6 +375,7 @@ const BUSY: &str = "(() => {
 
 #[apply(slow!)]
 fn a_saved_run_is_stepped_through_and_leads_to_its_violation() {
+    require(&[Need::AllTests]);
     let workdir = Workdir::new();
     let browser = Browser::start(&workdir);
     workdir.write_file("short.yaml", SHORT_RUN);
@@ -533,6 +534,7 @@ fn playback_opens_at_the_first_lost_write() {
 
 #[apply(slow!)]
 fn external_system_is_shown_and_accepts_faults() {
+    require(&[Need::AllTests]);
     let workdir = Workdir::new();
     require(&[Need::Hosts, Need::Python]);
     let browser = Browser::start(&workdir);

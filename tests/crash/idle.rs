@@ -40,7 +40,7 @@ fn lazy_store_role() {
 
 #[apply(slow!)]
 fn a_store_that_syncs_only_during_writes_exceeds_its_window() {
-    require(&[Need::Disks]);
+    require(&[Need::AllTests, Need::Disks]);
     let program = std::env::current_exe().expect("this program");
     let plan = format!(
         "version: 1

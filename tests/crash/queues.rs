@@ -41,7 +41,7 @@ fn forgetful_queue_role() {
 
 #[apply(slow!)]
 fn an_element_that_returns_after_a_second_start_is_a_violation() {
-    require(&[Need::Disks]);
+    require(&[Need::AllTests, Need::Disks]);
     let program = std::env::current_exe().expect("this program");
     let plan = format!(
         "version: 1

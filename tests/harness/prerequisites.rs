@@ -27,7 +27,7 @@ pub enum Need<'a> {
     Optional(&'a str),
     /// The privilege to switch to another user. The full tier skips without it.
     Root,
-    /// `TEST_ALL=1`, for an exhaustive variant or a plan that needs a race. The full tier skips without it.
+    /// `TEST_ALL=1`, for an exhaustive variant, a costly test, or a plan that needs a race. The full tier skips without it.
     AllTests,
 }
 
