@@ -243,11 +243,11 @@ impl TracerHandle {
             Some(Err(failure)) => return Err(failure.clone()),
             None => return Err(clock_failure("there is none")(Errno::ENOENT)),
         };
-        let before_us = ahead_us();
+        let before_us = ahead_us(page);
         page.set(setting);
         Ok(ClockSet {
             before_us,
-            after_us: ahead_us(),
+            after_us: ahead_us(page),
         })
     }
 
@@ -262,23 +262,11 @@ impl TracerHandle {
 
 /// Measures the clock's offset. Init has an unpatched vDSO, which gives the true time, and the filter, which gives the
 /// host's time for direct system calls.
-fn ahead_us() -> i64 {
-    let read = || {
-        let before = time_page::now(libc::CLOCK_REALTIME);
-        let host_time = time_page::now_by_syscall(libc::CLOCK_REALTIME);
-        let after = time_page::now(libc::CLOCK_REALTIME);
-        (after - before, host_time - before - (after - before) / 2)
-    };
-    // We may be preempted between two readings, so take the tightest sample. Reports round offsets to a millisecond.
-    const MIN_SAMPLES: usize = 5;
-    const MAX_SAMPLES: usize = 50;
-    const TIGHT_SPREAD_NS: i64 = 200_000;
-    let mut closest = read();
-    for taken in 1..MAX_SAMPLES {
-        if taken >= MIN_SAMPLES && closest.0 <= TIGHT_SPREAD_NS {
-            break;
-        }
-        closest = closest.min(read());
-    }
-    closest.1 / 1000
+fn ahead_us(page: &TimePage) -> i64 {
+    let before = time_page::now(libc::CLOCK_REALTIME);
+    let host_time = time_page::now_by_syscall(libc::CLOCK_REALTIME);
+    let after = time_page::now(libc::CLOCK_REALTIME);
+    // The call waits for the tracer, which takes milliseconds on a busy machine, so it only bounds the offset.
+    let intended = page.skewed_clock().map_or(0, |clock| clock.offset());
+    intended.max(host_time - after).min(host_time - before) / 1000
 }

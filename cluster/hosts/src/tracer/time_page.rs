@@ -153,12 +153,21 @@ pub struct SkewedClock {
 impl SkewedClock {
     /// The current time of one of the wall clocks.
     pub fn now(&self, clock: clockid_t) -> i64 {
-        let since = i128::from(now(libc::CLOCK_MONOTONIC) - self.since);
-        let wall = self.wall + ((since * i128::from(self.rate)) >> 32) as i64;
+        let wall = self.wall_at(now(libc::CLOCK_MONOTONIC));
         match clock {
             libc::CLOCK_TAI => wall + self.tai,
             _ => wall,
         }
+    }
+
+    /// The nanoseconds by which it is ahead of the machine's clock.
+    pub fn offset(&self) -> i64 {
+        let (monotonic, real) = monotonic_and_real();
+        self.wall_at(monotonic) - real
+    }
+
+    fn wall_at(&self, monotonic: i64) -> i64 {
+        self.wall + ((i128::from(monotonic - self.since) * i128::from(self.rate)) >> 32) as i64
     }
 
     /// The time that this clock will show after this many true nanoseconds.
