@@ -36,15 +36,20 @@ fn fragile_client() {
 
 #[apply(simulated!)]
 fn a_replacement_uses_the_same_server_even_after_failed_starts() {
-    expect_replacement(4, "process 6");
+    expect_replacement(2, 4, "process 6");
 }
 
 #[apply(simulated!)]
 fn a_dead_server_does_not_block_the_replacements_of_others() {
-    expect_replacement(u8::MAX, "process 2");
+    expect_replacement(2, u8::MAX, "process 2");
 }
 
-fn expect_replacement(failed_starts: u8, error: &str) {
+#[apply(simulated!)]
+fn a_single_client_leaves_a_dead_server() {
+    expect_replacement(1, u8::MAX, "process 2");
+}
+
+fn expect_replacement(clients: u32, failed_starts: u8, error: &str) {
     require(&[Need::Hosts]);
     let own = std::env::current_exe().expect("this program");
     let plan = format!(
@@ -54,7 +59,7 @@ system:
   clients: {{run: "env FAILED_STARTS={failed_starts} SERVER={{server:1}} '{0}' {ROLE_FLAG} fragile_client"}}
   workloads: [set]
 cluster: {{servers: 2}}
-traffic: [{{at: 0s, for: 3s, load: {{clients: 2, rate: 10/s}}}}]
+traffic: [{{at: 0s, for: 3s, load: {{clients: {clients}, rate: 10/s}}}}]
 settle: 1s
 "#,
         own.display()
@@ -64,4 +69,7 @@ settle: 1s
     let output = workdir.run(&["run", "plan.yaml"]);
     output.expect_code(4);
     assert!(output.stdout.contains(error), "{}", output.stdout);
+    let history = fs::read_to_string(workdir.path().join(".paxosctl/runs/latest/history.jsonl"))
+        .expect("a history");
+    assert!(clients > 1 || history.contains("client_outages"));
 }

@@ -90,6 +90,22 @@ impl CheckBase<'_> {
         last_us.saturating_sub(injection.healed_us().unwrap_or(u64::MAX))
     }
 
+    /// If the quorum was lost again within the limit and before any acknowledgement, the time with a quorum until one came.
+    /// That time may span several recoveries, so it can show that the limit was met, but not that it was missed.
+    fn interrupted_recovery_us(&self, from_us: u64, limit_us: u64) -> Option<u64> {
+        let to_us = self.gaps.next_ack_us(from_us).unwrap_or(u64::MAX);
+        let losses = self
+            .gaps
+            .no_quorum
+            .iter()
+            .filter(|span| (from_us..to_us).contains(&span.0));
+        losses
+            .clone()
+            .next()
+            .filter(|span| span.0 - from_us < limit_us)?;
+        Some(to_us - from_us - losses.map(|span| span.1.min(to_us) - span.0).sum::<u64>())
+    }
+
     /// Measures how acknowledgements resumed after an injection's heal. `None` if it was never healed.
     pub(crate) fn ack_recovery(&self, injection: &Injection) -> Option<AckRecovery> {
         let healed_us = injection.healed_us()?;
@@ -123,7 +139,7 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
         {
             continue;
         }
-        let Some(recovery) = base.ack_recovery(injection) else {
+        let Some(mut recovery) = base.ack_recovery(injection) else {
             findings.undecided(format!("{} was never healed", injection.describe()));
             continue;
         };
@@ -138,16 +154,16 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
             }
             continue;
         };
-        // A further fault took the quorum within the limit, so its own heal is judged instead.
-        let waited = required_from_us..required_from_us.saturating_add(limit_us);
-        if recovery.took_us.is_some_and(|it| it > limit_us)
-            && base
-                .gaps
-                .no_quorum
-                .iter()
-                .any(|span| waited.contains(&span.0))
-        {
-            continue;
+
+        if let Some(available_us) = base.interrupted_recovery_us(required_from_us, limit_us) {
+            if available_us > limit_us || recovery.took_us.is_none() {
+                findings.undecided(format!(
+                    "a further fault took the quorum before the system had recovered from {}",
+                    injection.describe()
+                ));
+                continue;
+            }
+            recovery.took_us = Some(available_us);
         }
         comparisons += 1;
         slowest_us = slowest_us.max(recovery.took_us.unwrap_or_default());

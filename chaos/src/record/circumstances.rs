@@ -6,7 +6,7 @@ use std::fmt;
 use paxosctl_text::{sanitize, timestamp};
 use serde::{Deserialize, Serialize};
 
-/// Measurements and events that qualify a run's results. A simulated run has none.
+/// Measurements and events that qualify a run's results.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Circumstances {
@@ -29,6 +29,8 @@ pub struct Circumstances {
     pub removals: Vec<Removal>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub thread_holds: Vec<ThreadHold>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub client_outages: Vec<ClientOutage>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub shutdown_crashes: Vec<ShutdownCrash>,
     /// The servers whose readiness probe did not pass after healing.
@@ -68,6 +70,14 @@ pub struct ThreadHold {
     pub fault: String,
     pub is_stall: bool,
     pub server: String,
+    pub from_us: u64,
+    pub to_us: u64,
+}
+
+/// A period in which a load could send nothing, because all processes of its client had exited by themselves.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientOutage {
+    pub client: String,
     pub from_us: u64,
     pub to_us: u64,
 }

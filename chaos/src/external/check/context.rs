@@ -48,7 +48,7 @@ impl<'a> Context<'a> {
         let mut reach = history.reach(plan.layout());
         reach.add_sidecar_outages(outages);
         let end = history.end(&reach);
-        let gaps = gaps(history, &reach, end.last_reads_us);
+        let gaps = gaps(history, &reach, end.last_reads_us, &[]);
         let claim = Claim::for_plan(plan);
         let is_linearizable = claim == Claim::Linearizable;
         let mut workload =
@@ -78,6 +78,18 @@ impl<'a> Context<'a> {
             exported_faults_us: None,
             marks: Mutex::default(),
         }
+    }
+
+    /// The same run, if these further requests had been outstanding.
+    pub(super) fn with_unsent(&self, unsent: &[OpenRequest]) -> Context<'a> {
+        let mut context = Context::new(self.history, self.plan);
+        context.base.gaps = gaps(
+            self.history,
+            &self.connectivity,
+            self.workload.end.last_reads_us,
+            unsent,
+        );
+        context
     }
 
     /// The skipped check, if the plan expects only other violations. A check that is newer than its workload must not change
@@ -280,9 +292,15 @@ fn service_ops(
     })
 }
 
-fn gaps(history: &OpHistory, connectivity: &Connectivity, last_reads_us: u64) -> AckGaps {
+fn gaps(
+    history: &OpHistory,
+    connectivity: &Connectivity,
+    last_reads_us: u64,
+    unsent: &[OpenRequest],
+) -> AckGaps {
     let wanted = || service_ops(&history.asked, last_reads_us).map(|(_, operation)| operation);
     let mut called_us: Vec<u64> = wanted().map(|operation| operation.called_us).collect();
+    called_us.extend(unsent.iter().map(|it| it.from_us));
     called_us.sort_unstable();
     let end_us = history.end_us.min(last_reads_us);
     let until_us = |operation: &Operation| {
@@ -302,5 +320,9 @@ fn gaps(history: &OpHistory, connectivity: &Connectivity, last_reads_us: u64) ->
     let exemptions = clients
         .map(|client| connectivity.unavailable_spans(client))
         .collect();
-    AckGaps::new(requests, connectivity.maybe_no_majority(), exemptions)
+    AckGaps::new(
+        requests.chain(unsent.iter().copied()),
+        connectivity.maybe_no_majority(),
+        exemptions,
+    )
 }

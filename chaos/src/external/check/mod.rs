@@ -4,6 +4,7 @@ mod agreement;
 mod assertions;
 mod broadcast_cost;
 pub(crate) mod claimed;
+mod client_outages;
 mod clock_skew;
 mod context;
 mod convergence;
@@ -61,6 +62,9 @@ pub fn judge_context(context: &Context) -> RunResult {
         checks.extend(liveness_checks(context, &keys));
         sidecar_exits::withdraw_violations(context, &mut checks);
         digests::mention_divergence(context, &mut checks);
+        if would_pass(&checks) {
+            client_outages::qualify(context, &mut checks);
+        }
         reject_vacuous_pass(context, &keys, &mut checks);
     } else if context.circumstances.failed_fast {
         let reason = "the run ended early, after a violation (`fail_fast`)";

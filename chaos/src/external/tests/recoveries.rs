@@ -8,7 +8,7 @@ use serde_json::json;
 use super::faults::{add_action, kill};
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::history::{FaultStep, HEAL, Line};
-use crate::record::SidecarState;
+use crate::record::{ClientOutage, SidecarState, ThreadHold};
 use crate::report::TerminalStyle;
 use crate::result::{Outcome, Verdict};
 use crate::system::Claim;
@@ -237,6 +237,47 @@ fn a_fault_that_was_tolerated_does_not_excuse_a_later_outage() {
             Some(expected),
             "{:?}",
             result.reasons
+        );
+    }
+}
+
+#[test]
+fn a_load_without_a_process_shows_no_availability() {
+    for (to_ms, expected) in [(900, Outcome::Holds), (3_000, Outcome::Inconclusive)] {
+        let script = "ann 10..11 add 1\nann 390..391 add 2\nann 3000..3001 add 3\nfinal 9000\nbob 9010..9020 read [1,2,3]";
+        let mut run = synthetic_run(Model::Set, Claim::Durable, script);
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
+        run.circumstances.client_outages.push(ClientOutage {
+            client: "ann".to_owned(),
+            from_us: 400_000,
+            to_us: to_ms * 1_000,
+        });
+        assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
+    }
+}
+
+#[test]
+fn a_later_loss_of_quorum_excuses_only_its_own_time() {
+    // The heal is at 500 ms, and the next acknowledgement at 3,000 ms.
+    for (lost_ms, expected) in [
+        (600..2_900, Outcome::Holds),
+        (600..700, Outcome::Inconclusive),
+        (1_600..2_900, Outcome::Violated),
+    ] {
+        let mut run = adds(300..3_000, 4_000);
+        kill(&mut run);
+        run.plan.expect.recovered_within = Some(Duration::from_secs(1));
+        run.circumstances.thread_holds = Vec::from(["s1", "s2", "s3"].map(|server| ThreadHold {
+            fault: "f2".to_owned(),
+            is_stall: false,
+            server: server.to_owned(),
+            from_us: lost_ms.start * 1_000,
+            to_us: lost_ms.end * 1_000,
+        }));
+        assert_eq!(
+            outcome(&run.check(), "recovered"),
+            Some(expected),
+            "{lost_ms:?}"
         );
     }
 }

@@ -257,6 +257,10 @@ impl OpSource {
         }
     }
 
+    pub fn is_running_load(&self) -> bool {
+        matches!(self, OpSource::Load(load) if !load.is_done)
+    }
+
     /// Returns true once, when a load has finished.
     pub fn is_just_done(&mut self, now: Duration) -> bool {
         match self {

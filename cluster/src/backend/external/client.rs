@@ -212,6 +212,11 @@ impl Client {
         self.capacity() >= self.wanted
     }
 
+    /// Whether it has worked, and now has no ready process although no fault killed it.
+    pub fn has_lost_processes(&self) -> bool {
+        self.ready.is_some() && !self.is_down && self.capacity() == 0
+    }
+
     /// Whether the program exited too often before becoming ready.
     pub fn gave_up(&self) -> bool {
         self.early_exits >= MAX_EARLY_EXITS

@@ -283,6 +283,7 @@ impl ExternalBackend {
         for worker in &mut self.clients {
             let before = self.inbox.len();
             worker.pump(since, &self.map, &mut self.numbers, &mut self.inbox);
+            worker.track_outage(since, &mut self.circumstances.client_outages);
             (self.refusals).inspect(&worker.client.name, &self.inbox[before..]);
             if let Some(ready) = worker.client.ready {
                 self.client_startup = self.client_startup.max(ready - worker.client.started);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use paxosctl_engine::history::micros;
+use paxosctl_engine::record::ClientOutage;
 use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::{ACCOUNTS, Call, Model, OpKind, Operation, Outcome, Return, watch};
 use paxosctl_hosts::{Network, Pid};
@@ -98,6 +99,8 @@ pub struct Worker {
     /// Each session's process number in the history. A session gets a new one after an indeterminate operation, and
     /// when its dedicated process was replaced.
     processes: Vec<Option<(u64, Option<Pid>)>>,
+    /// The index of its current outage among those of the run.
+    outage: Option<usize>,
 }
 
 impl Worker {
@@ -115,6 +118,7 @@ impl Worker {
             source,
             model: map.workload,
             processes: vec![None; sessions as usize],
+            outage: None,
         })
     }
 
@@ -147,6 +151,25 @@ impl Worker {
         if begun {
             self.client.flush();
         }
+    }
+
+    /// Begins, extends or ends the period in which its load has no process.
+    pub fn track_outage(&mut self, since: Duration, outages: &mut Vec<ClientOutage>) {
+        let is_out = self.source.is_running_load() && self.client.has_lost_processes();
+        if !is_out && self.outage.is_none() {
+            return;
+        }
+        let now_us = micros(crate::program::clock::monotonic().saturating_sub(since));
+        let index = self.outage.unwrap_or_else(|| {
+            outages.push(ClientOutage {
+                client: self.client.name.clone(),
+                from_us: now_us,
+                to_us: now_us,
+            });
+            outages.len() - 1
+        });
+        outages[index].to_us = now_us;
+        self.outage = is_out.then_some(index);
     }
 
     /// The invocation of an operation at this time of the run.

@@ -1,0 +1,52 @@
+//! Keeps a limit on outages from holding only because a load had no client process, and so sent nothing.
+
+use paxosctl_text::{sanitize, time, timestamp};
+
+use super::Context;
+use crate::check::{OpenRequest, recovery, unavailable};
+use crate::result::{CheckResult, Outcome};
+
+/// Makes the checks inconclusive that would not hold if the clients had been waiting for a response instead.
+pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
+    let outages = &context.circumstances.client_outages;
+    let Some(longest) = outages
+        .iter()
+        .max_by_key(|it| it.to_us.saturating_sub(it.from_us))
+    else {
+        return;
+    };
+    let unsent = outages.iter().filter_map(|outage| {
+        let requester = context
+            .history
+            .asked
+            .clients
+            .iter()
+            .position(|it| *it == outage.client)?;
+        Some(OpenRequest {
+            from_us: outage.from_us,
+            to_us: outage.to_us,
+            acked: false,
+            requester: requester as u32,
+        })
+    });
+    let worst_case = context.with_unsent(&Vec::from_iter(unsent));
+    let passes = |check: &CheckResult| matches!(check.outcome, Outcome::Holds | Outcome::NotJudged);
+    let redone = [
+        unavailable::check(&worst_case),
+        recovery::check(&worst_case),
+    ];
+    for doubtful in redone.iter().flatten().filter(|it| !passes(it)) {
+        if let Some(check) = checks
+            .iter_mut()
+            .find(|it| it.property == doubtful.property && passes(it))
+        {
+            let reason = format!(
+                "{0} sent nothing for {1} from {2} on, because its client processes had exited; see nodes/{0}/stderr.log",
+                sanitize(&longest.client),
+                time(longest.to_us.saturating_sub(longest.from_us)),
+                timestamp(longest.from_us)
+            );
+            check.downgrade(Outcome::Inconclusive, reason);
+        }
+    }
+}
