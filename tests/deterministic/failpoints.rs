@@ -210,6 +210,12 @@ fn a_hold_excuses_an_outage_and_ends_with_its_thread() {
             ),
             "inconclusive",
         ),
+        (
+            format!(
+                "{{when: {{{when}, and: 500ms}}, clock: {{node: s1, jump: +1h}}}}, {{at: 200ms, kill: s1, restart_after: 10ms}}"
+            ),
+            "inconclusive",
+        ),
     ];
     for (number, (faults, effect)) in cases.iter().enumerate() {
         write_plan(

@@ -16,7 +16,6 @@ use paxosctl_text::count;
 
 use super::{CheckBase, Findings, OpenRequest};
 use crate::fault::FaultEffect;
-use crate::fault::stall::STALL;
 use crate::history::Injection;
 use crate::result::CheckResult;
 
@@ -60,7 +59,7 @@ pub(crate) fn check(
             || injection.is_healed_by_others()
             || base.plan.faults.iter().any(|fault| {
                 fault.id == injection.fault
-                    && (acts_afterwards(&fault.spec.effect()) || *fault.spec.kind == STALL)
+                    && (acts_afterwards(&fault.spec.effect()) || fault.is_stall())
             });
         let to_us = if momentary { u64::MAX } else { healed_us };
 

@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{Activity, Fault, Plan};
+use crate::fault::stall::STALL;
 use crate::system::EventSource;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -51,6 +52,11 @@ impl fmt::Display for Failpoint {
 }
 
 impl Fault {
+    /// Whether it only keeps the thread of its failpoint held.
+    pub fn is_stall(&self) -> bool {
+        *self.spec.kind == STALL
+    }
+
     pub fn failpoint(&self) -> Option<&Failpoint> {
         match self.when.as_ref()?.activity()? {
             Activity::Failpoint(failpoint) => Some(failpoint),

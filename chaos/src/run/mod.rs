@@ -298,7 +298,6 @@ impl Run<'_> {
                     }
                 }
                 None if now >= timeline.ends_at => {
-                    self.forget_rearmed();
                     self.abandon_untriggered();
                     return Ok(());
                 }
@@ -343,7 +342,7 @@ impl Run<'_> {
                 let fire = |run: &mut Self| run.inject(injection, now.saturating_sub(planned));
                 self.before_injection(injection);
                 let fired = self.with_traffic(queue, heals_at, fire);
-                self.after_injection(injection, fired == Some(true));
+                self.after_injection(injection, fired);
                 let Some(fired) = fired else {
                     queue.insert((now + RETRY_INTERVAL, Task::Inject(injection)), planned);
                     return Ok(());

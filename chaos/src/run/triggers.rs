@@ -10,7 +10,6 @@ use rand::RngExt;
 use super::faults::InjectionId;
 use super::{Run, TICK, Task, TaskQueue};
 use crate::fault::FaultEffect;
-use crate::fault::stall::STALL;
 use crate::history::ActionLine;
 use crate::name::server_of;
 use crate::plan::{Activity, Arming, Match, Trigger, TriggerEvent, Watch, WatchedServer};
@@ -262,23 +261,28 @@ impl Run<'_> {
 
     /// Releases a held file operation if the fault needs the server to run.
     pub(super) fn before_injection(&mut self, injection: InjectionId) {
-        let effect = self.plan.faults[injection.fault].spec.effect();
-        if matches!(
-            effect,
-            FaultEffect::Step(_) | FaultEffect::Machine(HostFault::Clock { .. })
-        ) {
+        let fault = &self.plan.faults[injection.fault];
+        if fault.failpoint().is_none()
+            && matches!(
+                fault.spec.effect(),
+                FaultEffect::Step(_) | FaultEffect::Machine(HostFault::Clock { .. })
+            )
+        {
             self.backend.end_watch(injection.fault);
         }
     }
 
     /// Releases a held file operation after an attempt to inject its fault. If the attempt must be repeated, the fault
-    /// may be waiting for something that the held server has to do, such as win an election.
-    pub(super) fn after_injection(&mut self, injection: InjectionId, has_fired: bool) {
+    /// may be waiting for something that the held server has to do, such as win an election. A failpoint keeps its
+    /// thread meanwhile, and throughout a stall.
+    pub(super) fn after_injection(&mut self, injection: InjectionId, has_fired: Option<bool>) {
         let fault = &self.plan.faults[injection.fault];
-        if !has_fired || *fault.spec.kind != STALL {
+        let keeps_thread =
+            has_fired.map_or(fault.failpoint().is_some(), |it| it && fault.is_stall());
+        if !keeps_thread {
             self.backend.end_watch(injection.fault);
         }
-        if has_fired {
+        if has_fired == Some(true) {
             self.triggers.injected.insert(fault.id.clone());
         }
     }
@@ -289,12 +293,6 @@ impl Run<'_> {
             (state.number, state.baseline) = (injection.number + 1, None);
             self.waiting.push(injection.fault);
         }
-    }
-
-    /// Stops waiting for the triggers that have fired at least once.
-    pub(super) fn forget_rearmed(&mut self) {
-        let states = &self.triggers.states;
-        self.waiting.retain(|index| states[index].number == 1);
     }
 
     /// Disarms all triggers, so that no file operation is held after the faults.

@@ -93,34 +93,26 @@ impl Candidate {
 
     /// The events that faults wait for, each with the fault's position.
     pub fn triggers(&self) -> impl Iterator<Item = (usize, &Event)> {
-        self.faults
-            .iter()
-            .enumerate()
-            .filter_map(|(position, fault)| match &fault.start {
-                Start::When(
-                    When {
-                        cause: Cause::Event(event, _),
-                        ..
-                    },
-                    _,
-                ) => Some((position, event)),
-                _ => None,
-            })
+        self.causes().filter_map(|(position, cause)| match cause {
+            Cause::Event(event, _) => Some((position, event)),
+            _ => None,
+        })
     }
 
     /// The failpoints that faults wait for, each with the fault's position.
     pub fn failpoints(&self) -> impl Iterator<Item = (usize, &Failpoint)> {
+        self.causes().filter_map(|(position, cause)| match cause {
+            Cause::Failpoint(failpoint, _) => Some((position, failpoint)),
+            _ => None,
+        })
+    }
+
+    fn causes(&self) -> impl Iterator<Item = (usize, &Cause)> {
         self.faults
             .iter()
             .enumerate()
             .filter_map(|(position, fault)| match &fault.start {
-                Start::When(
-                    When {
-                        cause: Cause::Failpoint(failpoint, _),
-                        ..
-                    },
-                    _,
-                ) => Some((position, failpoint)),
+                Start::When(When { cause, .. }, _) => Some((position, cause)),
                 _ => None,
             })
     }

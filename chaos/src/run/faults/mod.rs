@@ -24,7 +24,6 @@ pub use rules::rules;
 use rules::target_names;
 
 use super::{Progress, RESOLVE_TIMEOUT, Run, RunAbort};
-use crate::fault::stall::STALL;
 use crate::fault::{FaultEffect, FaultSpec, NodeSelector};
 use crate::history::{ActionLine, FaultStep, HEAL, Line, Phase, micros};
 use crate::schedule::{ResolveError, ResolvedTarget, injection_rng, resolve_in};
@@ -150,7 +149,7 @@ impl Run<'_> {
                     self.change_members(&cause, change, server);
                 }
             }
-            FaultEffect::Pause if *fault.spec.kind == STALL => nodes
+            FaultEffect::Pause if fault.is_stall() => nodes
                 .into_iter()
                 .for_each(|node| self.begin_stall(injection, &cause, node)),
             FaultEffect::Pause => {

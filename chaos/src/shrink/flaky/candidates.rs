@@ -20,7 +20,6 @@ use super::rewrite::{
 };
 use super::trace::{Firing, Trace};
 use crate::fault::pause::PAUSE;
-use crate::fault::stall::STALL;
 use crate::fault::{NodeSelector, Partition, PartitionShape, Selector};
 use crate::plan::{Fault, Plan, TriggerEvent};
 use crate::shrink::lists::without_traffic;
@@ -265,7 +264,7 @@ impl Generator<'_> {
             let timed = &mut faults[index];
             (timed.when, timed.at) = (None, whole_millis(firing.at));
             timed.spec.on = by_name(&fault.spec.on, firing).unwrap_or(fault.spec.on.clone());
-            if *fault.spec.kind == STALL {
+            if fault.is_stall() {
                 timed.spec.kind = &PAUSE;
             }
             let rounds = self.repeated(&faults, self.gap, self.rounds_end());

@@ -11,6 +11,7 @@ use std::rc::Rc;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::breakpoints::CountedHit;
 use super::breakpoints::{Breakpoints, Space, TrapAction};
 use super::calls::{Directories, FileTable, FileTimes, FutexQueue, Pending, Timer};
 use super::clock::{ClockKind, Clocks, Nanos};
@@ -98,8 +99,8 @@ pub struct Thread {
     pub idle_fd: Option<u64>,
     /// Consecutive preemptions without a system call.
     pub spins: u32,
-    /// The instruction and stack pointers of a breakpoint that has counted the thread, and that it will hit again.
-    pub counted_at: Option<[u64; 2]>,
+    /// The breakpoint that has counted and held the thread, and that it may hit again when it goes on.
+    pub counted_at: Option<CountedHit>,
     pub scheduling: Scheduling,
 }
 

@@ -235,7 +235,7 @@ impl Machine {
             .page
             .core
             .store(core as i32, Relaxed);
-        self.update_breakpoints(tid, process);
+        self.update_breakpoints(id);
         tid.resume(if signal == libc::SIGTRAP {
             self.deliver_sigtrap(id)
         } else {

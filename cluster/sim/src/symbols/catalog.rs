@@ -7,15 +7,19 @@ use crate::code::{CatalogEntry, Frame, Origin};
 
 impl Symbols {
     /// The functions that were inlined somewhere, each with the address of one instance.
-    pub fn inlined(&self) -> BTreeMap<String, u64> {
-        match &self.go {
+    pub fn inlined(&self) -> &BTreeMap<String, u64> {
+        self.inlined.get_or_init(|| match &self.go {
             Some(table) => table.inlined(&self.elf),
             None => self.dwarf().map(|it| it.inlined()).unwrap_or_default(),
-        }
+        })
     }
 
     /// Its first entries are those of [`Symbols::functions`].
-    pub fn catalog(&self) -> Vec<CatalogEntry> {
+    pub fn catalog(&self) -> &[CatalogEntry] {
+        self.catalog.get_or_init(|| self.read_catalog())
+    }
+
+    fn read_catalog(&self) -> Vec<CatalogEntry> {
         let inlined = self.inlined();
         let referenced = self.go.is_none().then(|| self.referenced_starts());
         let mut catalog = Vec::new();

@@ -20,7 +20,7 @@ use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::ops::Range;
 
-use crate::code::{Frame, Location, Origin};
+use crate::code::{CatalogEntry, Frame, Location, Origin};
 use dwarf::Dwarf;
 use elf::Elf;
 use go::LineTable;
@@ -46,6 +46,8 @@ pub struct Symbols {
     elf: Elf,
     go: Option<LineTable>,
     dwarf: OnceCell<Option<Dwarf>>,
+    inlined: OnceCell<BTreeMap<String, u64>>,
+    catalog: OnceCell<Vec<CatalogEntry>>,
     origins: Origins,
     /// In the order of their names.
     pub functions: Vec<Function>,
@@ -114,6 +116,8 @@ impl Symbols {
             elf,
             go,
             dwarf: OnceCell::new(),
+            inlined: OnceCell::new(),
+            catalog: OnceCell::new(),
             origins,
             functions,
             starts,

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use paxosctl_engine::fault::FaultEffect;
-use paxosctl_engine::fault::stall::STALL;
 use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::{Failpoint, Fault, Plan, Watch};
 use paxosctl_engine::record::ThreadHold;
@@ -130,7 +129,7 @@ impl Failpoints {
         let hold = watch.delay
             + fault
                 .lasts
-                .filter(|_| *fault.spec.kind == STALL)
+                .filter(|_| fault.is_stall())
                 .unwrap_or(HOLD_LIMIT);
         ask(&Request::Arm(
             id,
@@ -187,7 +186,7 @@ impl Failpoints {
         let fault = &self.faults[id];
         Some(ThreadHold {
             fault: fault.id.clone(),
-            is_stall: *fault.spec.kind == STALL,
+            is_stall: fault.is_stall(),
             server,
             from_us: held_us.start,
             to_us: held_us.end,

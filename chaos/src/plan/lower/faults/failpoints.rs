@@ -1,7 +1,6 @@
 //! Lowers the parts of a fault that only failpoints have.
 
 use crate::fault::NodeSelector;
-use crate::fault::stall::STALL;
 use crate::plan::lower::Lowering;
 use crate::plan::raw::{RawEntry, RawFault};
 use crate::plan::{Failpoint, Fault};
@@ -35,7 +34,7 @@ impl Lowering {
         let is_complete = fault.failpoint().is_some()
             && fault.lasts.is_some()
             && fault.spec.nodes() == Some(&NodeSelector::Trigger);
-        if *fault.spec.kind == STALL && !is_complete {
+        if fault.is_stall() && !is_complete {
             self.errors.error_with_help(kind.key.span, "`stall` needs a failpoint, `trigger()` and `for`", "write {when: {calls: {any: FUNCTION}}, stall: trigger(), for: 300ms}, or use `pause` for a whole server");
         }
     }

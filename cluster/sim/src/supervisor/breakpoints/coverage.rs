@@ -123,7 +123,7 @@ impl Breakpoints {
             let catalog = if options.known.contains(&checksum) {
                 Vec::new()
             } else {
-                symbols.catalog()
+                symbols.catalog().to_vec()
             };
             Some(Coverage {
                 path: program.path.clone(),

@@ -40,6 +40,12 @@ enum Point {
     Code(ProgramId, u64),
 }
 
+#[derive(Clone, Copy, PartialEq)]
+pub struct CountedHit {
+    point: Point,
+    stack_pointer: u64,
+}
+
 /// The code of a server's process.
 #[derive(Clone, Copy)]
 pub struct Space {
@@ -173,15 +179,16 @@ fn write_block(memory: &File, bytes: &[(u64, u8)]) -> std::io::Result<()> {
 
 impl Machine {
     /// Applies the journal to the process of a thread that is about to run.
-    pub fn update_breakpoints(&mut self, tid: Tid, process: ProcessId) {
-        let all = &self.breakpoints;
-        if let Some(space) = self.processes[process]
-            .inherited
-            .space
-            .as_mut()
-            .filter(|it| it.applied < all.journal.len())
-        {
-            all.write(tid, space, &all.journal[space.applied..], |point| {
+    pub fn update_breakpoints(&mut self, id: ThreadId) {
+        let (all, thread) = (&self.breakpoints, &mut self.threads[id]);
+        let Some(space) = &mut self.processes[thread.process].inherited.space else {
+            return;
+        };
+        thread
+            .counted_at
+            .take_if(|it| !all.is_wanted(space, it.point));
+        if space.applied < all.journal.len() {
+            all.write(thread.tid, space, &all.journal[space.applied..], |point| {
                 all.is_wanted(space, point)
             });
             space.applied = all.journal.len();
@@ -239,23 +246,26 @@ impl Machine {
     }
 
     fn hit(&mut self, id: ThreadId, space: Space, point: Point) -> Screened {
-        let (tid, process) = (self.threads[id].tid, self.threads[id].process);
+        let tid = self.threads[id].tid;
         let mut registers = tid.registers();
         registers.rip -= 1;
         tid.set_registers(&registers);
         let disturbance = sigtrap::Disturbance::read(tid);
         self.breakpoints.cover(point, self.now);
+        let hit = CountedHit {
+            point,
+            stack_pointer: registers.rsp,
+        };
         let was_counted = self.threads[id]
             .counted_at
-            .take_if(|it| *it == [registers.rip, registers.rsp])
+            .take_if(|it| *it == hit)
             .is_some();
         let is_held = !was_counted && self.count_hit(id, space, point);
-        self.update_breakpoints(tid, process);
-        let is_inserted = self.breakpoints.is_wanted(&space, point);
-        match is_inserted {
-            true if is_held => self.threads[id].counted_at = Some([registers.rip, registers.rsp]),
-            true => disturbance.apply_mask(tid, || self.step_over(tid, &space, point)),
-            false => {}
+        self.update_breakpoints(id);
+        if is_held {
+            self.threads[id].counted_at = Some(hit);
+        } else if self.breakpoints.is_wanted(&space, point) {
+            disturbance.apply_mask(tid, || self.step_over(tid, &space, point));
         }
         self.repair_sigtrap(id, disturbance);
         if is_held {

@@ -181,13 +181,11 @@ impl Breakpoints {
         );
         // A short name may also mean a function that has no code of its own.
         let is_short = !found.is_empty() && !found.contains(wanted);
-        let inlined = Vec::from_iter(
-            symbols
-                .filter(|_| is_short)
-                .flat_map(|it| it.inlined().into_keys()),
-        );
+        let inlined = symbols
+            .filter(|_| is_short)
+            .flat_map(|it| it.inlined().keys());
         found.extend(
-            matching(inlined.iter().map(String::as_str), wanted)
+            matching(inlined.map(String::as_str), wanted)
                 .into_iter()
                 .map(|it| it.1),
         );
