@@ -36,7 +36,17 @@ impl RunResult {
             .filter_map(|it| it.at_us)
             .min()
             .unwrap_or(0);
-        all.sort_by_key(|it| it.at_us.abs_diff(violated_us));
+        // A lost write is acknowledged before the fault that loses it, so a slightly later failpoint may still be the cause.
+        const LATER_FACTOR: u64 = 10;
+        all.sort_by_key(|it| {
+            it.at_us
+                .abs_diff(violated_us)
+                .saturating_mul(if it.at_us > violated_us {
+                    LATER_FACTOR
+                } else {
+                    1
+                })
+        });
         let mut distinct: Vec<&Stack> = Vec::new();
         for stack in all {
             let is_same = |known: &&Stack| {

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use paxosctl_text::count;
 
+use super::failpoints;
 use super::repeat::{is_repeatable, recovery_gap, repeated, span, traffic_end};
 use super::rewrite::{
     Naming, as_happened, by_events, by_name, pruned, retargeted, round_up, start, whole_millis,
@@ -56,7 +57,7 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
         gap: gap.unwrap_or_else(|| recovery_gap(&singles, trace)),
         singles,
         longest,
-        found: Vec::new(),
+        found: failpoints::each_alone(plan, trace),
     };
     generator.windows();
     generator.removals();

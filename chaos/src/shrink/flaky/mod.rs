@@ -14,6 +14,7 @@
 
 mod candidates;
 mod claim;
+mod failpoints;
 mod reliable;
 mod repeat;
 mod rewrite;

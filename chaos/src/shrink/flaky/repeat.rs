@@ -10,7 +10,7 @@ use crate::plan::{Arming, Fault, Plan, TrafficAction};
 /// Traffic that is kept after the last fault, in which its damage can show.
 pub(super) const TAIL: Duration = Duration::from_secs(1);
 /// Traffic before the first round, so that there is data to lose.
-const LEAD_IN: Duration = Duration::from_millis(500);
+pub(super) const LEAD_IN: Duration = Duration::from_millis(500);
 /// Bounds of the pause between two rounds, in which the system recovers.
 const MIN_GAP: Duration = Duration::from_millis(300);
 const MAX_GAP: Duration = Duration::from_secs(10);
