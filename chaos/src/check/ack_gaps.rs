@@ -40,6 +40,8 @@ pub(crate) struct AckGaps {
     pub reported: Vec<(Gap, bool)>,
     /// Sorted, disjoint spans in which some pending request required an acknowledgement.
     pub ack_required: Vec<(u64, u64)>,
+    /// The gaps that exempt periods interrupted, each as the parts in which an acknowledgement was required.
+    pub interrupted: Vec<Vec<Gap>>,
     /// The time of every acknowledgement, ascending.
     pub acks: Vec<u64>,
     /// Spans in which no quorum was possible.
@@ -81,6 +83,7 @@ impl AckGaps {
     fn sweep(&mut self, steps: Vec<u64>) {
         let (mut open, mut required) = (0_u64, 0_u64);
         let mut since_us = 0;
+        let mut parts = Vec::new();
         for step in steps {
             let (at_us, kind) = (step >> KIND_BITS, step & ((1 << KIND_BITS) - 1));
             let before = (open > 0, required > 0);
@@ -103,6 +106,12 @@ impl AckGaps {
                     to_us: at_us,
                 };
                 self.record(gap, before.1);
+                parts.extend(before.1.then_some(gap));
+            }
+            if acked || !after.0 {
+                self.interrupted
+                    .extend((parts.len() > 1).then(|| parts.clone()));
+                parts.clear();
             }
             since_us = at_us;
         }
@@ -150,6 +159,43 @@ impl AckGaps {
         self.ack_required
             .get(next)
             .map(|&(since_us, _)| since_us.max(from_us))
+    }
+
+    /// Whether the requests show that a gap which began at `from_us` outlasted the limit. They do not if the clients were idle when
+    /// it expired, and then got an acknowledgement within the limit, or sent nothing more.
+    pub fn shows_outage(&self, from_us: u64, limit_us: u64) -> bool {
+        let (expired_us, acked_us) = (
+            from_us.saturating_add(limit_us),
+            self.next_ack_us(from_us).unwrap_or(u64::MAX),
+        );
+        let next = self.ack_required.iter().find(|span| span.1 > expired_us);
+        next.is_some_and(|&(since_us, until_us)| {
+            since_us <= expired_us
+                || until_us < acked_us
+                || acked_us.saturating_sub(since_us) > limit_us
+        })
+    }
+
+    /// The parts of a gap that required no acknowledgement, because of an exemption that began in it. They are sorted and disjoint.
+    pub fn exempt_parts(&self, gap: Gap) -> Vec<Gap> {
+        let spans = self
+            .no_quorum
+            .iter()
+            .chain(self.exemptions.iter().flatten())
+            .copied();
+        let mut spans = Vec::from_iter(spans.filter(|it| (gap.from_us..gap.to_us).contains(&it.0)));
+        spans.sort_unstable();
+        let (mut parts, mut covered_us) = (Vec::new(), 0);
+        for (from_us, to_us) in spans {
+            owed(
+                from_us.max(covered_us),
+                to_us.min(gap.to_us),
+                &self.ack_required,
+                |from_us, to_us| parts.push(Gap { from_us, to_us }),
+            );
+            covered_us = covered_us.max(to_us);
+        }
+        parts
     }
 
     /// Whether an acknowledgement was required at any time while this request was pending.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use paxosctl_text::{count, time};
 
-use super::{CheckBase, Findings};
+use super::{CheckBase, Findings, Gap};
 use crate::history::{Injection, micros};
 use crate::name::server_of;
 use crate::result::CheckResult;
@@ -90,20 +90,18 @@ impl CheckBase<'_> {
         last_us.saturating_sub(injection.healed_us().unwrap_or(u64::MAX))
     }
 
-    /// If the quorum was lost again within the limit and before any acknowledgement, the time with a quorum until one came.
+    /// If a further fault interrupted a recovery within the limit, the rest of the time until an acknowledgement came.
     /// That time may span several recoveries, so it can show that the limit was met, but not that it was missed.
     fn interrupted_recovery_us(&self, from_us: u64, limit_us: u64) -> Option<u64> {
-        let to_us = self.gaps.next_ack_us(from_us).unwrap_or(u64::MAX);
-        let losses = self
-            .gaps
-            .no_quorum
-            .iter()
-            .filter(|span| (from_us..to_us).contains(&span.0));
-        losses
-            .clone()
-            .next()
-            .filter(|span| span.0 - from_us < limit_us)?;
-        Some(to_us - from_us - losses.map(|span| span.1.min(to_us) - span.0).sum::<u64>())
+        let gap = Gap {
+            from_us,
+            to_us: self.gaps.next_ack_us(from_us).unwrap_or(u64::MAX),
+        };
+        let exempt = self.gaps.exempt_parts(gap);
+        exempt
+            .first()
+            .filter(|it| it.from_us - from_us < limit_us)?;
+        Some(gap.length_us() - exempt.iter().map(|it| it.length_us()).sum::<u64>())
     }
 
     /// Measures how acknowledgements resumed after an injection's heal. `None` if it was never healed.
@@ -158,12 +156,18 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
         if let Some(available_us) = base.interrupted_recovery_us(required_from_us, limit_us) {
             if available_us > limit_us || recovery.took_us.is_none() {
                 findings.undecided(format!(
-                    "a further fault took the quorum before the system had recovered from {}",
+                    "a further fault interrupted the recovery from {}",
                     injection.describe()
                 ));
                 continue;
             }
             recovery.took_us = Some(available_us);
+        }
+        if recovery.took_us.is_none_or(|it| it > limit_us)
+            && !base.gaps.shows_outage(required_from_us, limit_us)
+        {
+            findings.undecided(format!("no {} was outstanding {} after {} was healed: the traffic had paused or ended before the system recovered", base.request_noun, time(limit_us), injection.describe()));
+            continue;
         }
         comparisons += 1;
         slowest_us = slowest_us.max(recovery.took_us.unwrap_or_default());

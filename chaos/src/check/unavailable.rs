@@ -4,9 +4,12 @@
 use paxosctl_judge::workloads::Amount;
 use paxosctl_text::{time, timestamp};
 
-use super::{CheckBase, Findings};
+use super::{CheckBase, Findings, Gap};
 use crate::history::micros;
 use crate::result::{CheckResult, Violation};
+
+/// A loss of quorum is brief if it is shorter than one part in this many of the limit.
+const BRIEF_ONE_IN: u64 = 10;
 
 pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
     let limit_us = micros(base.plan.expect.unavailable_max?);
@@ -48,5 +51,34 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
         );
         findings.set_amount(Amount::new(outages.len() as u64, "outage", &predicate));
     }
+    if gap.length_us() <= limit_us
+        && let Some(parts) = base
+            .gaps
+            .interrupted
+            .iter()
+            .find(|it| may_hide_outage(base, it, limit_us))
+    {
+        findings.undecided(format!("nothing was acknowledged for {} with a quorum from {} on, but faults interrupted that time", time(total_us(parts)), timestamp(parts[0].from_us)));
+    }
     Some(findings.finish(1, measured))
+}
+
+fn total_us(parts: &[Gap]) -> u64 {
+    parts.iter().map(|it| it.length_us()).sum()
+}
+
+/// A loss of quorum may cause a second outage. A brief one, a series of them, or a fault on the clients must not hide a long outage.
+fn may_hide_outage(base: &CheckBase, parts: &[Gap], limit_us: u64) -> bool {
+    let is_one_outage = |one: &Gap, next: &Gap| {
+        base.gaps.no_quorum.iter().all(|span| {
+            span.1
+                .min(next.from_us)
+                .saturating_sub(span.0.max(one.to_us))
+                < limit_us / BRIEF_ONE_IN
+        })
+    };
+    total_us(parts) / 2 > limit_us
+        || parts
+            .chunk_by(is_one_outage)
+            .any(|it| total_us(it) > limit_us)
 }

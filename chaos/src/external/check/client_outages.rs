@@ -4,6 +4,7 @@ use paxosctl_text::{sanitize, time, timestamp};
 
 use super::Context;
 use crate::check::{OpenRequest, recovery, unavailable};
+use crate::history::micros;
 use crate::result::{CheckResult, Outcome};
 
 /// Makes the checks inconclusive that would not hold if the clients had been waiting for a response instead.
@@ -35,10 +36,16 @@ pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
         unavailable::check(&worst_case),
         recovery::check(&worst_case),
     ];
-    for doubtful in redone.iter().flatten().filter(|it| !passes(it)) {
+    let doubtful = redone
+        .iter()
+        .flatten()
+        .filter(|it| !passes(it))
+        .map(|it| it.property.as_str());
+    let is_final = ends_in_outage(&worst_case) && !ends_in_outage(context);
+    for name in doubtful.chain(is_final.then_some("recovered")) {
         if let Some(check) = checks
             .iter_mut()
-            .find(|it| it.property == doubtful.property && passes(it))
+            .find(|it| it.property == name && passes(it))
         {
             let reason = format!(
                 "{0} sent nothing for {1} from {2} on, because its client processes had exited; see nodes/{0}/stderr.log",
@@ -49,4 +56,14 @@ pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
             check.downgrade(Outcome::Inconclusive, reason);
         }
     }
+}
+
+/// Whether the traffic ends with an outage that is longer than the limit on recoveries.
+fn ends_in_outage(context: &Context) -> bool {
+    let last = context
+        .plan
+        .expect
+        .recovered_within
+        .and_then(|limit| context.gaps.longer_than(micros(limit)).pop());
+    last.is_some_and(|gap| context.gaps.next_ack_us(gap.to_us).is_none())
 }

@@ -62,7 +62,7 @@ pub fn judge_context(context: &Context) -> RunResult {
         checks.extend(liveness_checks(context, &keys));
         sidecar_exits::withdraw_violations(context, &mut checks);
         digests::mention_divergence(context, &mut checks);
-        if would_pass(&checks) {
+        if checks.iter().all(|it| it.outcome != Outcome::Violated) {
             client_outages::qualify(context, &mut checks);
         }
         reject_vacuous_pass(context, &keys, &mut checks);

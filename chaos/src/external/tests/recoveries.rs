@@ -267,17 +267,66 @@ fn a_later_loss_of_quorum_excuses_only_its_own_time() {
         let mut run = adds(300..3_000, 4_000);
         kill(&mut run);
         run.plan.expect.recovered_within = Some(Duration::from_secs(1));
-        run.circumstances.thread_holds = Vec::from(["s1", "s2", "s3"].map(|server| ThreadHold {
-            fault: "f2".to_owned(),
-            is_stall: false,
-            server: server.to_owned(),
-            from_us: lost_ms.start * 1_000,
-            to_us: lost_ms.end * 1_000,
-        }));
+        lose_quorum(&mut run, &lost_ms);
         assert_eq!(
             outcome(&run.check(), "recovered"),
             Some(expected),
             "{lost_ms:?}"
+        );
+    }
+}
+
+fn lose_quorum(run: &mut SyntheticRun, ms: &Range<u64>) {
+    run.circumstances
+        .thread_holds
+        .extend(["s1", "s2", "s3"].map(|server| ThreadHold {
+            fault: "f2".to_owned(),
+            is_stall: false,
+            server: server.to_owned(),
+            from_us: ms.start * 1_000,
+            to_us: ms.end * 1_000,
+        }));
+}
+
+#[test]
+fn brief_or_repeated_exemptions_hide_no_outage() {
+    for (length_ms, times, expected) in [
+        (20, 1, Outcome::Inconclusive),
+        (200, 1, Outcome::Holds),
+        (200, 2, Outcome::Inconclusive),
+    ] {
+        let mut run = adds(200..900 + 1_000 * times, 4_000);
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
+        for second in 1..=times {
+            lose_quorum(&mut run, &(second * 1_000..second * 1_000 + length_ms));
+        }
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{times} of {length_ms} ms"
+        );
+    }
+}
+
+#[test]
+fn a_client_outage_neither_violates_nor_satisfies_recovered() {
+    let slow_start = "ann 510..511! add 3\nann 3000..3001 add 4";
+    for rest in [slow_start, "ann 510..511 add 4"] {
+        let script = format!(
+            "ann 10..11 add 1\nann 390..391 add 2\n{rest}\nfinal 9000\nbob 9010..9020 read [1,2,4]"
+        );
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        kill(&mut run);
+        run.plan.expect.recovered_within = Some(Duration::from_secs(1));
+        run.circumstances.client_outages.push(ClientOutage {
+            client: "ann".to_owned(),
+            from_us: 512_000,
+            to_us: 3_000_000,
+        });
+        assert_eq!(
+            outcome(&run.check(), "recovered"),
+            Some(Outcome::Inconclusive),
+            "{rest}"
         );
     }
 }

@@ -73,13 +73,7 @@ impl Run<'_> {
     /// its selector does not resolve yet or another fault must come first.
     pub(super) fn inject(&mut self, injection: InjectionId, late: Duration) -> Option<bool> {
         let fault = &self.plan.faults[injection.fault];
-        if self.backend.has_lost_thread(injection.fault) {
-            let reason = ResolveError("the thread at its failpoint had gone on or ended before the fault could be injected".to_owned());
-            self.record_unresolved(
-                &self.cause(injection, FaultStep::Break),
-                &fault.spec,
-                &reason,
-            );
+        if self.abandon_if_thread_lost(injection) {
             return Some(false);
         }
         if self.waits_for_turn(fault, late) {
@@ -102,6 +96,9 @@ impl Run<'_> {
             &mut rng,
         );
         self.faults.probe_time = self.backend.now().saturating_sub(asked_at);
+        if self.abandon_if_thread_lost(injection) {
+            return Some(false);
+        }
         let cause = self.cause(injection, FaultStep::Break);
         let resolved = match resolved {
             Ok(resolved) => resolved,
@@ -164,6 +161,20 @@ impl Run<'_> {
             FaultEffect::Links(_) | FaultEffect::Modes => unreachable!("they act on links"),
         }
         Some(true)
+    }
+
+    fn abandon_if_thread_lost(&mut self, injection: InjectionId) -> bool {
+        const REASON: &str =
+            "the thread at its failpoint had gone on or ended before the fault could be injected";
+        let is_lost = self.backend.has_lost_thread(injection.fault);
+        if is_lost {
+            self.record_unresolved(
+                &self.cause(injection, FaultStep::Break),
+                &self.plan.faults[injection.fault].spec,
+                &ResolveError(REASON.to_owned()),
+            );
+        }
+        is_lost
     }
 
     /// Heals one injection, except on nodes that another fault still holds.
