@@ -66,6 +66,11 @@ impl RunResult {
         };
         let nearest = episodes.into_iter().flat_map(|all| nearest(all, span_us));
         let mut events: Vec<KeyEvent> = nearest.collect();
+        events.extend(
+            self.stacks()
+                .first()
+                .map(|it| event(it.at_us, KeyEventKind::Fault, &it.fault, &it.summary())),
+        );
         events.extend(log_events(&logs, &course));
         if !events.is_empty() {
             events.extend(violation(check, damage));

@@ -7,6 +7,7 @@ use crate::result::{RunResult, SourceLocation, Stack};
 /// Limits of the short form.
 pub(super) const FEW_STACKS: usize = 3;
 const FEW_FRAMES: usize = 12;
+const SUMMARY_FRAMES: usize = 3;
 const MAX_NAME_LENGTH: usize = 90;
 
 /// A function's name without the directories of its Go package, or the parameters of C++.
@@ -37,6 +38,13 @@ pub(super) fn short_name(function: &str) -> String {
 }
 
 impl SourceLocation {
+    fn describe(&self) -> String {
+        match self.position() {
+            position if position.is_empty() => short_name(&self.function),
+            position => format!("{} at {position}", short_name(&self.function)),
+        }
+    }
+
     /// `lease/lessor.go:416`; empty if it is unknown.
     pub(super) fn position(&self) -> String {
         let file = self.file.as_deref().unwrap_or_default();
@@ -57,16 +65,28 @@ impl Stack {
         )
     }
 
+    /// The server and the innermost frames, on one line.
+    pub(super) fn summary(&self) -> String {
+        let frames = self
+            .frames
+            .iter()
+            .take(SUMMARY_FRAMES)
+            .map(|it| format!(", in {}", it.describe()));
+        format!(
+            "held thread `{}` of {}{}",
+            self.thread,
+            self.server,
+            String::from_iter(frames)
+        )
+    }
+
     /// The heading, and a line for each of the first frames.
     pub(super) fn text(&self) -> String {
         let frames = self
             .frames
             .iter()
             .take(FEW_FRAMES)
-            .map(|it| match it.position() {
-                position if position.is_empty() => format!("\n{}", short_name(&it.function)),
-                position => format!("\n{} at {position}", short_name(&it.function)),
-            });
+            .map(|it| format!("\n{}", it.describe()));
         self.heading() + &String::from_iter(frames)
     }
 }

@@ -101,7 +101,7 @@ impl Exploration {
         ];
         rows.extend(
             finding
-                .simulation_rows(usize::MAX)
+                .simulation_rows()
                 .into_iter()
                 .map(|(label, it)| (label, prose(&it))),
         );

@@ -50,7 +50,7 @@ impl Finding {
         )
     }
 
-    pub(super) fn simulation_rows(&self, max_stacks: usize) -> Vec<(&'static str, String)> {
+    pub(super) fn simulation_rows(&self) -> Vec<(&'static str, String)> {
         let mut rows = Vec::from_iter(
             self.simulation
                 .iter()
@@ -59,15 +59,15 @@ impl Finding {
         rows.extend(
             self.stacks
                 .iter()
-                .take(max_stacks)
+                .take(FEW_STACKS)
                 .map(|it| ("failpoint", it.text())),
         );
-        rows.extend((self.stacks.len() > max_stacks).then(|| {
+        rows.extend((self.stacks.len() > FEW_STACKS).then(|| {
             (
                 "failpoints",
                 format!(
-                    "{} more in the HTML and JSON reports",
-                    self.stacks.len() - max_stacks
+                    "{} more in the JSON report, and on the run's page",
+                    self.stacks.len() - FEW_STACKS
                 ),
             )
         }));
@@ -255,7 +255,7 @@ impl Exploration {
             ("seen", finding.frequency()),
             ("minimization", finding.minimization().to_owned()),
         ];
-        details.extend(finding.simulation_rows(FEW_STACKS));
+        details.extend(finding.simulation_rows());
         details.extend(
             finding
                 .runs
