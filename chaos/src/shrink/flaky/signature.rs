@@ -42,6 +42,13 @@ impl Signature {
         })
     }
 
+    /// Another violation of the run that its failpoints repeat more often. A write that one replica lost violates linearizability only
+    /// if that replica is read before the next write, but always shows in the digests.
+    pub fn likelier_symptom(&self, result: &RunResult) -> Option<Signature> {
+        Signature::new(result, Some("converged"))
+            .filter(|_| self.check() == "linearizable" && !result.stacks().is_empty())
+    }
+
     pub fn check(&self) -> &str {
         self.failure.check()
     }

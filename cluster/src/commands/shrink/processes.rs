@@ -144,7 +144,16 @@ pub(in crate::program::commands) fn minimize_run(
 ) -> Result<Minimized, Failure> {
     let (plan, result) = (check_run::saved_plan(dir)?, saved_result(dir)?);
     let signature = options.signature_in(&result);
-    let traced = signature.and_then(|it| Some((trace(&it, &result, dir)?, it)));
+    let substitute = signature
+        .as_ref()
+        .filter(|_| plan.expect.violated.is_empty())
+        .and_then(|it| it.likelier_symptom(&result));
+    let substitution = substitute.as_ref().map_or_else(String::new, |it| {
+        format!("; it violates `{}`, as the saved run does", it.check())
+    });
+    let traced = substitute
+        .or(signature)
+        .and_then(|it| Some((trace(&it, &result, dir)?, it)));
     let Some((original, signature)) = traced else {
         let run = dir.path().display();
         return Err(Failure::Usage(format!("{run} does not show the violation")));
@@ -286,7 +295,7 @@ pub(in crate::program::commands) fn minimize_run(
     minimized.summary = match is_smaller(&small, &plan) {
         true => format!("{faults}, {rate}"),
         false => format!("{faults} (nothing was removed), {rate}"),
-    };
+    } + &substitution;
     minimized.path = Some(path);
     Ok(minimized)
 }
