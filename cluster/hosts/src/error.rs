@@ -149,7 +149,7 @@ impl SetupFailure {
                     &format!("the container is not allowed to {self}"),
                     &machine.container_help(
                         "`--security-opt seccomp=unconfined --security-opt apparmor=unconfined \
-                         --security-opt systempaths=unconfined --device /dev/net/tun`",
+                         --security-opt systempaths=unconfined --device /dev/net/tun --device /dev/fuse`",
                     ),
                 )
             }
@@ -158,7 +158,9 @@ impl SetupFailure {
             {
                 with_help(
                     "AppArmor forbids user namespaces",
-                    "`sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0` allows them",
+                    "an AppArmor profile allows them for this program (see \"Ubuntu\" in paxosctl's install.md), \
+                     or `sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0` for all programs \
+                     until the next reboot",
                 )
             }
             SetupStep::Namespaces if forbidden => with_help(
@@ -305,7 +307,19 @@ mod tests {
                 &container,
                 "seccomp=unconfined",
             ),
+            (
+                SetupStep::Namespaces,
+                Errno::EPERM,
+                &container,
+                "--device /dev/net/tun --device /dev/fuse",
+            ),
             (SetupStep::Namespaces, Errno::EPERM, &[], "chroot"),
+            (
+                SetupStep::Users,
+                Errno::EPERM,
+                &apparmor,
+                "namespaces; an AppArmor profile allows them",
+            ),
             (
                 SetupStep::Users,
                 Errno::EPERM,
