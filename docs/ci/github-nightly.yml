@@ -1,8 +1,7 @@
-# Runs every plan in plans/ with new seeds each night, on four runners, and merges the results.
+# Runs every plan in plans/ with new seeds each night, on four runners, and merges the results. A fifth runner
+# searches for new bugs.
 #
-# Copy this file to .github/workflows/paxosctl-nightly.yml, and set two repository variables:
-#   PAXOSCTL_REPOSITORY  the Git URL of paxosctl
-#   PAXOSCTL_COMMIT      the commit to install
+# Copy this file to .github/workflows/paxosctl-nightly.yml, and fill in the values under `env`.
 name: paxosctl nightly
 
 on:
@@ -14,9 +13,17 @@ permissions:
   contents: read
 
 env:
+  # Either the URL and the SHA-256 checksum of a release archive of paxosctl,
+  PAXOSCTL_ARCHIVE_URL: ""
+  PAXOSCTL_ARCHIVE_SHA256: ""
+  # or its Git URL and the commit to build.
+  PAXOSCTL_REPOSITORY: ""
+  PAXOSCTL_COMMIT: ""
   # Seeds per plan, over all parts.
   RUNS: 40
-  CACHE_KEY: paxosctl-ubuntu-24.04-X64-${{ vars.PAXOSCTL_COMMIT }}
+  # The system to explore, such as plans/my-system.yaml, and the duration of the search.
+  EXPLORE_SYSTEM: etcd
+  EXPLORE_FOR: 30m
 
 jobs:
   install:
@@ -27,14 +34,20 @@ jobs:
         uses: actions/cache@v5
         with:
           path: ~/.cargo/bin/paxosctl
-          key: ${{ env.CACHE_KEY }}
+          key: paxosctl-ubuntu-24.04-${{ runner.arch }}-${{ env.PAXOSCTL_ARCHIVE_SHA256 }}-${{ env.PAXOSCTL_COMMIT }}
 
-      - name: Build paxosctl
+      - name: Install paxosctl
         if: steps.cache.outputs.cache-hit != 'true'
-        env:
-          PAXOSCTL_REPOSITORY: ${{ vars.PAXOSCTL_REPOSITORY }}
-          PAXOSCTL_COMMIT: ${{ vars.PAXOSCTL_COMMIT }}
-        run: cargo install --locked --git "${PAXOSCTL_REPOSITORY:?}" --rev "${PAXOSCTL_COMMIT:?}"
+        run: |
+          if [ -n "$PAXOSCTL_ARCHIVE_URL" ]; then
+            curl --fail --silent --show-error --location --retry 3 --output paxosctl.tar.gz "$PAXOSCTL_ARCHIVE_URL"
+            echo "${PAXOSCTL_ARCHIVE_SHA256:?}  paxosctl.tar.gz" | sha256sum --check
+            mkdir -p ~/.cargo
+            tar -xf paxosctl.tar.gz -C ~/.cargo --strip-components 1 --wildcards '*/bin/paxosctl'
+            rm paxosctl.tar.gz
+          else
+            cargo install --locked --root ~/.cargo --git "${PAXOSCTL_REPOSITORY:?}" --rev "${PAXOSCTL_COMMIT:?}"
+          fi
 
   shard:
     needs: install
@@ -53,7 +66,7 @@ jobs:
       - uses: actions/cache/restore@v5
         with:
           path: ~/.cargo/bin/paxosctl
-          key: ${{ env.CACHE_KEY }}
+          key: paxosctl-ubuntu-24.04-${{ runner.arch }}-${{ env.PAXOSCTL_ARCHIVE_SHA256 }}-${{ env.PAXOSCTL_COMMIT }}
           fail-on-cache-miss: true
 
       - name: Allow user namespaces, TUN and FUSE
@@ -67,7 +80,7 @@ jobs:
 
       # All parts need the same first seed. The run number gives each night its own seeds.
       - name: Run this part
-        run: paxosctl run plans/*.yaml --runs "$RUNS" --seed "$((GITHUB_RUN_NUMBER * RUNS))" --shard "$SHARD/$SHARDS" --out "parts/$SHARD"
+        run: paxosctl run plans/*.yaml --regression 20 --runs "$RUNS" --seed "$((GITHUB_RUN_NUMBER * RUNS))" --shard "$SHARD/$SHARDS" --out "parts/$SHARD"
 
       # upload-artifact refuses file names with a colon, which servers may create.
       - name: Archive the runs
@@ -90,7 +103,7 @@ jobs:
       - uses: actions/cache/restore@v5
         with:
           path: ~/.cargo/bin/paxosctl
-          key: ${{ env.CACHE_KEY }}
+          key: paxosctl-ubuntu-24.04-${{ runner.arch }}-${{ env.PAXOSCTL_ARCHIVE_SHA256 }}-${{ env.PAXOSCTL_COMMIT }}
           fail-on-cache-miss: true
 
       - uses: actions/download-artifact@v8
@@ -116,4 +129,45 @@ jobs:
           path: |
             reports
             shard-*.tar.gz
+          overwrite: true
+
+  explore:
+    needs: install
+    runs-on: ubuntu-24.04
+    # Allow for EXPLORE_FOR, ten minutes of minimization, and the build of your servers.
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v7
+
+      - uses: actions/cache/restore@v5
+        with:
+          path: ~/.cargo/bin/paxosctl
+          key: paxosctl-ubuntu-24.04-${{ runner.arch }}-${{ env.PAXOSCTL_ARCHIVE_SHA256 }}-${{ env.PAXOSCTL_COMMIT }}
+          fail-on-cache-miss: true
+
+      - name: Allow user namespaces, TUN and FUSE
+        run: |
+          sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+          sudo chmod 666 /dev/net/tun /dev/fuse
+
+      # Replace this step with the one that builds or installs your servers.
+      - name: Install the system under test
+        run: sudo apt-get update && sudo apt-get install -y etcd-server
+
+      - name: Search for new bugs
+        run: paxosctl explore "$EXPLORE_SYSTEM" --for "$EXPLORE_FOR" --out exploration --report table --report markdown=exploration.md
+
+      - name: Write the job summary
+        if: ${{ !cancelled() }}
+        run: cat exploration.md >> "$GITHUB_STEP_SUMMARY"
+
+      - name: Archive the exploration
+        if: ${{ !cancelled() }}
+        run: tar --create --gzip --sparse --ignore-failed-read --file exploration.tar.gz exploration
+
+      - if: ${{ !cancelled() }}
+        uses: actions/upload-artifact@v7
+        with:
+          name: exploration
+          path: exploration.tar.gz
           overwrite: true

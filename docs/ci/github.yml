@@ -1,8 +1,6 @@
 # Runs every plan in plans/ on each push and pull request.
 #
-# Copy this file to .github/workflows/paxosctl.yml, and set two repository variables:
-#   PAXOSCTL_REPOSITORY  the Git URL of paxosctl
-#   PAXOSCTL_COMMIT      the commit to install
+# Copy this file to .github/workflows/paxosctl.yml, and fill in the values under `env`.
 name: paxosctl
 
 on:
@@ -13,6 +11,15 @@ on:
 
 permissions:
   contents: read
+
+# These values are literal, because pull requests from forks receive no repository variables.
+env:
+  # Either the URL and the SHA-256 checksum of a release archive of paxosctl,
+  PAXOSCTL_ARCHIVE_URL: ""
+  PAXOSCTL_ARCHIVE_SHA256: ""
+  # or its Git URL and the commit to build.
+  PAXOSCTL_REPOSITORY: ""
+  PAXOSCTL_COMMIT: ""
 
 jobs:
   plans:
@@ -26,14 +33,20 @@ jobs:
         uses: actions/cache/restore@v5
         with:
           path: ~/.cargo/bin/paxosctl
-          key: paxosctl-ubuntu-24.04-${{ runner.arch }}-${{ vars.PAXOSCTL_COMMIT }}
+          key: paxosctl-ubuntu-24.04-${{ runner.arch }}-${{ env.PAXOSCTL_ARCHIVE_SHA256 }}-${{ env.PAXOSCTL_COMMIT }}
 
-      - name: Build paxosctl
+      - name: Install paxosctl
         if: steps.cache.outputs.cache-hit != 'true'
-        env:
-          PAXOSCTL_REPOSITORY: ${{ vars.PAXOSCTL_REPOSITORY }}
-          PAXOSCTL_COMMIT: ${{ vars.PAXOSCTL_COMMIT }}
-        run: cargo install --locked --git "${PAXOSCTL_REPOSITORY:?}" --rev "${PAXOSCTL_COMMIT:?}"
+        run: |
+          if [ -n "$PAXOSCTL_ARCHIVE_URL" ]; then
+            curl --fail --silent --show-error --location --retry 3 --output paxosctl.tar.gz "$PAXOSCTL_ARCHIVE_URL"
+            echo "${PAXOSCTL_ARCHIVE_SHA256:?}  paxosctl.tar.gz" | sha256sum --check
+            mkdir -p ~/.cargo
+            tar -xf paxosctl.tar.gz -C ~/.cargo --strip-components 1 --wildcards '*/bin/paxosctl'
+            rm paxosctl.tar.gz
+          else
+            cargo install --locked --root ~/.cargo --git "${PAXOSCTL_REPOSITORY:?}" --rev "${PAXOSCTL_COMMIT:?}"
+          fi
 
       # Saved before the plans run, so that a violation does not cost the next job a rebuild.
       - name: Save paxosctl to the cache
@@ -52,9 +65,9 @@ jobs:
       - name: Install the system under test
         run: sudo apt-get update && sudo apt-get install -y etcd-server
 
-      # paxosctl writes the job summary and the annotations itself.
+      # Each kept finding runs up to 20 times. paxosctl writes the job summary and the annotations itself.
       - name: Run the plans
-        run: paxosctl run plans/*.yaml --out runs --report table --report junit=reports/junit.xml --report html=reports/index.html
+        run: paxosctl run plans/*.yaml --regression 20 --out runs --report table --report junit=reports/junit.xml --report html=reports/index.html
 
       # upload-artifact refuses file names with a colon, which servers may create.
       - name: Archive the runs

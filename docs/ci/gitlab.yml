@@ -1,13 +1,7 @@
 # Runs every plan in plans/ for merge requests and the default branch. A scheduled pipeline runs them with many seeds, in
-# four parts.
+# four parts, and searches for new bugs.
 #
-# Copy this file to .gitlab-ci.yml, and set two CI/CD variables:
-#   PAXOSCTL_REPOSITORY  the Git URL of paxosctl
-#   PAXOSCTL_COMMIT      the commit to install
-#
-# The jobs that run plans need a runner with the tag `privileged`, and with this in its config.toml:
-#   [runners.docker]
-#     privileged = true
+# Copy this file to .gitlab-ci.yml, and fill in the values under `variables`.
 workflow:
   rules:
     - if: $CI_PIPELINE_SOURCE == "merge_request_event"
@@ -16,8 +10,17 @@ workflow:
 stages: [install, test, verdict]
 
 variables:
+  # Either the URL and the SHA-256 checksum of a release archive of paxosctl,
+  PAXOSCTL_ARCHIVE_URL: ""
+  PAXOSCTL_ARCHIVE_SHA256: ""
+  # or its Git URL and the commit to build.
+  PAXOSCTL_REPOSITORY: ""
+  PAXOSCTL_COMMIT: ""
   # Seeds per plan in a scheduled pipeline, over all parts.
   RUNS: "40"
+  # The system to explore, such as plans/my-system.yaml, and the duration of the search.
+  EXPLORE_SYSTEM: etcd
+  EXPLORE_FOR: 30m
 
 default:
   image: rust:1-bookworm
@@ -25,17 +28,29 @@ default:
 install:
   stage: install
   cache:
-    key: paxosctl-bookworm-$PAXOSCTL_COMMIT
+    key: paxosctl-bookworm-$PAXOSCTL_ARCHIVE_SHA256-$PAXOSCTL_COMMIT
     paths: [.tools]
   script:
-    - test -x .tools/bin/paxosctl || cargo install --locked --root .tools --git "${PAXOSCTL_REPOSITORY:?}" --rev "${PAXOSCTL_COMMIT:?}"
+    - |
+      if [ -x .tools/bin/paxosctl ]; then
+        echo "paxosctl is in the cache"
+      elif [ -n "$PAXOSCTL_ARCHIVE_URL" ]; then
+        curl --fail --silent --show-error --location --retry 3 --output paxosctl.tar.gz "$PAXOSCTL_ARCHIVE_URL"
+        echo "${PAXOSCTL_ARCHIVE_SHA256:?}  paxosctl.tar.gz" | sha256sum --check
+        mkdir -p .tools
+        tar -xf paxosctl.tar.gz -C .tools --strip-components 1 --wildcards '*/bin/paxosctl'
+        rm paxosctl.tar.gz
+      else
+        cargo install --locked --root .tools --git "${PAXOSCTL_REPOSITORY:?}" --rev "${PAXOSCTL_COMMIT:?}"
+      fi
   artifacts:
     paths: [.tools/bin/paxosctl]
     expire_in: 1 day
 
 .runs-plans:
   stage: test
-  tags: [privileged]
+  # A hosted runner of GitLab.com. Elsewhere, name a runner that has `privileged = true` in its config.toml.
+  tags: [saas-linux-small-amd64]
   before_script:
     - export PATH="$CI_PROJECT_DIR/.tools/bin:$PATH"
     # Replace this line with the one that builds or installs your servers.
@@ -46,7 +61,8 @@ plans:
   rules:
     - if: $CI_PIPELINE_SOURCE != "schedule"
   script:
-    - paxosctl run plans/*.yaml --out runs --report table --report junit=reports/junit.xml --report html=reports/index.html
+    # Each kept finding runs up to 20 times.
+    - paxosctl run plans/*.yaml --regression 20 --out runs --report table --report junit=reports/junit.xml --report html=reports/index.html
   artifacts:
     when: always
     paths: [reports, runs]
@@ -60,13 +76,28 @@ shard:
   parallel: 4
   script:
     # All parts need the same first seed. The pipeline number gives each pipeline its own seeds.
-    - paxosctl run plans/*.yaml --runs "$RUNS" --seed "$((CI_PIPELINE_IID * RUNS))" --shard auto --out parts
+    - paxosctl run plans/*.yaml --regression 20 --runs "$RUNS" --seed "$((CI_PIPELINE_IID * RUNS))" --shard auto --out parts
   artifacts:
     when: always
     paths: [parts]
 
+explore:
+  extends: .runs-plans
+  rules:
+    - if: $CI_PIPELINE_SOURCE == "schedule"
+  # Allow for EXPLORE_FOR, ten minutes of minimization, and the build of your servers.
+  timeout: 90m
+  script:
+    - paxosctl explore "$EXPLORE_SYSTEM" --for "$EXPLORE_FOR" --out exploration --report table --report junit=exploration.xml
+  artifacts:
+    when: always
+    paths: [exploration]
+    reports:
+      junit: exploration.xml
+
 verdict:
   stage: verdict
+  dependencies: [install, shard]
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule"
       when: always

@@ -4,6 +4,7 @@ use std::fs;
 use std::process::Child;
 
 use super::root;
+use crate::harness::{Need, require};
 use crate::support::{Workdir, short_plan, wait_for_exit};
 
 const SHARDS: usize = 4;
@@ -11,13 +12,20 @@ const SHARDS: usize = 4;
 /// The one command in a CI file that contains `text`.
 fn command(file: &str, text: &str) -> String {
     let yaml = fs::read_to_string(root().join("docs/ci").join(file)).expect(file);
-    let steps = yaml.lines().filter_map(|line| {
-        let line = line.trim_start();
-        line.strip_prefix("run: ").or(line.strip_prefix("- "))
+    let indent = |line: &str| line.len() - line.trim_start().len();
+    let steps = yaml.lines().enumerate().filter_map(|(index, line)| {
+        let item = line.trim_start();
+        let step = item.strip_prefix("run: ").or(item.strip_prefix("- "))?;
+        if step != "|" {
+            return Some(step.to_owned());
+        }
+        let following = yaml.lines().skip(index + 1);
+        let block = following.take_while(|next| indent(next) > indent(line));
+        Some(block.collect::<Vec<_>>().join("\n"))
     });
-    let found: Vec<&str> = steps.filter(|step| step.contains(text)).collect();
+    let found: Vec<String> = steps.filter(|step| step.contains(text)).collect();
     assert_eq!(found.len(), 1, "{file}: {text}: {found:?}");
-    found[0].to_owned()
+    found[0].clone()
 }
 
 /// A user's repository, whose plans/ holds a plan that passes and a system description.
@@ -31,7 +39,7 @@ fn repository() -> Workdir {
 }
 
 fn start(workdir: &Workdir, variables: &str, command: &str) -> Child {
-    let line = format!("export {variables}; {command}");
+    let line = format!("set -e; export {variables}; {command}");
     workdir.shell(&line).spawn().expect("a shell")
 }
 
@@ -79,8 +87,8 @@ fn github_workflows_upload_the_files_of_servers_only_in_archives() {
     }
     for (shard, step) in [
         ("SHARD=", command("github.yml", "tar --create")),
-        ("SHARD=1", command(nightly, "tar --create")),
-        ("SHARD=2", command(nightly, "tar --create")),
+        ("SHARD=1", command(nightly, "shard-$SHARD.tar.gz")),
+        ("SHARD=2", command(nightly, "shard-$SHARD.tar.gz")),
         ("SHARD=", "rm -r runs parts; tar xf runs.tar.gz".into()),
         ("SHARD=", command(nightly, "tar --extract")),
     ] {
@@ -92,7 +100,10 @@ fn github_workflows_upload_the_files_of_servers_only_in_archives() {
         let mut paths = yaml
             .lines()
             .map(|it| it.trim().trim_start_matches("path: "));
-        assert!(!paths.any(|it| it == "runs" || it == "parts"), "{file}");
+        assert!(
+            !paths.any(|it| matches!(it, "runs" | "parts" | "exploration")),
+            "{file}"
+        );
     }
 }
 
@@ -102,7 +113,7 @@ fn github_nightly_workflow_merges_its_shards() {
     run_series(&workdir, file, |shard| {
         format!("GITHUB_RUN_NUMBER=7 SHARD={shard} SHARDS={SHARDS}")
     });
-    let summarize = command(file, "GITHUB_STEP_SUMMARY");
+    let summarize = command(file, "cat reports/summary.md");
     wait_for_exit(start(&workdir, GITHUB, &summarize)).expect_code(0);
     assert!(read(&workdir, "step-summary.md").contains("good"));
 }
@@ -118,4 +129,73 @@ fn gitlab_pipeline_runs_the_plans_and_merges_its_shards() {
     run_series(&workdir, "gitlab.yml", |shard| {
         format!("CI_PIPELINE_IID=7 CI_NODE_INDEX={shard} CI_NODE_TOTAL={SHARDS}")
     });
+}
+
+#[apply(slow!)]
+fn kept_findings_run_as_often_as_they_ask() {
+    for file in ["github.yml", "gitlab.yml"] {
+        let workdir = Workdir::new();
+        let plan = short_plan::passing("kept") + "regression: {runs: 3, sim: true}\n";
+        workdir.write_file("plans/kept.yaml", &plan);
+        let run = command(file, "--out runs");
+        wait_for_exit(start(&workdir, "CI=true", &run)).expect_code(0);
+        let report = read(&workdir, "reports/index.html");
+        assert!(report.contains("3 of 3 passed"), "{file}");
+    }
+}
+
+#[apply(slow!)]
+fn nightly_searches_write_the_files_that_are_uploaded() {
+    let variables = format!("{GITHUB} EXPLORE_SYSTEM=chat EXPLORE_FOR=1s");
+    let explore = |file: &str| {
+        let workdir = Workdir::new();
+        let search = command(file, "paxosctl explore");
+        let output = wait_for_exit(start(&workdir, &variables, &search));
+        // So short a search may be inconclusive.
+        assert!(matches!(output.code(), 0 | 4), "{}", output.stderr);
+        assert!(read(&workdir, "exploration/report.html").contains("chat"));
+        workdir
+    };
+    assert!(read(&explore("gitlab.yml"), "exploration.xml").contains("<testcase"));
+
+    let workdir = explore("github-nightly.yml");
+    for text in ["cat exploration.md", "--file exploration.tar.gz"] {
+        let step = command("github-nightly.yml", text);
+        wait_for_exit(start(&workdir, GITHUB, &step)).expect_code(0);
+    }
+    assert!(read(&workdir, "step-summary.md").contains("chat"));
+}
+
+#[apply(fast!)]
+fn an_archive_is_installed_only_if_its_checksum_matches() {
+    require(&[Need::Program("curl")]);
+    for (file, binary) in [
+        ("github.yml", ".cargo/bin/paxosctl"),
+        ("github-nightly.yml", ".cargo/bin/paxosctl"),
+        ("gitlab.yml", ".tools/bin/paxosctl"),
+    ] {
+        let workdir = Workdir::new();
+        workdir.write_file("paxosctl-1/bin/paxosctl", "released");
+        let pack = "tar -czf release.tar.gz paxosctl-1; sha256sum release.tar.gz";
+        let packed = wait_for_exit(start(&workdir, "CI=true", pack));
+        let install = |checksum: &str| {
+            let variables = format!(
+                "HOME=$PWD PAXOSCTL_ARCHIVE_URL=file://$PWD/release.tar.gz PAXOSCTL_ARCHIVE_SHA256={checksum}"
+            );
+            wait_for_exit(start(&workdir, &variables, &command(file, "curl ")))
+        };
+        for wrong in [String::new(), "0".repeat(64)] {
+            assert_ne!(install(&wrong).code(), 0, "{file}");
+            assert!(!workdir.path().join(binary).exists(), "{file}");
+        }
+        install(&packed.stdout[..64]).expect_code(0);
+        assert_eq!(read(&workdir, binary), "released");
+    }
+}
+
+/// GitHub passes neither variables nor secrets to a pull request from a fork.
+#[apply(fast!)]
+fn github_workflow_needs_no_repository_settings() {
+    let yaml = fs::read_to_string(root().join("docs/ci/github.yml")).expect("a workflow");
+    assert!(!yaml.contains("vars.") && !yaml.contains("secrets."));
 }
