@@ -14,6 +14,10 @@ impl Gap {
     pub fn length_us(self) -> u64 {
         self.to_us - self.from_us
     }
+
+    pub fn total_us(gaps: &[Gap]) -> u64 {
+        gaps.iter().map(|it| it.length_us()).sum()
+    }
 }
 
 /// A request to the cluster that awaits an acknowledgement.
@@ -40,6 +44,9 @@ pub(crate) struct AckGaps {
     pub reported: Vec<(Gap, bool)>,
     /// Sorted, disjoint spans in which some pending request required an acknowledgement.
     pub ack_required: Vec<(u64, u64)>,
+    /// Like `ack_required`, without the pauses between a failure and the next request. Present if requests can fail, and the plan
+    /// limits recoveries.
+    pub in_flight: Option<Vec<(u64, u64)>>,
     /// The gaps that exempt periods interrupted, each as the parts in which an acknowledgement was required.
     pub interrupted: Vec<Vec<Gap>>,
     /// The time of every acknowledgement, ascending.
@@ -161,19 +168,16 @@ impl AckGaps {
             .map(|&(since_us, _)| since_us.max(from_us))
     }
 
-    /// Whether the requests show that a gap which began at `from_us` outlasted the limit. They do not if the clients were idle when
-    /// it expired, and then got an acknowledgement within the limit, or sent nothing more.
-    pub fn shows_outage(&self, from_us: u64, limit_us: u64) -> bool {
-        let (expired_us, acked_us) = (
-            from_us.saturating_add(limit_us),
-            self.next_ack_us(from_us).unwrap_or(u64::MAX),
-        );
-        let next = self.ack_required.iter().find(|span| span.1 > expired_us);
-        next.is_some_and(|&(since_us, until_us)| {
-            since_us <= expired_us
-                || until_us < acked_us
-                || acked_us.saturating_sub(since_us) > limit_us
-        })
+    /// The time until which the requests within a gap show an outage: that of the last failure, plus the wait of the request that
+    /// was pending at its end. The idle time between those two shows nothing.
+    pub fn outage_end_us(&self, gap: Gap) -> u64 {
+        let spans = self.in_flight.as_ref().unwrap_or(&self.ack_required);
+        let (ended, later) = spans.split_at(spans.partition_point(|span| span.1 < gap.to_us));
+        let failed_us = ended.last().map_or(0, |span| span.1).max(gap.from_us);
+        failed_us
+            + later
+                .first()
+                .map_or(0, |span| gap.to_us.saturating_sub(span.0.max(gap.from_us)))
     }
 
     /// The parts of a gap that required no acknowledgement, because of an exemption that began in it. They are sorted and disjoint.

@@ -1,5 +1,8 @@
 //! Checks that acknowledgements resume within the plan's limit after a fault is healed (`expect: recovered_within`,
 //! P4).
+//!
+//! A recovery is timed from the first outstanding request, without the periods that required no response. It is too slow only if
+//! requests failed or waited beyond the limit, before a further fault could explain that.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +16,19 @@ use crate::under_test::NodeChange;
 
 /// Allowance for the pacing of a load, when two recoveries are compared.
 const RECOVERY_MARGIN_US: u64 = 500_000;
+/// After an idle period, a response is prompt if it takes less than one part in this many of the limit.
+const PROMPT_ONE_IN: u64 = 4;
+
+/// What the requests show about a recovery and its limit.
+enum Timing {
+    InTime {
+        took_us: u64,
+    },
+    Late,
+    /// A further fault took the quorum or the clients within the limit.
+    Interrupted,
+    Unobserved,
+}
 
 /// Time until acknowledgements resumed after a heal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,18 +106,75 @@ impl CheckBase<'_> {
         last_us.saturating_sub(injection.healed_us().unwrap_or(u64::MAX))
     }
 
-    /// If a further fault interrupted a recovery within the limit, the rest of the time until an acknowledgement came.
-    /// That time may span several recoveries, so it can show that the limit was met, but not that it was missed.
-    fn interrupted_recovery_us(&self, from_us: u64, limit_us: u64) -> Option<u64> {
+    /// `from_us` is the first time after the heal at which an acknowledgement was required.
+    fn timing(&self, healed_us: u64, from_us: u64, limit_us: u64) -> Timing {
+        let acked_us = self.gaps.next_ack_us(from_us);
         let gap = Gap {
             from_us,
-            to_us: self.gaps.next_ack_us(from_us).unwrap_or(u64::MAX),
+            to_us: acked_us.unwrap_or(u64::MAX),
         };
         let exempt = self.gaps.exempt_parts(gap);
-        exempt
-            .first()
-            .filter(|it| it.from_us - from_us < limit_us)?;
-        Some(gap.length_us() - exempt.iter().map(|it| it.length_us()).sum::<u64>())
+        let took_us = gap.length_us() - Gap::total_us(&exempt);
+        let undisturbed = Gap {
+            from_us,
+            to_us: exempt.first().map_or(gap.to_us, |it| it.from_us),
+        };
+        if acked_us.is_some()
+            && took_us <= limit_us
+            && !self.outlasts_idle_time(healed_us, limit_us)
+        {
+            Timing::InTime { took_us }
+        } else if !exempt.is_empty() && undisturbed.length_us() <= limit_us {
+            Timing::Interrupted
+        } else if self.shows_outage(undisturbed, limit_us) {
+            Timing::Late
+        } else {
+            Timing::Unobserved
+        }
+    }
+
+    /// Whether requests failed or waited beyond the limit. If the clients were idle when it expired, they may have to reconnect, so
+    /// they get the whole limit again, and any new fault may be the cause.
+    fn shows_outage(&self, mut gap: Gap, limit_us: u64) -> bool {
+        let expired_us = gap.from_us.saturating_add(limit_us);
+        match self.gaps.next_required_us(expired_us) {
+            None => return false,
+            Some(resumed_us) if resumed_us > expired_us => {
+                let faults_us = self
+                    .injections
+                    .iter()
+                    .filter(|it| it.was_attempted())
+                    .map(Injection::begun_us);
+                gap = Gap {
+                    from_us: resumed_us,
+                    to_us: faults_us
+                        .filter(|at_us| *at_us > gap.from_us)
+                        .fold(gap.to_us, u64::min),
+                };
+            }
+            Some(_) => {}
+        }
+        self.gaps.outage_end_us(gap) - gap.from_us > limit_us
+    }
+
+    /// Whether requests still failed or waited when the system had had a quorum for the whole limit. Idle or paused clients are not
+    /// charged to a recovery, but do not delay it either.
+    fn outlasts_idle_time(&self, healed_us: u64, limit_us: u64) -> bool {
+        let (Some(in_flight), Some(acked_us)) =
+            (&self.gaps.in_flight, self.gaps.next_ack_us(healed_us))
+        else {
+            return false;
+        };
+        let losses = self.gaps.no_quorum.iter().filter(|span| span.0 < acked_us);
+        let expired_us = losses
+            .map(|span| span.1)
+            .fold(healed_us, u64::max)
+            .saturating_add(limit_us);
+        let first = in_flight.get(in_flight.partition_point(|span| span.1 <= expired_us));
+        expired_us < acked_us
+            && first.is_some_and(|&(from_us, to_us)| {
+                to_us < acked_us || acked_us.saturating_sub(from_us) > limit_us / PROMPT_ONE_IN
+            })
     }
 
     /// Measures how acknowledgements resumed after an injection's heal. `None` if it was never healed.
@@ -137,7 +210,7 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
         {
             continue;
         }
-        let Some(mut recovery) = base.ack_recovery(injection) else {
+        let Some(recovery) = base.ack_recovery(injection) else {
             findings.undecided(format!("{} was never healed", injection.describe()));
             continue;
         };
@@ -153,55 +226,27 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
             continue;
         };
 
-        if let Some(available_us) = base.interrupted_recovery_us(required_from_us, limit_us) {
-            if available_us > limit_us || recovery.took_us.is_none() {
-                findings.undecided(format!(
-                    "a further fault interrupted the recovery from {}",
-                    injection.describe()
-                ));
-                continue;
-            }
-            recovery.took_us = Some(available_us);
-        }
-        if recovery.took_us.is_none_or(|it| it > limit_us)
-            && !base.gaps.shows_outage(required_from_us, limit_us)
-        {
-            findings.undecided(format!("no {} was outstanding {} after {} was healed: the traffic had paused or ended before the system recovered", base.request_noun, time(limit_us), injection.describe()));
-            continue;
-        }
+        let (healed_us, fault) = (
+            injection.healed_us().unwrap_or(required_from_us),
+            injection.describe(),
+        );
+        match base.timing(healed_us, required_from_us, limit_us) {
+    Timing::InTime { took_us } => { comparisons += 1; slowest_us = slowest_us.max(took_us); }
+    Timing::Interrupted => findings.undecided(format!("a further fault interrupted the recovery from {fault}")),
+    Timing::Unobserved => findings.undecided(format!("the traffic was too sparse to time the recovery from {fault}; keep a load running for {} after it", time(limit_us))),
+    Timing::Late => {
         comparisons += 1;
-        slowest_us = slowest_us.max(recovery.took_us.unwrap_or_default());
-        if recovery.took_us.is_none_or(|took_us| took_us > limit_us) {
-            let last_us = base.gaps.ack_required.last().map_or(0, |span| span.1);
-            let to_us = recovery
-                .took_us
-                .map_or(last_us, |took_us| required_from_us + took_us);
-            if findings.excuse_starved((required_from_us, to_us), limit_us) {
-                continue;
-            }
-            // The fault that the system did not recover from has ended, but belongs to the damage.
-            let healed_us = injection.healed_us().unwrap_or(required_from_us);
-            findings
-                .extent
-                .add(None, Some((healed_us, required_from_us)));
-        }
-        match recovery.took_us {
-            Some(took_us) if took_us <= limit_us => {}
-            Some(took_us) => findings.violate_with(Some(required_from_us), || {
-                format!(
-                    "{} passed between healing {} and the next acknowledgement; the limit is {}",
-                    time(took_us),
-                    injection.describe(),
-                    time(limit_us)
-                )
-            }),
-            None => findings.violate_with(Some(required_from_us), || {
-                format!(
-                    "nothing was acknowledged after {} was healed",
-                    injection.describe()
-                )
-            }),
-        }
+        let last_us = base.gaps.ack_required.last().map_or(0, |span| span.1);
+        let to_us = recovery.took_us.map_or(last_us, |took_us| required_from_us + took_us);
+        if findings.excuse_starved((required_from_us, to_us), limit_us) { continue; }
+        // The fault that the system did not recover from has ended, but belongs to the damage.
+        findings.extent.add(None, Some((healed_us, required_from_us)));
+        findings.violate_with(Some(required_from_us), || match recovery.took_us {
+            Some(took_us) => format!("{} passed between healing {fault} and the next acknowledgement; the limit is {}", time(took_us), time(limit_us)),
+            None => format!("nothing was acknowledged after {fault} was healed"),
+        });
+    }
+}
     }
     if !base.injections.iter().any(Injection::was_attempted) {
         return Some(findings.skipped("no faults fired"));

@@ -58,13 +58,9 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
             .iter()
             .find(|it| may_hide_outage(base, it, limit_us))
     {
-        findings.undecided(format!("nothing was acknowledged for {} with a quorum from {} on, but faults interrupted that time", time(total_us(parts)), timestamp(parts[0].from_us)));
+        findings.undecided(format!("nothing was acknowledged for {} with a quorum from {} on, but faults interrupted that time", time(Gap::total_us(parts)), timestamp(parts[0].from_us)));
     }
     Some(findings.finish(1, measured))
-}
-
-fn total_us(parts: &[Gap]) -> u64 {
-    parts.iter().map(|it| it.length_us()).sum()
 }
 
 /// A loss of quorum may cause a second outage. A brief one, a series of them, or a fault on the clients must not hide a long outage.
@@ -77,8 +73,8 @@ fn may_hide_outage(base: &CheckBase, parts: &[Gap], limit_us: u64) -> bool {
                 < limit_us / BRIEF_ONE_IN
         })
     };
-    total_us(parts) / 2 > limit_us
+    Gap::total_us(parts) / 2 > limit_us
         || parts
             .chunk_by(is_one_outage)
-            .any(|it| total_us(it) > limit_us)
+            .any(|it| Gap::total_us(it) > limit_us)
 }

@@ -9,6 +9,10 @@ use crate::result::{CheckResult, Outcome};
 
 /// Makes the checks inconclusive that would not hold if the clients had been waiting for a response instead.
 pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
+    let expect = &context.plan.expect;
+    if expect.unavailable_max.or(expect.recovered_within).is_none() {
+        return;
+    }
     let outages = &context.circumstances.client_outages;
     let Some(longest) = outages
         .iter()
@@ -31,7 +35,7 @@ pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
         })
     });
     let worst_case = context.with_unsent(&Vec::from_iter(unsent));
-    let passes = |check: &CheckResult| matches!(check.outcome, Outcome::Holds | Outcome::NotJudged);
+    let passes = |check: &CheckResult| super::would_pass(std::slice::from_ref(check));
     let redone = [
         unavailable::check(&worst_case),
         recovery::check(&worst_case),

@@ -45,10 +45,24 @@ impl<'a> Context<'a> {
         plan: &'a Plan,
         outages: &[(u64, u64)],
     ) -> Context<'a> {
+        Context::build(history, plan, outages, &[])
+    }
+
+    fn build(
+        history: &'a OpHistory,
+        plan: &'a Plan,
+        outages: &[(u64, u64)],
+        unsent: &[OpenRequest],
+    ) -> Context<'a> {
         let mut reach = history.reach(plan.layout());
         reach.add_sidecar_outages(outages);
         let end = history.end(&reach);
-        let gaps = gaps(history, &reach, end.last_reads_us, &[]);
+        let with_window = |window_us| gaps(history, &reach, end.last_reads_us, unsent, window_us);
+        let mut gaps = with_window(RETRY_WINDOW_US);
+        gaps.in_flight = plan
+            .expect
+            .recovered_within
+            .map(|_| with_window(0).ack_required);
         let claim = Claim::for_plan(plan);
         let is_linearizable = claim == Claim::Linearizable;
         let mut workload =
@@ -82,14 +96,7 @@ impl<'a> Context<'a> {
 
     /// The same run, if these further requests had been outstanding.
     pub(super) fn with_unsent(&self, unsent: &[OpenRequest]) -> Context<'a> {
-        let mut context = Context::new(self.history, self.plan);
-        context.base.gaps = gaps(
-            self.history,
-            &self.connectivity,
-            self.workload.end.last_reads_us,
-            unsent,
-        );
-        context
+        Context::build(self.history, self.plan, &[], unsent)
     }
 
     /// The skipped check, if the plan expects only other violations. A check that is newer than its workload must not change
@@ -297,6 +304,7 @@ fn gaps(
     connectivity: &Connectivity,
     last_reads_us: u64,
     unsent: &[OpenRequest],
+    retry_window_us: u64,
 ) -> AckGaps {
     let wanted = || service_ops(&history.asked, last_reads_us).map(|(_, operation)| operation);
     let mut called_us: Vec<u64> = wanted().map(|operation| operation.called_us).collect();
@@ -308,9 +316,11 @@ fn gaps(
         if operation.is_ok() {
             return returned_us;
         }
+        // In a simulation, a failure may take no time.
+        let returned_us = returned_us.max(operation.called_us + 1);
         let next = called_us.partition_point(|&at_us| at_us < returned_us);
         let next_us = called_us.get(next).copied().unwrap_or(returned_us);
-        match next_us - returned_us <= RETRY_WINDOW_US {
+        match next_us - returned_us <= retry_window_us {
             true => next_us,
             false => returned_us,
         }

@@ -330,3 +330,50 @@ fn a_client_outage_neither_violates_nor_satisfies_recovered() {
         );
     }
 }
+
+#[test]
+fn only_requests_show_a_slow_recovery() {
+    use Outcome::{Holds, Inconclusive, Violated};
+    // The heal is at 500 ms, and the limit is 1 s. `!` marks a failure.
+    for (requests, lost_ms, expected) in [
+        ("510..511! 1400..1401", None, Holds),
+        ("510..511! 1300..1301! 2100..2101", None, Inconclusive),
+        ("510..511! 1490..1530", None, Inconclusive),
+        (
+            "510..511! 1300..1301! 1600..1601! 2100..2101",
+            None,
+            Violated,
+        ),
+        ("510..1600", None, Violated),
+        ("510..511! 3000..3001! 3100..3101", None, Inconclusive),
+        (
+            "510..511! 3000..3001! 4100..4101! 4200..4201",
+            None,
+            Violated,
+        ),
+        (
+            "510..511! 3000..3001! 4100..4101! 4200..4201",
+            Some(2_800..2_900),
+            Inconclusive,
+        ),
+        ("3000..3001", None, Holds),
+        ("3000..3001! 3100..3101", None, Inconclusive),
+        ("3000..3800", None, Inconclusive),
+        ("3000..3800", Some(2_800..2_900), Holds),
+    ] {
+        let adds = requests
+            .split(' ')
+            .zip(1..)
+            .map(|(span, element)| format!("ann {span} add {element}\n"));
+        let script = format!("ann 10..11 add 0\n{}final 9000", String::from_iter(adds));
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        kill(&mut run);
+        run.plan.expect.recovered_within = Some(Duration::from_secs(1));
+        lost_ms.iter().for_each(|ms| lose_quorum(&mut run, ms));
+        assert_eq!(
+            outcome(&run.check(), "recovered"),
+            Some(expected),
+            "{requests} {lost_ms:?}"
+        );
+    }
+}
