@@ -5,9 +5,45 @@ use paxosctl_text::{count, sanitize};
 use super::{CheckBase, Findings};
 use crate::history::output_index::starts_stack_trace;
 use crate::result::{CheckResult, Violation, ViolationKind};
+use crate::under_test::reports_fault;
 
 /// Number of a dead process's last output lines that are quoted in the violation.
 const OUTPUT_LINES: usize = 5;
+/// Number of lines that are quoted from the top of a stack trace.
+const STACK_LINES: usize = 8;
+
+/// The last lines, or the top of a stack trace that begins above them.
+fn excerpt(lines: &[String]) -> Vec<String> {
+    let tail = lines.len().saturating_sub(OUTPUT_LINES);
+    let mut shown = Vec::from_iter(lines[tail..].iter().map(String::as_str));
+    if let Some(cause) = lines[..tail]
+        .iter()
+        .rposition(|line| starts_stack_trace(line) || reports_fault(line))
+    {
+        // Go prints the signal below the message.
+        let cause = cause - usize::from(cause > 0 && starts_stack_trace(&lines[cause - 1]));
+        shown = Vec::from_iter(
+            lines[cause..]
+                .iter()
+                .map(String::as_str)
+                .filter(|it| !it.is_empty()),
+        );
+        // The process may have outlived the trace, and its last lines then give the reason for its exit.
+        let later = shown
+            .iter()
+            .rev()
+            .take(OUTPUT_LINES)
+            .take_while(|it| !it.starts_with([' ', '\t']))
+            .count();
+        if shown.len() > STACK_LINES + later {
+            shown.splice(STACK_LINES..shown.len() - later, ["…"]);
+        }
+    }
+    shown
+        .iter()
+        .map(|line| sanitize(&line.replace('\t', "    ")))
+        .collect()
+}
 
 /// `processes` is the total number of processes in the run.
 pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
@@ -32,10 +68,7 @@ pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
     });
     for (at_us, node, status, last_lines, event) in deaths.chain(crashes) {
         findings.violate(|| {
-            let (before, last) = last_lines.split_at(last_lines.len().saturating_sub(OUTPUT_LINES));
-            let cause = before.iter().rfind(|line| starts_stack_trace(line));
-            let output = cause.into_iter().chain(last).map(|line| sanitize(line));
-            let output: Vec<String> = output.collect();
+            let output = excerpt(last_lines);
             let output: Vec<&str> = output.iter().map(String::as_str).collect();
             let status = sanitize(status);
             let mut message = format!("{node} {event}: {status}");
@@ -68,5 +101,25 @@ impl CheckBase<'_> {
     pub(super) fn aborted_action(&self, at_us: u64) -> Option<String> {
         let mut aborts = self.circumstances.removals.iter().flat_map(|it| &it.aborts);
         aborts.find(|it| it.0 == at_us).map(|it| sanitize(&it.1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_excerpt_shows_the_top_of_the_stack() {
+        let trace = format!(
+            "ready\npanic: nil map\n\ngoroutine 21:\nmain.do()\n\tmain.go:65\n{}",
+            "library.call()\n\tfsm.go:4\n".repeat(9)
+        );
+        let excerpt = |text: &str| {
+            super::excerpt(&Vec::from_iter(text.lines().map(str::to_owned))).join("\n")
+        };
+        assert!(
+            excerpt(&trace)
+                .starts_with("panic: nil map\ngoroutine 21:\nmain.do()\n    main.go:65\n")
+        );
+        assert!(excerpt(&trace).ends_with("fsm.go:4\n…"));
+        assert!(excerpt(&(trace + "disk is full")).ends_with("…\ndisk is full"));
     }
 }

@@ -283,11 +283,11 @@ pub fn last_lines_from(log: &Path, offset: u64, count: usize) -> Vec<String> {
         && !lines.contains(&all[cause])
         && all[cause..].iter().filter(|it| is_indented(it)).count() * 3 > all.len() - cause
     {
-        // The next line has the signal, or the outermost frame.
+        // The next lines have the signal, and the top of the stack.
         lines
             .iter_mut()
             .zip(&all[cause..])
-            .take(2)
+            .take((count / 4).max(2))
             .for_each(|(line, kept)| line.clone_from(kept));
     }
     if let Some(mut cause) = until_crash_cause(all) {
@@ -306,9 +306,16 @@ pub fn last_lines_from(log: &Path, offset: u64, count: usize) -> Vec<String> {
 fn until_crash_cause(mut lines: Vec<String>) -> Option<Vec<String>> {
     const FOOTER_LINES: usize = 10;
     const CAUSES: [&str; 3] = ["Guru Meditation", "is not true", "crashed by signal"];
-    let mut footer = lines.iter().rev().take(FOOTER_LINES);
-    footer.find(|line| line.contains(" BUG REPORT END"))?;
     let start = (lines.iter()).rposition(|line| line.contains(" BUG REPORT START"))?;
+    // A second crash may cut the report short.
+    if lines[start..]
+        .iter()
+        .rev()
+        .skip(FOOTER_LINES)
+        .any(|line| line.contains(" BUG REPORT END"))
+    {
+        return None;
+    }
     let is_cause = |line: &String| CAUSES.iter().any(|cause| line.contains(cause));
     lines.truncate(start + lines[start..].iter().position(is_cause)? + 1);
     Some(lines)
@@ -366,6 +373,8 @@ mod tests {
             "RAX:0\n".repeat(200)
         );
         fs::write(&file, &report).expect("written");
+        assert_eq!(last_lines(file.path(), 1), ["# Guru Meditation: bad file"]);
+        fs::write(&file, &report[..500]).expect("written");
         assert_eq!(last_lines(file.path(), 1), ["# Guru Meditation: bad file"]);
         fs::write(&file, report + &"restarted\n".repeat(20)).expect("written");
         assert_eq!(last_lines(file.path(), 1), ["restarted"]);
