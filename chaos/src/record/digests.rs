@@ -37,6 +37,9 @@ pub struct ShardDigests {
     /// Whether the digests still differed after `converged_within`.
     #[serde(default)]
     pub is_late: bool,
+    /// The first difference between the two most common outputs, if their digests are abbreviated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub difference: Option<String>,
 }
 
 impl ShardDigests {

@@ -78,6 +78,13 @@ impl<'a> Run<'a> {
                 };
             }
             if is_over {
+                for shard in &mut shards {
+                    if let [(_, most), (_, others), ..] = &shard.classes()[..] {
+                        shard.difference = self
+                            .operator_backend()
+                            .digest_difference([most[0], others[0]]);
+                    }
+                }
                 return Ok(Some(Digests {
                     from_us: micros(first),
                     at_us: micros(begun),

@@ -15,6 +15,11 @@ pub trait OperatorBackend {
     /// Starts the digest command on a server. Its output is all of its stdout.
     fn start_digest(&mut self, server: &str) -> CommandId;
 
+    /// Saves the last outputs of the digest command, and describes where those of two servers differ, if they are long.
+    fn digest_difference(&self, _servers: [&str; 2]) -> Option<String> {
+        None
+    }
+
     /// The result of the digest command on each server before the run began. Empty for a built-in command.
     fn initial_digests(&self) -> Vec<(String, CommandResult)>;
 

@@ -102,8 +102,7 @@ match probe.is_built_in() || shard.is_late { true => findings.undecided(problem)
                 findings.violate_during((digests.at_us, None), (0, digests.at_us), || Violation {
                     message: format!(
                         "the replicas differ, and did not change for {}: {}",
-                        time(stable_us),
-                        describe(shard)
+                        time(stable_us), describe_difference(shard)
                     ),
                     at_us: Some(digests.at_us),
                     servers,
@@ -180,6 +179,14 @@ fn describe(shard: &ShardDigests) -> String {
     let parts = classes
         .map(|(digest, servers)| format!("{} printed `{}`", servers.join(", "), message(digest)));
     parts.collect::<Vec<_>>().join("; ")
+}
+
+fn describe_difference(shard: &ShardDigests) -> String {
+    let Some(difference) = &shard.difference else {
+        return describe(shard);
+    };
+    let groups = Vec::from_iter(shard.classes().iter().map(|it| it.1.join(", ")));
+    format!("{}; {difference}", groups.join(" against "))
 }
 
 /// Adds to the first stale read of each check that the replicas differ, if the digests or else the final reads show it.

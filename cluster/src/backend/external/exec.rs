@@ -15,7 +15,9 @@ use crate::program::clients::login::mask_output;
 use crate::program::clock::monotonic;
 
 /// Number of bytes kept from the end of the output.
-pub(super) const OUTPUT_TAIL_BYTES: usize = 16 << 10;
+const OUTPUT_TAIL_BYTES: usize = 16 << 10;
+/// The capacity of a pipe, which a command that has exited may leave full.
+const PIPE_BYTES: usize = 64 << 10;
 
 /// Bytes per read.
 const CHUNK_BYTES: usize = 8 << 10;
@@ -28,6 +30,8 @@ pub struct Exec {
     command: CommandHandle,
     output: std::fs::File,
     printed: Vec<u8>,
+    /// Output is dropped only before this many last bytes.
+    pub(super) tail_bytes: usize,
     /// Number of bytes that were read since the last search for announcements.
     unscanned: usize,
     /// The pipe and the tail of stderr, if that is kept apart from the output.
@@ -117,6 +121,7 @@ impl Exec {
             command,
             output: output.into(),
             printed: Vec::new(),
+            tail_bytes: OUTPUT_TAIL_BYTES,
             unscanned: 0,
             errors: None,
             ended: None,
@@ -143,6 +148,11 @@ impl Exec {
     pub(super) fn last_error(&self) -> String {
         let tail = self.errors.as_ref().map_or(&[][..], |(_, tail)| tail);
         last_line(&mask_output(&String::from_utf8_lossy(tail)))
+    }
+
+    /// The output as it was printed. `None` if its beginning may have been dropped.
+    pub(super) fn whole_output(&self) -> Option<&[u8]> {
+        (self.printed.len() < self.tail_bytes).then_some(&self.printed)
     }
 
     pub(super) fn kill(&self, sandbox: &mut Sandbox) {
@@ -192,9 +202,9 @@ impl Exec {
     }
 
     fn read(&mut self) {
-        self.unscanned += read_tail(&self.output, &mut self.printed);
+        self.unscanned += read_tail(&self.output, &mut self.printed, self.tail_bytes);
         if let Some((pipe, tail)) = &mut self.errors {
-            read_tail(pipe, tail);
+            read_tail(pipe, tail, OUTPUT_TAIL_BYTES);
         }
     }
 }
@@ -212,12 +222,12 @@ fn pipe() -> Result<(OwnedFd, OwnedFd), HostError> {
 }
 
 /// Returns the number of bytes read.
-fn read_tail(pipe: &std::fs::File, tail: &mut Vec<u8>) -> usize {
+fn read_tail(pipe: &std::fs::File, tail: &mut Vec<u8>, kept: usize) -> usize {
     let mut total = 0;
     let mut chunk = [0; CHUNK_BYTES];
     let until = monotonic() + READ_BUDGET;
     // Bounded, so that a program that never stops printing cannot stall the run.
-    while monotonic() < until {
+    while monotonic() < until || total < PIPE_BYTES {
         match guest::try_read(pipe, &mut chunk) {
             Ok(0) | Err(_) => break,
             Ok(count) => {
@@ -225,8 +235,8 @@ fn read_tail(pipe: &std::fs::File, tail: &mut Vec<u8>) -> usize {
                 total += count;
             }
         }
-        if tail.len() > 2 * OUTPUT_TAIL_BYTES {
-            tail.drain(..tail.len() - OUTPUT_TAIL_BYTES);
+        if tail.len() > 2 * kept {
+            tail.drain(..tail.len() - kept);
         }
     }
     total

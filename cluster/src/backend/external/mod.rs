@@ -9,6 +9,7 @@ mod client_access;
 mod clocks;
 mod container;
 mod diagnose;
+mod digest_output;
 mod disks;
 mod events;
 mod exec;

@@ -1,7 +1,6 @@
 //! Runs a description's operator actions and its digest command, and prepares removed servers to rejoin.
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, io};
@@ -10,18 +9,16 @@ use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::{JOIN_PLACEHOLDER, Rejoin};
 use paxosctl_engine::under_test::{CommandId, CommandResult, NodeChange, OperatorBackend};
 use paxosctl_hosts::{Program, remove_all};
-use paxosctl_text::message;
 
-use super::exec::{Exec, ExecResult, OUTPUT_TAIL_BYTES};
+use super::exec::Exec;
 use super::node_map::OPERATOR;
 use super::sandbox::Sandbox;
-use super::{ExternalBackend, StartError};
+use super::{ExternalBackend, StartError, digest_output};
+use crate::program::private_fs;
 use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
 
 /// Time limit of one execution of a command.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// A longer digest is recorded as its beginning and a hash.
-const MAX_DIGEST_CHARS: usize = 80;
 
 #[derive(Debug, Default)]
 pub(super) struct Operations {
@@ -32,6 +29,8 @@ pub(super) struct Operations {
     host: Option<Sandbox>,
 
     joins: u64,
+    /// The last output of the digest command, by server.
+    digest_outputs: BTreeMap<String, String>,
     initial_digests: Vec<(String, CommandResult)>,
 }
 
@@ -118,7 +117,12 @@ impl ExternalBackend {
                 .map(|host| command.exec.try_wait(host))
             {
                 None => Err("its host was powered off".to_owned()),
-                Some(Some(done)) if command.is_digest => digest(&done, &command.exec.last_error()),
+                Some(Some(done)) if command.is_digest => {
+                    self.operations
+                        .digest_outputs
+                        .insert(command.node, done.printed.trim().to_owned());
+                    digest_output::short_form(&command.exec, &done)
+                }
                 Some(Some(done)) => done.outcome(),
                 Some(None) => {
                     self.operations.running.insert(id, command);
@@ -183,12 +187,13 @@ impl ExternalBackend {
             .run;
         let server = &mut self.servers[index];
         let program = server.program(command, command.in_image(), &self.map)?;
-        let exec = Exec::start_with_own_stderr(
+        let mut exec = Exec::start_with_own_stderr(
             &mut server.sandbox,
             TIMEOUT,
             command.in_image().is_some(),
             program,
         )?;
+        exec.tail_bytes = digest_output::MAX_BYTES;
         Ok(RunningCommand::new(exec, name, &server.sandbox, true))
     }
 
@@ -213,6 +218,20 @@ impl OperatorBackend for ExternalBackend {
     fn start_digest(&mut self, server: &str) -> CommandId {
         let spawned = self.spawn_digest(server);
         self.register(spawned)
+    }
+
+    fn digest_difference(&self, servers: [&str; 2]) -> Option<String> {
+        let outputs = &self.operations.digest_outputs;
+        for (server, output) in outputs {
+            // No verdict depends on the file.
+            let _ = private_fs::write(
+                &self.map.dir(server).join(digest_output::FILE),
+                format!("{output}\n"),
+            );
+        }
+        digest_output::first_difference(
+            servers.map(|it| (it, outputs.get(it).map_or("", String::as_str))),
+        )
     }
 
     fn initial_digests(&self) -> Vec<(String, CommandResult)> {
@@ -273,29 +292,4 @@ fn clear(dir: PathBuf) -> io::Result<()> {
             false => fs::remove_file(entry.path()),
         }
     })
-}
-
-/// The output of a digest command as one short line.
-fn digest(done: &ExecResult, last_error: &str) -> CommandResult {
-    let output = done.printed.trim();
-    if !done.is_well() {
-        return match last_error {
-            "" => done.outcome(),
-            error => Err(format!("{}: {error}", done.status)),
-        };
-    }
-    // Output may have been cut off, and binary output has lost bytes.
-    if output.len() >= OUTPUT_TAIL_BYTES / 2 || output.contains(char::REPLACEMENT_CHARACTER) {
-        return Err("its output is binary or too long: pipe it through sha256sum".to_owned());
-    }
-    let shown: String = message(&output.replace('\n', " "))
-        .chars()
-        .take(MAX_DIGEST_CHARS)
-        .collect();
-    if shown == output {
-        return Ok(shown);
-    }
-    let mut hasher = DefaultHasher::new();
-    output.hash(&mut hasher);
-    Ok(format!("{shown}… (hash {:016x})", hasher.finish()))
 }
