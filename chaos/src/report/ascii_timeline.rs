@@ -3,9 +3,12 @@
 use paxosctl_judge::linearizability::{LinearizedOp, OpSummary, ViolationWindow, WindowOp};
 
 use super::imported::ascii::render_ascii;
-use super::text::timestamp;
+use super::text::{count, timestamp};
 use crate::result::{OperationRow, Violation};
 use crate::workload::Outcome;
+
+/// Indeterminate operations beyond this rank are only counted. After an outage, each client has one.
+const NEAREST: u32 = 6;
 
 /// Renders lines of at most `width` columns where possible. Empty for a single operation, which the message fully
 /// describes.
@@ -13,8 +16,25 @@ pub(crate) fn render_timeline(violation: &Violation, width: usize) -> Vec<String
     if violation.operations.len() < 2 {
         return Vec::new();
     }
-    let text = render_ascii(&to_window(&violation.operations), "client", width);
-    text.lines().map(str::to_owned).collect()
+    let is_linearization = violation.operations.iter().any(|row| row.stuck);
+    let (mut rows, mut omitted) = (Vec::new(), 0);
+    for row in &violation.operations {
+        match is_linearization
+            && row.nearness >= NEAREST
+            && row.typed_outcome() == Some(Outcome::Unknown)
+        {
+            true => omitted += 1,
+            false => rows.push(row.clone()),
+        }
+    }
+    let text = render_ascii(&to_window(&rows), "client", width);
+    let remark = (omitted > 0).then(|| {
+        format!(
+            "Not shown: {} without a response.",
+            count(omitted, "operation")
+        )
+    });
+    text.lines().map(str::to_owned).chain(remark).collect()
 }
 
 fn to_window(rows: &[OperationRow]) -> ViolationWindow {

@@ -181,6 +181,11 @@ fn nearest_ops(key: &KeyHistory, fitted: Option<(usize, usize)>) -> Vec<u32> {
     let stuck = key.stuck.map(|stuck| key.operations[stuck as usize]);
     let called = stuck.map_or(u64::MAX, |stuck| stuck.called);
     let end = stuck.and_then(|stuck| stuck.returned).unwrap_or(u64::MAX);
+    // If an indeterminate operation overwrote the state, the next completed one proves that it is gone.
+    let proof = fitted.and_then(|(_, until)| {
+        (until + 1..=key.prefix.len())
+            .find(|it| key.at(*it).is_some_and(|op| op.returned.is_some()))
+    });
     // Distance is the number of calls and returns in between. Among concurrent operations, the one linearized last is
     // the most informative.
     let mut candidates: Vec<(u64, Reverse<usize>, Reverse<u64>, u32)> = (0..)
@@ -189,7 +194,9 @@ fn nearest_ops(key: &KeyHistory, fitted: Option<(usize, usize)>) -> Vec<u32> {
         .map(|(number, operation)| {
             let position = key.prefix_position(number).unwrap_or_default();
             let is_cause = match fitted {
-                Some((from, until)) => position > 0 && [from, until + 1].contains(&position),
+                Some((from, until)) => {
+                    position > 0 && [from, until + 1, proof.unwrap_or(0)].contains(&position)
+                }
                 // No successful operation explains the needed state; a failed one might.
                 None => {
                     key.op_or_failed(number).1

@@ -187,8 +187,22 @@ fn report<'a>(
     let mut undecided: (usize, Option<Undecided>) = (0, None);
     for result in results {
         for violation in &result.violations {
-            // The operations that took effect last, and those that overlap, explain why this one cannot.
-            let window = violation.timeline.operations.iter();
+            // If the needed state once held, only what happened since explains why it no longer does.
+            let (timeline, fitted) = (&violation.timeline, violation.timeline.fitted);
+            let overwrite = timeline
+                .operations
+                .iter()
+                .filter(|op| {
+                    op.placed.place > fitted
+                        && op.state_before != op.placed.state
+                        && !op.placed.operation.unknown
+                })
+                .filter_map(|op| op.placed.place)
+                .min();
+            let window = timeline
+                .operations
+                .iter()
+                .filter(|op| fitted.and(overwrite).is_none() || op.placed.place == overwrite);
             let lines = window.map(|op| op.placed.operation.called_line);
             let lines = [violation.stuck.called_line].into_iter().chain(lines);
             let operations: Vec<u32> = lines.map(|line| (line - 1) as u32).collect();

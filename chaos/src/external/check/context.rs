@@ -142,6 +142,14 @@ impl<'a> Context<'a> {
         let Some(window) = found.around else {
             return violation;
         };
+        if window.fitted.is_some()
+            && found
+                .operations
+                .iter()
+                .all(|it| self.workload.operation(*it).function == OpKind::Read)
+        {
+            self.mark(&found.operations, OpDamage::Stale);
+        }
         let rows = window.operations.iter().enumerate();
         let rows = rows.map(|(number, window_op)| OperationRow {
             place: window_op.placed.place.map(|index| index as u64),
