@@ -328,6 +328,23 @@ pub fn runs_dir_name(plan: &str) -> String {
     dir_name(&plan.replace('/', "-/"), "plan")
 }
 
+/// `6 links of s3`, if exactly one node is an end of all these links, in both directions.
+pub(crate) fn links_of_one_node(links: &[impl AsRef<str>]) -> Option<String> {
+    let links: Vec<_> = links
+        .iter()
+        .map(|it| parse_link(it.as_ref()))
+        .collect::<Option<_>>()?;
+    let (from, to) = links.first()?;
+    let mut hubs = [from, to].into_iter().filter(|node| {
+        links.iter().any(|it| it.0 == **node)
+            && links.iter().any(|it| it.1 == **node)
+            && links.iter().all(|it| it.0 == **node || it.1 == **node)
+    });
+    hubs.next()
+        .filter(|_| hubs.next().is_none())
+        .map(|hub| format!("{} links of {hub}", links.len()))
+}
+
 #[cfg(test)]
 #[path = "name_tests.rs"]
 mod tests;

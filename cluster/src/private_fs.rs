@@ -5,12 +5,24 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
+/// The directory of clusters and runs, in the working directory.
+pub const HOME: &str = ".paxosctl";
+
 /// Creates a directory and its parents with mode 0700, if they do not exist.
 ///
 /// # Errors
 /// A directory cannot be created.
 pub fn make_dir(path: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path)
+    DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+    if let Some(home) = path.ancestors().find(|it| it.ends_with(HOME)) {
+        // Secrets and server data must stay out of version control. The file exists in all but the first call.
+        let _ = options()
+            .write(true)
+            .create_new(true)
+            .open(home.join(".gitignore"))
+            .and_then(|mut file| file.write_all(b"*\n"));
+    }
+    Ok(())
 }
 
 /// Creates a directory, or restricts the permissions of one that an older version left open.

@@ -107,7 +107,8 @@ impl Injection<'_> {
         }
         let mut names = resolved[..resolved.len().min(MAX_NAMED)].join(",");
         if resolved.len() > MAX_NAMED {
-            names.push_str(&format!(" and {} more", resolved.len() - MAX_NAMED));
+            names = crate::name::links_of_one_node(&resolved)
+                .unwrap_or_else(|| format!("{names} and {} more", resolved.len() - MAX_NAMED));
         }
         if names_targets(self.planned, &resolved) {
             format!("{} ({})", self.fault, self.planned)

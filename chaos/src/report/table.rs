@@ -327,7 +327,8 @@ pub(super) fn targets(resolved: &[String]) -> String {
     const MAX_LISTED: usize = 4;
     let mut text = resolved[..resolved.len().min(MAX_LISTED)].join(", ");
     if resolved.len() > MAX_LISTED {
-        text.push_str(&format!(" and {} more", resolved.len() - MAX_LISTED));
+        text = crate::name::links_of_one_node(resolved)
+            .unwrap_or_else(|| format!("{text} and {} more", resolved.len() - MAX_LISTED));
     }
     text
 }

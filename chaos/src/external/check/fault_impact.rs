@@ -151,7 +151,11 @@ pub(super) fn disk_failure_spans<'a>(
     plan: &Plan,
     lifetimes: &ProcessStates,
 ) -> Vec<(&'a str, Range<u64>)> {
-    let fails = |rule: &str| disk_fault(plan, rule).is_some_and(|fault| fault.is_fatal());
+    // No process survives a torn write.
+    let fails = |rule: &str| {
+        disk_fault(plan, rule)
+            .is_some_and(|fault| fault.is_fatal() && fault != HostFault::TornAppend)
+    };
     let mut spans: Vec<(&str, Range<u64>)> = Vec::new();
     for hits in history.hits.iter().filter(|hits| fails(&hits.rule)) {
         for (server, _) in &hits.links {

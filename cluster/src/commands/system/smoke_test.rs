@@ -77,6 +77,9 @@ pub fn attempt(description: &Description) -> Result<Exit, Failure> {
     }
     let name = sanitize(&description.name);
     if test.wrong == 0 {
+        if description.operator.digest.is_none() && test.trial.servers().len() > 1 {
+            test.step("note: without `digest`, runs do not compare the replicas' states")?;
+        }
         test.step(&format!("`{name}` works"))?;
         return Ok(Exit::Success);
     }

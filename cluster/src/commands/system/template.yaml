@@ -13,6 +13,9 @@ clients: {run: "./kv-client {server:7000} {servers:7000}"}
 # clients: {speaks: http, port: 7000, read: "GET /{key}", write: "PUT /{key} {value}"}
 
 # leader: {run: "./kv leader {ip}:7000"}    # prints the leader's address, so that faults can target `leader`
+# digest: {run: "./kv dump {ip}:7000"}      # prints this replica's own state, so that a corrupt follower is found
+# events: {restored: "installed snapshot"}  # a log line; make snapshots frequent, or short runs never reach that code
+# require: [restored]                       # without the event, a run or a search is inconclusive
 
 workloads: [register]      # or set, log, queue, counter
 claims: linearizable       # or durable, if reads may be stale

@@ -79,7 +79,16 @@ impl Lowering {
                 Some((second, entry)) => self.errors.error_with_help(
                     entry.key.span,
                     format!("`{}` is a second fault kind in one item", second.name),
-                    "move it to a separate item with the same `at`",
+                    match raw.kinds.iter().any(|(kind, entry)| {
+                        **kind == crate::fault::restart::RESTART
+                            && entry
+                                .value
+                                .text()
+                                .is_some_and(|it| crate::units::duration(it).is_ok())
+                    }) {
+                        true => "to restart the nodes after a time, write `restart_after`",
+                        false => "move it to a separate item with the same `at`",
+                    },
                 ),
                 None if raw.has_unknown_kind() => {}
                 None => self.errors.error_with_help(
