@@ -3,6 +3,7 @@
 
 mod cancellation;
 mod elsewhere;
+mod explanations;
 mod failpoints;
 mod group_commit;
 mod http_probes;

@@ -19,6 +19,8 @@ const NOT_RUN: &[&str] = &[
     "chat",
     "selftest",
     "shrink",
+    "keep",
+    "run plans/",
     "explore",
     "logs",
     "run five",

@@ -12,6 +12,7 @@ pub mod check;
 mod check_spec;
 pub mod checker;
 mod compat;
+pub mod explain;
 pub mod explore;
 pub mod external;
 pub mod fail_fast;

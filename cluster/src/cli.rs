@@ -11,6 +11,7 @@ mod groups;
 mod image;
 mod index;
 mod inject;
+mod keep;
 mod maelstrom;
 mod node;
 mod plan;
@@ -37,6 +38,7 @@ pub use image::ImageCommand;
 pub(crate) use index::command_index;
 pub use inject::{ClusterArg, FaultCommand, MembersCommand};
 pub(crate) use inject::{link_hint, quoting_hint};
+pub use keep::KeepArgs;
 pub use maelstrom::{LatencyDist, MaelstromArgs, MaelstromCommand};
 pub use node::{
     BalancerArgs, ClientArgs, CompanionArgs, NodeArgs, NodeCommand, OnDamageArg, ServerArgs,
@@ -106,6 +108,10 @@ pub enum CliCommand {
         args: RunArgs,
         #[command(flatten)]
         debugger: DebuggerArgs,
+        /// Run the plans of `paxosctl keep` in their own mode, and as often as they need, but at most MAX times; --runs and --for
+        /// override that number
+        #[arg(long, value_name = "MAX", value_parser = clap::value_parser!(u32).range(1..), conflicts_with_all = ["sim", "both", "keep", "keep_on_fail"])]
+        regression: Option<u32>,
     },
     /// Start a cluster and keep it running, to inject faults manually
     Up(UpArgs),
@@ -188,6 +194,8 @@ pub enum CliCommand {
     Crash(CrashArgs),
     /// Minimize the plan of a failed run
     Shrink(ShrinkArgs),
+    /// Save a minimized plan as a regression test
+    Keep(KeepArgs),
     /// Show the functions that a simulation reached
     Coverage(CoverageArgs),
     /// Inject known bugs into the Paxos chat, and verify that the checks find them

@@ -13,7 +13,7 @@ workloads: [unique-ids]
 survives: [pause]
 ";
 
-fn build(flags: &str) -> Workdir {
+pub(super) fn build(flags: &str) -> Workdir {
     require(&[Need::Hosts, Need::Program("cc")]);
     let workdir = Workdir::new();
     workdir.write_file("ids.c", include_str!("id_server.c"));

@@ -7,7 +7,7 @@ use paxosctl_judge::workloads::Amount;
 use paxosctl_text::sanitize;
 
 use crate::history::Injection;
-use crate::result::Damage;
+use crate::result::{Damage, OperationRow};
 
 /// What a check's violations have touched so far.
 pub(crate) struct Extent<'c> {
@@ -25,6 +25,7 @@ pub(crate) struct Extent<'c> {
     servers: BTreeSet<String>,
     /// In an imported history, the lines of the relevant operations.
     pub lines: Vec<u64>,
+    pub first_wrong_response: Option<OperationRow>,
 }
 
 impl<'c> Extent<'c> {
@@ -38,6 +39,7 @@ impl<'c> Extent<'c> {
             first_lines: None,
             servers: BTreeSet::new(),
             lines: Vec::new(),
+            first_wrong_response: None,
         }
     }
 
@@ -79,6 +81,7 @@ impl<'c> Extent<'c> {
         damage.servers = self.servers.iter().map(|name| sanitize(name)).collect();
         damage.servers.order_by(String::len);
         damage.add_lines(self.lines);
+        damage.first_wrong_response = self.first_wrong_response;
         damage.first_violation_lines = self.first_lines;
         let is_relevant = |lifetime_us: (u64, u64)| {
             let mut intervals_us = self.intervals_us.iter();

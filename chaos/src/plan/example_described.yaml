@@ -72,6 +72,7 @@ faults:
 # require: [lost-quorum]          # a run without these events is inconclusive
 # release: current                # or previous, if the system description names that release
 # fail_fast: true                 # end the run soon after a crash, or another violation that waiting cannot undo
+# regression: {runs: 12, sim: true}   # how `run --regression` runs this plan; `paxosctl keep` writes it
 # prepare_for: [remove]           # the servers get the `server_args` of these actions, even without such a fault
 settle: 15s
 expect:

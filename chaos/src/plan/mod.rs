@@ -34,6 +34,7 @@ mod partition_shapes;
 mod path_suggestions;
 mod project;
 mod raw;
+mod regression;
 mod role_selectors;
 mod script;
 mod selectors;
@@ -67,6 +68,7 @@ pub use node_names::FaultContext;
 pub(crate) use overrides::overrides;
 pub use path_suggestions::nearest;
 pub use project::{Project, is_repository, lint as checkout_lint};
+pub use regression::Regression;
 pub use shell::{join_words, shell_quote};
 pub use time_scale::{MAX_SCALE, MIN_SCALE};
 pub use trigger::{
@@ -288,6 +290,12 @@ pub struct Plan {
     /// Whether the run ends soon after a violation that no waiting can undo.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fail_fast: bool,
+    /// Describes this plan only, so derived plans do not inherit it.
+    #[serde(skip)]
+    pub regression: Option<Regression>,
+    /// The time from which an experiment heals all faults and injects no more, while the traffic goes on. No key sets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub faults_until: Option<Duration>,
     /// Maximum time after the final heal for all pending requests to complete and all replicas to converge.
     pub settle: Duration,
     pub expect: Expect,

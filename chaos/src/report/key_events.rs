@@ -73,7 +73,31 @@ impl RunResult {
         );
         events.extend(log_events(&logs, &course));
         if !events.is_empty() {
-            events.extend(violation(check, damage));
+            let wrong = self.first_wrong_response();
+            // Without acknowledged writes, the first violation mostly names the same response.
+            if damage.acknowledged || wrong.is_none_or(|it| it.1 != check.property) {
+                events.extend(violation(check, damage));
+            }
+            events.extend(wrong.map(|(at_us, check, row)| {
+                let server = row
+                    .server
+                    .as_ref()
+                    .map_or_else(String::new, |it| format!(", from {it}"));
+                event(
+                    at_us,
+                    KeyEventKind::Violation,
+                    check,
+                    &format!("first wrong response{server}: {}", row.what),
+                )
+            }));
+            events.extend(self.point_of_no_return_us().map(|at_us| {
+                event(
+                    at_us,
+                    KeyEventKind::Violation,
+                    &check.property,
+                    "point of no return",
+                )
+            }));
         }
         events.sort_by_key(|event| event.at_us);
         self.key_events = events;

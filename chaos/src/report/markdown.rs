@@ -12,6 +12,7 @@ use super::notes::{notes, shrink_command};
 use super::phrases;
 use super::real_vs_sim::{COMPARISON_HEADER, compare_modes};
 use super::table::{self, ReportTable, TableCell, Tone};
+use super::terminal::{PLAIN, TerminalWriter};
 use super::text::{count, sanitize};
 use crate::result::{Outcome, Reason, RunResult, Verdict};
 
@@ -62,6 +63,11 @@ fn bounded_markdown(result: &RunResult, max_bytes: usize) -> String {
     }
     if !result.reasons.is_empty() || !notes.is_empty() {
         page.add("\n");
+    }
+    if let Some(explanation) = &result.explanation {
+        let mut out = TerminalWriter::new(PLAIN);
+        explanation.write(&mut out);
+        page.add(&code_block("text", out.finish().trim_end()));
     }
     if !result.key_events.is_empty() {
         // A code block scrolls sideways.

@@ -5,6 +5,7 @@
 mod annotations;
 mod ascii_timeline;
 mod code_coverage;
+mod explanation;
 mod exploration;
 mod footer;
 mod group_failures;
@@ -12,7 +13,7 @@ mod html;
 mod imported;
 mod junit;
 mod key_events;
-mod logs;
+pub(crate) mod logs;
 mod markdown;
 mod nemesis;
 mod notes;

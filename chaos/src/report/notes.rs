@@ -21,7 +21,13 @@ pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
     let stall = unchecked_stall(result, last_writes.map_or(u64::MAX, |it| it.from_us));
     let error = dominant_error(result, shown)
         .filter(|_| result.verdict != Verdict::Pass || stall.is_some() || last_writes.is_some());
-    let notes = [stall, last_writes.map(write_stall), error, events(result)];
+    let notes = [
+        stall,
+        last_writes.map(write_stall),
+        error,
+        events(result),
+        uncompared_replicas(result),
+    ];
     let simulation = result
         .simulation
         .iter()
@@ -38,6 +44,20 @@ pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
         )
         .map(|note| sanitize(&note))
         .collect()
+}
+
+/// Servers that forward reads to their leader hide a corrupt follower.
+fn uncompared_replicas(result: &RunResult) -> Option<String> {
+    let is_replicated =
+        result.system.is_some() && result.servers > 1 && result.traffic.messages.is_none();
+    (result.verdict == Verdict::Pass
+        && is_replicated
+        && !result.faults.is_empty()
+        && result.check("converged").is_none())
+    .then(|| {
+        "note: the replicas' states were not compared; that needs `digest` in the description"
+            .to_owned()
+    })
 }
 
 /// The named events that a passing run reached, if there are any.
@@ -111,6 +131,7 @@ pub(super) fn shrink_command(result: &RunResult) -> Option<String> {
     let is_shrinkable = result.verdict == Verdict::Violated
         && result.violated().next().is_some()
         && result.world != ExecutionMode::Simulation
+        && result.explanation.is_none()
         && result.check("power-cuts").is_none();
     let dir = result.run_dir.as_ref().filter(|_| is_shrinkable)?;
     Some(sanitize(&format!("paxosctl shrink {}", shell_quote(dir))))

@@ -47,6 +47,18 @@ impl RunResult {
         }
     }
 
+    /// Renders the violations of a minimized plan's run, with their explanation and the key events.
+    pub fn diagnosis(&self, style: TerminalStyle) -> String {
+        let mut out = TerminalWriter::new(style);
+        out.title("A run of the minimized plan");
+        for (damage, example) in self.symptoms() {
+            out.wrapped(&damage, 2, 2);
+            out.wrapped(example, 4, 0);
+        }
+        key_events(&mut out, self);
+        out.finish()
+    }
+
     /// Renders the damage, checks, replicas, faults and traffic of a run. Passed checks are only named, unless
     /// `every_check` requests their evidence, their comparisons and all violations. Empty for a run that never began.
     pub fn details(&self, every_check: bool, style: TerminalStyle) -> String {
@@ -104,6 +116,7 @@ fn lead(out: &mut TerminalWriter, result: &RunResult) {
 }
 
 fn key_events(out: &mut TerminalWriter, result: &RunResult) {
+    result.explanation.iter().for_each(|it| it.write(out));
     if !result.key_events.is_empty() {
         out.title("Key events");
     }

@@ -38,7 +38,7 @@ pub(super) fn short_name(function: &str) -> String {
 }
 
 impl SourceLocation {
-    fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         match self.position() {
             position if position.is_empty() => short_name(&self.function),
             position => format!("{} at {position}", short_name(&self.function)),

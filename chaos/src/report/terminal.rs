@@ -20,6 +20,12 @@ pub struct TerminalStyle {
     pub colour: bool,
 }
 
+/// The style of terminal output that another format quotes.
+pub(super) const PLAIN: TerminalStyle = TerminalStyle {
+    width: Some(120),
+    colour: false,
+};
+
 /// One rule under the header and nothing else: rows stay together.
 const RULED: TableStyle =
     TableStyle::new().header_separator(LineStyle::none().fill('─').junction('─'));

@@ -317,7 +317,11 @@ pub(crate) fn bands(result: &RunResult) -> Vec<FaultBand> {
             sanitize(&row.fault)
         },
         planned: sanitize(&row.planned),
-        target: truncate(&row.resolved.join(", "), 200),
+        target: truncate(
+            &crate::name::links_of_one_node(&row.resolved)
+                .unwrap_or_else(|| row.resolved.join(", ")),
+            200,
+        ),
         effect: sanitize(&row.effect.replace('\n', "; ")),
         problem: row.problem.as_deref().map(sanitize),
         from_us: row.fired_at_us,
@@ -338,7 +342,12 @@ pub(crate) fn marks(result: &RunResult, end_us: u64) -> Vec<ViolationMark> {
     let violations = result.violations().enumerate();
     violations
         .filter_map(|(violation, found)| {
-            found.at_us.map(|at_us| ViolationMark {
+            // A lost or duplicated write was correct when it was acknowledged.
+            let is_of_write = result
+                .damage(&found.property)
+                .is_some_and(|it| it.acknowledged);
+            let shown_us = found.interval_us().filter(|_| is_of_write).map(|it| it.1);
+            shown_us.or(found.at_us).map(|at_us| ViolationMark {
                 violation,
                 at_us: at_us.min(end_us),
             })

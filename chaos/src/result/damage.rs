@@ -5,7 +5,8 @@ use paxosctl_judge::workloads::Amount;
 use paxosctl_text::{grouped, lines, sanitize, timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::model::{CheckResult, Outcome, RunResult};
+use super::ViolationKind;
+use super::model::{CheckResult, OperationRow, Outcome, RunResult};
 use crate::check_spec::{Tag, check_title};
 
 /// Number of faults or servers that a line names; the JSON has all.
@@ -38,6 +39,10 @@ pub struct Damage {
     pub to_us: Option<u64>,
     /// End of the last operation that shows the damage, such as the read that missed the lost writes.
     pub observed_us: Option<u64>,
+    /// The first operation to return whose response shows the damage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "OperationRow"))]
+    pub(crate) first_wrong_response: Option<OperationRow>,
     /// In an imported history, the first line of any relevant operation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_line: Option<u64>,
@@ -80,6 +85,7 @@ impl Damage {
             from_us: None,
             to_us: None,
             observed_us: None,
+            first_wrong_response: None,
             first_line: None,
             last_line: None,
             servers: Vec::new(),
@@ -217,6 +223,29 @@ fn list(names: &[String], max: usize) -> String {
 }
 
 impl RunResult {
+    /// The earliest response that shows a violation, with its time and its check.
+    pub(crate) fn first_wrong_response(&self) -> Option<(u64, &str, &OperationRow)> {
+        let responses = self.damages().into_iter().filter_map(|(check, damage)| {
+            let row = damage.first_wrong_response.as_ref()?;
+            Some((row.returned_us?, check.property.as_str(), row))
+        });
+        responses.min_by_key(|it| it.0)
+    }
+
+    /// The time of the first wrong response or unexpected exit, or else the end of the run.
+    pub(crate) fn first_symptom_us(&self) -> u64 {
+        let exits = self.violations().filter(|it| {
+            matches!(
+                it.kind,
+                ViolationKind::Exit { .. } | ViolationKind::Assertion { .. }
+            )
+        });
+        exits
+            .filter_map(|it| it.at_us)
+            .chain(self.first_wrong_response().map(|it| it.0))
+            .fold(self.duration_us, u64::min)
+    }
+
     /// The violated checks with their damage. Lost data comes first; otherwise the order is that of the checks, in which
     /// safety precedes liveness.
     pub fn damages(&self) -> Vec<(&CheckResult, &Damage)> {

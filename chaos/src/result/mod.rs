@@ -6,6 +6,7 @@ mod check;
 mod code_coverage;
 mod damage;
 mod delays;
+mod explanation;
 mod key_event;
 mod loss;
 mod model;
@@ -27,6 +28,7 @@ pub use code_coverage::{
 pub use damage::Damage;
 pub(crate) use damage::OpDamage;
 pub use delays::{MachineDelays, WriteStall};
+pub use explanation::{ContrastEvent, Experiment, Explanation, PointOfNoReturn};
 pub use key_event::{KeyEvent, KeyEventKind};
 pub use loss::Loss;
 pub use model::{

@@ -103,6 +103,10 @@ pub struct RunResult {
     /// In time order. Present for a violated run whose logs were saved.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub key_events: Vec<KeyEvent>,
+    /// Present in the saved run of a minimized plan.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "super::Explanation"))]
+    pub explanation: Option<super::Explanation>,
     /// Present if the last writes to an external system all failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "WriteStall"))]
@@ -320,6 +324,7 @@ pub struct MemberRow {
 /// One injection of one fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(Default))]
 pub struct FaultRow {
     /// `f1`, `f2`, … in the order of the plan.
     pub fault: String,
@@ -477,6 +482,7 @@ impl RunResult {
             assertions: Vec::new(),
             machine: None,
             key_events: Vec::new(),
+            explanation: None,
             write_stall: None,
             events: BTreeMap::new(),
         }

@@ -119,7 +119,9 @@ pub fn run(
 /// The command line that reproduces a run.
 pub fn command(plan: &Plan, seed: u64, mode: ExecutionMode) -> String {
     let path = shell_quote(&plan.path.display().to_string());
-    let option = mode.option();
+    // An external system always runs in isolated hosts.
+    let is_implied = mode == ExecutionMode::Isolated && plan.system.needs_supervisor();
+    let option = if is_implied { "" } else { mode.option() };
     let mut command = format!("paxosctl run{option} {path} --seed {seed}");
     if plan.time_scale != 1.0 {
         command = format!("{command} --time-scale {}", plan.time_scale);
@@ -289,6 +291,9 @@ impl Run<'_> {
         self.poll(now, false)?;
         loop {
             let now = self.backend.now();
+            if self.plan.faults_until.is_some_and(|end| now >= end) {
+                self.cancel_injections(&mut queue);
+            }
             self.enqueue_triggered(&mut queue, timeline.ends_at);
             let due = queue.first_key_value().map(|((at, _), _)| *at);
             match due {
@@ -336,9 +341,17 @@ impl Run<'_> {
             Task::Inject(injection) => {
                 let now = self.backend.now();
                 // A fault lasts as long as planned, however late it is injected.
-                let heals_at = self.plan.faults[injection.fault]
+                let fault = &self.plan.faults[injection.fault];
+                let early_end = self
+                    .plan
+                    .faults_until
+                    .filter(|_| fault.lasts.is_some() || !fault.spec.effect().is_instantaneous());
+                let heals_at = fault
                     .lasts
-                    .map(|lasts| now + lasts);
+                    .map(|lasts| now + lasts)
+                    .into_iter()
+                    .chain(early_end)
+                    .min();
                 let fire = |run: &mut Self| run.inject(injection, now.saturating_sub(planned));
                 self.before_injection(injection);
                 let fired = self.with_traffic(queue, heals_at, fire);
@@ -354,13 +367,7 @@ impl Run<'_> {
                     let at = at + self.faults.probe_time;
                     queue.insert((at, Task::Heal(injection)), at);
                 }
-                if fired
-                    && heals_at.is_none()
-                    && self.plan.faults[injection.fault]
-                        .spec
-                        .effect()
-                        .is_instantaneous()
-                {
+                if fired && heals_at.is_none() && fault.spec.effect().is_instantaneous() {
                     self.finish_injection(injection);
                 }
             }

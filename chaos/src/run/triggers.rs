@@ -295,6 +295,21 @@ impl Run<'_> {
         }
     }
 
+    /// Drops the injections that are yet to come, and releases the threads and file operations that are held for them.
+    pub(super) fn cancel_injections(&mut self, queue: &mut TaskQueue) {
+        let mut cancelled = std::mem::take(&mut self.waiting);
+        queue.retain(|(_, task), _| {
+            let Task::Inject(injection) = task else {
+                return true;
+            };
+            cancelled.push(injection.fault);
+            false
+        });
+        cancelled
+            .into_iter()
+            .for_each(|fault| self.backend.end_watch(fault));
+    }
+
     /// Disarms all triggers, so that no file operation is held after the faults.
     pub(super) fn end_watches(&mut self) {
         for index in self.triggers.states.keys() {

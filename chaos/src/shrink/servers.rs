@@ -34,7 +34,7 @@ impl Shrinker<'_> {
 
 /// Reduces the cluster to s1 … s`count`. Servers that the plan names are renamed to unnamed remaining ones, and are
 /// removed if none is left.
-fn with_servers(plan: &Plan, count: u16) -> Plan {
+pub(super) fn with_servers(plan: &Plan, count: u16) -> Plan {
     let servers = plan.servers();
     let named = named_servers(plan);
     let (remaining, removed) = servers.split_at(usize::from(count));

@@ -55,6 +55,7 @@ report .paxosctl/runs/latest --verbose # all evidence
 report .paxosctl/runs/latest --report html=run.html # as a page
 report merge shards/* # one verdict for all shards
 shrink .paxosctl/runs/latest # minimize the most recent run
+keep search --name lost-write # save plans/lost-write.yaml
 coverage search --function restore # did it run?
 coverage shards --lcov all.lcov # merge and export
 export .paxosctl/runs/latest --format edn -o run.edn # for Jepsen

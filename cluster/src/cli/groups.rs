@@ -52,7 +52,7 @@ const MAIN: [(&str, &str); 8] = [
     ),
 ];
 
-const OTHER: &str = "coverage export schema image speak serve completions commands help";
+const OTHER: &str = "keep coverage export schema image speak serve completions commands help";
 pub(super) const CHAT_ONLY: &str = "chat members add remove replace mode log selftest bench node";
 
 /// A group of the fault commands that are not specific to the chat.

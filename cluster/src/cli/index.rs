@@ -16,7 +16,7 @@ fn tasks() -> [(&'static str, String); 10] {
         ),
         (
             "Examine results",
-            "report shrink coverage check export schema".into(),
+            "report shrink keep coverage check export schema".into(),
         ),
         (
             "Keep a cluster running",

@@ -57,7 +57,7 @@ pub fn test(args: MaelstromArgs, clusters: Clusters) -> Result<Exit, Failure> {
         verbose: args.verbose,
         progress: args.progress,
     };
-    run::run(&RunRequest::new(args, clusters)?)
+    run::run(&RunRequest::new(args, None, clusters)?)
 }
 
 /// The error for an unsupported Maelstrom command, with an alternative.

@@ -16,6 +16,7 @@ mod export;
 mod github;
 mod image;
 pub(crate) mod inject;
+mod keep;
 mod log_compare;
 mod log_dump;
 mod logs;
@@ -65,8 +66,12 @@ pub use up::UpRequest;
 pub fn execute(args: Cli) -> Result<Exit, Failure> {
     let clusters = Clusters::new(&home());
     match args.command {
-        CliCommand::Run { args, debugger } => {
-            let mut request = RunRequest::new(args, clusters)?;
+        CliCommand::Run {
+            args,
+            debugger,
+            regression,
+        } => {
+            let mut request = RunRequest::new(args, regression, clusters)?;
             if debugger.coverage {
                 request.report_coverage()?;
             }
@@ -139,6 +144,7 @@ pub fn execute(args: Cli) -> Result<Exit, Failure> {
         CliCommand::Crash(args) => crash::crash(args),
         CliCommand::Explore(args) => explore::explore(&args),
         CliCommand::Shrink(args) => shrink::run(&ShrinkRequest::new(args)?),
+        CliCommand::Keep(args) => keep::keep(&args),
         CliCommand::Selftest(args) => selftest::selftest(&SelftestRequest::new(args)?),
         CliCommand::Bench(args) => bench::bench(args),
         CliCommand::Completions { shell } => completions::completions(shell),

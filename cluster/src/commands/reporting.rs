@@ -285,7 +285,7 @@ const FILE_STYLE: TerminalStyle = TerminalStyle {
     colour: false,
 };
 
-fn screen() -> TerminalStyle {
+pub(super) fn screen() -> TerminalStyle {
     TerminalStyle {
         width: Some(width()),
         colour: Stream::Out.styled(),

@@ -1,5 +1,6 @@
 //! `shrink`: reduces a saved run with a violation to a minimal plan that still fails.
 
+mod archive;
 mod processes;
 mod runner;
 
@@ -19,10 +20,10 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::{note, print};
 use crate::program::state::RunDir;
-pub(super) use processes::{MinimizeOptions, minimize_run, sample_rate};
+pub(super) use processes::{MinimizeOptions, measure_rate, minimize_run, sample_rate};
 
 /// File name of the shrunk plan in the run directory.
-const SHRUNK_FILE: &str = "shrunk.yaml";
+pub(super) const SHRUNK_FILE: &str = "shrunk.yaml";
 
 /// Maximum simulated runs per search, and the number of seeds tried per candidate plan.
 pub(super) const MAX_SIMULATED_RUNS: u32 = 3000;
@@ -219,7 +220,7 @@ fn describe_plan(
         false => "nothing was removed from",
     };
     format!(
-        "\n{change} {}, {} and {}, {outcome}:\n\n{}\nsaved as {path}\nrun it: paxosctl run{options} {path}\n",
+        "\n{change} {}, {} and {}, {outcome}:\n\n{}\nsaved as {path}\nrun it: paxosctl run{options} {path}\nkeep it as a test: paxosctl keep {path} --name NAME\n",
         count(plan.faults.len(), "fault"),
         count(plan.traffic.len(), "traffic item"),
         count(usize::from(plan.cluster.servers), "server"),

@@ -3,8 +3,10 @@
 
 use std::cell::Cell;
 use std::process::Command;
+use std::time::Duration;
 
 const TRIAL_ENV: &str = "PAXOSCTL_TRIAL";
+const FAULTS_UNTIL_ENV: &str = "PAXOSCTL_TRIAL_FAULTS_UNTIL_US";
 
 thread_local! {
     static IS_TRIAL: Cell<bool> = Cell::new(std::env::var_os(TRIAL_ENV).is_some());
@@ -26,4 +28,18 @@ pub(crate) fn scope<T>(run: impl FnOnce() -> T) -> T {
 /// Whether this thread executes a trial.
 pub(crate) fn is_trial() -> bool {
     IS_TRIAL.get()
+}
+
+/// Makes a trial heal all faults at this time, which the text of a plan cannot express.
+pub(crate) fn set_faults_until(command: &mut Command, time: Duration) {
+    command.env(FAULTS_UNTIL_ENV, time.as_micros().to_string());
+}
+
+pub(crate) fn faults_until() -> Option<Duration> {
+    std::env::var(FAULTS_UNTIL_ENV)
+        .ok()
+        .filter(|_| is_trial())?
+        .parse()
+        .ok()
+        .map(Duration::from_micros)
 }

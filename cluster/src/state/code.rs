@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::{fs, io};
 
+use paxosctl_engine::explain::FunctionCall;
 use paxosctl_engine::result::{
     CodeCoverage, CodeHit, CodeOrigin, FunctionCoverage, ProgramCoverage, ProgramRun, Reached,
     SourceLocation, Stack,
@@ -14,6 +15,8 @@ use crate::program::private_fs;
 
 const FILE: &str = "coverage.json";
 const LCOV_FILE: &str = "coverage.lcov";
+/// The file in which a trial passes its calls to the minimization.
+const CALLS_FILE: &str = "first-calls.json";
 
 fn location(
     Frame {
@@ -125,4 +128,16 @@ pub fn load(dir: &Path, levels: u32) -> Result<CodeCoverage, Failure> {
         sum.merge(load(&entry.path(), levels - 1)?);
     }
     Ok(sum)
+}
+
+/// No verdict depends on the calls, so a failure is ignored.
+pub fn save_calls(runs: &[ProgramRun], dir: &Path) {
+    let _ = private_fs::write(
+        &dir.join(CALLS_FILE),
+        serde_json::to_vec(&FunctionCall::all(runs)).expect("calls are JSON"),
+    );
+}
+
+pub fn load_calls(dir: &Path) -> Vec<FunctionCall> {
+    serde_json::from_slice(&fs::read(dir.join(CALLS_FILE)).unwrap_or_default()).unwrap_or_default()
 }

@@ -11,6 +11,7 @@ mod manual_faults;
 mod pid_space;
 mod run_dir;
 mod secret;
+pub(crate) mod tree;
 
 pub use checksummed::ChecksummedFile;
 pub use cluster::{Clusters, Formation, Lock, RunningCluster, RunningNode};
@@ -29,5 +30,5 @@ use std::path::PathBuf;
 
 /// The root state directory, relative to the working directory.
 pub fn home() -> PathBuf {
-    PathBuf::from(".paxosctl")
+    PathBuf::from(crate::program::private_fs::HOME)
 }

@@ -54,12 +54,14 @@ convert_struct!(Plan = engine::plan::Plan {
         block.ports = system.random_ports(&block.id);
     }
     let (system, stalls, prepare_for) = (system.into_engine(), None, Vec::new());
-    let (events, release, fail_fast) = Default::default();
-} from_engine(system, random, stalls, prepare_for, events, release, fail_fast) {
+    let (events, release, fail_fast, regression, faults_until) = Default::default();
+} from_engine(system, random, stalls, prepare_for, events, release, fail_fast, regression, faults_until) {
     // Only a saved run gets here with these, and its checks do not depend on them.
     let _ = (stalls, prepare_for, events, release);
     // Without this, a violated run only takes longer.
     let _ = fail_fast;
+    // Only the program reads these.
+    let _ = (regression, faults_until);
     let mut system: System = released(system);
     for block in &random {
         system.set_random_ports(&block.id, &block.ports);

@@ -131,6 +131,7 @@ impl Convert for RunResult {
             leader_keys: Default::default(),
             overrides: Vec::new(),
             key_events: Vec::new(),
+            explanation: None,
             write_stall: None,
             events: Default::default(),
         };
@@ -169,6 +170,7 @@ impl Convert for RunResult {
             leader_keys: _,
             overrides: _,
             key_events: _,
+            explanation: _,
             write_stall: _,
             events: _,
         } = value;

@@ -64,6 +64,27 @@ impl Context<'_> {
                     .add_line_range((one.0.min(other.0), one.1.max(other.1)));
             }
         }
+        if self.history.asked.origin.is_none() {
+            let wrong = match are_writes {
+                // A lost or duplicated write shows in the last of its related operations.
+                true => Vec::from_iter(
+                    impact
+                        .related
+                        .chunk_by(|one, next| one.0 == next.0)
+                        .filter_map(|pairs| {
+                            pairs
+                                .iter()
+                                .map(|it| it.1)
+                                .max_by_key(|it| end_us(operation(*it)))
+                        }),
+                ),
+                false => impact.affected.clone(),
+            };
+            findings.extent.first_wrong_response = wrong
+                .into_iter()
+                .min_by_key(|it| operation(*it).returned_us)
+                .map(|it| self.row(it));
+        }
         findings.set_amount(impact.amount.clone());
         let kind = if is_loss && are_writes {
             OpDamage::Lost

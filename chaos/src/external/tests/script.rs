@@ -265,6 +265,8 @@ fn plan(model: Model, claim: Claim) -> Plan {
         random: Vec::new(),
         stalls: None,
         prepare_for: Vec::new(),
+        regression: None,
+        faults_until: None,
         events: Default::default(),
         release: Default::default(),
         fail_fast: false,

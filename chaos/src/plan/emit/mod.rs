@@ -41,6 +41,14 @@ pub fn yaml(plan: &Plan) -> String {
     yaml_with(plan, &PlanComments::default())
 }
 
+/// The text that a plan has in common with its runs under other seeds.
+pub fn unseeded(plan: &Plan) -> String {
+    yaml(&Plan {
+        seed: None,
+        ..plan.clone()
+    })
+}
+
 /// Serializes a plan with comments.
 pub fn yaml_with(plan: &Plan, notes: &PlanComments) -> String {
     let mut text = String::new();

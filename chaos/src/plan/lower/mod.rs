@@ -31,10 +31,10 @@ use std::time::Duration;
 use super::compose::is_compose;
 use super::error::{Diagnostics, PlanErrors, SourceSpan};
 use super::node_names::NodeNames;
-use super::raw::{RawEntry, RawPlan, RawTraffic, is_a_description};
+use super::raw::{RawEntry, RawPlan, RawRegression, RawTraffic, is_a_description};
 use super::script::ScriptLine;
 use super::yaml::{self, Content, YamlNode};
-use super::{DiskKind, Fault, Plan, Traffic, capabilities};
+use super::{DiskKind, Fault, Plan, Regression, Traffic, capabilities};
 use crate::name::{self, is_word_char};
 use crate::system::{Claim, Description, ServerNames, System};
 use crate::workload::Model;
@@ -230,6 +230,7 @@ impl Lowering {
             .release
             .and_then(|entry| self.release(entry))
             .unwrap_or_default();
+        let regression = raw.regression.and_then(|entry| self.regression(entry));
         let plan = Plan {
             path: path.to_owned(),
             source: text.to_owned(),
@@ -247,6 +248,8 @@ impl Lowering {
             events,
             release,
             fail_fast,
+            regression,
+            faults_until: None,
             settle: settle?,
             expect,
             time_scale: 1.0,
@@ -254,6 +257,17 @@ impl Lowering {
         self.check_actions(&plan, raw.faults);
         self.check_upgrades(&plan, raw.faults);
         Some(plan)
+    }
+
+    fn regression(&mut self, entry: RawEntry) -> Option<Regression> {
+        let raw = RawRegression::read(entry.value, &mut self.errors)?;
+        let runs = raw.runs.map_or(Some(1), |runs| {
+            self.whole_number(runs, 1, Regression::MAX_RUNS.into())
+        });
+        Some(Regression {
+            is_simulated: self.is_set(raw.sim),
+            runs: runs? as u32,
+        })
     }
 
     /// Makes the root of the project the base of relative paths.

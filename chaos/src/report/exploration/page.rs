@@ -1,9 +1,9 @@
 //! Renders an exploration as a script-free HTML page, in the design of a run's page.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::{Exploration, Finding};
+use crate::report::explanation;
 use crate::report::html::{escaped, masked_plan, relative_url, static_page, verdict_class};
 use crate::report::table::{ReportTable, Tone};
 use crate::report::text::{grouped, sanitize, timestamp};
@@ -44,7 +44,7 @@ impl Exploration {
                 self.tables(usize::MAX)
                     .iter()
                     .filter(|it| !it.rows.is_empty())
-                    .map(table),
+                    .map(|it| section(it.title, &table(it))),
             );
         }
         body += &format!(
@@ -113,7 +113,8 @@ impl Exploration {
                 .filter(|_| finding.reproduction.is_none())
                 .map(rate),
         );
-        let runs = finding.runs.iter();
+        let minimized = self.minimized_run(finding);
+        let runs = minimized.iter().map(|it| &it.0).chain(&finding.runs);
         let runs: Vec<String> = runs
             .map(|run| anchor(run, dir.join(run).join("report.html")))
             .collect();
@@ -124,11 +125,21 @@ impl Exploration {
             "<section class=\"finding\"><div class=\"damage{}\"><h2>{title}: {}</h2><p>{}</p></div>{}",
             if finding.counts() { "" } else { " unclaimed" },
             text(&finding.headline()),
-            text(&finding.example),
-            fields(rows)
+            minimized
+                .as_ref()
+                .map_or_else(|| text(&finding.example), |it| symptoms(&it.1)),
+            minimized
+                .as_ref()
+                .map_or_else(String::new, |it| diagnosis(&it.1))
+                + &fields(rows)
         );
         if let Some((run, plan)) = finding.runs.first().zip(finding.best_plan()) {
-            out.extend(key_events(&dir.join(run)));
+            if minimized.is_none() {
+                out.extend(
+                    RunResult::saved_in(&dir.join(run))
+                        .and_then(|it| key_events(&it, "the first saved run")),
+                );
+            }
             let (state, name) = match finding.plan {
                 Some(_) => (" open", "Minimized plan"),
                 None => ("", "Plan, not minimized"),
@@ -144,10 +155,33 @@ impl Exploration {
     }
 }
 
+fn symptoms(result: &RunResult) -> String {
+    let lines = result
+        .symptoms()
+        .into_iter()
+        .map(|(damage, example)| format!("<br><b>{}</b><br>{}", text(&damage), text(example)));
+    "A run of the minimized plan:".to_owned() + &String::from_iter(lines)
+}
+
+/// The explanation and the key events of a minimized plan's run.
+fn diagnosis(result: &RunResult) -> String {
+    let mut out = String::new();
+    if let Some(found) = &result.explanation {
+        let (conclusions, events) = (found.conclusions(), found.table());
+        out.extend(
+            (!conclusions.is_empty())
+                .then(|| format!("<h3>{}</h3>{}", explanation::TITLE, list("", &conclusions))),
+        );
+        out.extend(
+            (!events.rows.is_empty())
+                .then(|| format!("<h3>{}</h3>{}", events.title, table(&events))),
+        );
+    }
+    out + &key_events(result, "the minimized plan").unwrap_or_default()
+}
+
 /// The major key events of a saved run.
-fn key_events(run_dir: &Path) -> Option<String> {
-    let result =
-        RunResult::from_json(&fs::read_to_string(run_dir.join("result.json")).ok()?).ok()?;
+fn key_events(result: &RunResult, name: &str) -> Option<String> {
     let events = || result.key_events.iter().filter(|event| event.major);
     let width = events().map(|event| event.source.len()).max()? + 2;
     let row = |event: &KeyEvent| {
@@ -161,7 +195,7 @@ fn key_events(run_dir: &Path) -> Option<String> {
     };
     let rows: String = events().map(row).collect();
     Some(format!(
-        "<h3>Key events of the first saved run</h3><div class=\"rows events\" style=\"--who:{width}ch\">{rows}</div>"
+        "<h3>Key events of {name}</h3><div class=\"rows events\" style=\"--who:{width}ch\">{rows}</div>"
     ))
 }
 
@@ -231,11 +265,13 @@ fn table(table: &ReportTable) -> String {
             out += &format!("<td class=\"{class}\">{}</td>", text(&cell.text));
         }
     }
-    section(table.title, &(out + "</tr></table></div>"))
+    out + "</tr></table></div>"
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

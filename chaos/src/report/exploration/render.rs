@@ -11,9 +11,9 @@ use crate::report::junit::{Suite, document};
 use crate::report::markdown::{self, code_block, escaped, mark};
 use crate::report::stacks::FEW_STACKS;
 use crate::report::table::{ReportTable, TableCell, Tone};
-use crate::report::terminal::{TerminalStyle, TerminalWriter};
+use crate::report::terminal::{PLAIN, TerminalStyle, TerminalWriter};
 use crate::report::text::{count, grouped, sanitize, time};
-use crate::result::{Verdict, titled};
+use crate::result::{Explanation, RunResult, Verdict, titled};
 
 /// Unreached assertions that are named.
 const MAX_ASSERTIONS_LISTED: usize = 10;
@@ -88,6 +88,14 @@ impl Finding {
 impl Exploration {
     fn path(&self, relative: &str) -> String {
         Path::new(&self.dir).join(relative).display().to_string()
+    }
+
+    /// The relative path and the result of the run of a finding's minimized plan, unless that plan is another finding's.
+    pub(super) fn minimized_run(&self, finding: &Finding) -> Option<(String, RunResult)> {
+        let plan = Path::new(finding.plan.as_ref()?);
+        let run = finding.runs.first().filter(|run| plan.starts_with(run))?;
+        let path = format!("{run}/{}", Explanation::RUN_DIR);
+        RunResult::saved_in(self.path(&path).as_ref()).map(|result| (path, result))
     }
 
     pub(super) fn facts(&self) -> Vec<String> {
@@ -250,12 +258,18 @@ impl Exploration {
 
     /// The lines below a finding's headline, each with a label.
     fn details(&self, finding: &Finding) -> Vec<(&'static str, String)> {
-        let mut details = vec![
-            ("example", finding.example.clone()),
+        let minimized = self.minimized_run(finding);
+        let mut details = Vec::from_iter(
+            minimized
+                .is_none()
+                .then(|| ("example", finding.example.clone())),
+        );
+        details.extend([
             ("seen", finding.frequency()),
             ("minimization", finding.minimization().to_owned()),
-        ];
+        ]);
         details.extend(finding.simulation_rows());
+        details.extend(minimized.map(|(run, _)| ("minimized run", self.path(&run))));
         details.extend(
             finding
                 .runs
@@ -267,7 +281,7 @@ impl Exploration {
         details
     }
 
-    /// The command that repeats a finding and, unless that is done, the command that minimizes it.
+    /// The command that repeats a finding and the command that minimizes it, or else keeps it.
     pub(super) fn commands(&self, finding: &Finding) -> Vec<(&'static str, String)> {
         let quoted = |path: &str| shell_quote(&self.path(path));
         let options = match finding.rate {
@@ -284,7 +298,13 @@ impl Exploration {
             .map(|plan| ("repeat", format!("paxosctl run {}{options}", quoted(&plan))));
         let run = finding.runs.first().filter(|_| finding.plan.is_none());
         let minimize = run.map(|run| ("minimize", format!("paxosctl shrink {}", quoted(run))));
-        repeat.into_iter().chain(minimize).collect()
+        let keep = finding.plan.as_ref().map(|plan| {
+            (
+                "keep as a test",
+                format!("paxosctl keep {} --name NAME", quoted(plan)),
+            )
+        });
+        repeat.into_iter().chain(minimize).chain(keep).collect()
     }
 
     /// Findings with their titles: those that break a claim are numbered, and come first.
@@ -324,12 +344,15 @@ impl Exploration {
         for (title, finding) in self.titled_findings() {
             out.title(&title);
             out.wrapped(&finding.headline(), 0, 2);
+            if let Some((_, result)) = self.minimized_run(finding) {
+                out.gap();
+                out.line(&result.diagnosis(style));
+            }
             for (label, text) in self.details(finding) {
                 match label {
                     // Paths stay on one line, so that they can be copied.
-                    "saved run" | "plan" | "repeat" | "minimize" => {
-                        out.field(&format!("  {label}"), &text)
-                    }
+                    "minimized run" | "keep as a test" | "saved run" | "plan" | "repeat"
+                    | "minimize" => out.field(&format!("  {label}"), &text),
                     _ => out.wrapped(&format!("{label}: {text}"), 2, 2),
                 }
             }
@@ -387,6 +410,10 @@ impl Exploration {
                 "### {title}: {}\n",
                 escaped(&sanitize(&finding.headline()))
             );
+            out.extend(
+                self.minimized_run(finding)
+                    .map(|(_, it)| code_block("text", it.diagnosis(PLAIN).trim_end())),
+            );
             let details = self.details(finding).into_iter();
             let details: Vec<_> = details
                 .map(|(label, text)| format!("{label}: {text}"))
@@ -431,6 +458,10 @@ impl Exploration {
                     let _ = write!(text, "\n  {label}: {}", lines.join("\n    "));
                 }
                 text.push('\n');
+                text.extend(
+                    self.minimized_run(finding)
+                        .map(|(_, it)| it.diagnosis(PLAIN)),
+                );
             }
             let runs = count(coverage.runs, "run");
             match coverage.violated {

@@ -161,6 +161,10 @@ struct PageData<'a> {
     timeline: Option<&'a Timeline>,
     plan_lines: Vec<String>,
     key_events: Vec<KeyEvent>,
+    /// The conclusions of the experiments, and the events that set failing runs apart.
+    explanation: Option<(Vec<String>, ReportTable)>,
+    /// Labelled times for the timeline.
+    milestones: Vec<(u64, &'static str)>,
     log: Option<MergedLog>,
     is_in_run_dir: bool,
     shrink_command: Option<String>,
@@ -269,6 +273,20 @@ impl<'a> PageData<'a> {
             timeline,
             plan_lines: lines(&plan.unwrap_or_default()),
             key_events: result.key_events.clone(),
+            explanation: result
+                .explanation
+                .as_ref()
+                .map(|it| (it.conclusions(), it.table())),
+            milestones: [
+                (result.point_of_no_return_us(), "point of no return"),
+                (
+                    result.first_wrong_response().map(|it| it.0),
+                    "first wrong response",
+                ),
+            ]
+            .into_iter()
+            .filter_map(|(at_us, name)| Some((at_us?, name)))
+            .collect(),
             log: logs.map(|logs| MergedLog::new(logs, &result.key_events)),
             is_in_run_dir: false,
             shrink_command: shrink_command(result),
@@ -285,11 +303,12 @@ fn damage_views(result: &RunResult) -> Vec<DamageView> {
         let first: usize = earlier.map(|other| other.violations.len()).sum();
         let example = check.violations.first();
         let example = example.map(|violation| {
-            // Any of the last lines of a process may give the cause of its exit.
-            let is_exit = matches!(violation.kind, crate::result::ViolationKind::Exit { .. });
+            // Any quoted line of a process may give the cause.
+            let quotes_output = check.property == "converged"
+                || matches!(violation.kind, crate::result::ViolationKind::Exit { .. });
             let lines = violation.message.lines();
             lines
-                .take(if is_exit { usize::MAX } else { 2 })
+                .take(if quotes_output { usize::MAX } else { 2 })
                 .map(sanitize)
         });
         DamageView {

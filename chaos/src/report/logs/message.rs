@@ -15,6 +15,8 @@ const MAX_CHARS: usize = 500;
 const TEMPLATE_WORDS: usize = 12;
 /// A timestamp or a level is looked for among this many leading tokens.
 const HEADER_TOKENS: usize = 6;
+/// A leading decimal number in this range is a Unix time.
+const UNIX_SECONDS: std::ops::Range<f64> = 1e9..4e9;
 
 /// The customary keys of structured logs.
 const MESSAGE_KEYS: [&str; 5] = ["msg", "message", "@message", "event", "MESSAGE"];
@@ -24,7 +26,7 @@ const ORIGIN_KEYS: [&str; 4] = ["caller", "logger", "source", "stacktrace"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(in crate::report) enum Severity {
+pub(crate) enum Severity {
     Debug,
     Info,
     Warning,
@@ -32,7 +34,7 @@ pub(in crate::report) enum Severity {
 }
 
 #[derive(Debug)]
-pub(in crate::report) struct Message {
+pub(crate) struct Message {
     /// Sanitized, and without the line's own timestamp.
     pub text: String,
     /// The length of the text before the fields of a structured line.
@@ -65,6 +67,12 @@ impl Message {
         })
     }
 
+    pub fn is_in_stack_trace(&self) -> bool {
+        starts_stack_trace(&self.text)
+            || self.text.starts_with("Traceback (")
+            || self.text.starts_with("  ")
+    }
+
     /// The text without the fields of a structured line.
     pub fn headline(&self) -> &str {
         &self.text[..self.headline_bytes]
@@ -94,6 +102,14 @@ fn without_timestamp(line: &str) -> &str {
         let mut pairs = bytes.iter().zip(b"00:00:00");
         pairs.all(|(byte, shape)| byte == shape || (*shape == b'0' && byte.is_ascii_digit()))
     };
+    if let Some((first, rest)) = line.split_once(' ')
+        && first.contains('.')
+        && first
+            .parse()
+            .is_ok_and(|seconds| UNIX_SECONDS.contains(&seconds))
+    {
+        return rest.trim_start();
+    }
     let mut end = 0;
     for token in line.split_inclusive(' ').take(HEADER_TOKENS) {
         end += token.len();

@@ -18,7 +18,7 @@ use super::text::sanitize;
 use crate::history::output_index::{IndexEntry, began_us, read_index};
 use crate::result::RunResult;
 use message::Message;
-pub(super) use message::Severity;
+pub(crate) use message::Severity;
 
 /// Bytes read from all logs of a violated run, and of any other run.
 const MAX_BYTES_IF_VIOLATED: u64 = 24 << 20;
@@ -29,7 +29,7 @@ const MIN_BYTES_PER_LINE: u64 = 48;
 const LINE_REST_BYTES: u64 = 8 << 10;
 
 #[derive(Debug, Default)]
-pub(super) struct Logs {
+pub(crate) struct Logs {
     pub sources: Vec<Source>,
     /// In time order.
     pub lines: Vec<LogLine>,
@@ -39,7 +39,7 @@ pub(super) struct Logs {
 
 /// One log file.
 #[derive(Debug, Serialize)]
-pub(super) struct Source {
+pub(crate) struct Source {
     pub node: String,
     /// `s1`, or `s1/sentinel` for a named process.
     pub label: String,
@@ -48,7 +48,7 @@ pub(super) struct Source {
 }
 
 #[derive(Debug)]
-pub(super) struct LogLine {
+pub(crate) struct LogLine {
     /// Negative before the run.
     pub at_us: i64,
     /// Index in [`Logs::sources`].

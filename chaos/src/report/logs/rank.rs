@@ -145,6 +145,13 @@ fn candidates<'a>(logs: &'a Logs, course: &Course) -> Vec<Pick<'a>> {
     candidates
 }
 
+impl LogLine {
+    /// How much the line's wording suggests harm to data or a change of role. Negative for routine lines.
+    pub(crate) fn interest(&self) -> f64 {
+        content(self).0
+    }
+}
+
 /// The score for what a line says, and the term that decided it.
 fn content(line: &LogLine) -> (f64, Option<&'static str>) {
     let headline = line.message.headline();

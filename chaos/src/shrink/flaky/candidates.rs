@@ -13,13 +13,13 @@ use std::time::Duration;
 
 use paxosctl_text::count;
 
-use super::failpoints;
 use super::repeat::{is_repeatable, recovery_gap, repeated, span, traffic_end};
 use super::rewrite::{
     Naming, as_happened, by_events, by_name, pruned, retargeted, round_up, start, whole_millis,
     with_faults,
 };
 use super::trace::{Firing, Trace};
+use super::{failpoints, milder};
 use crate::fault::pause::PAUSE;
 use crate::fault::{NodeSelector, Partition, PartitionShape, Selector};
 use crate::plan::{Fault, Plan, TriggerEvent};
@@ -59,6 +59,12 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
         longest,
         found: failpoints::each_alone(plan, trace),
     };
+    // Fewer clients or servers may violate an expectation by themselves.
+    if !trace.is_expectation {
+        generator
+            .found
+            .extend(milder::candidates(plan, plan.faults.len() <= SMALL));
+    }
     generator.windows();
     generator.removals();
     generator.less_traffic();

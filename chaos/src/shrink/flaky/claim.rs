@@ -54,6 +54,10 @@ impl<'a> ClaimGuard<'a> {
             running: BTreeMap::new(),
         }
     }
+
+    pub(crate) fn admits(&self, plan: &Plan, trace: &Trace) -> bool {
+        excesses(plan, trace, &self.original).is_subset(&self.allowed)
+    }
 }
 
 impl Runner for ClaimGuard<'_> {
@@ -65,7 +69,7 @@ impl Runner for ClaimGuard<'_> {
     fn wait(&mut self, deadline: Duration) -> Option<(usize, Trial)> {
         let (id, trial) = self.runner.wait(deadline)?;
         if let (Some(plan), Trial::Failed(trace)) = (self.running.remove(&id), &trial)
-            && !excesses(&plan, trace, &self.original).is_subset(&self.allowed)
+            && !self.admits(&plan, trace)
         {
             return Some((id, Trial::Passed));
         }

@@ -15,6 +15,7 @@
 mod candidates;
 mod claim;
 mod failpoints;
+mod milder;
 mod reliable;
 mod repeat;
 mod rewrite;
@@ -27,7 +28,10 @@ mod trace;
 use std::time::Duration;
 
 pub use claim::ClaimGuard;
+pub(crate) use milder::Crash;
 pub use reliable::reduce_reliable;
+pub(crate) use repeat::traffic_end;
+pub(crate) use rewrite::{whole_millis, with_faults};
 pub use signature::Signature;
 pub use trace::Trace;
 

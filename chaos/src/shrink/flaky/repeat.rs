@@ -16,7 +16,7 @@ const MIN_GAP: Duration = Duration::from_millis(300);
 const MAX_GAP: Duration = Duration::from_secs(10);
 const MAX_ROUNDS: u32 = 200;
 
-pub(super) fn traffic_end(plan: &Plan) -> Duration {
+pub(crate) fn traffic_end(plan: &Plan) -> Duration {
     let ends = plan.traffic.iter().map(|traffic| traffic.ends());
     ends.max().unwrap_or_default()
 }

@@ -61,7 +61,7 @@ pub(super) fn pruned_after_prefix(plan: &Plan, trace: &Trace) -> Plan {
 }
 
 /// The plan with these faults only.
-pub(super) fn with_faults(plan: &Plan, faults: Vec<Fault>) -> Plan {
+pub(crate) fn with_faults(plan: &Plan, faults: Vec<Fault>) -> Plan {
     let mut plan = Plan {
         faults,
         random: Vec::new(),
@@ -78,7 +78,7 @@ pub(super) fn round_up(time: Duration) -> Duration {
     Duration::from_millis((time.as_millis() as u64).div_ceil(100) * 100)
 }
 
-pub(super) fn whole_millis(time: Duration) -> Duration {
+pub(crate) fn whole_millis(time: Duration) -> Duration {
     Duration::from_millis(time.as_millis() as u64)
 }
 

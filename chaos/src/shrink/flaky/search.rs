@@ -6,6 +6,7 @@ use std::time::Duration;
 use paxosctl_text::count;
 
 use super::candidates::{SMALL, candidates, setup_size};
+use super::milder::harshness;
 use super::repeat::traffic_end;
 use super::rewrite::{pruned, pruned_after_prefix, round_up, with_faults};
 use super::{Limits, Minimization, Runner, Trace, Trial, reseeded};
@@ -89,7 +90,8 @@ impl Entry {
         let size = 1.5 * faults.ln_1p()
             + 0.15 * faults
             + 0.5 * traffic.ln_1p()
-            + 0.1 * setup_size(&self.plan) as f64;
+            + 0.1 * setup_size(&self.plan) as f64
+            + harshness(&self.plan);
         let idle = IDLE_PENALTY * f64::from(self.idle) / f64::from(self.failed.max(1));
         rate.min(GOOD_RATE).ln() + 0.1 * rate - size - 0.1 * seconds.ln_1p() - idle
     }
@@ -189,8 +191,13 @@ impl Search<'_> {
         (plan.faults.iter_mut()).for_each(|fault| (fault.line, fault.drawn_by) = (0, None));
         plan.traffic.iter_mut().for_each(|traffic| traffic.line = 0);
         plan.source.clear();
-        let key = serde_json::to_string(&(&plan.faults, &plan.traffic, setup_size(&plan)))
-            .expect("a plan is JSON");
+        let key = serde_json::to_string(&(
+            &plan.faults,
+            &plan.traffic,
+            setup_size(&plan),
+            plan.cluster.servers,
+        ))
+        .expect("a plan is JSON");
         *self.known.entry(key).or_insert_with(|| {
             self.entries.push(Entry {
                 plan,

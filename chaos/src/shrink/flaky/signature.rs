@@ -76,7 +76,7 @@ fn has_crash(result: &RunResult) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::result::{CheckResult, Outcome, Violation};
+    use crate::result::{CheckResult, Outcome, Stack, Violation};
 
     fn result(violated: &[(&str, &str)]) -> RunResult {
         let check = |(check, message): &(&str, &str)| CheckResult {
@@ -125,6 +125,33 @@ mod tests {
             let trace = signature.trace(&result(&second));
             assert_eq!(trace.is_some(), is_same, "{first:?} {second:?}");
         }
+    }
+
+    #[test]
+    fn a_failpoint_is_minimized_for_the_divergence_that_it_causes() {
+        let mut both = result(&[("linearizable", "stale"), ("converged", "differ")]);
+        let signature = Signature::new(&both, Some("linearizable")).expect("violated");
+        assert_eq!(signature.likelier_symptom(&both), None);
+        let stack = |at_us: u64| Stack {
+            fault: String::new(),
+            server: String::new(),
+            thread: at_us.to_string(),
+            at_us,
+            frames: Vec::new(),
+        };
+        both.simulation.get_or_insert_default().failpoints = [10, 80, 101, 105].map(stack).into();
+        assert_eq!(
+            signature
+                .likelier_symptom(&both)
+                .as_ref()
+                .map(Signature::check),
+            Some("converged")
+        );
+        both.checks[0].violations[0].at_us = Some(100);
+        assert_eq!(
+            Vec::from_iter(both.stacks().iter().map(|it| it.at_us)),
+            [101, 80, 105, 10]
+        );
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::fs;
 
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::report::Confirmation;
-use paxosctl_engine::result::{RunResult, Verdict};
+use paxosctl_engine::result::{Explanation, RunResult, Verdict};
 use paxosctl_engine::shrink::flaky::Signature;
 use paxosctl_engine::under_test::ExecutionMode;
 
@@ -40,10 +40,8 @@ impl Session<'_> {
             let mut real_time = None;
             if let Some(path) = &finding.plan {
                 let plan = plans::load(&self.dir.join(path)).map_err(Failure::invalid_plan)?;
-                let simulated = plan
-                    .has_failpoints()
-                    .then(|| self.run_once(&plan, ExecutionMode::Simulation))
-                    .transpose()?;
+                let simulated =
+                    RunResult::saved_in(&self.dir.join(path).with_file_name(Explanation::RUN_DIR));
                 self.explorer.report_mut().findings[index].stacks = simulated
                     .iter()
                     .flat_map(RunResult::stacks)
@@ -51,7 +49,15 @@ impl Session<'_> {
                     .collect();
                 if real_time_refusal(&plan).is_none() {
                     self.progress.event(&format!("running {path} in real time"));
-                    real_time = self.rate_in_real_time(&plan, &finding.signature)?;
+                    // The minimization may have preserved another symptom.
+                    let other = simulated
+                        .as_ref()
+                        .filter(|it| Signature::with_key(it, &finding.signature).is_none())
+                        .and_then(|it| it.explanation.as_ref());
+                    real_time = self.rate_in_real_time(
+                        &plan,
+                        other.map_or(&finding.signature, |it| &it.check),
+                    )?;
                 }
             }
             *Confirmation::of(&mut self.explorer.report_mut().findings[index]) =
@@ -84,9 +90,16 @@ impl Session<'_> {
         Ok((!self.interrupt.is_set()).then_some(is_same))
     }
 
-    fn run_once(&mut self, plan: &Plan, mode: ExecutionMode) -> Result<RunResult, Failure> {
+    fn run_once(&mut self, plan: &Plan) -> Result<RunResult, Failure> {
         let dir = self.storage.work_dir("minimized");
-        let checked = unattended::run(plan, mode, &dir, self.interrupt, None, CoverageUse::None)?;
+        let checked = unattended::run(
+            plan,
+            ExecutionMode::Processes,
+            &dir,
+            self.interrupt,
+            None,
+            CoverageUse::None,
+        )?;
         storage::remove(&dir);
         Ok(checked.result)
     }
@@ -98,7 +111,7 @@ impl Session<'_> {
     ) -> Result<Option<[u32; 2]>, Failure> {
         let mut runs = 0;
         for _ in (0..MAX_REAL_RUNS).take_while(|_| !self.interrupt.is_set()) {
-            let result = self.run_once(plan, ExecutionMode::Processes)?;
+            let result = self.run_once(plan)?;
             if Signature::with_key(&result, signature).is_some() {
                 return Ok(Some([1, runs + 1]));
             }

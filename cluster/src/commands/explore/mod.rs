@@ -67,9 +67,7 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
         seconds => format!("{seconds}s"),
     };
     report.command = format!("paxosctl explore {system} --for {lasts} --seed {seed}{options}");
-    if let Some(runs) = args.runs {
-        report.command += &format!(" --runs {runs}");
-    }
+    report.command += &limits(args);
 
     let interrupt = Interrupt::install()?;
     let mut session = Session::new(explorer, args, &dir, &interrupt);
@@ -159,6 +157,19 @@ fn options(args: &ExploreArgs) -> String {
         (args.workload.as_ref()).map(|workload| format!(" --workload {workload}")),
         args.servers.map(|servers| format!(" --servers {servers}")),
         (args.failover).map(|time| format!(" --failover {}s", time.as_secs_f64())),
+    ];
+    options.into_iter().flatten().collect()
+}
+
+/// The options that bound the effort, each with a leading space.
+fn limits(args: &ExploreArgs) -> String {
+    let options = [
+        args.runs.map(|runs| format!(" --runs {runs}")),
+        args.jobs.map(|jobs| format!(" --jobs {jobs}")),
+        args.fail_fast.then(|| " --fail-fast".to_owned()),
+        args.no_shrink.then(|| " --no-shrink".to_owned()),
+        args.shrink_for
+            .map(|time| format!(" --shrink-for {}s", time.as_secs_f64())),
     ];
     options.into_iter().flatten().collect()
 }

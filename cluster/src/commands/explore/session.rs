@@ -42,7 +42,7 @@ pub(super) struct Session<'a> {
     pub dir: &'a Path,
     pub interrupt: &'a Interrupt,
     pub storage: Storage,
-    args: &'a ExploreArgs,
+    pub args: &'a ExploreArgs,
     budget: Budget,
     scheduler: Scheduler,
     jobs: Vec<Job>,

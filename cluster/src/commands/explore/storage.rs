@@ -6,7 +6,7 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::{MetadataExt, symlink};
+
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::explore::PASSING_DIR;
@@ -22,6 +22,7 @@ use crate::program::exit::Failure;
 use crate::program::output::note;
 use crate::program::private_fs;
 use crate::program::state::RunDir;
+use crate::program::state::tree::{copy, size};
 
 /// The subdirectory of the saved runs.
 pub(super) const RUNS: &str = "runs";
@@ -169,36 +170,5 @@ pub(super) fn supersede(dir: &Path) -> Result<(), Failure> {
         "the earlier result of this shard no longer counts; it is now in {}",
         aside.display()
     ));
-    Ok(())
-}
-
-/// The bytes that a directory's files take, or would take in a copy.
-fn size(dir: &Path) -> u64 {
-    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    let sizes = entries.map(|entry| match entry.metadata() {
-        Ok(metadata) if metadata.is_dir() => size(&entry.path()),
-        Ok(metadata) => metadata.len().max(metadata.blocks() * 512),
-        Err(_) => 0,
-    });
-    sizes.sum()
-}
-
-/// Copies directories, files and links. Sockets are left out, and so is what a server made unreadable.
-fn copy(from: &Path, to: &Path) -> io::Result<()> {
-    private_fs::make_dir(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let (kind, from, to) = (entry.file_type()?, entry.path(), to.join(entry.file_name()));
-        let copied = match kind {
-            _ if kind.is_dir() => copy(&from, &to),
-            _ if kind.is_symlink() => fs::read_link(&from).and_then(|target| symlink(target, to)),
-            _ if kind.is_file() => fs::copy(&from, &to).map(drop),
-            _ => Ok(()),
-        };
-        match copied {
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
-            copied => copied?,
-        }
-    }
     Ok(())
 }

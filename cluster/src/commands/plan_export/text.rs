@@ -144,6 +144,8 @@ pub(super) fn plan(
         random: Vec::new(),
         stalls: None,
         prepare_for: Vec::new(),
+        regression: None,
+        faults_until: None,
         events: Default::default(),
         release: Default::default(),
         fail_fast: false,

@@ -49,7 +49,7 @@ impl PlannedRun {
     }
 
     /// This run with its seed and number advanced.
-    fn with_seed_offset(&self, offset: u64) -> PlannedRun {
+    pub(super) fn with_seed_offset(&self, offset: u64) -> PlannedRun {
         PlannedRun {
             seed: self
                 .seed

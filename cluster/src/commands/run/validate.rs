@@ -21,6 +21,7 @@ use crate::program::commands::reporting::Reports;
 use crate::program::exit::{Failure, PlanProblems};
 use crate::program::output::note;
 use crate::program::plans;
+use crate::program::process::trial;
 use crate::program::randomness::default_seed;
 use crate::program::state::{Clusters, Execution, RunDir, RunLocation, home};
 
@@ -40,23 +41,28 @@ impl RunRequest {
         Ok(())
     }
 
-    /// Loads all plans before anything starts, and reports all their errors together.
+    /// Loads all plans before anything starts, and reports all their errors together. `regression` is the value of that option.
     pub(in crate::program::commands) fn new(
         args: RunArgs,
+        regression: Option<u32>,
         clusters: Clusters,
     ) -> Result<RunRequest, Failure> {
         let shard = args.series.shard.filter(|_| !args.dry_run);
         let part = args.out.clone().zip(shard);
-        RunRequest::validate(args, clusters).inspect_err(|_| {
+        RunRequest::validate(args, regression, clusters).inspect_err(|_| {
             if let Some((out, shard)) = part {
                 shard::supersede(&series_dir(out, Some(shard)));
             }
         })
     }
 
-    fn validate(args: RunArgs, clusters: Clusters) -> Result<RunRequest, Failure> {
+    fn validate(
+        args: RunArgs,
+        regression: Option<u32>,
+        clusters: Clusters,
+    ) -> Result<RunRequest, Failure> {
         let plant = args.plant.as_deref().map(str::parse).transpose()?;
-        let runs = run_matrix(&args)?;
+        let runs = run_matrix(&args, regression)?;
         refuse_conflicts(&args, &runs)?;
         let (series, several) = (args.series, runs.is_series());
         let jobs = match args.jobs {
@@ -98,8 +104,17 @@ impl RunRequest {
 }
 
 /// Numbers and labels the runs of all plans.
-fn run_matrix(args: &RunArgs) -> Result<RunMatrix, Failure> {
-    let mut firsts = first_runs(args)?;
+fn run_matrix(args: &RunArgs, regression: Option<u32>) -> Result<RunMatrix, Failure> {
+    let mut firsts = first_runs(args, regression)?;
+    if args.runs == 1 && args.series.lasts.is_none() {
+        firsts = firsts
+            .iter()
+            .flat_map(|first| {
+                (0..repetitions(first, regression))
+                    .map(|offset| first.with_seed_offset(offset.into()))
+            })
+            .collect();
+    }
     let plans: Vec<Arc<Plan>> = firsts.iter().map(|first| first.written.clone()).collect();
     check_pinned(plans.iter().map(|plan| &**plan), &args.images)?;
     let mut runs_before: BTreeMap<(Arc<str>, &str), u64> = BTreeMap::new();
@@ -118,8 +133,24 @@ fn run_matrix(args: &RunArgs) -> Result<RunMatrix, Failure> {
     })
 }
 
+/// The number of runs of a plan. Warns if they are fewer than a regression test needs, or in another mode.
+fn repetitions(first: &PlannedRun, cap: Option<u32>) -> u32 {
+    let Some(test) = first.written.regression else {
+        return 1;
+    };
+    let runs = test.runs.min(cap.unwrap_or(1));
+    if runs < test.runs || test.is_simulated != first.mode.is_virtual() {
+        note(&format!(
+            "warning: {} may miss its bug without `--regression {}`",
+            sanitize(&first.label),
+            test.runs
+        ));
+    }
+    runs
+}
+
 /// The first run of each plan in each execution mode.
-fn first_runs(args: &RunArgs) -> Result<Vec<PlannedRun>, Failure> {
+fn first_runs(args: &RunArgs, regression: Option<u32>) -> Result<Vec<PlannedRun>, Failure> {
     let processes = match args.isolated {
         true => ExecutionMode::Isolated,
         false => ExecutionMode::Processes,
@@ -151,6 +182,7 @@ fn first_runs(args: &RunArgs) -> Result<Vec<PlannedRun>, Failure> {
         match loaded {
             Ok(mut plan_as_written) => {
                 plans::warn_about_checkout(&plan_as_written);
+                plan_as_written.faults_until = trial::faults_until();
                 if !args.dry_run && problems.is_empty() {
                     pin_images(&mut plan_as_written, &args.images)?;
                 }
@@ -162,7 +194,14 @@ fn first_runs(args: &RunArgs) -> Result<Vec<PlannedRun>, Failure> {
                     // Short enough to retype.
                     None => default_seed()? % 1_000_000,
                 };
-                for &mode in modes {
+                let is_simulated = regression
+                    .and(plan_as_written.regression)
+                    .is_some_and(|it| it.is_simulated);
+                for &mode in if is_simulated {
+                    &[ExecutionMode::Simulation]
+                } else {
+                    modes
+                } {
                     let mode = match mode {
                         // Power loss needs FUSE disks, which only isolated hosts have.
                         ExecutionMode::Processes if plan_as_written.needs_disks() => {

@@ -2,22 +2,26 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZero;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
+use paxosctl_engine::explain::Experimenter;
 use paxosctl_engine::plan::{self, Plan, Project, emit};
-use paxosctl_engine::result::RunResult;
+use paxosctl_engine::result::{Explanation, RunResult};
 use paxosctl_engine::run::image_options;
 use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::shrink::flaky::{self, ClaimGuard, Limits, Runner, Signature, Trial};
 use paxosctl_engine::shrink::{FailureRate, StopReason};
 use paxosctl_engine::under_test::ExecutionMode;
 
+use super::archive::{self, Archive};
 use super::runner::{SubprocessRunner, trace};
 use super::{SHRUNK_FILE, describe_plan, is_smaller, saved_result};
 use crate::program::commands::check_run;
 use crate::program::commands::event_format::count;
+use crate::program::commands::reporting::screen;
 use crate::program::commands::run::save::save_project;
 use crate::program::exit::Failure;
 use crate::program::state::RunDir;
@@ -26,6 +30,8 @@ const DEFAULT_TIME: Duration = Duration::from_secs(600);
 /// A run mostly waits, so there are two per core by default.
 const JOBS_PER_CORE: usize = 2;
 const MAX_DEFAULT_JOBS: usize = 8;
+/// The share of the time that is kept for the experiments on the minimized plan.
+const EXPERIMENT_SHARE: f64 = 0.25;
 
 /// Limits of a minimization, and the violation to keep.
 #[derive(Debug, Clone)]
@@ -44,6 +50,8 @@ pub(in crate::program::commands) struct MinimizeOptions {
     pub tries: Option<u32>,
     /// The parent of the runs' temporary directories.
     pub work_dir: PathBuf,
+    /// Whether the functions of simulated runs are compared.
+    pub observes_code: bool,
 }
 
 impl Default for MinimizeOptions {
@@ -58,6 +66,7 @@ impl Default for MinimizeOptions {
             runs: None,
             tries: None,
             work_dir: std::env::temp_dir(),
+            observes_code: true,
         }
     }
 }
@@ -74,6 +83,14 @@ impl MinimizeOptions {
             },
             false => defaults,
         }
+    }
+
+    /// Two clusters cannot share fixed ports.
+    fn jobs_for(&self, plan: &Plan) -> usize {
+        plan.cluster
+            .balancer_port
+            .or(plan.cluster.server_port)
+            .map_or(self.jobs, |_| 1)
     }
 
     fn signature_in(&self, result: &RunResult) -> Option<Signature> {
@@ -111,24 +128,55 @@ pub(in crate::program::commands) fn sample_rate(
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<Option<FailureRate>, Failure> {
     let (plan, result) = (check_run::saved_plan(dir)?, saved_result(dir)?);
-    let Some(signature) = options.signature_in(&result) else {
-        return Ok(None);
-    };
     let plan = Plan {
         seed: Some(result.seed),
         ..expand_random(&plan, result.seed)
     };
+    Ok(
+        measure_rate(&plan, &result, 0..options.jobs as u32, options, stop)
+            .ok()
+            .flatten(),
+    )
+}
+
+/// Counts the runs of a plan that fail as `result` did, at these offsets from its seed. `None` unless they all end within the time.
+///
+/// # Errors
+/// No run could be started.
+pub(in crate::program::commands) fn measure_rate(
+    plan: &Plan,
+    result: &RunResult,
+    offsets: Range<u32>,
+    options: &MinimizeOptions,
+    stop: &(dyn Fn() -> bool + Sync),
+) -> Result<Option<FailureRate>, Failure> {
+    let Some(signature) = options.signature_in(result) else {
+        return Ok(None);
+    };
     let mut runner = SubprocessRunner::new(&signature, result.world, &options.work_dir, stop);
-    (0..options.jobs).for_each(|id| runner.start(id, &flaky::reseeded(&plan, id as u32)));
+    let mut unstarted = offsets
+        .clone()
+        .map(|offset| (offset as usize, flaky::reseeded(plan, offset)));
+    unstarted
+        .by_ref()
+        .take(options.jobs_for(plan))
+        .for_each(|(id, plan)| runner.start(id, &plan));
     let mut rate = FailureRate { failed: 0, runs: 0 };
-    for _ in 0..options.jobs {
+    for _ in offsets {
         let Some((_, trial)) = runner.wait(options.time) else {
             return Ok(None);
         };
-        rate.runs += 1;
+        rate.runs += u32::from(!matches!(trial, Trial::Void));
         rate.failed += u32::from(matches!(trial, Trial::Failed(_)));
+        if let Some((id, plan)) = unstarted.next() {
+            runner.start(id, &plan);
+        }
     }
-    Ok(Some(rate))
+    runner
+        .failure
+        .take()
+        .filter(|_| rate.runs == 0)
+        .map_or(Ok(Some(rate)), Err)
 }
 
 /// Minimizes the plan of a violated run, and saves the result in the run's directory. After `stop`, the result is the
@@ -172,17 +220,22 @@ pub(in crate::program::commands) fn minimize_run(
         }
         None => (plan, project.clone()),
     };
-    // Two clusters cannot share fixed ports.
-    let has_ports = plan
-        .cluster
-        .balancer_port
-        .or(plan.cluster.server_port)
-        .is_some();
-    let mut limits = Limits::new(options.time, if has_ports { 1 } else { options.jobs });
+    let mut limits = Limits::new(
+        options.time.mul_f64(1.0 - EXPERIMENT_SHARE),
+        options.jobs_for(&plan),
+    );
     (limits.runs, limits.tries) = (options.runs, options.tries);
     limits.soft_time = options.soft_time;
     limits.is_deterministic = result.world.is_virtual();
+    let archive = Archive::default();
     let mut runner = SubprocessRunner::new(&signature, result.world, &options.work_dir, stop);
+    runner.archive = Some(&archive);
+    runner.observes_code = options.observes_code
+        && limits.is_deterministic
+        && plan
+            .system
+            .description()
+            .is_some_and(|it| it.maelstrom.is_none());
     let mut guard = ClaimGuard::new(&plan, result.seed, &original, &mut runner);
     let found = flaky::minimize(&plan, result.seed, &original, &limits, &mut guard, progress);
     let found = flaky::reduce_reliable(found, &limits, &mut guard, progress);
@@ -250,12 +303,13 @@ pub(in crate::program::commands) fn minimize_run(
         .map_or_else(String::new, |evidence| {
             format!("on a corrected system it may be inconclusive: {evidence}\n")
         });
+    let run = archive.take(&small);
     let mut small = match runner.inconclusive(&small, "traffic") {
         Some(_) => without_traffic_minimums(small),
         None => small,
     };
     let (mut flags, mut remarks) = (result.world.option().to_owned(), String::new());
-    if let Some((saved, project)) = project.zip(own_project) {
+    if let Some((saved, project)) = project.zip(own_project.as_ref()) {
         save_project(dir, &saved)?;
         small.source = project.portable(&small);
         if !images.is_empty() {
@@ -270,10 +324,33 @@ pub(in crate::program::commands) fn minimize_run(
         remarks += "# In another directory or after a rebuild, this seed has another schedule: use `--runs`.\n";
     }
     let path = dir.path().join(SHRUNK_FILE);
-    dir.save(
-        &path,
-        &format!("# Violates `{check}`: {rate}.\n{remarks}{}", small.source),
-    )?;
+    let text = format!("# Violates `{check}`: {rate}.\n{remarks}{}", small.source);
+    archive::remove_saved(dir)?;
+    dir.save(&path, &text)?;
+    let plan = expand_random(&plan, result.seed);
+    let mut diagnosis = String::new();
+    if let Some(mut run) = run {
+        limits.time = if stop() { Duration::ZERO } else { options.time };
+        let runner = &mut ClaimGuard::new(&plan, result.seed, &original, &mut runner);
+        let found = Experimenter {
+            runner,
+            samples: &archive.samples,
+            limits: &limits,
+            progress,
+        }
+        .explain(&plan, &run.read(), found.rate);
+        run.result.explanation = Some(Explanation {
+            check: check.to_owned(),
+            plan_crc32c: crc32c::crc32c(text.as_bytes()),
+            ..found
+        });
+        let saved = run.save(dir, own_project.as_ref(), &flags)?;
+        diagnosis = format!(
+            "\n{}\nits report: {}/report.html\n",
+            saved.diagnosis(screen()),
+            saved.run_dir.as_deref().unwrap_or_default()
+        );
+    }
     let status = match found.ending {
         StopReason::Minimal => "no smaller plan fails about as often",
         StopReason::OutOfRuns if options.runs.is_some() => {
@@ -288,8 +365,8 @@ pub(in crate::program::commands) fn minimize_run(
         runs if runs == 0 || depends_on_seed => rate.clone(),
         _ => found.rate.to_string(),
     };
-    let plan = expand_random(&plan, result.seed);
-    minimized.text = describe_plan(&plan, &small, &outcome, &path, &flags)
+    minimized.text = diagnosis
+        + &describe_plan(&plan, &small, &outcome, &path, &flags)
         + &format!("{others}the saved plan {measured}\n{caveat}");
     let faults = count(small.faults.len(), "fault");
     minimized.summary = match is_smaller(&small, &plan) {

@@ -10,13 +10,16 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use paxosctl_engine::history::Line;
-use paxosctl_engine::plan::{Plan, emit};
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::plan::emit::unseeded;
 use paxosctl_engine::result::{Outcome, RunResult, Verdict};
 use paxosctl_engine::shrink::flaky::{Runner, Signature, Trace, Trial};
 use paxosctl_engine::under_test::ExecutionMode;
 
+use super::archive::{Archive, FinishedRun};
 use crate::program::commands::subprocess_run::SubprocessRun;
 use crate::program::exit::Failure;
+use crate::program::process::trial;
 use crate::program::state::RunDir;
 
 /// Interval at which runs and the stop flag are polled.
@@ -24,14 +27,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Time for a cancelled run to end its cluster, after which it is killed.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The text of a plan without its seed, and the seed.
-type RunKey = (String, Option<u64>);
+/// The text of a plan without its seed, the seed, and the early end of its faults.
+type RunKey = (String, Option<u64>, Option<Duration>);
 
-fn unseeded(plan: &Plan) -> String {
-    emit::yaml(&Plan {
-        seed: None,
-        ..plan.clone()
-    })
+fn key(plan: &Plan) -> RunKey {
+    (unseeded(plan), plan.seed, plan.faults_until)
 }
 
 pub(super) struct SubprocessRunner<'a> {
@@ -41,7 +41,7 @@ pub(super) struct SubprocessRunner<'a> {
     stop: &'a dyn Fn() -> bool,
     began: Instant,
     /// By id. A run that could not be started has its error.
-    running: BTreeMap<usize, (RunKey, Result<SubprocessRun, Failure>)>,
+    running: BTreeMap<usize, (Plan, Result<SubprocessRun, Failure>)>,
     /// The outcomes of the simulated runs, which need no repetition.
     simulated: BTreeMap<RunKey, Trial>,
     /// The runs that were answered from `simulated`, and not awaited yet.
@@ -54,6 +54,9 @@ pub(super) struct SubprocessRunner<'a> {
     pub failure: Option<Failure>,
     /// Number of runs that were violated in another way.
     pub other_violations: u32,
+    pub archive: Option<&'a Archive>,
+    /// Whether simulated runs report the functions that they reach.
+    pub observes_code: bool,
 }
 
 impl<'a> SubprocessRunner<'a> {
@@ -76,6 +79,8 @@ impl<'a> SubprocessRunner<'a> {
             inconclusive: BTreeMap::new(),
             failure: None,
             other_violations: 0,
+            archive: None,
+            observes_code: false,
         }
     }
 
@@ -95,9 +100,12 @@ impl<'a> SubprocessRunner<'a> {
         self.inconclusive.get(&key).map(String::as_str)
     }
 
-    fn trial(&mut self, source: String, mut ended: SubprocessRun) -> Result<Trial, Failure> {
+    fn trial(&mut self, plan: Plan, mut ended: SubprocessRun) -> Result<Trial, Failure> {
         let (result, dir) = ended.finish()?;
-        if !matches!(result.verdict, Verdict::CouldNotRun | Verdict::Interrupted) {
+        let source = unseeded(&plan);
+        if plan.faults_until.is_none()
+            && !matches!(result.verdict, Verdict::CouldNotRun | Verdict::Interrupted)
+        {
             let open = result.checks.iter();
             for check in open.filter(|check| check.outcome == Outcome::Inconclusive) {
                 let key = (source.clone(), check.property.clone());
@@ -110,10 +118,21 @@ impl<'a> SubprocessRunner<'a> {
             (Verdict::CouldNotRun, _) => Err(Failure::Cluster(result.reason_texts().join("; "))),
             (Verdict::Interrupted, _) => Ok(Trial::Void),
             (_, None) if result.is_undecided_by_starvation() => Ok(Trial::Void),
-            (_, Some(trace)) => Ok(Trial::Failed(trace)),
-            (verdict, None) => {
-                self.other_violations += u32::from(verdict == Verdict::Violated);
-                Ok(Trial::Passed)
+            (verdict, trace) => {
+                self.other_violations += u32::from(trace.is_none() && verdict == Verdict::Violated);
+                if let Some(archive) = self.archive {
+                    archive.add(
+                        FinishedRun {
+                            plan,
+                            result,
+                            dir,
+                            _process: ended,
+                        },
+                        self.signature.check(),
+                        trace.as_ref(),
+                    );
+                }
+                Ok(trace.map_or(Trial::Passed, Trial::Failed))
             }
         }
     }
@@ -134,12 +153,16 @@ pub(super) fn trace(signature: &Signature, result: &RunResult, dir: &RunDir) -> 
 
 impl Runner for SubprocessRunner<'_> {
     fn start(&mut self, id: usize, plan: &Plan) {
-        let key = (unseeded(plan), plan.seed);
-        if let Some(trial) = self.simulated.get(&key) {
+        if let Some(trial) = self.simulated.get(&key(plan)) {
             return self.repeated.push((id, trial.clone()));
         }
-        let run = SubprocessRun::start(&plan.source, self.mode, self.work_dir, |_| {});
-        self.running.insert(id, (key, run));
+        let run = SubprocessRun::start(&plan.source, self.mode, self.work_dir, |command| {
+            command.args(self.observes_code.then_some("--coverage"));
+            if let Some(time) = plan.faults_until {
+                trial::set_faults_until(command, time);
+            }
+        });
+        self.running.insert(id, (plan.clone(), run));
     }
 
     fn wait(&mut self, deadline: Duration) -> Option<(usize, Trial)> {
@@ -150,8 +173,9 @@ impl Runner for SubprocessRunner<'_> {
             let ended = self.running.iter_mut().find_map(|(id, (_, run))| {
                 (run.as_mut().map_or(true, SubprocessRun::has_ended)).then_some(*id)
             });
-            if let Some((id, (key, run))) = ended.and_then(|id| self.running.remove_entry(&id)) {
-                let trial = run.and_then(|run| self.trial(key.0.clone(), run));
+            if let Some((id, (plan, run))) = ended.and_then(|id| self.running.remove_entry(&id)) {
+                let key = key(&plan);
+                let trial = run.and_then(|run| self.trial(plan, run));
                 if let Ok(known @ (Trial::Passed | Trial::Failed(_))) = &trial
                     && self.mode.is_virtual()
                 {

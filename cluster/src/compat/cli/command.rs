@@ -123,6 +123,7 @@ impl CliCommand {
         use working::CliCommand as Working;
         match self {
             Self::Run(args) => Working::Run {
+                regression: None,
                 args,
                 debugger: Default::default(),
             },

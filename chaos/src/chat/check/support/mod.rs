@@ -111,6 +111,8 @@ impl TestHistory {
                 random: Vec::new(),
                 stalls: None,
                 prepare_for: Vec::new(),
+                regression: None,
+                faults_until: None,
                 events: Default::default(),
                 release: Default::default(),
                 fail_fast: false,

@@ -33,7 +33,7 @@ function faultRows() {
   return Math.max(1, ...rows);
 }
 
-const flags = () => timeline.marks.length > 0 ? FLAGS : 0;
+const flags = () => (timeline.marks.length > 0 ? FLAGS : 0) + data.milestones.length * FLAGS;
 
 function drawFaults(context, height) {
   const placed = rowsOfBands(context).filter((band) => band.visible);
@@ -77,7 +77,18 @@ function flagsInView(context) {
   return found;
 }
 
+function drawMilestones(context) {
+  context.fillStyle = colours.text;
+  data.milestones.forEach(([at, name], row) => {
+    const x = xOf(at), width = context.measureText(name).width;
+    // The earlier label is left of its line, where the later line cannot cross it.
+    const isLeft = x + width + 5 > right() || (row + 1 < data.milestones.length && x - width - 5 > GUTTER);
+    if (x >= GUTTER && x <= right()) context.fillText(name, isLeft ? x - width - 5 : x + 5, flags() - (row + 0.5) * FLAGS);
+  });
+}
+
 function drawFlags(context) {
+  drawMilestones(context);
   const found = flagsInView(context);
   context.textAlign = "center";
   for (const { x, text, width } of found) {

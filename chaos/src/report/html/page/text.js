@@ -77,14 +77,21 @@ function showPlan() {
 }
 
 function showTables() {
-  byId("tables").append(...data.sheets.map((sheet) => {
+  const section = (sheet) => {
     const side = (column) => sheet.right.includes(column) ? "right" : "";
     const head = element("tr", {}, ...sheet.header.map((name, column) => element("th", { class: side(column) }, name)));
     const rows = sheet.rows.map((row) => element("tr", {}, ...row.map((entry, column) =>
       element("td", { class: `${side(column)} ${entry.tone}` }, entry.text))));
     return element("section", {}, element("h2", {}, sheet.title), element("div", { class: "scroll" },
       element("table", {}, element("thead", {}, head), element("tbody", {}, ...rows))));
-  }));
+  };
+  byId("tables").append(...data.sheets.map(section));
+  const [conclusions, events] = data.explanation ?? [];
+  if (conclusions?.length > 0) {
+    byId("explanation").append(element("section", {}, element("h2", {}, "What the failure needs"),
+      element("ul", { class: "remarks" }, ...conclusions.map((text) => element("li", {}, text)))));
+  }
+  if (events?.rows.length > 0) byId("explanation").append(section(events));
   byId("again").append(element("div", {}, "reproduce: ", element("code", {}, data.command)));
   if (data.run_dir) byId("again").append(element("div", {}, "run directory: ", element("code", {}, data.run_dir)));
 }

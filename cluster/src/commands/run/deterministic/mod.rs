@@ -34,6 +34,7 @@ use crate::program::backend::external;
 use crate::program::commands::check_run::{self, CheckedRun};
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
+use crate::program::process::trial::is_trial;
 use crate::program::progress::{RunProgress, Update};
 use crate::program::state::{Execution, RunDir, RunLocation, code};
 pub use inside::serve_simulation;
@@ -204,8 +205,10 @@ impl DeterministicRun<'_> {
             ),
         };
         checked.code = reached.into_iter().map(code::program_run).collect();
-        if let CoverageUse::Report = self.coverage {
-            report_coverage(&mut checked, &dir)?;
+        match self.coverage {
+            CoverageUse::Report if is_trial() => code::save_calls(&checked.code, dir.path()),
+            CoverageUse::Report => report_coverage(&mut checked, &dir)?,
+            CoverageUse::None | CoverageUse::Search(_) => {}
         }
         if self.original.is_some() {
             // The plan's recorded path may lead to another checkout.

@@ -1,0 +1,74 @@
+//! Explains a minimized failure by experiment: it varies the plan, heals it early, and compares failing with passing runs.
+//!
+//! The runs of the minimization count too. Its passing runs are near misses, since each differs from a failing plan in one respect.
+
+mod contrast;
+mod fisher;
+mod no_return;
+mod sample;
+#[cfg(test)]
+mod tests;
+mod variants;
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+pub use sample::{FunctionCall, Sample, SavedRun};
+
+use crate::plan::Plan;
+use crate::result::Explanation;
+use crate::shrink::FailureRate;
+use crate::shrink::flaky::{ClaimGuard, Limits, Runner};
+
+/// Runs the experiments. Its runner must add each completed run to `samples`.
+pub struct Experimenter<'a, 'r> {
+    pub runner: &'a mut ClaimGuard<'r>,
+    pub samples: &'a RefCell<Vec<Sample>>,
+    pub limits: &'a Limits,
+    pub progress: &'a mut dyn FnMut(&str),
+}
+
+impl Experimenter<'_, '_> {
+    /// Explains `run`, a failing run of the plan to which `original` was minimized. `rate` is that plan's rate over other seeds.
+    pub fn explain(&mut self, original: &Plan, run: &SavedRun, rate: FailureRate) -> Explanation {
+        let bisects = self.limits.is_deterministic && run.plan.stalls.is_none();
+        let left = self.limits.time.saturating_sub(self.runner.now());
+        let point_of_no_return = bisects
+            .then(|| self.point_of_no_return(run, self.limits.time - left / 2))
+            .flatten();
+        let experiments = self.try_variants(original, run.plan, rate);
+        let samples = self.samples.borrow();
+        let admitted = samples.iter().filter(|it| {
+            it.trace()
+                .is_none_or(|trace| self.runner.admits(&it.plan, trace))
+        });
+        Explanation {
+            rate: [rate.failed, rate.runs],
+            experiments,
+            point_of_no_return,
+            ..contrast::compare(run, admitted)
+        }
+    }
+
+    /// Runs the plans, and returns whether all ended by the deadline.
+    fn run_all(&mut self, plans: &[Plan], deadline: Duration) -> bool {
+        if self.runner.now() >= deadline {
+            return plans.is_empty();
+        }
+        let mut unstarted = plans.iter().enumerate();
+        unstarted
+            .by_ref()
+            .take(self.limits.jobs)
+            .for_each(|(id, plan)| self.runner.start(id, plan));
+        for _ in plans {
+            if self.runner.wait(deadline).is_none() {
+                self.runner.cancel();
+                return false;
+            }
+            if let Some((id, plan)) = unstarted.next() {
+                self.runner.start(id, plan);
+            }
+        }
+        true
+    }
+}

@@ -1,0 +1,160 @@
+//! Tests of the explanations, on a model of a store that loses unsynced data.
+
+use std::path::Path;
+
+use super::no_return::bisect;
+use super::*;
+use crate::explore::FileOperationCount;
+use crate::result::{CheckResult, FaultRow, Outcome, RunResult};
+use crate::shrink::flaky::{Crash, Trace, Trial};
+
+fn plan(fault: &str) -> Plan {
+    let text = format!(
+        "version: 1\nseed: 1\nsystem: etcd\ncluster: {{servers: 3}}\ntraffic: [{{at: 0s, for: 5s, load: {{clients: 3}}}}]\nfaults: [{{at: 1s, {fault}: s1, restart_after: 1s}}]"
+    );
+    crate::plan::parse(Path::new("plan.yaml"), &text).unwrap()
+}
+
+fn result(outcome: Outcome) -> RunResult {
+    RunResult {
+        checks: vec![CheckResult::new("lost", outcome, String::new())],
+        faults: vec![FaultRow {
+            fault: "f1".to_owned(),
+            bit: true,
+            ..FaultRow::default()
+        }],
+        ..RunResult::could_not_run("plan", 1, "", String::new())
+    }
+}
+
+fn saved<'a>(plan: &'a Plan, result: &'a RunResult, renamed: &[&str]) -> SavedRun<'a> {
+    let files = renamed.iter().map(|file| FileOperationCount {
+        event: "renames".to_owned(),
+        file: (*file).to_owned(),
+        count: 1,
+        times_us: vec![0],
+    });
+    SavedRun {
+        dir: Path::new("missing"),
+        plan,
+        result,
+        files: files.collect(),
+        calls: Vec::new(),
+    }
+}
+
+fn sample(plan: &Plan, outcome: Outcome, renamed: &[&str]) -> Sample {
+    Sample::new(
+        &saved(plan, &result(outcome), renamed),
+        "lost",
+        (outcome == Outcome::Violated).then(Trace::default),
+    )
+}
+
+/// Fails under a power loss, and has `after_kill` as the outcome of a kill.
+struct Store<'a> {
+    samples: &'a RefCell<Vec<Sample>>,
+    after_kill: Outcome,
+}
+
+impl Runner for Store<'_> {
+    fn start(&mut self, _id: usize, plan: &Plan) {
+        let outcome = if Crash::harshest(plan) == Some(Crash::Kill) {
+            self.after_kill
+        } else {
+            Outcome::Violated
+        };
+        self.samples.borrow_mut().push(sample(plan, outcome, &[]));
+    }
+
+    fn wait(&mut self, _deadline: Duration) -> Option<(usize, Trial)> {
+        Some((0, Trial::Void))
+    }
+
+    fn cancel(&mut self) {}
+
+    fn now(&self) -> Duration {
+        Duration::ZERO
+    }
+}
+
+#[test]
+fn a_need_takes_enough_decided_passes() {
+    for (after_kill, failed, expected) in [
+        (
+            Outcome::Holds,
+            10,
+            Some(("needs the loss of unsynced data", [0, 4])),
+        ),
+        (
+            Outcome::Holds,
+            5,
+            Some(("needs the loss of unsynced data", [0, 7])),
+        ),
+        (Outcome::Holds, 2, None),
+        (Outcome::Inconclusive, 10, None),
+        (Outcome::Violated, 10, Some(("a kill is enough", [4, 4]))),
+    ] {
+        let (samples, plan) = (&RefCell::default(), plan("power_off"));
+        let mut store = Store {
+            samples,
+            after_kill,
+        };
+        let mut experimenter = Experimenter {
+            runner: &mut ClaimGuard::new(&plan, 1, &Trace::default(), &mut store),
+            samples,
+            limits: &Limits::new(Duration::from_secs(1), 2),
+            progress: &mut |_| {},
+        };
+        let experiments = experimenter.try_variants(&plan, &plan, FailureRate { failed, runs: 10 });
+        let kill = experiments
+            .iter()
+            .find(|it| it.change == "with a kill instead");
+        assert_eq!(kill.map(|it| (&*it.conclusion, it.rate)), expected);
+    }
+}
+
+#[test]
+fn an_event_is_distinctive_only_against_enough_runs_that_could_see_it() {
+    let (plan, both) = (plan("kill"), ["wal", "snapshot"]);
+    for (passes, outcome, renamed, expected) in [
+        (
+            4,
+            Outcome::Holds,
+            &both[..1],
+            vec![("snapshot", [9, 9], [0, 4])],
+        ),
+        (3, Outcome::Holds, &both[..1], vec![]),
+        (9, Outcome::Inconclusive, &both[..1], vec![]),
+        (9, Outcome::Holds, &[], vec![]),
+    ] {
+        let mut samples = Vec::from_iter((0..9).map(|_| sample(&plan, Outcome::Violated, &both)));
+        samples.extend((0..passes).map(|_| sample(&plan, outcome, renamed)));
+        let events = contrast::compare(
+            &saved(&plan, &result(Outcome::Violated), &both),
+            samples.iter(),
+        )
+        .events;
+        assert_eq!(
+            Vec::from_iter(events.iter().map(|it| (&*it.text, it.failing, it.passing))),
+            expected
+        );
+    }
+}
+
+#[test]
+fn a_point_of_no_return_needs_a_single_change_of_the_outcome() {
+    let search = |fails: fn(u64) -> bool| {
+        bisect(0, 4_000_000, &[1_000_000], |times| {
+            Some(times.iter().map(|us| fails(us / 1_000)).collect())
+        })
+        .unwrap()
+    };
+    assert!(matches!(
+        search(|ms| ms >= 1_500).single_us(),
+        Some(1_500_000..1_510_000)
+    ));
+    assert_eq!(search(|ms| (1_500..3_000).contains(&ms)).single_us(), None);
+    assert_eq!(search(|_| true).prevented_us, None);
+    assert_eq!(bisect(0, 4_000_000, &[1_000_000], |_| None), None);
+}

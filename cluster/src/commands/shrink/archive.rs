@@ -1,0 +1,129 @@
+//! What a minimization keeps of its runs: the events of each, and the directories of the latest failing ones.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+
+use paxosctl_engine::explain::{Sample, SavedRun};
+use paxosctl_engine::plan::{Plan, Project, emit, shell_quote};
+use paxosctl_engine::result::{Explanation, RunResult};
+use paxosctl_engine::shrink::flaky::Trace;
+use paxosctl_hosts::remove_all;
+
+use crate::program::backend::external::{file_operations, remove_data};
+use crate::program::commands::check_run;
+use crate::program::commands::run::save;
+use crate::program::commands::subprocess_run::SubprocessRun;
+use crate::program::exit::Failure;
+use crate::program::state::{RunDir, code, tree};
+
+/// A larger run is kept without its servers' data.
+const MAX_RUN_BYTES: u64 = 4 << 20;
+/// Beyond this total, the oldest runs are removed.
+const MAX_BYTES: u64 = 128 << 20;
+
+#[derive(Default)]
+pub(super) struct Archive {
+    pub samples: RefCell<Vec<Sample>>,
+    /// Each with its size in bytes.
+    failing: RefCell<VecDeque<(FinishedRun, u64)>>,
+}
+
+pub(super) struct FinishedRun {
+    pub plan: Plan,
+    pub result: RunResult,
+    pub dir: RunDir,
+    /// Owns the directory.
+    pub _process: SubprocessRun,
+}
+
+impl Archive {
+    /// `trace` is present if the run shows the violation of `check`.
+    pub fn add(&self, run: FinishedRun, check: &str, trace: Option<&Trace>) {
+        self.samples
+            .borrow_mut()
+            .push(Sample::new(&run.read(), check, trace.cloned()));
+        if trace.is_none() {
+            return;
+        }
+        if tree::size(run.dir.path()) > MAX_RUN_BYTES && run.plan.system.description().is_some() {
+            // At worst the run is kept with its data after all.
+            let _ = remove_data(&run.plan, &run.dir.nodes());
+        }
+        let (mut failing, bytes) = (self.failing.borrow_mut(), tree::size(run.dir.path()));
+        while !failing.is_empty() && failing.iter().map(|it| it.1).sum::<u64>() + bytes > MAX_BYTES
+        {
+            failing.pop_front();
+        }
+        failing.push_back((run, bytes));
+    }
+
+    /// Takes a failing run of the plan, with the plan's own seed if there is one.
+    pub fn take(&self, plan: &Plan) -> Option<FinishedRun> {
+        let (mut failing, text) = (self.failing.borrow_mut(), emit::unseeded(plan));
+        let own = failing
+            .iter()
+            .enumerate()
+            .filter(|(_, (run, _))| emit::unseeded(&run.plan) == text);
+        let index = own
+            .max_by_key(|(_, (run, _))| run.plan.seed == plan.seed)?
+            .0;
+        failing.remove(index).map(|it| it.0)
+    }
+}
+
+impl FinishedRun {
+    pub fn read(&self) -> SavedRun<'_> {
+        let dir = self.dir.path();
+        SavedRun {
+            dir,
+            plan: &self.plan,
+            result: &self.result,
+            files: file_operations(dir),
+            calls: code::load_calls(dir),
+        }
+    }
+
+    /// Saves the run with its report in the directory of the run that was minimized. `flags` are the options of `run`.
+    ///
+    /// # Errors
+    /// It cannot be written there.
+    pub fn save(
+        mut self,
+        original: &RunDir,
+        project: Option<&Project>,
+        flags: &str,
+    ) -> Result<RunResult, Failure> {
+        let path = original.path().join(Explanation::RUN_DIR);
+        tree::copy(self.dir.path(), &path).map_err(|error| Failure::file("write", &path, error))?;
+        let dir = RunDir::open(&path)?;
+        if let Some(project) = project {
+            save::save_project(&dir, project)?;
+            dir.save(&dir.plan(), &project.portable(&self.plan))?;
+        }
+        self.result.command = format!(
+            "paxosctl run{flags} {}",
+            shell_quote(&dir.plan().display().to_string())
+        );
+        for violation in self
+            .result
+            .checks
+            .iter_mut()
+            .flat_map(|it| &mut it.violations)
+        {
+            violation.command.clone_from(&self.result.command);
+        }
+        Ok(save::finish(&dir, check_run::with_history(&dir, self.result)?, None)?.result)
+    }
+}
+
+/// Removes the run of an earlier minimization.
+///
+/// # Errors
+/// It exists, and cannot be removed.
+pub(super) fn remove_saved(original: &RunDir) -> Result<(), Failure> {
+    let path = original.path().join(Explanation::RUN_DIR);
+    match path.exists() {
+        true => remove_all(&path).map_err(|error| Failure::file("remove", &path, error)),
+        false => Ok(()),
+    }
+}
