@@ -2,6 +2,7 @@
 //! link resolves, and the CI files work.
 
 mod ci_files;
+mod tutorial;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -177,7 +178,7 @@ fn blocks(page: &str, language: &str) -> Vec<String> {
 }
 
 #[apply(fast!)]
-fn tutorial_descriptions_and_plans_are_valid() {
+fn your_system_descriptions_and_plans_are_valid() {
     let workdir = Workdir::new();
     let mut count = 0;
     for block in blocks("docs/your-system.md", "yaml") {
