@@ -15,6 +15,17 @@ impl Gap {
         self.to_us - self.from_us
     }
 
+    /// The parts that none of these spans covers. The spans must be sorted by their start.
+    pub fn without(self, spans: &[(u64, u64)]) -> Vec<Gap> {
+        let (mut parts, mut from_us) = (Vec::new(), self.from_us);
+        for &(begun_us, ended_us) in spans.iter().chain([&(self.to_us, self.to_us)]) {
+            let to_us = begun_us.min(self.to_us);
+            parts.extend((from_us < to_us).then_some(Gap { from_us, to_us }));
+            from_us = from_us.max(ended_us);
+        }
+        parts
+    }
+
     pub fn total_us(gaps: &[Gap]) -> u64 {
         gaps.iter().map(|it| it.length_us()).sum()
     }
@@ -44,9 +55,8 @@ pub(crate) struct AckGaps {
     pub reported: Vec<(Gap, bool)>,
     /// Sorted, disjoint spans in which some pending request required an acknowledgement.
     pub ack_required: Vec<(u64, u64)>,
-    /// Like `ack_required`, without the pauses between a failure and the next request. Present if requests can fail, and the plan
-    /// limits recoveries.
-    pub in_flight: Option<Vec<(u64, u64)>>,
+    /// Present if requests can fail, and the plan limits recoveries.
+    pub attempts: Option<Attempts>,
     /// The gaps that exempt periods interrupted, each as the parts in which an acknowledgement was required.
     pub interrupted: Vec<Vec<Gap>>,
     /// The time of every acknowledgement, ascending.
@@ -55,6 +65,15 @@ pub(crate) struct AckGaps {
     pub no_quorum: Vec<(u64, u64)>,
     /// Per requester, the spans in which its requests required no response.
     exemptions: Vec<Vec<(u64, u64)>>,
+}
+
+/// The requests of clients that do not retry.
+#[derive(Debug)]
+pub(crate) struct Attempts {
+    /// Like [`AckGaps::ack_required`], without the pauses between a failure and the next request.
+    pub in_flight: Vec<(u64, u64)>,
+    /// The time of each acknowledgement and of its invocation, ascending.
+    pub acked: Vec<(u64, u64)>,
 }
 
 /// Kinds of sweep event, in the order in which they apply at equal times.
@@ -171,7 +190,10 @@ impl AckGaps {
     /// The time until which the requests within a gap show an outage: that of the last failure, plus the wait of the request that
     /// was pending at its end. The idle time between those two shows nothing.
     pub fn outage_end_us(&self, gap: Gap) -> u64 {
-        let spans = self.in_flight.as_ref().unwrap_or(&self.ack_required);
+        let spans = self
+            .attempts
+            .as_ref()
+            .map_or(&self.ack_required, |it| &it.in_flight);
         let (ended, later) = spans.split_at(spans.partition_point(|span| span.1 < gap.to_us));
         let failed_us = ended.last().map_or(0, |span| span.1).max(gap.from_us);
         failed_us
@@ -210,6 +232,25 @@ impl AckGaps {
             is_required = true
         });
         is_required
+    }
+
+    /// Like [`AckGaps::next_ack_us`], for the requests that were invoked from `invoked_us` on.
+    pub fn next_fresh_ack_us(&self, from_us: u64, invoked_us: u64) -> Option<u64> {
+        let Some(Attempts { acked, .. }) = self.attempts.as_ref() else {
+            return self.next_ack_us(from_us);
+        };
+        acked[acked.partition_point(|it| it.0 < from_us)..]
+            .iter()
+            .find(|it| it.1 >= invoked_us)
+            .map(|it| it.0)
+    }
+
+    /// The parts into which acknowledgements divide a gap.
+    pub fn split_at_acks(&self, gap: Gap) -> Vec<Gap> {
+        let later = self.acks[self.acks.partition_point(|it| *it < gap.from_us)..].iter();
+        gap.without(&Vec::from_iter(
+            later.take_while(|it| **it < gap.to_us).map(|it| (*it, *it)),
+        ))
     }
 
     /// Time of the first acknowledgement at or after `from_us`.

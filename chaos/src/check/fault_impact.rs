@@ -125,7 +125,7 @@ pub(super) fn why_ineffective(
 }
 
 /// The link rules that an injection installed.
-fn rules<'a>(injection: &'a Injection) -> impl Iterator<Item = &'a Rule> {
+pub(super) fn rules<'a>(injection: &'a Injection) -> impl Iterator<Item = &'a Rule> {
     let rules = injection
         .breaks
         .iter()

@@ -24,7 +24,7 @@ mod unavailability_windows;
 pub(crate) mod unavailable;
 mod verdict;
 
-pub(crate) use ack_gaps::{AckGaps, Gap, OpenRequest};
+pub(crate) use ack_gaps::{AckGaps, Attempts, Gap, OpenRequest};
 pub(crate) use fault_impact::{FaultImpact, packets_hit, rows as fault_rows};
 pub(crate) use findings::Findings;
 pub(crate) use unavailability_windows::windows;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use paxosctl_text::{count, time};
 
-use super::{CheckBase, Findings, Gap};
+use super::{Attempts, CheckBase, Findings, Gap};
 use crate::history::{Injection, micros};
 use crate::name::server_of;
 use crate::result::CheckResult;
@@ -107,8 +107,7 @@ impl CheckBase<'_> {
     }
 
     /// `from_us` is the first time after the heal at which an acknowledgement was required.
-    fn timing(&self, healed_us: u64, from_us: u64, limit_us: u64) -> Timing {
-        let acked_us = self.gaps.next_ack_us(from_us);
+    fn timing(&self, healed_us: u64, from_us: u64, acked_us: Option<u64>, limit_us: u64) -> Timing {
         let gap = Gap {
             from_us,
             to_us: acked_us.unwrap_or(u64::MAX),
@@ -119,15 +118,30 @@ impl CheckBase<'_> {
             from_us,
             to_us: exempt.first().map_or(gap.to_us, |it| it.from_us),
         };
+        // An acknowledgement that may be stale proves no recovery, but it may be one.
+        let is_late = |gap| {
+            self.gaps
+                .split_at_acks(gap)
+                .into_iter()
+                .any(|it| self.shows_outage(it, limit_us))
+        };
         if acked_us.is_some()
             && took_us <= limit_us
-            && !self.outlasts_idle_time(healed_us, limit_us)
+            && !self.may_outlast_limit(
+                Gap {
+                    from_us: healed_us,
+                    ..gap
+                },
+                limit_us,
+            )
         {
             Timing::InTime { took_us }
         } else if !exempt.is_empty() && undisturbed.length_us() <= limit_us {
             Timing::Interrupted
-        } else if self.shows_outage(undisturbed, limit_us) {
+        } else if self.without_refusals(undisturbed).into_iter().any(is_late) {
             Timing::Late
+        } else if is_late(undisturbed) {
+            Timing::Interrupted
         } else {
             Timing::Unobserved
         }
@@ -157,24 +171,37 @@ impl CheckBase<'_> {
         self.gaps.outage_end_us(gap) - gap.from_us > limit_us
     }
 
-    /// Whether requests still failed or waited when the system had had a quorum for the whole limit. Idle or paused clients are not
-    /// charged to a recovery, but do not delay it either.
-    fn outlasts_idle_time(&self, healed_us: u64, limit_us: u64) -> bool {
-        let (Some(in_flight), Some(acked_us)) =
-            (&self.gaps.in_flight, self.gaps.next_ack_us(healed_us))
-        else {
+    /// Whether an outage may have outlasted the limit unseen. A system goes on recovering while its clients are idle or paused, so that
+    /// time is free only if their first request then succeeds promptly. `gap` runs from the heal to the acknowledgement.
+    fn may_outlast_limit(&self, gap: Gap, limit_us: u64) -> bool {
+        let Some(Attempts { in_flight, .. }) = &self.gaps.attempts else {
             return false;
         };
-        let losses = self.gaps.no_quorum.iter().filter(|span| span.0 < acked_us);
-        let expired_us = losses
-            .map(|span| span.1)
-            .fold(healed_us, u64::max)
-            .saturating_add(limit_us);
-        let first = in_flight.get(in_flight.partition_point(|span| span.1 <= expired_us));
-        expired_us < acked_us
+        let first = in_flight.get(in_flight.partition_point(|span| span.1 <= gap.from_us));
+        Gap::total_us(&gap.without(&self.gaps.no_quorum)) > limit_us
             && first.is_some_and(|&(from_us, to_us)| {
-                to_us < acked_us || acked_us.saturating_sub(from_us) > limit_us / PROMPT_ONE_IN
+                to_us < gap.to_us || gap.to_us.saturating_sub(from_us) > limit_us / PROMPT_ONE_IN
             })
+    }
+
+    /// The invocation time before which a response may predate the injection, although it arrives after the heal: it may come from a
+    /// process that has ended, or another fault may have held it up.
+    fn stale_before_us(&self, injection: &Injection) -> u64 {
+        let begun_us = injection.begun_us();
+        let ends_process = injection
+            .breaks
+            .iter()
+            .flat_map(|it| &it.changes)
+            .any(|it| matches!(it, NodeChange::Exited { .. }));
+        let active = self.injections.iter().filter(|it| {
+            it.was_attempted()
+                && (it.begun_us()..=it.healed_us().unwrap_or(u64::MAX)).contains(&begun_us)
+        });
+        if ends_process || active.count() > 1 {
+            begun_us
+        } else {
+            0
+        }
     }
 
     /// Measures how acknowledgements resumed after an injection's heal. `None` if it was never healed.
@@ -182,7 +209,9 @@ impl CheckBase<'_> {
         let healed_us = injection.healed_us()?;
         let required_from_us = self.gaps.next_required_us(healed_us);
         let took_us = required_from_us.and_then(|from_us| {
-            let acked_us = self.gaps.next_ack_us(from_us)?;
+            let acked_us = self
+                .gaps
+                .next_fresh_ack_us(from_us, self.stale_before_us(injection))?;
             Some(acked_us - from_us)
         });
         Some(AckRecovery {
@@ -230,10 +259,10 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
             injection.healed_us().unwrap_or(required_from_us),
             injection.describe(),
         );
-        match base.timing(healed_us, required_from_us, limit_us) {
+        match base.timing(healed_us, required_from_us, recovery.took_us.map(|it| required_from_us + it), limit_us) {
     Timing::InTime { took_us } => { comparisons += 1; slowest_us = slowest_us.max(took_us); }
     Timing::Interrupted => findings.undecided(format!("a further fault interrupted the recovery from {fault}")),
-    Timing::Unobserved => findings.undecided(format!("the traffic was too sparse to time the recovery from {fault}; keep a load running for {} after it", time(limit_us))),
+    Timing::Unobserved => findings.undecided(format!("the traffic was too sparse to time the recovery from {fault}; keep a steady load running from its heal on, for at least {}", time(limit_us))),
     Timing::Late => {
         comparisons += 1;
         let last_us = base.gaps.ack_required.last().map_or(0, |span| span.1);

@@ -2,8 +2,10 @@
 //! (`expect: unavailable.max`, P4).
 
 use paxosctl_judge::workloads::Amount;
+use paxosctl_tables::link::LinkFault;
 use paxosctl_text::{time, timestamp};
 
+use super::fault_impact::rules;
 use super::{CheckBase, Findings, Gap};
 use crate::history::micros;
 use crate::result::{CheckResult, Violation};
@@ -25,6 +27,18 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
     );
     let mut outages = base.gaps.longer_than(limit_us);
     outages.retain(|it| !findings.excuse_starved((it.from_us, it.to_us), limit_us));
+    let is_explained = |gap: &mut Gap| {
+        base.without_refusals(*gap)
+            .iter()
+            .all(|it| it.length_us() <= limit_us)
+    };
+    for gap in outages.extract_if(.., is_explained) {
+        findings.undecided(format!(
+            "nothing was acknowledged for {} from {} on, but a fault refused connections meanwhile",
+            time(gap.length_us()),
+            timestamp(gap.from_us)
+        ));
+    }
     if let Some(gap) = outages.iter().rev().max_by_key(|it| it.length_us()) {
         let interval_us = (gap.from_us, gap.to_us);
         findings.violate_during((gap.from_us, None), interval_us, || Violation {
@@ -77,4 +91,19 @@ fn may_hide_outage(base: &CheckBase, parts: &[Gap], limit_us: u64) -> bool {
         || parts
             .chunk_by(is_one_outage)
             .any(|it| Gap::total_us(it) > limit_us)
+}
+
+impl CheckBase<'_> {
+    /// The parts of a gap in which no fault refused connections. Whether a refusal cuts a link depends on the connections that are open,
+    /// so it neither exempts an outage nor proves one.
+    pub(super) fn without_refusals(&self, gap: Gap) -> Vec<Gap> {
+        let refusals = self
+            .injections
+            .iter()
+            .filter(|it| rules(it).any(|rule| rule.what == LinkFault::Refuse));
+        let mut spans =
+            Vec::from_iter(refusals.map(|it| (it.begun_us(), it.healed_us().unwrap_or(u64::MAX))));
+        spans.sort_unstable();
+        gap.without(&spans)
+    }
 }

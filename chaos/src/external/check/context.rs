@@ -7,7 +7,7 @@ use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::{self, Checked, History, NEVER, Operation};
 use paxosctl_text::sanitize;
 
-use crate::check::{self, AckGaps, CheckBase, OpenRequest};
+use crate::check::{self, AckGaps, Attempts, CheckBase, OpenRequest};
 use crate::external::history::OpHistory;
 use crate::history::Connectivity;
 use crate::plan::Plan;
@@ -59,10 +59,18 @@ impl<'a> Context<'a> {
         let end = history.end(&reach);
         let with_window = |window_us| gaps(history, &reach, end.last_reads_us, unsent, window_us);
         let mut gaps = with_window(RETRY_WINDOW_US);
-        gaps.in_flight = plan
-            .expect
-            .recovered_within
-            .map(|_| with_window(0).ack_required);
+        gaps.attempts = plan.expect.recovered_within.map(|_| {
+            let all = service_ops(&history.asked, end.last_reads_us).map(|it| it.1);
+            let mut acked = Vec::from_iter(
+                all.filter(|it| it.is_ok())
+                    .map(|it| (it.returned_us, it.called_us)),
+            );
+            acked.sort_unstable();
+            Attempts {
+                in_flight: with_window(0).ack_required,
+                acked,
+            }
+        });
         let claim = Claim::for_plan(plan);
         let is_linearizable = claim == Claim::Linearizable;
         let mut workload =

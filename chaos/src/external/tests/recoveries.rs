@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use paxosctl_tables::link::{LinkFault, Rule, Side};
 use serde_json::json;
 
 use super::faults::{add_action, kill};
@@ -359,7 +360,16 @@ fn only_requests_show_a_slow_recovery() {
         ("3000..3001", None, Holds),
         ("3000..3001! 3100..3101", None, Inconclusive),
         ("3000..3800", None, Inconclusive),
-        ("3000..3800", Some(2_800..2_900), Holds),
+        ("3000..3800", Some(2_800..2_900), Inconclusive),
+        ("3000..3800", Some(600..2_900), Holds),
+        ("1300..1301! 2200..2201", None, Inconclusive),
+        (
+            "290..510 520..521! 1300..1301! 1600..1601! 2100..2101",
+            None,
+            Violated,
+        ),
+        ("290..510", None, Inconclusive),
+        ("290..1100 1101..1900", None, Inconclusive),
     ] {
         let adds = requests
             .split(' ')
@@ -375,5 +385,41 @@ fn only_requests_show_a_slow_recovery() {
             Some(expected),
             "{requests} {lost_ms:?}"
         );
+    }
+}
+
+#[test]
+fn refused_connections_prove_no_outage() {
+    for (healed_ms, expected) in [(2_900, Outcome::Inconclusive), (900, Outcome::Violated)] {
+        let mut run = adds(300..3_000, 4_000);
+        let [id, from, to] = ["f2", "ann", "*"].map(str::to_owned);
+        let rule = Rule {
+            id,
+            from,
+            to,
+            kinds: Vec::new(),
+            types: Vec::new(),
+            on: Side::Send,
+            probability: 1.0,
+            what: LinkFault::Refuse,
+        };
+        kill(&mut run);
+        for (step, at_ms, rules) in [
+            (FaultStep::Break, 700, vec![rule]),
+            (FaultStep::Heal, healed_ms, Vec::new()),
+        ] {
+            add_action(&mut run, step, at_ms, Action::Links { rules }, Vec::new());
+            if let Some(Line::Action(last)) = run.lines.last_mut() {
+                last.fault = "f2".to_owned();
+            }
+        }
+        let limit = Some(Duration::from_secs(1));
+        (
+            run.plan.expect.recovered_within,
+            run.plan.expect.unavailable_max,
+        ) = (limit, limit);
+        for check in ["recovered", "unavailable"] {
+            assert_eq!(outcome(&run.check(), check), Some(expected), "{check}");
+        }
     }
 }
