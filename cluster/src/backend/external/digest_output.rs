@@ -6,6 +6,7 @@ use paxosctl_engine::under_test::CommandResult;
 use paxosctl_text::{message, sanitize};
 
 use super::exec::{Exec, ExecResult};
+use crate::program::clients::login::mask_output;
 
 pub(super) const MAX_BYTES: usize = 16 << 20;
 /// The file with the output of a server that differs from another, in the server's directory.
@@ -14,6 +15,35 @@ pub(super) const FILE: &str = "digest.txt";
 const MAX_CHARS: usize = 80;
 /// The characters that are shown before a difference, and from it on.
 const CONTEXT_CHARS: usize = 30;
+
+/// `None` for binary output.
+fn as_text(output: &[u8]) -> Option<&str> {
+    str::from_utf8(output)
+        .ok()
+        .filter(|text| !text.contains('\0'))
+}
+
+/// The bytes that are compared. In binary output, white space is data.
+fn trimmed(output: &[u8]) -> &[u8] {
+    as_text(output).map_or(output, |text| text.trim().as_bytes())
+}
+
+/// The output with passwords masked, and with escape sequences if it is binary.
+pub(super) fn readable(output: &[u8]) -> String {
+    let escaped = || {
+        output
+            .utf8_chunks()
+            .map(|it| {
+                format!(
+                    "{}{}",
+                    it.valid().replace('\0', "\\0"),
+                    it.invalid().escape_ascii()
+                )
+            })
+            .collect()
+    };
+    mask_output(&as_text(output).map_or_else(escaped, |text| text.trim().to_owned()))
+}
 
 /// The output as one short line.
 pub(super) fn short_form(exec: &Exec, done: &ExecResult) -> CommandResult {
@@ -29,21 +59,32 @@ pub(super) fn short_form(exec: &Exec, done: &ExecResult) -> CommandResult {
             MAX_BYTES >> 20
         )
     })?;
-    let output = done.printed.trim();
-    let shown = message(&String::from_iter(output.chars().take(MAX_CHARS)).replace('\n', " "));
-    let mut hasher = DefaultHasher::new();
-    match str::from_utf8(bytes) {
-        Ok(_) if shown == output => return Ok(shown),
-        Ok(_) => output.hash(&mut hasher),
-        Err(_) => bytes.hash(&mut hasher),
+    let output = trimmed(bytes);
+    let shown = message(
+        &String::from_iter(
+            as_text(bytes)
+                .map_or("binary output", |_| done.printed.trim())
+                .chars()
+                .take(MAX_CHARS),
+        )
+        .replace('\n', " "),
+    );
+    if shown.as_bytes() == output {
+        return Ok(shown);
     }
+    let mut hasher = DefaultHasher::new();
+    output.hash(&mut hasher);
     Ok(format!("{shown}… (hash {:016x})", hasher.finish()))
 }
 
 /// Describes the first difference between the outputs of two servers. `None` if their short forms show it.
 pub(super) fn first_difference(outputs: [(&str, &str); 2]) -> Option<String> {
     let [one, other] = outputs.map(|it| it.1);
-    if one == other || one.len().max(other.len()) <= MAX_CHARS {
+    if one == other
+        || [one, other]
+            .iter()
+            .all(|it| it.len() <= MAX_CHARS && !it.contains('\\'))
+    {
         return None;
     }
     let common = one.chars().zip(other.chars()).take_while(|(a, b)| a == b);
@@ -76,6 +117,16 @@ pub(super) fn first_difference(outputs: [(&str, &str); 2]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn binary_output_loses_no_byte() {
+        assert_eq!(trimmed(b" 7\n"), b"7");
+        assert_ne!(
+            trimmed(&9_u32.to_le_bytes()),
+            trimmed(&10_u32.to_le_bytes())
+        );
+        assert_eq!(readable(b"a\0\xf9"), r"a\0\xf9");
+    }
 
     #[test]
     fn a_difference_is_shown_with_its_context() {

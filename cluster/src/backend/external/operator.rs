@@ -30,7 +30,7 @@ pub(super) struct Operations {
 
     joins: u64,
     /// The last output of the digest command, by server.
-    digest_outputs: BTreeMap<String, String>,
+    digest_outputs: BTreeMap<String, Vec<u8>>,
     initial_digests: Vec<(String, CommandResult)>,
 }
 
@@ -118,9 +118,10 @@ impl ExternalBackend {
             {
                 None => Err("its host was powered off".to_owned()),
                 Some(Some(done)) if command.is_digest => {
-                    self.operations
-                        .digest_outputs
-                        .insert(command.node, done.printed.trim().to_owned());
+                    self.operations.digest_outputs.insert(
+                        command.node,
+                        command.exec.whole_output().unwrap_or_default().to_vec(),
+                    );
                     digest_output::short_form(&command.exec, &done)
                 }
                 Some(Some(done)) => done.outcome(),
@@ -221,8 +222,13 @@ impl OperatorBackend for ExternalBackend {
     }
 
     fn digest_difference(&self, servers: [&str; 2]) -> Option<String> {
-        let outputs = &self.operations.digest_outputs;
-        for (server, output) in outputs {
+        let outputs = BTreeMap::from_iter(
+            self.operations
+                .digest_outputs
+                .iter()
+                .map(|(server, it)| (server.as_str(), digest_output::readable(it))),
+        );
+        for (server, output) in &outputs {
             // No verdict depends on the file.
             let _ = private_fs::write(
                 &self.map.dir(server).join(digest_output::FILE),
