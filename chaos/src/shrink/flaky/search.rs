@@ -224,6 +224,10 @@ impl Search<'_> {
         self.neighbours.clear();
         for candidate in found {
             let entry = self.add(candidate.plan, &candidate.what, prior);
+            // The candidate may date from a time when little was known about the current plan.
+            if self.entries[entry].runs == 0 {
+                self.entries[entry].prior = prior;
+            }
             self.neighbours.push(Neighbour {
                 entry,
                 weight: candidate.weight,
@@ -324,7 +328,8 @@ impl Search<'_> {
             let entry = &self.entries[neighbour.entry];
             // A candidate that fails is worth more runs, because it may yet turn out better.
             let limit = (tries + 2 * entry.failed).min(tries.max(CONFIRMING_RUNS));
-            let is_useful = neighbour.is_smaller || rate < GOOD_RATE;
+            let is_useful =
+                neighbour.is_smaller || (rate < GOOD_RATE && current.failed < current.runs.max(1));
             is_useful
                 && neighbour.entry != self.current
                 && entry.is_valid

@@ -535,3 +535,31 @@ fn a_simulated_plan_runs_once_per_seed_and_its_rate_is_that_of_other_seeds() {
         Some((Some(4), 1))
     );
 }
+
+#[test]
+fn the_mildest_sufficient_crash_is_kept() {
+    let plan = parsed(
+        "version: 1\nsystem: etcd\ncluster: {servers: 5}\ntraffic: [{at: 0s, for: 3s, load: {clients: 40}}]\nfaults: [{at: 1s, power_off: {node: s2, keep: any}, restart_after: 500ms}]",
+    );
+    let mut model = Model::new(
+        Bug {
+            chance: 1.0,
+            ..BUGS[0]
+        },
+        1,
+    );
+    let small = minimized(&plan, &mut model, &Limits::new(TEN_MINUTES, 4))
+        .plan
+        .expect("a plan");
+    assert_eq!(
+        (Crash::harshest(&small), small.cluster.servers),
+        (Some(Crash::PowerLoss), 3)
+    );
+    assert!(small.source.contains("clients: 3"), "{}", small.source);
+    assert!(
+        model
+            .started
+            .iter()
+            .any(|it| Crash::harshest(it) == Some(Crash::Kill))
+    );
+}
