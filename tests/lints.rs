@@ -271,7 +271,7 @@ fn every_property_test_is_seeded() {
 }
 
 /// The modules of `chaos` in layer order: each may use only earlier modules.
-const MODULES: [&str; 26] = [
+const MODULES: [&str; 27] = [
     "check_spec",
     "rss",
     "wilson",
@@ -296,6 +296,7 @@ const MODULES: [&str; 26] = [
     "checker",
     "fail_fast",
     "shrink",
+    "explain",
     "bench",
     "lib",
 ];

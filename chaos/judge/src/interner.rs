@@ -151,11 +151,11 @@ impl Values {
                 &items[items.len() - max_chars / 4..],
             );
             let all = format!("[{} … {}]", some(first).join(","), some(last).join(","));
-            return elide_middle(&all, max_chars);
+            return elide_items(&all, max_chars);
         }
         match self.json(id) {
             Json::String(text) if !is_ambiguous_unquoted(&text) => elide_middle(&text, max_chars),
-            other => elide_middle(&to_text(&other), max_chars),
+            other => elide_items(&to_text(&other), max_chars),
         }
     }
 
@@ -165,6 +165,27 @@ impl Values {
             Json::String(text) => elide_middle(&text, max_chars),
             _ => self.display(id, max_chars),
         }
+    }
+}
+
+/// Like [`elide_middle`], but drops the rest of a number that is cut, which would read as another item.
+fn elide_items(json: &str, max_chars: usize) -> String {
+    let short = elide_middle(json, max_chars);
+    let halves = short.split_once(" … ").map(|(first, last)| {
+        (
+            first.trim_end_matches(char::is_numeric),
+            last.trim_start_matches(char::is_numeric),
+        )
+    });
+    match halves {
+        Some((first, last))
+            if first.ends_with(',')
+                && last.starts_with(',')
+                && json.chars().count() > max_chars =>
+        {
+            format!("{first} … {last}")
+        }
+        _ => short,
     }
 }
 

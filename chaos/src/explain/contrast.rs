@@ -11,7 +11,7 @@ use crate::result::{ContrastEvent, Explanation};
 use crate::system::EventSource;
 
 /// The runs of each outcome that are compared.
-const MAX_RUNS: usize = 40;
+const MAX_RUNS: u32 = 40;
 const MIN_FAILING_SHARE: f64 = 0.8;
 const MAX_PASSING_SHARE: f64 = 0.5;
 /// Just admits an event that four failing runs have and four passing runs lack.
@@ -52,21 +52,26 @@ pub(super) fn compare<'a>(
     run: &SavedRun,
     samples: impl DoubleEndedIterator<Item = &'a Sample>,
 ) -> Explanation {
-    // Later runs are closer to the minimized plan. A run without its faults would lack every trace of a recovery.
-    let mut similar = Vec::from_iter(
-        samples
-            .rev()
-            .filter(|it| it.effective_faults > 0 || run.plan.faults.is_empty()),
-    );
+    // Later runs are closer to the minimized plan.
+    let mut similar = Vec::from_iter(samples.rev());
+    let is_disturbed = |it: &Sample| it.effective_faults > 0 || run.plan.faults.is_empty();
     let kinds = |plan: &Plan| BTreeSet::from_iter(plan.faults.iter().map(|it| it.spec.kind.name));
-    similar.sort_by_cached_key(|it| kinds(run.plan).difference(&kinds(&it.plan)).count());
+    similar.sort_by_cached_key(|it| {
+        (
+            !is_disturbed(it),
+            kinds(run.plan).difference(&kinds(&it.plan)).count(),
+        )
+    });
     let [failing, passing] = [true, false].map(|failed| {
+        let runs = similar
+            .iter()
+            .copied()
+            .filter(|it| it.has_failed() == Some(failed))
+            .zip(0..MAX_RUNS);
+        // A run without faults lacks every event of a recovery, so it only stands in for missing near misses.
         Vec::from_iter(
-            similar
-                .iter()
-                .copied()
-                .filter(|it| it.has_failed() == Some(failed))
-                .take(MAX_RUNS),
+            runs.filter(|(it, rank)| is_disturbed(it) || *rank < Explanation::MIN_COMPARED)
+                .map(|it| it.0),
         )
     });
     let symptom_us = run.result.first_symptom_us();

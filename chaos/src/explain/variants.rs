@@ -72,7 +72,7 @@ fn variants(plan: &Plan) -> Vec<Variant> {
             add(
                 brief,
                 &format!(
-                    "with {} ms instead of {}",
+                    "with {} ms instead of {} ms",
                     tenth.as_millis(),
                     lasts.as_millis()
                 ),
@@ -96,7 +96,7 @@ fn variants(plan: &Plan) -> Vec<Variant> {
             );
         }
     }
-    for (_, fault) in faults().filter(|_| plan.faults.len() > 1) {
+    for (_, fault) in faults() {
         let name = format!("{} ({})", fault.id, fault.spec);
         let others = plan
             .faults

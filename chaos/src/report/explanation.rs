@@ -29,7 +29,7 @@ impl Explanation {
         let without_events = self.events.is_empty().then(|| {
             match failing.min(passing) < Explanation::MIN_COMPARED {
                 true => format!(
-                    "too few runs to compare their events: {failing} failing, {passing} passing"
+                    "too few runs to compare their events: {failing} failing, {passing} passing; minimize for longer"
                 ),
                 false => format!(
                     "no event sets {failing} failing runs apart from {passing} passing runs"

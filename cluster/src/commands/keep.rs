@@ -57,7 +57,7 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         runs: needed.unwrap_or(1),
         is_simulated: result.world.is_virtual(),
     };
-    let (check, seeds) = (sanitize(check), count(runs.into(), "other seed"));
+    let (check, seeds) = (sanitize(check), count(runs.into(), "new seed"));
     let reliability = match needed {
         Some(needed) => format!(
             "Violated `{check}` with {failed} of {seeds}. It takes {} to show the bug with 95 % probability.",
@@ -70,7 +70,7 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
     let event = explanation
         .and_then(|it| it.event_to_require.as_deref())
         .filter(|_| shrunk.system.needs_supervisor());
-    let advice = event.map_or_else(String::new, |event| format!("Every failing run had this event before the damage. Require it, so that no pass skips the code:\nevents: {{precondition: {}}}\nrequire: [precondition]\n", sanitize(event)));
+    let advice = event.map_or_else(String::new, |event| format!("Every failing run had this event before the damage. Uncomment these lines in the plan to require it:\nevents: {{precondition: {}}}\nrequire: [precondition]\n", sanitize(event)));
     let text = format!(
         "# {reliability}\n{body}{}{}",
         test.yaml(),

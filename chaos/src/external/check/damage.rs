@@ -64,7 +64,8 @@ impl Context<'_> {
                     .add_line_range((one.0.min(other.0), one.1.max(other.1)));
             }
         }
-        if self.history.asked.origin.is_none() {
+        // Of two final reads that disagree, either may be right.
+        if self.history.asked.origin.is_none() && findings.property != "agreement" {
             let wrong = match are_writes {
                 // A lost or duplicated write shows in the last of its related operations.
                 true => Vec::from_iter(

@@ -54,9 +54,10 @@ impl Exploration {
             .find_map(|it| self.checks.get(*it));
         lines.push((
             "replicas' states",
-            comparison.map_or("not compared; that takes a `digest`".to_owned(), |it| {
-                format!("compared in {}", count(it.runs, "run"))
-            }),
+            comparison.map_or(
+                "not compared; that takes a `digest`, and a run that settles".to_owned(),
+                |it| format!("compared in {}", count(it.runs, "run")),
+            ),
         ));
         let named = activity.named.iter().map(|(name, it)| match it.runs {
             0 if it.needs_simulation => format!("{name} (needs --sim)"),

@@ -82,7 +82,7 @@ impl Auth {
             .stderr(Stdio::null())
             .spawn()?;
         note(&format!(
-            "opening the page in your browser through {} (if it cannot read that file, `paxosctl watch --no-open` prints a URL); press Ctrl-C to stop",
+            "opening the page in your browser through {}; if it cannot read that file, `paxosctl watch --no-open` prints a URL; press Ctrl-C to stop",
             path.display()
         ));
         let wait = move || {
