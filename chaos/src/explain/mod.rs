@@ -33,10 +33,13 @@ impl Experimenter<'_, '_> {
     pub fn explain(&mut self, original: &Plan, run: &SavedRun, rate: FailureRate) -> Explanation {
         let bisects = self.limits.is_deterministic && run.plan.stalls.is_none();
         let left = self.limits.time.saturating_sub(self.runner.now());
-        let point_of_no_return = bisects
-            .then(|| self.point_of_no_return(run, self.limits.time - left / 2))
-            .flatten();
-        let experiments = self.try_variants(original, run.plan, rate);
+        let deadline = if bisects {
+            self.limits.time - left / 2
+        } else {
+            self.limits.time
+        };
+        let experiments = self.try_variants(original, run.plan, rate, deadline);
+        let point_of_no_return = bisects.then(|| self.point_of_no_return(run)).flatten();
         let samples = self.samples.borrow();
         let admitted = samples.iter().filter(|it| {
             it.trace()

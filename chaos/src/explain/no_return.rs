@@ -14,11 +14,7 @@ const RESOLUTION_US: u64 = 10_000;
 
 impl Experimenter<'_, '_> {
     /// `None` if the run has no faults, or a probe was undecided or late.
-    pub(super) fn point_of_no_return(
-        &mut self,
-        run: &SavedRun,
-        deadline: Duration,
-    ) -> Option<PointOfNoReturn> {
+    pub(super) fn point_of_no_return(&mut self, run: &SavedRun) -> Option<PointOfNoReturn> {
         let fired = run.result.faults.iter().filter(|it| !it.never_fired());
         // Mostly an injection itself is the point.
         let hints_us = Vec::from_iter(fired.clone().flat_map(|it| {
@@ -41,7 +37,7 @@ impl Experimenter<'_, '_> {
                 faults_until: Some(Duration::from_micros(*us)),
                 ..run.plan.clone()
             }));
-            self.run_all(&plans, deadline);
+            self.run_all(&plans, self.limits.time);
             let samples = self.samples.borrow();
             plans
                 .iter()

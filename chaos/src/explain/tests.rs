@@ -106,7 +106,12 @@ fn a_need_takes_enough_decided_passes() {
             limits: &Limits::new(Duration::from_secs(1), 2),
             progress: &mut |_| {},
         };
-        let experiments = experimenter.try_variants(&plan, &plan, FailureRate { failed, runs: 10 });
+        let experiments = experimenter.try_variants(
+            &plan,
+            &plan,
+            FailureRate { failed, runs: 10 },
+            Duration::MAX,
+        );
         let kill = experiments
             .iter()
             .find(|it| it.change == "with a kill instead");

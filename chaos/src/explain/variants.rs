@@ -121,6 +121,7 @@ impl Experimenter<'_, '_> {
         original: &Plan,
         plan: &Plan,
         rate: FailureRate,
+        deadline: Duration,
     ) -> Vec<Experiment> {
         let rate = [rate.failed, rate.runs];
         let softened =
@@ -143,18 +144,21 @@ impl Experimenter<'_, '_> {
             return experiments;
         };
         let variants = variants(plan);
-        let plans = variants.iter().flat_map(|variant| {
-            let [failed, runs] = self.rate_of(&variant.plan);
-            // The seeds below these may have run already.
-            (runs..needed)
-                .filter(move |_| failed == 0)
-                .map(|offset| reseeded(&variant.plan, offset + 1))
-        });
-        let plans = Vec::from_iter(plans);
-        if !plans.is_empty() {
+        if !variants.is_empty() {
             (self.progress)("varying the plan to see what the failure needs");
         }
-        self.run_all(&plans, self.limits.time);
+        // The second round replaces undecided runs.
+        for first_offset in [1, 1 + MAX_RUNS] {
+            let plans = Vec::from_iter(variants.iter().flat_map(|variant| {
+                let [failed, runs] = self.rate_of(&variant.plan);
+                (runs..needed)
+                    .filter(move |_| failed == 0)
+                    .map(move |offset| reseeded(&variant.plan, first_offset + offset))
+            }));
+            if !self.run_all(&plans, deadline) {
+                break;
+            }
+        }
         for variant in variants {
             let rate = self.rate_of(&variant.plan);
             let conclusion = match rate {

@@ -37,6 +37,16 @@ impl RunResult {
         let fired: Vec<&FaultRow> = self.faults.iter().filter(|it| !it.never_fired()).collect();
         let span_us = check.violations.first().and_then(|it| it.interval_us());
         let span_us = span_us.unwrap_or((0, self.duration_us));
+        // Concurrent operations may return long after the wrong response.
+        let wrong_us = damage
+            .first_wrong_response
+            .as_ref()
+            .and_then(|it| it.returned_us)
+            .filter(|it| *it >= span_us.0);
+        let span_us = (
+            span_us.0,
+            wrong_us.map_or(span_us.1, |it| it.min(span_us.1)),
+        );
         let lanes = || timeline.lanes.iter();
         let episodes: [Vec<Vec<KeyEvent>>; 3] = [
             fired.iter().map(|row| injection(row)).collect(),
@@ -98,6 +108,17 @@ impl RunResult {
                     "point of no return",
                 )
             }));
+        }
+        if self.explanation.is_some() {
+            // A minimized plan repeats its faults, and the later rounds add nothing.
+            let end_us = self.first_symptom_us().saturating_add(FOCUS_TAIL_US);
+            events
+                .iter_mut()
+                .filter(|it| {
+                    it.at_us > end_us
+                        && !matches!(it.kind, KeyEventKind::Violation | KeyEventKind::Exit)
+                })
+                .for_each(|it| it.major = false);
         }
         events.sort_by_key(|event| event.at_us);
         self.key_events = events;

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::RunResult;
+
 /// The comparison of a minimized plan with other runs. Its texts and its selection may change between releases.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -73,5 +75,16 @@ pub struct PointOfNoReturn {
 impl PointOfNoReturn {
     pub(crate) fn single_us(self) -> Option<u64> {
         (self.prevented_us? < self.failed_us).then_some(self.failed_us)
+    }
+}
+
+impl RunResult {
+    /// Replaces the command that repeats a run which was moved.
+    pub fn set_command(&mut self, command: String) {
+        self.checks
+            .iter_mut()
+            .flat_map(|it| &mut it.violations)
+            .for_each(|it| it.command.clone_from(&command));
+        self.command = command;
     }
 }

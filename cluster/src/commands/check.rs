@@ -1,5 +1,7 @@
 //! `check`: checks a saved run again, including its servers' disks.
 
+use paxosctl_engine::result::RunResult;
+
 use super::check_run;
 use super::reporting::Reports;
 use crate::program::cli::CheckArgs;
@@ -25,6 +27,11 @@ pub fn check(args: CheckArgs) -> Result<Exit, Failure> {
     let reports = Reports::new(args.reports, false)?.with_verbose(args.verbose);
     let plan = check_run::saved_plan(&dir)?;
     let mut checked = check_run::saved_run(&dir, &plan)?;
+    // The history of a minimized plan's run knows neither its explanation nor where it was moved.
+    if let Some(saved) = RunResult::saved_in(dir.path()).filter(|it| it.explanation.is_some()) {
+        checked.result.explanation = saved.explanation;
+        checked.result.set_command(saved.command);
+    }
     checked.find_key_events(&dir);
     checked.result.run_dir = Some(dir.path().display().to_string());
     reports.report_to_ci(&checked.result, &plan);

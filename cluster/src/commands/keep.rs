@@ -64,7 +64,7 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
             count(needed.into(), "run")
         ),
         None => format!(
-            "This is no reliable test: it violated `{check}` with its own seed, but with none of {seeds}. A pass does not show that the bug is fixed."
+            "This is no reliable test: it violated `{check}` with none of {seeds}. A pass does not show that the bug is fixed."
         ),
     };
     let event = explanation

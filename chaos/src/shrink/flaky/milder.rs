@@ -7,6 +7,7 @@ use crate::fault::torn_write::TORN_WRITE;
 use crate::fault::{DiskDamage, FaultEffect, FaultSpec, UnsyncedPolicy};
 use crate::plan::{Fault, Load, Plan, TrafficAction};
 use crate::shrink::servers::with_servers;
+use crate::workload::Model;
 
 /// The smallest cluster that tolerates a failure.
 const FEW_SERVERS: u16 = 3;
@@ -119,15 +120,23 @@ pub(super) fn candidates(plan: &Plan, is_small: bool) -> Vec<Candidate> {
             load.clients = load.clients.min(servers).max(load.clients / 2)
         }),
     ));
-    all.push((
-        "with one key".to_owned(),
-        weight / 2.0,
-        with_loads(plan, |load| {
-            load.work
-                .iter_mut()
-                .for_each(|it| (it.keys, it.zipf) = (1, None))
-        }),
-    ));
+    // After a crash, only a register that is not overwritten shows that nothing was lost. Without one, a corrected system cannot pass.
+    if plan.workload != Model::Register
+        || !plan
+            .faults
+            .iter()
+            .any(|it| it.spec.kind.may_lose_data || Crash::of(it).is_some())
+    {
+        all.push((
+            "with one key".to_owned(),
+            weight / 2.0,
+            with_loads(plan, |load| {
+                load.work
+                    .iter_mut()
+                    .for_each(|it| (it.keys, it.zipf) = (1, None))
+            }),
+        ));
+    }
     if plan.cluster.servers > FEW_SERVERS && !plan.layout().is_structured {
         all.push((
             format!("with {FEW_SERVERS} servers"),

@@ -555,7 +555,11 @@ fn the_mildest_sufficient_crash_is_kept() {
         (Crash::harshest(&small), small.cluster.servers),
         (Some(Crash::PowerLoss), 3)
     );
-    assert!(small.source.contains("clients: 3"), "{}", small.source);
+    assert!(
+        small.source.contains("clients: 3") && !small.source.contains("keys: 1,"),
+        "{}",
+        small.source
+    );
     assert!(
         model
             .started

@@ -106,15 +106,13 @@ impl RunRequest {
 /// Numbers and labels the runs of all plans.
 fn run_matrix(args: &RunArgs, regression: Option<u32>) -> Result<RunMatrix, Failure> {
     let mut firsts = first_runs(args, regression)?;
-    if args.runs == 1 && args.series.lasts.is_none() {
-        firsts = firsts
-            .iter()
-            .flat_map(|first| {
-                (0..repetitions(first, regression))
-                    .map(|offset| first.with_seed_offset(offset.into()))
-            })
-            .collect();
-    }
+    firsts = firsts
+        .iter()
+        .flat_map(|first| {
+            (0..repetitions(first, args, regression))
+                .map(|offset| first.with_seed_offset(offset.into()))
+        })
+        .collect();
     let plans: Vec<Arc<Plan>> = firsts.iter().map(|first| first.written.clone()).collect();
     check_pinned(plans.iter().map(|plan| &**plan), &args.images)?;
     let mut runs_before: BTreeMap<(Arc<str>, &str), u64> = BTreeMap::new();
@@ -133,15 +131,18 @@ fn run_matrix(args: &RunArgs, regression: Option<u32>) -> Result<RunMatrix, Fail
     })
 }
 
-/// The number of runs of a plan. Warns if they are fewer than a regression test needs, or in another mode.
-fn repetitions(first: &PlannedRun, cap: Option<u32>) -> u32 {
+/// The number of times that a plan enters the matrix. Warns if a regression test gets too few runs, or another mode.
+fn repetitions(first: &PlannedRun, args: &RunArgs, cap: Option<u32>) -> u32 {
     let Some(test) = first.written.regression else {
         return 1;
     };
-    let runs = test.runs.min(cap.unwrap_or(1));
-    if runs < test.runs || test.is_simulated != first.mode.is_virtual() {
+    let is_timed = args.series.lasts.is_some();
+    let runs = cap
+        .filter(|_| args.runs == 1 && !is_timed)
+        .map_or(1, |it| it.min(test.runs));
+    if (runs * args.runs < test.runs && !is_timed) || test.is_simulated != first.mode.is_virtual() {
         note(&format!(
-            "warning: {} may miss its bug without `--regression {}`",
+            "warning: {} may miss its bug; `--regression {}` alone gives it the runs and the mode that it needs",
             sanitize(&first.label),
             test.runs
         ));

@@ -100,18 +100,10 @@ impl FinishedRun {
             save::save_project(&dir, project)?;
             dir.save(&dir.plan(), &project.portable(&self.plan))?;
         }
-        self.result.command = format!(
+        self.result.set_command(format!(
             "paxosctl run{flags} {}",
             shell_quote(&dir.plan().display().to_string())
-        );
-        for violation in self
-            .result
-            .checks
-            .iter_mut()
-            .flat_map(|it| &mut it.violations)
-        {
-            violation.command.clone_from(&self.result.command);
-        }
+        ));
         Ok(save::finish(&dir, check_run::with_history(&dir, self.result)?, None)?.result)
     }
 }

@@ -31,7 +31,7 @@ const DEFAULT_TIME: Duration = Duration::from_secs(600);
 const JOBS_PER_CORE: usize = 2;
 const MAX_DEFAULT_JOBS: usize = 8;
 /// The share of the time that is kept for the experiments on the minimized plan.
-const EXPERIMENT_SHARE: f64 = 0.25;
+const EXPERIMENT_SHARE: f64 = 1.0 / 3.0;
 
 /// Limits of a minimization, and the violation to keep.
 #[derive(Debug, Clone)]
@@ -282,6 +282,14 @@ pub(in crate::program::commands) fn minimize_run(
         );
         return Ok(minimized);
     }
+    let path = dir.path().join(SHRUNK_FILE);
+    if stop() && path.exists() {
+        minimized.text = format!(
+            "\ninterrupted: the earlier {} is unchanged\n",
+            path.display()
+        );
+        return Ok(minimized);
+    }
     // The rate says nothing about the plan's own seed.
     let depends_on_seed =
         found.fails_with_own_seed && (limits.is_deterministic || found.rate.failed == 0);
@@ -300,6 +308,7 @@ pub(in crate::program::commands) fn minimize_run(
     minimized.violations = runner.violations(&small, found.rate.runs);
     let caveat = runner
         .inconclusive(&small, "faults-bit")
+        .or(runner.inconclusive(&small, check))
         .map_or_else(String::new, |evidence| {
             format!("on a corrected system it may be inconclusive: {evidence}\n")
         });
@@ -323,7 +332,6 @@ pub(in crate::program::commands) fn minimize_run(
     {
         remarks += "# In another directory or after a rebuild, this seed has another schedule: use `--runs`.\n";
     }
-    let path = dir.path().join(SHRUNK_FILE);
     let text = format!("# Violates `{check}`: {rate}.\n{remarks}{}", small.source);
     archive::remove_saved(dir)?;
     dir.save(&path, &text)?;
@@ -360,7 +368,7 @@ pub(in crate::program::commands) fn minimize_run(
         StopReason::Stopped | StopReason::NotReproduced => "stopped early: it may shrink further",
     };
 
-    let outcome = format!("still {check} (after {runs}; {status})");
+    let outcome = format!("still violates {check} (after {runs}; {status})");
     let measured = match found.rate.runs {
         runs if runs == 0 || depends_on_seed => rate.clone(),
         _ => found.rate.to_string(),
