@@ -140,7 +140,7 @@ fn kept_findings_run_as_often_as_they_ask() {
         let run = command(file, "--out runs");
         wait_for_exit(start(&workdir, "CI=true", &run)).expect_code(0);
         let report = read(&workdir, "reports/index.html");
-        assert!(report.contains("3 of 3 passed"), "{file}");
+        assert_eq!(report.matches("<td>simulated").count(), 3, "{file}");
     }
 }
 

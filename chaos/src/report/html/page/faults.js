@@ -33,7 +33,9 @@ function faultRows() {
   return Math.max(1, ...rows);
 }
 
-const flags = () => (timeline.marks.length > 0 ? FLAGS : 0) + data.milestones.length * FLAGS;
+// A live page has none.
+const milestones = () => data.milestones ?? [];
+const flags = () => (timeline.marks.length > 0 ? FLAGS : 0) + milestones().length * FLAGS;
 
 function drawFaults(context, height) {
   const placed = rowsOfBands(context).filter((band) => band.visible);
@@ -79,10 +81,10 @@ function flagsInView(context) {
 
 function drawMilestones(context) {
   context.fillStyle = colours.text;
-  data.milestones.forEach(([at, name], row) => {
+  milestones().forEach(([at, name], row) => {
     const x = xOf(at), width = context.measureText(name).width;
     // The earlier label is left of its line, where the later line cannot cross it.
-    const isLeft = x + width + 5 > right() || (row + 1 < data.milestones.length && x - width - 5 > GUTTER);
+    const isLeft = x + width + 5 > right() || (row + 1 < milestones().length && x - width - 5 > GUTTER);
     if (x >= GUTTER && x <= right()) context.fillText(name, isLeft ? x - width - 5 : x + 5, flags() - (row + 0.5) * FLAGS);
   });
 }

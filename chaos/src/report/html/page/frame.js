@@ -76,7 +76,7 @@ function drawMarks(context, height) {
   if (heal) line(context, heal[0], height, colours.good, [2, 3]);
   context.lineWidth = 1.5;
   for (const mark of timeline.marks) line(context, mark.at_us, height, colours.bad, [5, 3]);
-  for (const [at] of data.milestones) line(context, at, height, colours.text, []);
+  for (const [at] of milestones()) line(context, at, height, colours.text, []);
 }
 
 function line(context, at, height, colour, dashes) {
