@@ -199,12 +199,14 @@ impl Connectivity {
         let times: BTreeSet<u64> = ends.chain(self.change_times.iter().copied()).collect();
         let mut spans = Vec::new();
         for (&from_us, &to_us) in times.iter().zip(times.iter().skip(1)) {
+            // A server is not ready either while it is being stopped or started, which takes a while after a power loss.
             let is_starting = |name: &str| {
-                starting
-                    .get(name)
-                    .into_iter()
-                    .flatten()
-                    .any(|span| (span.from_us..span.to_us).contains(&from_us))
+                self.lifetimes.maybe_out(name, from_us)
+                    || starting
+                        .get(name)
+                        .into_iter()
+                        .flatten()
+                        .any(|span| (span.from_us..span.to_us).contains(&from_us))
             };
             if self.lacks_majority(from_us, is_starting) && !self.lacks_majority(from_us, |_| false)
             {

@@ -308,4 +308,14 @@ fn the_timeline_shows_when_a_majority_needs_a_starting_server() {
             .insert(server.to_owned(), vec![span]);
     }
     assert_eq!(connectivity.majority_starting(), [(20, 50)]);
+    let restart = FaultSpan {
+        surely_to_us: 5,
+        to_us: 20,
+        ..FaultSpan::open(0, 0)
+    };
+    connectivity
+        .lifetimes
+        .down
+        .insert("s2".to_owned(), vec![restart]);
+    assert_eq!(connectivity.majority_starting(), [(10, 50)]);
 }

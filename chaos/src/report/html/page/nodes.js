@@ -200,7 +200,7 @@ const holds = ([from, to], at) => from <= at && at < to;
 function tipOfNodes(x, y) {
   const at = timeAt(x);
   if (y < MAJORITY && servers.length > 1) {
-    if (timeline.majority_starting?.some((span) => holds(span, at))) return ["a majority of the servers is running, but not yet ready"];
+    if (timeline.majority_starting?.some((span) => holds(span, at))) return ["a majority needs a server that is starting or stopping"];
     const without = timeline.no_majority.find((span) => holds(span, at));
     return without
       ? ["no majority of the servers is connected", `from ${moment(without[0])} for ${time(without[1] - without[0])}`]
