@@ -62,6 +62,7 @@ struct Segment {
     length: u64,
 }
 
+/// The reader of `object` seeks, but this descriptor may share its offset with the program's own.
 fn segments(file: &File) -> Option<Vec<Segment>> {
     let number = |offset| read(file, offset).map(u64::from_le_bytes);
     read(file, 0).filter(|magic| magic == b"\x7fELF\x02")?;

@@ -257,6 +257,36 @@ impl LineTable {
         functions.collect()
     }
 
+    /// Marks the closures of inlined library functions as standard. They are named after the caller, as in `main.run.Printf.func1`.
+    pub fn mark_standard_closures(&self, elf: &Elf, functions: &mut [Function]) {
+        let file =
+            |it: &Function| self.file(elf, self.record_at(it.bodies[0].start)?, it.bodies[0].start);
+        let Some(root) = functions
+            .iter()
+            .find(|it| it.name == "runtime.main")
+            .and_then(|it| file(it)?.strip_suffix("runtime/proc.go"))
+        else {
+            return;
+        };
+        let mut packages = BTreeMap::new();
+        for function in functions.iter() {
+            *packages.entry(function.unit.as_str()).or_insert(true) &=
+                function.origin == Origin::Standard;
+        }
+        let is_standard = |it: &Function| {
+            packages
+                .get(file(it)?.strip_prefix(root)?.rsplit_once('/')?.0)
+                .copied()
+        };
+        let closures = Vec::from_iter((0..functions.len()).filter(|index| {
+            functions[*index].name.contains(".func")
+                && is_standard(&functions[*index]) == Some(true)
+        }));
+        for index in closures {
+            functions[index].origin = Origin::Standard;
+        }
+    }
+
     pub fn frames(&self, elf: &Elf, mut address: u64) -> Option<Vec<Frame>> {
         let (record, mut frames) = (self.record_at(address)?, Vec::new());
         while frames.len() < MAX_INLINE_DEPTH {

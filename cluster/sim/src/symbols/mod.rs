@@ -112,6 +112,9 @@ impl Symbols {
                 .iter()
                 .for_each(|body| starts.entry(body.start).or_default().push(index));
         }
+        if let Some(table) = &go {
+            table.mark_standard_closures(&elf, &mut functions);
+        }
         Ok(Symbols {
             elf,
             go,
