@@ -235,10 +235,11 @@ impl AckGaps {
     }
 
     /// Like [`AckGaps::next_ack_us`], for the requests that were invoked from `invoked_us` on.
-    pub fn next_fresh_ack_us(&self, from_us: u64, invoked_us: u64) -> Option<u64> {
+    pub fn next_fresh_ack_us(&self, from_us: u64, invoked_us: impl FnOnce() -> u64) -> Option<u64> {
         let Some(Attempts { acked, .. }) = self.attempts.as_ref() else {
             return self.next_ack_us(from_us);
         };
+        let invoked_us = invoked_us();
         acked[acked.partition_point(|it| it.0 < from_us)..]
             .iter()
             .find(|it| it.1 >= invoked_us)

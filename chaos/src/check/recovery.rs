@@ -19,7 +19,7 @@ const RECOVERY_MARGIN_US: u64 = 500_000;
 /// After an idle period, a response is prompt if it takes less than one part in this many of the limit.
 const PROMPT_ONE_IN: u64 = 4;
 
-/// What the requests show about a recovery and its limit.
+/// The duration of a recovery against its limit, as far as the requests show it.
 enum Timing {
     InTime {
         took_us: u64,
@@ -193,11 +193,11 @@ impl CheckBase<'_> {
             .iter()
             .flat_map(|it| &it.changes)
             .any(|it| matches!(it, NodeChange::Exited { .. }));
-        let active = self.injections.iter().filter(|it| {
+        let mut active = self.injections.iter().filter(|it| {
             it.was_attempted()
                 && (it.begun_us()..=it.healed_us().unwrap_or(u64::MAX)).contains(&begun_us)
         });
-        if ends_process || active.count() > 1 {
+        if ends_process || active.nth(1).is_some() {
             begun_us
         } else {
             0
@@ -211,7 +211,7 @@ impl CheckBase<'_> {
         let took_us = required_from_us.and_then(|from_us| {
             let acked_us = self
                 .gaps
-                .next_fresh_ack_us(from_us, self.stale_before_us(injection))?;
+                .next_fresh_ack_us(from_us, || self.stale_before_us(injection))?;
             Some(acked_us - from_us)
         });
         Some(AckRecovery {
@@ -219,6 +219,13 @@ impl CheckBase<'_> {
             took_us,
         })
     }
+}
+
+fn too_sparse(fault: &str, limit_us: u64) -> String {
+    format!(
+        "the traffic was too sparse to time the recovery from {fault}; keep a steady load running from its heal on, for at least {}",
+        time(limit_us)
+    )
 }
 
 pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
@@ -259,23 +266,44 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
             injection.healed_us().unwrap_or(required_from_us),
             injection.describe(),
         );
-        match base.timing(healed_us, required_from_us, recovery.took_us.map(|it| required_from_us + it), limit_us) {
-    Timing::InTime { took_us } => { comparisons += 1; slowest_us = slowest_us.max(took_us); }
-    Timing::Interrupted => findings.undecided(format!("a further fault interrupted the recovery from {fault}")),
-    Timing::Unobserved => findings.undecided(format!("the traffic was too sparse to time the recovery from {fault}; keep a steady load running from its heal on, for at least {}", time(limit_us))),
-    Timing::Late => {
-        comparisons += 1;
-        let last_us = base.gaps.ack_required.last().map_or(0, |span| span.1);
-        let to_us = recovery.took_us.map_or(last_us, |took_us| required_from_us + took_us);
-        if findings.excuse_starved((required_from_us, to_us), limit_us) { continue; }
-        // The fault that the system did not recover from has ended, but belongs to the damage.
-        findings.extent.add(None, Some((healed_us, required_from_us)));
-        findings.violate_with(Some(required_from_us), || match recovery.took_us {
-            Some(took_us) => format!("{} passed between healing {fault} and the next acknowledgement; the limit is {}", time(took_us), time(limit_us)),
-            None => format!("nothing was acknowledged after {fault} was healed"),
-        });
-    }
-}
+        match base.timing(
+            healed_us,
+            required_from_us,
+            recovery.took_us.map(|it| required_from_us + it),
+            limit_us,
+        ) {
+            Timing::InTime { took_us } => {
+                comparisons += 1;
+                slowest_us = slowest_us.max(took_us);
+            }
+            Timing::Interrupted => findings.undecided(format!(
+                "a further fault interrupted the recovery from {fault}"
+            )),
+            Timing::Unobserved => findings.undecided(too_sparse(&fault, limit_us)),
+            Timing::Late => {
+                comparisons += 1;
+                let last_us = base.gaps.ack_required.last().map_or(0, |span| span.1);
+                let to_us = recovery
+                    .took_us
+                    .map_or(last_us, |took_us| required_from_us + took_us);
+                if findings.excuse_starved((required_from_us, to_us), limit_us) {
+                    continue;
+                }
+                // The fault that the system did not recover from has ended, but belongs to the damage.
+                findings
+                    .extent
+                    .add(None, Some((healed_us, required_from_us)));
+                findings.violate_with(Some(required_from_us), || match recovery.took_us {
+                    Some(took_us) => format!(
+                        "{} passed between healing {fault} and the next \
+                         acknowledgement; the limit is {}",
+                        time(took_us),
+                        time(limit_us)
+                    ),
+                    None => format!("nothing was acknowledged after {fault} was healed"),
+                });
+            }
+        }
     }
     if !base.injections.iter().any(Injection::was_attempted) {
         return Some(findings.skipped("no faults fired"));

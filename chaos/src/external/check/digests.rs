@@ -14,6 +14,8 @@ use crate::record::{CpuWait, Digests, ShardDigests};
 use crate::result::{CheckResult, InconclusiveCause, Outcome, Violation};
 use crate::workload::{Model, Workload};
 
+const COUNT_HINT: &str = "to state how many must, begin the digest with `replicas=N `";
+
 /// The share of a time limit that the replicas must have had, in spite of other work on the machine.
 const MIN_USABLE_SHARE: f64 = 0.9;
 
@@ -66,14 +68,22 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
             .find(was_hit)
             .filter(|_| classes.len() == 1 && !probe.is_built_in())
         {
-            findings.undecided(format!("{server} holds no replica after a fault; to state how many servers must, begin the digest with `replicas=N `"));
+            findings.undecided(format!(
+                "{server} holds no replica after a fault; {COUNT_HINT}"
+            ));
         }
         match &classes[..] {
-            [("", _)] if !shard.initial.is_empty() && !shard.began_empty => findings.undecided("the digest command no longer prints anything".to_owned()),
-[] | [_] if shard.has_shrunk() => findings.undecided(format!(
-    "fewer servers hold a replica than the {} at the start; to state how many must, begin the digest with `replicas=N `",
-    shard.initial.len())),
-[(_, servers)] if shard.is_late => { replicas += servers.len(); report_late(context, shard, &mut findings); }
+            [("", _)] if !shard.initial.is_empty() && !shard.began_empty => {
+                findings.undecided("the digest command no longer prints anything".to_owned())
+            }
+            [] | [_] if shard.has_shrunk() => findings.undecided(format!(
+                "fewer servers hold a replica than the {} at the start; {COUNT_HINT}",
+                shard.initial.len()
+            )),
+            [(_, servers)] if shard.is_late => {
+                replicas += servers.len();
+                report_late(context, shard, &mut findings);
+            }
             [("", _)] => problems.push("the digest command printed nothing".to_owned()),
             [(_, servers)] if servers.len() > 1 => replicas += servers.len(),
             [] | [_] => {}
@@ -85,9 +95,15 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
                 ));
             }
             _ if stable_us < ShardDigests::STABLE_US => {
-                let problem = format!("the digests differ, but were still changing: {}", describe(shard));
-// A built-in digest has no state that moves, and a plan with a limit asks for a decision.
-match probe.is_built_in() || shard.is_late { true => findings.undecided(problem), false => problems.push(problem) }
+                let problem = format!(
+                    "the digests differ, but were still changing: {}",
+                    describe(shard)
+                );
+                // A built-in digest has no state that moves, and a plan with a limit asks for a decision.
+                match probe.is_built_in() || shard.is_late {
+                    true => findings.undecided(problem),
+                    false => problems.push(problem),
+                }
             }
             [(_, most), others @ ..] => {
                 // Without a most common digest, no replica is more suspect than another.
@@ -102,7 +118,8 @@ match probe.is_built_in() || shard.is_late { true => findings.undecided(problem)
                 findings.violate_during((digests.at_us, None), (0, digests.at_us), || Violation {
                     message: format!(
                         "the replicas differ, and did not change for {}: {}",
-                        time(stable_us), describe_difference(shard)
+                        time(stable_us),
+                        describe_difference(shard)
                     ),
                     at_us: Some(digests.at_us),
                     servers,
