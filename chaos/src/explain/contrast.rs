@@ -97,6 +97,7 @@ pub(super) fn compare<'a>(
     });
     Explanation {
         compared: [failing.len() as u32, passing.len() as u32],
+        passing_without_faults: passing.iter().filter(|it| !is_disturbed(it)).count() as u32,
         event_to_require: best
             .map(|(it, pattern)| format!("{{{}: {}}}", it.example.source.key(), quoted(pattern))),
         events: select(counted, symptom_us),

@@ -18,7 +18,7 @@ pub use sample::{FunctionCall, Sample, SavedRun};
 use crate::plan::Plan;
 use crate::result::Explanation;
 use crate::shrink::FailureRate;
-use crate::shrink::flaky::{ClaimGuard, Limits, Runner};
+use crate::shrink::flaky::{ClaimGuard, Limits, Runner, run_all};
 
 /// Runs the experiments. Its runner must add each completed run to `samples`.
 pub struct Experimenter<'a, 'r> {
@@ -58,20 +58,12 @@ impl Experimenter<'_, '_> {
         if self.runner.now() >= deadline {
             return plans.is_empty();
         }
-        let mut unstarted = plans.iter().enumerate();
-        unstarted
-            .by_ref()
-            .take(self.limits.jobs)
-            .for_each(|(id, plan)| self.runner.start(id, plan));
-        for _ in plans {
-            if self.runner.wait(deadline).is_none() {
-                self.runner.cancel();
-                return false;
-            }
-            if let Some((id, plan)) = unstarted.next() {
-                self.runner.start(id, plan);
-            }
-        }
-        true
+        run_all(
+            self.runner,
+            plans.iter().cloned(),
+            self.limits.jobs,
+            deadline,
+        )
+        .is_some()
     }
 }

@@ -135,7 +135,7 @@ impl SavedRun<'_> {
     }
 }
 
-/// What a comparison keeps of a run.
+/// A run, reduced to its outcome and the keys of its events.
 pub struct Sample {
     pub(super) plan: Plan,
     /// The plan's text without its seed.

@@ -116,6 +116,10 @@ fn a_need_takes_enough_decided_passes() {
             .iter()
             .find(|it| it.change == "with a kill instead");
         assert_eq!(kill.map(|it| (&*it.conclusion, it.rate)), expected);
+        // The model also fails without its fault, so nothing else may be said about that fault.
+        for it in experiments.iter().filter(|it| it.conclusion.contains("f1")) {
+            assert_eq!(it.conclusion, "does not need f1 (power_off s1)");
+        }
     }
 }
 

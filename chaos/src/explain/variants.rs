@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Experimenter;
 use super::fisher::p_value;
 use crate::fault::{NodeSelector, Partition, PartitionShape, Selector};
-use crate::plan::{self, Plan, emit};
+use crate::plan::{self, Fault, Plan, emit};
 use crate::result::Experiment;
 use crate::shrink::FailureRate;
 use crate::shrink::flaky::{Crash, reseeded, whole_millis, with_faults};
@@ -25,33 +25,47 @@ const POWER_LOSS_SUFFICES: &str = "needs no partial write";
 
 struct Variant {
     plan: Plan,
+    /// The index of the fault that was changed or removed.
+    fault: Option<usize>,
     change: String,
     /// The conclusions if it never fails, and if it does.
     if_passing: String,
     if_failing: String,
 }
 
+fn describe(fault: &Fault) -> String {
+    let trigger = fault
+        .when
+        .as_ref()
+        .map_or_else(String::new, |it| format!(" when {it}"));
+    format!("{} ({}{trigger})", fault.id, fault.spec)
+}
+
 fn variants(plan: &Plan) -> Vec<Variant> {
     let mut all = Vec::new();
-    let mut add = |varied: Plan, change: &str, if_passing: &str, if_failing: &str| {
-        all.extend(
-            plan::parse(&plan.path, &emit::yaml(&varied)).map(|plan| Variant {
-                plan,
-                change: change.to_owned(),
-                if_passing: if_passing.to_owned(),
-                if_failing: if_failing.to_owned(),
-            }),
-        );
-    };
+    let mut add =
+        |varied: Plan, fault: Option<usize>, change: &str, if_passing: &str, if_failing: &str| {
+            all.extend(
+                plan::parse(&plan.path, &emit::yaml(&varied)).map(|plan| Variant {
+                    plan,
+                    fault,
+                    change: change.to_owned(),
+                    if_passing: if_passing.to_owned(),
+                    if_failing: if_failing.to_owned(),
+                }),
+            );
+        };
     match Crash::harshest(plan) {
         Some(Crash::PartialWrite) => add(
             Crash::PowerLoss.limit(plan),
+            None,
             "with a power loss that keeps no unsynced data",
             "needs a partial write",
             POWER_LOSS_SUFFICES,
         ),
         Some(Crash::PowerLoss) => add(
             Crash::Kill.limit(plan),
+            None,
             "with a kill instead",
             "needs the loss of unsynced data",
             KILL_SUFFICES,
@@ -65,12 +79,13 @@ fn variants(plan: &Plan) -> Vec<Variant> {
             .filter(|_| plan.faults.len() <= MAX_FAULTS)
     };
     for (index, fault) in faults() {
-        let name = format!("{} ({})", fault.id, fault.spec);
+        let name = describe(fault);
         if let Some(lasts) = fault.lasts.filter(|it| *it >= LONG) {
             let (mut brief, tenth) = (plan.clone(), whole_millis(lasts / 10));
             brief.faults[index].lasts = Some(tenth);
             add(
                 brief,
+                Some(index),
                 &format!(
                     "with {} ms instead of {} ms",
                     tenth.as_millis(),
@@ -90,14 +105,15 @@ fn variants(plan: &Plan) -> Vec<Variant> {
             *on = NodeSelector::Follower;
             add(
                 swapped,
+                Some(index),
                 "on a follower",
                 &format!("{name} must hit the leader"),
                 &format!("{name} need not hit the leader"),
             );
         }
     }
-    for (_, fault) in faults() {
-        let name = format!("{} ({})", fault.id, fault.spec);
+    for (index, fault) in faults() {
+        let name = describe(fault);
         let others = plan
             .faults
             .iter()
@@ -106,6 +122,7 @@ fn variants(plan: &Plan) -> Vec<Variant> {
             .collect();
         add(
             with_faults(plan, others),
+            Some(index),
             "without it",
             &format!("needs {name}"),
             &format!("does not need {name}"),
@@ -159,7 +176,18 @@ impl Experimenter<'_, '_> {
                 break;
             }
         }
-        for variant in variants {
+        let is_removal = |it: &Variant| it.plan.faults.len() < plan.faults.len();
+        let needless = Vec::from_iter(
+            variants
+                .iter()
+                .filter(|it| is_removal(it) && self.rate_of(&it.plan)[0] > 0)
+                .map(|it| it.fault),
+        );
+        // A needless fault has no necessary duration or target.
+        for variant in variants
+            .into_iter()
+            .filter(|it| is_removal(it) || !needless.contains(&it.fault))
+        {
             let rate = self.rate_of(&variant.plan);
             let conclusion = match rate {
                 [failed, _] if failed > 0 => variant.if_failing,

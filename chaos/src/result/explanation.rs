@@ -1,4 +1,4 @@
-//! What the runs of a minimization show about the cause of a failure.
+//! The explanation of a minimized failure, as `result.json` stores it.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +18,8 @@ pub struct Explanation {
     pub experiments: Vec<Experiment>,
     /// The numbers of failing and of passing runs whose events were compared.
     pub compared: [u32; 2],
+    /// The number of those passing runs that had no fault, and stood in for closer ones.
+    pub passing_without_faults: u32,
     /// The events that set the failing runs apart. Those before the first wrong response come first.
     pub events: Vec<ContrastEvent>,
     /// An event of every failing run that precedes the damage, as a value of `events` in a plan.

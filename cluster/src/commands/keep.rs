@@ -8,7 +8,7 @@ use std::time::Duration;
 use paxosctl_engine::plan::{self, Plan, Project, Regression, Requirement, emit, shell_quote};
 use paxosctl_engine::report::{Exploration, wrap_text};
 use paxosctl_engine::result::{Explanation, RunResult};
-use paxosctl_engine::shrink::{FailureRate, target_check};
+use paxosctl_engine::shrink::{FailureRate, add_witness, target_check};
 use paxosctl_text::{count, sanitize};
 
 use super::explore;
@@ -109,10 +109,16 @@ fn minimized_run(args: &KeepArgs) -> Result<RunDir, Failure> {
         }
         None => args.path.clone(),
     };
-    if path.ends_with(SHRUNK_FILE)
-        || (path.ends_with(Explanation::RUN_DIR) && !path.join(SHRUNK_FILE).exists())
-    {
+    if path.ends_with(SHRUNK_FILE) {
         path.set_file_name(".");
+    }
+    if !path.join(SHRUNK_FILE).exists()
+        && RunResult::saved_in(&path).is_some_and(|it| it.explanation.is_some())
+    {
+        path = match path.ends_with(Explanation::RUN_DIR) {
+            true => path.with_file_name("."),
+            false => path.join(".."),
+        };
     }
     let run = RunDir::open_with_result(path.components().as_path())?;
     match run.path().join(SHRUNK_FILE).is_file() {
@@ -166,6 +172,11 @@ fn test_plan(shrunk: &Plan, name: &str) -> String {
         .is_none_or(|it| it.events.required.is_empty())
     {
         test.events.requirement = Requirement::Run;
+    }
+    if !add_witness(&mut test) {
+        note(
+            "warning: the plan overwrites its only key, so it may be inconclusive on a corrected system; raise `keys`",
+        );
     }
     test.source = emit::yaml(&test);
     Project::of(shrunk).map_or(test.source.clone(), |project| project.portable(&test))

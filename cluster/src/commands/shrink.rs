@@ -1,6 +1,7 @@
 //! `shrink`: reduces a saved run with a violation to a minimal plan that still fails.
 
 mod archive;
+mod outcome;
 mod processes;
 mod runner;
 
@@ -193,7 +194,7 @@ fn save(
         StopReason::OutOfRuns => "it may shrink further: raise `--runs`",
         StopReason::Stopped | StopReason::NotReproduced => "interrupted: it may shrink further",
     };
-    let outcome = format!("still {check_name} (after {runs}; {status})");
+    let outcome = format!("still violates {check_name} (after {runs}; {status})");
     Ok(ShrinkReport {
         text: describe_plan(original, &shrunk.plan, &outcome, &path, options),
         is_reproduced: true,

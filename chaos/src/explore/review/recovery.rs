@@ -95,6 +95,15 @@ impl Explorer {
         fits
     }
 
+    /// Whether the report has an open suspicion about this run.
+    pub fn suspects(&self, run: &str) -> bool {
+        self.report
+            .evidence
+            .suspicions
+            .iter()
+            .any(|it| it.run.as_deref() == Some(run))
+    }
+
     /// Enters a suspicion about a trial's first run. `repetition` decides it; `None` if it has already run.
     pub(in crate::explore) fn suspect(
         &mut self,

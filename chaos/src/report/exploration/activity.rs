@@ -104,6 +104,15 @@ impl Exploration {
     /// At most `limit` of the events that only runs with faults had. Recurring steps of a protocol come first, the rarest at the top.
     pub(super) fn event_table(&self, limit: usize) -> ReportTable {
         let mut events = self.fault_events();
+        // The pattern of a named event often begins a line that has its own row.
+        for named in self.activity.named.values().map(|it| &it.definition) {
+            if events
+                .iter()
+                .any(|(event, _)| *event != named && event.starts_with(named.trim_end_matches('`')))
+            {
+                events.retain(|(event, _)| *event != named);
+            }
+        }
         events.order_by(|(event, it)| (it.runs == 1, !mentions_protocol(event), it.runs));
         let rows = events.iter().take(limit).map(|(event, it)| {
             let (tone, faults) = match it.faults.is_empty() {

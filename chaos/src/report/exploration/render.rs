@@ -257,8 +257,7 @@ impl Exploration {
     }
 
     /// The lines below a finding's headline, each with a label.
-    fn details(&self, finding: &Finding) -> Vec<(&'static str, String)> {
-        let minimized = self.minimized_run(finding);
+    fn details(&self, finding: &Finding, minimized: Option<&str>) -> Vec<(&'static str, String)> {
         let mut details = Vec::from_iter(
             minimized
                 .is_none()
@@ -269,7 +268,7 @@ impl Exploration {
             ("minimization", finding.minimization().to_owned()),
         ]);
         details.extend(finding.simulation_rows());
-        details.extend(minimized.map(|(run, _)| ("minimized run", self.path(&run))));
+        details.extend(minimized.map(|run| ("minimized run", self.path(run))));
         details.extend(
             finding
                 .runs
@@ -344,11 +343,12 @@ impl Exploration {
         for (title, finding) in self.titled_findings() {
             out.title(&title);
             out.wrapped(&finding.headline(), 0, 2);
-            if let Some((_, result)) = self.minimized_run(finding) {
+            let (minimized, result) = self.minimized_run(finding).unzip();
+            if let Some(result) = result {
                 out.gap();
                 out.line(&result.diagnosis(style));
             }
-            for (label, text) in self.details(finding) {
+            for (label, text) in self.details(finding, minimized.as_deref()) {
                 match label {
                     // Paths stay on one line, so that they can be copied.
                     "minimized run" | "keep as a test" | "saved run" | "plan" | "repeat"
@@ -371,6 +371,14 @@ impl Exploration {
         for reason in self.reasons() {
             out.wrapped(&reason, 2, 2);
         }
+        let suspects = self
+            .evidence
+            .suspicions
+            .iter()
+            .filter_map(|it| Some(self.path(&format!("runs/{}", it.run.as_ref()?))));
+        suspects
+            .filter(|path| Path::new(path).is_dir())
+            .for_each(|path| out.field("an undecided run", &path));
         if let Some(run) = &self.activity.passing_run {
             out.field("a passing run", &self.path(run));
         }
@@ -410,11 +418,9 @@ impl Exploration {
                 "### {title}: {}\n",
                 escaped(&sanitize(&finding.headline()))
             );
-            out.extend(
-                self.minimized_run(finding)
-                    .map(|(_, it)| code_block("text", it.diagnosis(PLAIN).trim_end())),
-            );
-            let details = self.details(finding).into_iter();
+            let (minimized, result) = self.minimized_run(finding).unzip();
+            out.extend(result.map(|it| code_block("text", it.diagnosis(PLAIN).trim_end())));
+            let details = self.details(finding, minimized.as_deref()).into_iter();
             let details: Vec<_> = details
                 .map(|(label, text)| format!("{label}: {text}"))
                 .collect();
@@ -453,15 +459,13 @@ impl Exploration {
             let mut text = String::new();
             for finding in self.violations().filter(|finding| finding.check == *check) {
                 text += &sanitize(&finding.headline());
-                for (label, detail) in self.details(finding) {
+                let (minimized, result) = self.minimized_run(finding).unzip();
+                for (label, detail) in self.details(finding, minimized.as_deref()) {
                     let lines: Vec<String> = detail.lines().map(sanitize).collect();
                     let _ = write!(text, "\n  {label}: {}", lines.join("\n    "));
                 }
                 text.push('\n');
-                text.extend(
-                    self.minimized_run(finding)
-                        .map(|(_, it)| it.diagnosis(PLAIN)),
-                );
+                text.extend(result.map(|it| it.diagnosis(PLAIN)));
             }
             let runs = count(coverage.runs, "run");
             match coverage.violated {

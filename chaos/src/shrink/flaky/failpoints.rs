@@ -14,7 +14,7 @@ use crate::plan::{Arming, Fault, Plan};
 const ROUNDS: u32 = 4;
 /// A hold of less than half this length is also tried with this length, which widens the window of a race.
 const LONG_HOLD: Duration = Duration::from_millis(300);
-/// The bounds of the weights. They exceed those of the general reductions.
+/// The bounds of the weights. The failpoints nearest to the violation are tried before any general reduction.
 const MIN_WEIGHT: f64 = 4.0;
 const MAX_WEIGHT: f64 = 12.0;
 

@@ -127,6 +127,31 @@ pub fn minimize(
     search::run(original, trace, limits, runner, progress)
 }
 
+/// Runs the plans, `jobs` at a time. `None` if the deadline or the user stopped them.
+pub fn run_all(
+    runner: &mut dyn Runner,
+    plans: impl IntoIterator<Item = Plan>,
+    jobs: usize,
+    deadline: Duration,
+) -> Option<Vec<Trial>> {
+    let (mut unstarted, mut running, mut trials) = (plans.into_iter().enumerate(), 0, Vec::new());
+    loop {
+        for (id, plan) in unstarted.by_ref().take(jobs - running) {
+            runner.start(id, &plan);
+            running += 1;
+        }
+        if running == 0 {
+            return Some(trials);
+        }
+        let Some((_, trial)) = runner.wait(deadline) else {
+            runner.cancel();
+            return None;
+        };
+        running -= 1;
+        trials.push(trial);
+    }
+}
+
 /// The plan with the seed that comes `offset` after its own.
 pub fn reseeded(plan: &Plan, offset: u32) -> Plan {
     let mut plan = Plan {

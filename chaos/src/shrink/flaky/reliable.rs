@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::{Limits, Minimization, Runner, Trial, reseeded};
+use super::{Limits, Minimization, Runner, Trial, reseeded, run_all};
 use crate::plan::Plan;
 use crate::shrink::{Budget, FailureRate, StopReason, shrink};
 
@@ -75,20 +75,13 @@ fn count_failures(
     jobs: usize,
     deadline: Duration,
 ) -> Option<u32> {
-    let mut unstarted = offsets.clone();
-    (unstarted.by_ref().take(jobs)).for_each(|id| runner.start(id as usize, &reseeded(plan, id)));
-    let mut failures = 0;
-    for _ in offsets {
-        let Some((_, trial)) = runner.wait(deadline) else {
-            runner.cancel();
-            return None;
-        };
-        failures += u32::from(matches!(trial, Trial::Failed(trace) if !trace.has_idle_fault));
-        if let Some(id) = unstarted.next() {
-            runner.start(id as usize, &reseeded(plan, id));
-        }
-    }
-    Some(failures)
+    let trials = run_all(runner, offsets.map(|it| reseeded(plan, it)), jobs, deadline)?;
+    Some(
+        trials
+            .iter()
+            .filter(|it| matches!(it, Trial::Failed(trace) if !trace.has_idle_fault))
+            .count() as u32,
+    )
 }
 
 #[cfg(test)]

@@ -42,11 +42,10 @@ impl Session<'_> {
                 let plan = plans::load(&self.dir.join(path)).map_err(Failure::invalid_plan)?;
                 let simulated =
                     RunResult::saved_in(&self.dir.join(path).with_file_name(Explanation::RUN_DIR));
-                self.explorer.report_mut().findings[index].stacks = simulated
-                    .iter()
-                    .flat_map(RunResult::stacks)
-                    .cloned()
-                    .collect();
+                if let Some(result) = &simulated {
+                    self.explorer.report_mut().findings[index].stacks =
+                        result.stacks().into_iter().cloned().collect();
+                }
                 if real_time_refusal(&plan).is_none() {
                     self.progress.event(&format!("running {path} in real time"));
                     // The minimization may have preserved another symptom.

@@ -340,7 +340,12 @@ impl<'a> Session<'a> {
             true => self.failures_in_a_row + 1,
             false => 0,
         };
-        if recorded.keeps_run {
+        self.storage.remove_cleared(|run| !explorer.suspects(run));
+        let is_suspect = !recorded.keeps_run && explorer.suspects(trial.name());
+        self.storage
+            .suspects
+            .extend(is_suspect.then(|| trial.name().to_owned()));
+        if recorded.keeps_run || is_suspect {
             self.storage.keep(
                 &job.dir,
                 &Path::new(storage::RUNS).join(trial.name()),

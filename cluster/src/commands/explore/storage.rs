@@ -46,6 +46,8 @@ pub(super) struct Storage {
     is_measured: bool,
     /// The project to which the plans of saved runs refer.
     pub project: Option<Project>,
+    /// The runs that are saved only while the report suspects them.
+    pub suspects: Vec<String>,
 }
 
 impl Storage {
@@ -57,6 +59,7 @@ impl Storage {
             saved_bytes: 0,
             is_measured: false,
             project: None,
+            suspects: Vec::new(),
         }
     }
 
@@ -97,6 +100,16 @@ impl Storage {
         }
     }
 
+    pub fn remove_cleared(&mut self, is_cleared: impl Fn(&str) -> bool) {
+        for run in self.suspects.extract_if(.., |run| is_cleared(run)) {
+            let dir = self.dir.join(RUNS).join(run);
+            self.saved_bytes = self.saved_bytes.saturating_sub(size(&dir));
+            remove(&dir);
+            // This fails while other runs are saved.
+            let _ = fs::remove_dir(self.dir.join(RUNS));
+        }
+    }
+
     /// Moves a run from its temporary directory to `to`, within the exploration's directory.
     ///
     /// # Errors
@@ -120,8 +133,7 @@ impl Storage {
         moved.map_err(|error| Failure::file("write", &to, error))?;
         let dir = RunDir::open_with_result(&to)?;
         if let Some(project) = &self.project {
-            save::save_project(&dir, project)?;
-            dir.save(&dir.plan(), &project.portable(plan))?;
+            save::save_portable_plan(&dir, project, plan)?;
         }
         // The result and its page name their directory.
         save::finish(&dir, checked, None).map(drop)

@@ -58,6 +58,19 @@ pub(in crate::program::commands) fn save_project(
     })
 }
 
+/// Replaces the plan of a run by one that refers to its project.
+///
+/// # Errors
+/// The files cannot be written.
+pub(in crate::program::commands) fn save_portable_plan(
+    dir: &RunDir,
+    project: &Project,
+    plan: &Plan,
+) -> Result<(), Failure> {
+    save_project(dir, project)?;
+    dir.save(&dir.plan(), &project.portable(plan))
+}
+
 /// Saves the history that `run` produces, before any check. `run` receives a sink for lines, and a predicate that tells
 /// it to stop because no more can be written. The history is then truncated at that point.
 ///

@@ -29,12 +29,12 @@ impl RunRequest {
     /// # Errors
     /// A plan has no servers of an external system.
     pub fn report_coverage(&mut self) -> Result<(), Failure> {
-        if self.runs.firsts.iter().any(|run| {
-            run.written
-                .system
-                .description()
-                .is_none_or(|it| it.maelstrom.is_some())
-        }) {
+        if self
+            .runs
+            .firsts
+            .iter()
+            .any(|run| !CoverageUse::supports(&run.written))
+        {
             return Err(Failure::Usage("--coverage needs a system description; it supports neither the chat nor Maelstrom nodes".into()));
         }
         self.coverage = CoverageUse::Report;

@@ -1,4 +1,4 @@
-//! What a minimization keeps of its runs: the events of each, and the directories of the latest failing ones.
+//! The archive of a minimization's runs: the events of each, and the directories of the latest failing ones.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -97,8 +97,7 @@ impl FinishedRun {
         tree::copy(self.dir.path(), &path).map_err(|error| Failure::file("write", &path, error))?;
         let dir = RunDir::open(&path)?;
         if let Some(project) = project {
-            save::save_project(&dir, project)?;
-            dir.save(&dir.plan(), &project.portable(&self.plan))?;
+            save::save_portable_plan(&dir, project, &self.plan)?;
         }
         self.result.set_command(format!(
             "paxosctl run{flags} {}",

@@ -1,6 +1,5 @@
 //! Minimizes a saved run of real processes, whose failure may repeat only sometimes.
 
-use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -12,16 +11,17 @@ use paxosctl_engine::plan::{self, Plan, Project, emit};
 use paxosctl_engine::result::{Explanation, RunResult};
 use paxosctl_engine::run::image_options;
 use paxosctl_engine::schedule::expand_random;
-use paxosctl_engine::shrink::flaky::{self, ClaimGuard, Limits, Runner, Signature, Trial};
-use paxosctl_engine::shrink::{FailureRate, StopReason};
+use paxosctl_engine::shrink::FailureRate;
+use paxosctl_engine::shrink::flaky::{self, ClaimGuard, Limits, Signature, Trial};
 use paxosctl_engine::under_test::ExecutionMode;
 
 use super::archive::{self, Archive};
+use super::outcome::{Minimized, SearchOutcome};
 use super::runner::{SubprocessRunner, trace};
-use super::{SHRUNK_FILE, describe_plan, is_smaller, saved_result};
+use super::{SHRUNK_FILE, describe_plan, saved_result};
 use crate::program::commands::check_run;
-use crate::program::commands::event_format::count;
 use crate::program::commands::reporting::screen;
+use crate::program::commands::run::deterministic::CoverageUse;
 use crate::program::commands::run::save::save_project;
 use crate::program::exit::Failure;
 use crate::program::state::RunDir;
@@ -93,29 +93,24 @@ impl MinimizeOptions {
             .map_or(self.jobs, |_| 1)
     }
 
+    /// The limits of the search, without the time for the experiments.
+    fn limits(&self, plan: &Plan, mode: ExecutionMode) -> Limits {
+        let mut limits = Limits::new(
+            self.time.mul_f64(1.0 - EXPERIMENT_SHARE),
+            self.jobs_for(plan),
+        );
+        (limits.runs, limits.tries) = (self.runs, self.tries);
+        limits.soft_time = self.soft_time;
+        limits.is_deterministic = mode.is_virtual();
+        limits
+    }
+
     fn signature_in(&self, result: &RunResult) -> Option<Signature> {
         match &self.signature {
             Some(key) => Signature::with_key(result, key),
             None => Signature::new(result, self.check.as_deref()),
         }
     }
-}
-
-/// The outcome of [`minimize_run`].
-#[derive(Debug)]
-pub(in crate::program::commands) struct Minimized {
-    /// The saved plan. `None` if the violation did not repeat.
-    pub path: Option<PathBuf>,
-    /// The plan's failures in fresh runs. Without a plan, the counts of all runs.
-    pub rate: FailureRate,
-    /// For each check, the number of those fresh runs that violated it.
-    pub violations: BTreeMap<String, u32>,
-    /// Number of completed runs.
-    pub runs: u32,
-    /// `2 faults, fails in 7 of 10 runs`
-    pub summary: String,
-    /// The full report.
-    pub text: String,
 }
 
 /// Runs the unchanged plan of a violated run once per job, with consecutive seeds. `None` unless they all end within the time.
@@ -154,23 +149,15 @@ pub(in crate::program::commands) fn measure_rate(
         return Ok(None);
     };
     let mut runner = SubprocessRunner::new(&signature, result.world, &options.work_dir, stop);
-    let mut unstarted = offsets
-        .clone()
-        .map(|offset| (offset as usize, flaky::reseeded(plan, offset)));
-    unstarted
-        .by_ref()
-        .take(options.jobs_for(plan))
-        .for_each(|(id, plan)| runner.start(id, &plan));
+    let plans = offsets.map(|offset| flaky::reseeded(plan, offset));
+    let Some(trials) = flaky::run_all(&mut runner, plans, options.jobs_for(plan), options.time)
+    else {
+        return Ok(None);
+    };
     let mut rate = FailureRate { failed: 0, runs: 0 };
-    for _ in offsets {
-        let Some((_, trial)) = runner.wait(options.time) else {
-            return Ok(None);
-        };
+    for trial in trials {
         rate.runs += u32::from(!matches!(trial, Trial::Void));
         rate.failed += u32::from(matches!(trial, Trial::Failed(_)));
-        if let Some((id, plan)) = unstarted.next() {
-            runner.start(id, &plan);
-        }
     }
     runner
         .failure
@@ -220,98 +207,34 @@ pub(in crate::program::commands) fn minimize_run(
         }
         None => (plan, project.clone()),
     };
-    let mut limits = Limits::new(
-        options.time.mul_f64(1.0 - EXPERIMENT_SHARE),
-        options.jobs_for(&plan),
-    );
-    (limits.runs, limits.tries) = (options.runs, options.tries);
-    limits.soft_time = options.soft_time;
-    limits.is_deterministic = result.world.is_virtual();
+    let mut limits = options.limits(&plan, result.world);
     let archive = Archive::default();
     let mut runner = SubprocessRunner::new(&signature, result.world, &options.work_dir, stop);
     runner.archive = Some(&archive);
-    runner.observes_code = options.observes_code
-        && limits.is_deterministic
-        && plan
-            .system
-            .description()
-            .is_some_and(|it| it.maelstrom.is_none());
+    runner.observes_code =
+        options.observes_code && limits.is_deterministic && CoverageUse::supports(&plan);
     let mut guard = ClaimGuard::new(&plan, result.seed, &original, &mut runner);
     let found = flaky::minimize(&plan, result.seed, &original, &limits, &mut guard, progress);
     let found = flaky::reduce_reliable(found, &limits, &mut guard, progress);
     if let Some(failure) = runner.failure.take().filter(|_| found.runs == 0 && !stop()) {
         return Err(failure);
     }
-    let (check, runs) = (signature.check(), count(found.runs as usize, "run"));
-    let others = match runner.other_violations {
-        0 => String::new(),
-        others => format!(
-            "{} showed another violation, which did not count\n",
-            count(others as usize, "run")
-        ),
+    let (check, path) = (signature.check(), dir.path().join(SHRUNK_FILE));
+    let outcome = SearchOutcome::new(&found, check, &runner, limits.is_deterministic);
+    let Some(small) = outcome.reproduced_plan().cloned() else {
+        return Ok(outcome.not_shrunk(dir));
     };
-    let (summary, reason) = match found.runs {
-        0 => ("no run finished".to_owned(), "no run finished".to_owned()),
-        _ => (
-            format!("did not repeat in {runs}"),
-            format!("the {check} violation did not reproduce in {runs}"),
-        ),
-    };
-    let mut minimized = Minimized {
-        path: None,
-        rate: found.rate,
-        violations: BTreeMap::new(),
-        runs: found.runs,
-        summary,
-        text: format!(
-            "\nnot shrunk: {reason}\n{others}the saved run remains the evidence: {}\n",
-            dir.path().display()
-        ),
-    };
-    let Some(small) = found.plan else {
-        return Ok(minimized);
-    };
-    if found.rate.runs > 0 && found.rate.failed == 0 && !found.fails_with_own_seed {
-        let fresh = count(found.rate.runs as usize, "fresh run");
-        minimized.summary =
-            format!("no plan was saved: the best failed in the search, but not in {fresh}");
-        minimized.text = format!(
-            "\nnot shrunk: {}\n{others}the saved run remains the evidence: {}\n",
-            minimized.summary,
-            dir.path().display()
-        );
-        return Ok(minimized);
-    }
-    let path = dir.path().join(SHRUNK_FILE);
     if stop() && path.exists() {
-        minimized.text = format!(
+        let text = format!(
             "\ninterrupted: the earlier {} is unchanged\n",
             path.display()
         );
-        return Ok(minimized);
-    }
-    // The rate says nothing about the plan's own seed.
-    let depends_on_seed =
-        found.fails_with_own_seed && (limits.is_deterministic || found.rate.failed == 0);
-    let seed = small.seed.unwrap_or_default();
-    let rate = match found.rate {
-        FailureRate { runs: 0, .. } if depends_on_seed => format!("fails with seed {seed}"),
-        FailureRate { failed, runs } if depends_on_seed => format!(
-            "fails with seed {seed}, and with {failed} of {}",
-            count(runs as usize, "other seed")
-        ),
-        FailureRate { runs: 0, .. } => "failed at least once; its rate was not measured".to_owned(),
-        FailureRate { failed, runs } => {
-            format!("fails in {failed} of {}", count(runs as usize, "run"))
-        }
-    };
-    minimized.violations = runner.violations(&small, found.rate.runs);
-    let caveat = runner
-        .inconclusive(&small, "faults-bit")
-        .or(runner.inconclusive(&small, check))
-        .map_or_else(String::new, |evidence| {
-            format!("on a corrected system it may be inconclusive: {evidence}\n")
+        return Ok(Minimized {
+            text,
+            ..outcome.not_shrunk(dir)
         });
+    }
+    let (rate, violations) = (outcome.rate(), runner.violations(&small, found.rate.runs));
     let run = archive.take(&small);
     let mut small = match runner.inconclusive(&small, "traffic") {
         Some(_) => without_traffic_minimums(small),
@@ -359,30 +282,15 @@ pub(in crate::program::commands) fn minimize_run(
             saved.run_dir.as_deref().unwrap_or_default()
         );
     }
-    let status = match found.ending {
-        StopReason::Minimal => "no smaller plan fails about as often",
-        StopReason::OutOfRuns if options.runs.is_some() => {
-            "it may shrink further: raise `--runs` or `--for`"
-        }
-        StopReason::OutOfRuns => "it may shrink further: raise `--for`",
-        StopReason::Stopped | StopReason::NotReproduced => "stopped early: it may shrink further",
-    };
-
-    let outcome = format!("still violates {check} (after {runs}; {status})");
-    let measured = match found.rate.runs {
-        runs if runs == 0 || depends_on_seed => rate.clone(),
-        _ => found.rate.to_string(),
-    };
-    minimized.text = diagnosis
-        + &describe_plan(&plan, &small, &outcome, &path, &flags)
-        + &format!("{others}the saved plan {measured}\n{caveat}");
-    let faults = count(small.faults.len(), "fault");
-    minimized.summary = match is_smaller(&small, &plan) {
-        true => format!("{faults}, {rate}"),
-        false => format!("{faults} (nothing was removed), {rate}"),
-    } + &substitution;
-    minimized.path = Some(path);
-    Ok(minimized)
+    let status = outcome.status(options.runs.is_some());
+    Ok(Minimized {
+        rate: found.rate,
+        violations,
+        runs: found.runs,
+        summary: outcome.summary(&plan, &small) + &substitution,
+        text: diagnosis + &describe_plan(&plan, &small, &status, &path, &flags) + &outcome.footer(),
+        path: Some(path),
+    })
 }
 
 /// The plan without a demand for operations around each fault. It is known to show the bug with the few that it has, so

@@ -78,6 +78,15 @@ pub enum CoverageUse {
     Search(CoverageOptions),
 }
 
+impl CoverageUse {
+    /// Coverage is not measured for the chat or for Maelstrom nodes.
+    pub(crate) fn supports(plan: &Plan) -> bool {
+        plan.system
+            .description()
+            .is_some_and(|it| it.maelstrom.is_none())
+    }
+}
+
 pub(in crate::program::commands) struct DeterministicRun<'a> {
     /// The plan with its random choices resolved.
     pub plan: &'a Plan,
