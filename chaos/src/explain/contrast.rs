@@ -23,6 +23,8 @@ const MAX_LINES: usize = 5;
 const MAX_FUNCTIONS: usize = 4;
 const MAX_FILES: usize = 2;
 const MAX_LATER: usize = 2;
+/// The lines about data that are shown although they are not distinctive.
+const MAX_SHARED: usize = 3;
 
 struct Counted {
     example: Occurrence,
@@ -37,6 +39,19 @@ fn share([hits, runs]: [u32; 2]) -> f64 {
 impl Counted {
     fn score(&self) -> f64 {
         share(self.failing) - share(self.passing) + INTEREST_WEIGHT * self.example.interest
+    }
+
+    fn event(&self, symptom_us: u64) -> ContrastEvent {
+        let example = &self.example;
+        ContrastEvent {
+            kind: example.source.key().to_owned(),
+            text: example.text.clone(),
+            at_us: example.at_us,
+            server: example.server.clone(),
+            precedes_damage: example.at_us <= symptom_us,
+            failing: self.failing,
+            passing: self.passing,
+        }
     }
 
     fn is_distinctive(&self) -> bool {
@@ -85,14 +100,24 @@ pub(super) fn compare<'a>(
     let requirable = counted.iter().filter(|it| {
         share(it.failing) == 1.0
             && (first_fault_us..symptom_us).contains(&it.example.at_us)
-            && it.passing[0] < it.passing[1].max(1)
+            && (it.example.concerns_data || it.passing[0] < it.passing[1].max(1))
     });
+    let shared = requirable.clone().filter(|it| {
+        it.example.concerns_data
+            && it.failing[1] >= Explanation::MIN_COMPARED
+            && !it.is_distinctive()
+    });
+    let shared_events = shared
+        .take(MAX_SHARED)
+        .map(|it| it.event(symptom_us))
+        .collect();
     let patterns = requirable.filter_map(|it| Some((it, it.example.pattern.as_ref()?)));
     // A line survives a refactoring, and needs no simulation.
     let best = patterns.min_by_key(|(it, _)| {
         (
             !it.is_distinctive(),
             it.example.source != EventSource::Output,
+            !it.example.concerns_data,
         )
     });
     Explanation {
@@ -101,6 +126,7 @@ pub(super) fn compare<'a>(
         event_to_require: best
             .map(|(it, pattern)| format!("{{{}: {}}}", it.example.source.key(), quoted(pattern))),
         events: select(counted, symptom_us),
+        shared_events,
         ..Explanation::default()
     }
 }
@@ -152,30 +178,17 @@ fn select(ranked: Vec<Counted>, symptom_us: u64) -> Vec<ContrastEvent> {
     let (mut lines, mut functions, mut files, mut later) =
         (MAX_LINES, MAX_FUNCTIONS, MAX_FILES, MAX_LATER);
     let mut events = Vec::new();
-    for Counted {
-        example,
-        failing,
-        passing,
-    } in ranked.into_iter().filter(Counted::is_distinctive)
-    {
-        let precedes_damage = example.at_us <= symptom_us;
-        let room = match example.source {
-            _ if !precedes_damage => &mut later,
+    for counted in ranked.into_iter().filter(Counted::is_distinctive) {
+        let event = counted.event(symptom_us);
+        let room = match counted.example.source {
+            _ if !event.precedes_damage => &mut later,
             EventSource::Function => &mut functions,
             EventSource::File(_) => &mut files,
             EventSource::Output | EventSource::Assertion => &mut lines,
         };
         if *room > 0 {
             *room -= 1;
-            events.push(ContrastEvent {
-                kind: example.source.key().to_owned(),
-                text: example.text,
-                at_us: example.at_us,
-                server: example.server,
-                precedes_damage,
-                failing,
-                passing,
-            });
+            events.push(event);
         }
     }
     events.sort_by_key(|it| it.at_us);

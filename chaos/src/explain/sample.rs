@@ -68,6 +68,8 @@ pub(super) struct Occurrence {
     pub server: Option<String>,
     /// Decides between events with equal counts.
     pub interest: f64,
+    /// Whether it is a line about the loss, repair or replacement of data.
+    pub concerns_data: bool,
 }
 
 impl SavedRun<'_> {
@@ -81,6 +83,7 @@ impl SavedRun<'_> {
                 at_us: *at_us,
                 server: None,
                 interest: 0.0,
+                concerns_data: false,
             })
         });
         let calls = self.calls.iter().map(|call| Occurrence {
@@ -91,6 +94,7 @@ impl SavedRun<'_> {
             at_us: call.at_us,
             server: None,
             interest: if call.is_own { 3.0 } else { -3.0 },
+            concerns_data: false,
         });
         let restarts_us = self
             .result
@@ -119,17 +123,20 @@ impl SavedRun<'_> {
                 trace_ends_us[line.source] = line.at_us + TRACE_US;
             }
             let is_trace = line.at_us <= trace_ends_us[line.source];
-            (servers.contains(&source.node) && line.at_us >= 0 && !is_trace).then(|| Occurrence {
-                key: message.template,
-                source: EventSource::Output,
-                text: message.text.clone(),
-                pattern: literal_text(message.headline())
-                    .filter(|_| message.severity < Severity::Error)
-                    .map(str::to_owned),
-                at_us: line.at_us as u64,
-                server: Some(source.label.clone()),
-                interest: line.interest(),
-            })
+            (servers.contains(&source.node) && line.at_us >= 0 && !is_trace)
+                .then(|| line.interest())
+                .map(|(interest, concerns_data)| Occurrence {
+                    key: message.template,
+                    source: EventSource::Output,
+                    text: message.text.clone(),
+                    pattern: literal_text(message.headline())
+                        .filter(|_| message.severity < Severity::Error)
+                        .map(str::to_owned),
+                    at_us: line.at_us as u64,
+                    server: Some(source.label.clone()),
+                    interest,
+                    concerns_data,
+                })
         });
         lines.collect()
     }

@@ -42,6 +42,7 @@ impl Explanation {
             .chain(self.point_of_no_return.map(no_return))
             .chain(without_events)
             .chain(caveat)
+            .chain(self.shared_events.iter().map(shared))
             .map(|it| sanitize(&it))
             .collect()
     }
@@ -92,6 +93,14 @@ impl Explanation {
         conclusions.iter().for_each(|it| out.wrapped(it, 2, 2));
         out.sheet(&self.table());
     }
+}
+
+fn shared(event: &ContrastEvent) -> String {
+    let ([failing, _], [hits, passing]) = (event.failing, event.passing);
+    format!(
+        "all {failing} failing runs, and {hits} of {passing} passing runs, log `{}`",
+        truncate(&event.text, MAX_EVENT_CHARS)
+    )
 }
 
 fn no_return(point: PointOfNoReturn) -> String {

@@ -22,6 +22,8 @@ pub struct Explanation {
     pub passing_without_faults: u32,
     /// The events that set the failing runs apart. Those before the first wrong response come first.
     pub events: Vec<ContrastEvent>,
+    /// Log lines about data that every failing run has before the damage, but too many passing runs have too.
+    pub shared_events: Vec<ContrastEvent>,
     /// An event of every failing run that precedes the damage, as a value of `events` in a plan.
     pub event_to_require: Option<String>,
     /// Present for a simulated run, if there was time to find it.

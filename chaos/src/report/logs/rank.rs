@@ -21,9 +21,10 @@ const PROXIMITY_US: f64 = 1e6;
 /// Lines of one source within this time belong to one burst.
 const BURST_US: u64 = 300_000;
 
-/// The beginnings of words and phrases about harm to data, about a change of role, and about other trouble.
+/// The beginnings of words and phrases about harm to data or its replacement, about a change of role, and about other trouble.
 const DATA_TERMS: &str = "rollback,roll back,rolling back,rolled back,truncat,corrupt,discard,diverg,mismatch,\
-    inconsisten,checksum,resync,rewind,unclean,torn,data loss,overwrit,conflict,repair,rebuild,evict,panic,assert";
+    inconsisten,checksum,resync,rewind,unclean,torn,data loss,overwrit,conflict,repair,rebuild,evict,panic,assert,\
+    installed,state transfer";
 const ROLE_TERMS: &str = "step down,stepping down,stepped down,stepdown,promot,demot,failover,elected,became,\
     new leader,new primary,new master,transition to,quorum,majority,fenc,takeover,switch";
 const TROUBLE_TERMS: &str = "lost,missing,invalid,expire,stale,recover,restored,interrupt,crash,abort,cancel,fail,\
@@ -146,9 +147,11 @@ fn candidates<'a>(logs: &'a Logs, course: &Course) -> Vec<Pick<'a>> {
 }
 
 impl LogLine {
-    /// How much the line's wording suggests harm to data or a change of role. Negative for routine lines.
-    pub(crate) fn interest(&self) -> f64 {
-        content(self).0
+    /// How much the line's wording suggests harm to data or a change of role. Negative for routine lines. Also returns whether it
+    /// is about data.
+    pub(crate) fn interest(&self) -> (f64, bool) {
+        let (score, term) = content(self);
+        (score, DATA_TERMS.split(',').any(|it| Some(it) == term))
     }
 }
 

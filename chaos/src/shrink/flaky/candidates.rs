@@ -19,7 +19,7 @@ use super::rewrite::{
     with_faults,
 };
 use super::trace::{Firing, Trace};
-use super::{failpoints, milder};
+use super::{failovers, failpoints, milder};
 use crate::fault::pause::PAUSE;
 use crate::fault::{NodeSelector, Partition, PartitionShape, Selector};
 use crate::plan::{Fault, Plan, TriggerEvent};
@@ -46,7 +46,7 @@ pub(super) struct Candidate {
     pub is_smaller: bool,
 }
 
-/// The candidates for a plan that failed as `trace` says. No candidate's traffic lasts beyond `longest`.
+/// The candidates for a plan that failed as `trace` says. Only repeated failovers may last beyond `longest`.
 pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<Candidate> {
     let singles = as_happened(plan, trace);
     let period = plan.faults.iter().filter_map(|fault| fault.every).max();
@@ -64,6 +64,11 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
         generator
             .found
             .extend(milder::candidates(plan, plan.faults.len() <= SMALL));
+    }
+    if !trace.is_expectation && plan.faults.len() > SMALL {
+        generator
+            .found
+            .extend(failovers::candidates(plan, trace, longest));
     }
     generator.windows();
     generator.removals();

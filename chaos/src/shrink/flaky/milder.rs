@@ -10,7 +10,7 @@ use crate::shrink::servers::with_servers;
 use crate::shrink::witness::needs_witness;
 
 /// The smallest cluster that tolerates a failure.
-const FEW_SERVERS: u16 = 3;
+pub(super) const FEW_SERVERS: u16 = 3;
 
 /// The ways to crash a server, from the mildest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,7 +76,7 @@ pub(super) fn harshness(plan: &Plan) -> f64 {
         + 0.1 * f64::from(plan.cluster.servers)
 }
 
-fn with_loads(plan: &Plan, change: impl Fn(&mut Load)) -> Plan {
+pub(super) fn with_loads(plan: &Plan, change: impl Fn(&mut Load)) -> Plan {
     let mut plan = plan.clone();
     for traffic in &mut plan.traffic {
         if let TrafficAction::Load { load, .. } = &mut traffic.what {

@@ -14,6 +14,7 @@
 
 mod candidates;
 mod claim;
+mod failovers;
 mod failpoints;
 mod milder;
 mod reliable;
@@ -71,6 +72,8 @@ pub enum Trial {
 pub struct Limits {
     /// The total time, including the final measurement.
     pub time: Duration,
+    /// Further time, which is used only if no small plan has failed by the end of `time`.
+    pub reserve: Duration,
     /// Number of concurrent runs.
     pub jobs: usize,
     /// Maximum number of runs before the final measurement.
@@ -87,6 +90,7 @@ impl Limits {
     pub fn new(time: Duration, jobs: usize) -> Limits {
         Limits {
             time,
+            reserve: Duration::ZERO,
             jobs: jobs.max(1),
             runs: None,
             tries: None,

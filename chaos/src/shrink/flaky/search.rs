@@ -129,6 +129,8 @@ struct Search<'a> {
     void_in_a_row: u32,
     /// The longest time that a run took beyond its traffic.
     overhead: Duration,
+    /// The time limit, with the reserve once that is needed.
+    time: Duration,
     /// The longest traffic of a candidate.
     longest: Duration,
 }
@@ -155,6 +157,7 @@ pub(super) fn run(
         runs: 0,
         void_in_a_row: 0,
         overhead: Duration::ZERO,
+        time: limits.time,
         longest: round_up((end * MAX_GROWTH).min(limits.time / 20)).max(end),
     };
     let first = match limits.is_deterministic {
@@ -240,7 +243,24 @@ impl Search<'_> {
     fn deadline(&self) -> Duration {
         let run = traffic_end(&self.entries[self.current].plan) + self.overhead;
         let rounds = FRESH_RUNS.div_ceil(self.limits.jobs as u32);
-        self.limits.time - (run * rounds).min(self.limits.time / 3)
+        self.time - (run * rounds).min(self.time / 3)
+    }
+
+    /// Extends the time while no small plan has failed. Returns whether that changed it.
+    fn use_reserve(&mut self) -> bool {
+        let whole = self.limits.time.saturating_add(self.limits.reserve);
+        let is_dense = self
+            .winner()
+            .is_none_or(|it| self.entries[it].plan.faults.len() > SMALL);
+        is_dense && std::mem::replace(&mut self.time, whole) < whole
+    }
+
+    /// The runs that the limits allow, if each takes as long as the traffic of the original.
+    fn affordable_runs(&self) -> u32 {
+        let rounds = self
+            .deadline()
+            .div_duration_f64(traffic_end(&self.entries[0].plan) + self.overhead);
+        ((rounds * self.limits.jobs as f64) as u32).min(self.limits.runs.unwrap_or(u32::MAX))
     }
 
     /// The used share of the search's time or runs.
@@ -278,6 +298,9 @@ impl Search<'_> {
             if self.may_end_early() {
                 return StopReason::OutOfRuns;
             }
+            if self.used() > 1.0 - FINAL_SHARE {
+                self.use_reserve();
+            }
             while self.running.len() < self.limits.jobs && self.used() < 1.0 {
                 let is_final =
                     has_failed && !self.limits.is_deterministic && self.used() > 1.0 - FINAL_SHARE;
@@ -297,6 +320,7 @@ impl Search<'_> {
             match self.runner.wait(deadline) {
                 Some((id, trial)) => self.record(id, trial),
                 None if self.runner.now() < deadline => return StopReason::Stopped,
+                None if self.use_reserve() => {}
                 None => return StopReason::OutOfRuns,
             }
         }
@@ -312,7 +336,7 @@ impl Search<'_> {
     /// The current plan if its rate is too uncertain, or else the candidate that is furthest below its share of runs.
     fn next_candidate(&self) -> Option<usize> {
         let current = &self.entries[self.current];
-        let first_runs = FIRST_RUNS.min(self.limits.runs.map_or(u32::MAX, |runs| runs.div_ceil(6)));
+        let first_runs = self.affordable_runs().div_ceil(6).clamp(1, FIRST_RUNS);
         let wanted = match self.current {
             _ if self.limits.is_deterministic => 1,
             0 => first_runs,
@@ -495,7 +519,7 @@ impl Search<'_> {
         loop {
             while open < self.limits.jobs
                 && started < FRESH_RUNS
-                && (started < least || self.runner.now() < self.limits.time)
+                && (started < least || self.runner.now() < self.time)
             {
                 self.runner
                     .start(self.started as usize, &reseeded(plan, started + 1));

@@ -267,6 +267,37 @@ fn manual_success_rates_on_the_model() {
 }
 
 #[test]
+fn a_short_search_tries_repeated_failovers_early() {
+    let bug = Bug {
+        steps: &[("kill", true), ("kill", true)],
+        within: Duration::from_secs(4),
+        chance: 0.8,
+        has_time: false,
+    };
+    let limits = Limits::new(Duration::from_secs(45), 2);
+    let small = minimized(&parsed(DENSE), &mut Model::new(bug, 1), &limits)
+        .plan
+        .expect("a plan");
+    assert_eq!(
+        Vec::from_iter(small.faults.iter().map(|it| it.spec.to_string())),
+        ["kill leader"]
+    );
+}
+
+#[test]
+fn a_search_without_a_small_plan_uses_its_reserve() {
+    let (plan, mut model) = (parsed(DENSE), Model::new(BUGS[0], 1));
+    let (seed, trace) = model.find(&plan);
+    model.bug.chance = 0.0;
+    let limits = Limits {
+        reserve: Duration::from_secs(60),
+        ..Limits::new(Duration::from_secs(30), 2)
+    };
+    minimize(&plan, seed, &trace, &limits, &mut model, &mut |_| {});
+    assert!((31..=90).contains(&model.now.as_secs()), "{:?}", model.now);
+}
+
+#[test]
 fn a_failure_that_never_repeats_yields_no_plan() {
     let plan = parsed(DENSE);
     let mut model = Model::new(BUGS[0], 1);

@@ -101,6 +101,8 @@ impl MinimizeOptions {
         );
         (limits.runs, limits.tries) = (self.runs, self.tries);
         limits.soft_time = self.soft_time;
+        // Experiments on a dense plan show little.
+        limits.reserve = self.time - limits.time;
         limits.is_deterministic = mode.is_virtual();
         limits
     }

@@ -1,0 +1,117 @@
+//! Candidates that replace a dense plan by repeated failovers.
+//!
+//! Many bugs need only that a server falls behind, catches up and then leads. A dense plan does that by chance, with faults that lie
+//! far apart, so its small subsets pass. One failure of such a candidate saves most of the search.
+
+use std::time::Duration;
+
+use super::candidates::Candidate;
+use super::milder::{Crash, FEW_SERVERS, with_loads};
+use super::repeat::{LEAD_IN, TAIL, repeated, with_traffic_until};
+use super::rewrite::{round_up, with_faults};
+use super::trace::Trace;
+use crate::fault::kill::KILL;
+use crate::fault::partition::PARTITION;
+use crate::fault::{FaultSpec, GroupMember, NodeSelector, Partition, Selector};
+use crate::plan::{Fault, Plan, TrafficAction};
+use crate::shrink::servers::with_servers;
+
+const WEIGHT: f64 = 6.0;
+/// With fewer rounds, the server that fell behind first too rarely leads.
+const MIN_ROUNDS: u32 = 3;
+const MAX_ROUNDS: u32 = 5;
+const MIN_OUTAGE: Duration = Duration::from_millis(500);
+/// Bounds on the operations per second of the first load: enough for an absent server to fall behind, and cheap to run.
+const MIN_RATE: f64 = 80.0;
+const MAX_RATE: f64 = 200.0;
+
+/// One candidate for the plan's crashes, and one for its partitions. They get further rounds until `longest`.
+pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<Candidate> {
+    let has_failpoint = plan.faults.iter().any(|it| it.failpoint().is_some());
+    if has_failpoint || plan.cluster.servers < FEW_SERVERS || plan.layout().is_structured {
+        return Vec::new();
+    }
+    let mut base = with_servers(&with_faults(plan, Vec::new()), FEW_SERVERS);
+    if let Some(TrafficAction::Load { load, .. }) = base.traffic.first_mut().map(|it| &mut it.what)
+    {
+        load.rate = load.rate.map(|it| it.clamp(MIN_RATE, MAX_RATE));
+    }
+    let target = if trace.leaders.is_empty() {
+        NodeSelector::Random(1)
+    } else {
+        NodeSelector::Leader
+    };
+    let sides = vec![
+        vec![GroupMember::Nodes(target.clone())],
+        vec![GroupMember::Rest],
+    ];
+    // Clients wait for a partitioned server, so more of them are needed to keep the others busy.
+    let kill = Crash::harshest(plan).map(|_| (FaultSpec::new(&KILL, Selector::Nodes(target)), 2));
+    let partition = plan
+        .faults
+        .iter()
+        .any(|it| matches!(it.spec.on, Selector::Partition(_)))
+        .then(|| {
+            (
+                FaultSpec::new(&PARTITION, Selector::Partition(Partition::Groups(sides))),
+                6,
+            )
+        });
+    let outage = round_up(failover_time(trace) * 3 / 2).max(MIN_OUTAGE);
+    let slowest_start = trace
+        .firings
+        .iter()
+        .map(|it| it.ready)
+        .max()
+        .unwrap_or_default();
+    let gap = round_up((outage / 2).max(slowest_start));
+    let length = |rounds| LEAD_IN + (outage + gap) * rounds - gap + TAIL;
+    let end = longest.clamp(length(MIN_ROUNDS), length(MAX_ROUNDS));
+    let candidate = |(spec, clients_per_server): (FaultSpec, u32)| {
+        let what = format!("only `{spec}`, repeated");
+        let fault = Fault {
+            at: LEAD_IN,
+            when: None,
+            every: None,
+            times: 1,
+            lasts: Some(outage),
+            spec,
+            ..plan.faults.first()?.clone()
+        };
+        let few = with_loads(&with_traffic_until(&base, end), |load| {
+            load.clients = load
+                .clients
+                .min(clients_per_server * u32::from(FEW_SERVERS))
+        });
+        Some(Candidate {
+            what,
+            plan: repeated(&few, &[fault], gap, end)?,
+            weight: WEIGHT,
+            is_smaller: true,
+        })
+    };
+    kill.into_iter()
+        .chain(partition)
+        .filter_map(candidate)
+        .collect()
+}
+
+/// The median time from a fault to a change of leader. In a dense plan the nearest fault may not be the cause, so it is at least half
+/// of the faults' median duration.
+fn failover_time(trace: &Trace) -> Duration {
+    let median = |mut times: Vec<Duration>| {
+        times.sort();
+        times.get(times.len().saturating_sub(1) / 2).copied()
+    };
+    let elections = trace
+        .leader_changes()
+        .into_iter()
+        .filter_map(|at| Some(at - trace.firings.iter().rfind(|it| it.at < at)?.at));
+    let faults = trace
+        .firings
+        .iter()
+        .filter_map(|it| it.healed?.checked_sub(it.at));
+    median(elections.collect())
+        .max(median(faults.collect()).map(|it| it / 2))
+        .unwrap_or_default()
+}
