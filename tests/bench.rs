@@ -130,7 +130,7 @@ fn measures_startup_and_shutdown() {
 
 #[apply(alone!)]
 fn compares_isolated_network_with_loopback() {
-    require(&[Need::Hosts]);
+    require(&[Need::AllTests, Need::Hosts]);
     let workdir = Workdir::new();
     let line = "bench network --rounds 1 --ms 300 --clients 2 --json";
     let output = workdir.run(&line.split(' ').collect::<Vec<_>>());
@@ -171,6 +171,7 @@ fn compares_fuse_disk_with_plain_directory() {
 
 #[apply(slow!)]
 fn history_benchmark_reports_each_step() {
+    require(&[Need::AllTests]);
     let workdir = Workdir::new();
     let output = workdir.run(&["bench", "history", "--messages", "2k", "--json"]);
     output.expect_code(0);

@@ -320,7 +320,7 @@ fn a_search_replays_its_finding() {
 
 #[apply(slow!)]
 fn a_go_system_replays_under_each_class_of_fault() {
-    require(&[Need::Disks, Need::Program("etcd")]);
+    require(&[Need::AllTests, Need::Disks, Need::Program("etcd")]);
     let workdir = Workdir::new();
     let plan = "version: 1
 system: etcd

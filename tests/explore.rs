@@ -178,7 +178,7 @@ fn durable_set() {
 
 #[apply(slow!)]
 fn a_minimized_finding_passes_on_the_corrected_store() {
-    require(&[Need::Disks]);
+    require(&[Need::AllTests, Need::Disks]);
     let workdir = Workdir::new();
     let own = std::env::current_exe().expect("this program");
     let description = format!(

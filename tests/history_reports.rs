@@ -3,6 +3,7 @@
 use std::fmt::Write;
 use std::fs;
 
+use crate::harness::{Need, require};
 use crate::support::browser::{chromium, dom};
 use crate::support::{Workdir, wait_for_exit};
 
@@ -199,6 +200,7 @@ document.title = `${all.length > 8 ? "some" : "no"} labels, ${clashes.length} cl
 
 #[apply(slow!)]
 fn labels_do_not_overlap() {
+    require(&[Need::AllTests]);
     let chromium = chromium();
     let workdir = Workdir::new();
     workdir.write_file("stale.edn", STALE);

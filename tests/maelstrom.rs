@@ -73,6 +73,7 @@ fn assert_detects_buggy_node(workload: &str, property: &str) {
 
 #[apply(slow!)]
 fn message_that_is_never_polled_is_lost() {
+    require(&[Need::AllTests]);
     let workdir = Workdir::new();
     let output = test(&workdir, "kafka", &["--key-count", "2"], &["silent"]);
     output.expect_code(1);

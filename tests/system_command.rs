@@ -362,6 +362,7 @@ fn huge_binary_output_is_harmless() {
 
 #[apply(slow!)]
 fn example_loses_writes_until_it_is_fixed() {
+    require(&[Need::AllTests]);
     let workdir = Workdir::new();
     require(&[Need::Hosts, Need::Python]);
     workdir.run(&["system", "new", "--example"]).expect_code(0);

@@ -282,6 +282,7 @@ fn only_the_owner_has_access_and_slow_clients_block_nobody() {
 
 #[apply(slow!)]
 fn dashboard_actions_inject_faults_into_the_chat() {
+    require(&[Need::AllTests]);
     let workdir = Workdir::new();
     let browser = Browser::start(&workdir);
     let mut watch = Watch::start(&workdir, &["up", "quickstart", "--watch"], Some("true"));

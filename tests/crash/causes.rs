@@ -137,6 +137,7 @@ fn a_missing_sync_needs_only_an_idle_disk() {
 /// The first recording has at most five writes, and the bug begins with the ninth.
 #[apply(slow!)]
 fn leftover_time_goes_to_longer_recordings() {
+    require(&[Need::AllTests]);
     let check = check("late-no-sync", "power-cuts");
     assert_eq!(check["outcome"], "violated", "{check:#}");
 }
@@ -148,6 +149,7 @@ fn zeros_in_an_append_are_reported_as_a_whole_extent() {
 
 #[apply(slow!)]
 fn a_block_that_is_overwritten_in_place_needs_a_torn_write() {
+    require(&[Need::AllTests]);
     assert_reports("overwrites", "needs a torn multi-page write\n");
 }
 

@@ -98,7 +98,7 @@ fn a_function_that_is_unknown_or_not_reached_prevents_a_pass() {
     let required = |function| format!("events: {{it: {{calls: {function}}}}}\nrequire: [it]");
     let expect = |rest: String, code, text: &str| {
         write_plan(&workdir, &rest);
-        let output = workdir.run(&["run", "--sim", "--report=json", "plan.yaml"]);
+        let output = workdir.run(&["run", "--sim", "--no-shrink", "--report=json", "plan.yaml"]);
         assert!(
             output.expect_code(code).stdout.contains(text),
             "{rest}: {}",

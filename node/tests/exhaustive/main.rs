@@ -111,7 +111,7 @@ fn no_invariant_is_violated_within_the_scopes() {
         a_leader_finds_holes,
         servers_learn_and_one_crashes,
     ];
-    for search in &searches[..test_settings::sample_or_all(3, searches.len())] {
+    for search in &searches[..test_settings::sample_or_all(2, searches.len())] {
         search();
     }
 }
