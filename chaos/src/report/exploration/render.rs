@@ -218,6 +218,9 @@ impl Exploration {
         });
         let checks = self.checks.iter().map(|(name, check)| {
             let decisions = self.evidence.decisions.iter();
+            let has_gaps = decisions
+                .clone()
+                .any(|it| it.check == *name && it.undecided > 0);
             let open = decisions.filter(|it| it.check == *name && it.is_open());
             let undecided = open.map(|it| it.undecided).max();
             let (tone, outcome) = match check.violated {
@@ -226,6 +229,7 @@ impl Exploration {
                     "untested under faults in some workload".to_owned(),
                 ),
                 0 if undecided.is_some() => (Tone::Doubt, "undecided under some faults".to_owned()),
+                0 if has_gaps => (Tone::Good, "holds; undecided in some runs".to_owned()),
                 0 => (Tone::Good, "holds".to_owned()),
                 runs => (Tone::Bad, format!("VIOLATED in {}", count(runs, "run"))),
             };
