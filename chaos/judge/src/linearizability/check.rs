@@ -185,6 +185,8 @@ fn check_keys<M: Model>(history: &History, budget: &Budget, rounds: &[u64]) -> J
     };
     let max_ops = by_key.iter().map(Vec::len).max().unwrap_or_default();
     let mut open: Vec<u32> = (0..history.keys.len() as u32).collect();
+    // The violations that showed first, in the order of their keys.
+    let mut earliest = Vec::new();
     for &steps in rounds {
         let mut left = Vec::new();
         result.undecided.clear();
@@ -198,9 +200,12 @@ fn check_keys<M: Model>(history: &History, budget: &Budget, rounds: &[u64]) -> J
                 }
                 SearchResult::NotLinearizable { prefix, stuck } => {
                     result.violated_keys += 1;
-                    if result.violations.len() < MAX_REPORTED {
-                        let violation = explain::violation(history, indexes, &prefix, stuck);
-                        result.violations.push(violation);
+                    let returned = history.operations[indexes[stuck as usize] as usize].returned;
+                    earliest.push((returned, indexes, prefix, stuck));
+                    if earliest.len() > MAX_REPORTED
+                        && let Some(latest) = (0..earliest.len()).max_by_key(|it| earliest[*it].0)
+                    {
+                        earliest.remove(latest);
                     }
                 }
                 SearchResult::Unknown {
@@ -230,6 +235,11 @@ fn check_keys<M: Model>(history: &History, budget: &Budget, rounds: &[u64]) -> J
         if open.is_empty() || result.violated_keys > 0 {
             break;
         }
+    }
+    for (_, indexes, prefix, stuck) in earliest {
+        result
+            .violations
+            .push(explain::violation(history, indexes, &prefix, stuck));
     }
     result.perhaps_keyed = history.perhaps_keyed && result.violated_keys > 0;
     result.undecided_keys = open.len();

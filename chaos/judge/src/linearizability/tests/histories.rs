@@ -550,3 +550,21 @@ fn a_wrong_read_of_appended_values_is_explained_by_its_first_difference() {
         assert_eq!(result.violations[0].reason.as_deref(), Some(reason));
     }
 }
+
+#[test]
+fn the_earliest_violations_of_many_keys_are_reported() {
+    let operation = |function, key, value| {
+        ["invoke", "ok"]
+            .map(|kind| {
+                format!("{{:process 1 :type :{kind} :f :{function} :key {key} :value {value}}}\n")
+            })
+            .concat()
+    };
+    let writes = (0..5).map(|key| operation("write", key, 1));
+    let reads = (0..5).rev().map(|key| operation("read", key, 2));
+    let found = check(&String::from_iter(writes.chain(reads)), Register);
+    assert_eq!(
+        Vec::from_iter(found.violations.iter().map(|it| it.stuck.called_line)),
+        [15, 13, 11]
+    );
+}
