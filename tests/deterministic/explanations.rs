@@ -80,6 +80,10 @@ fn a_failure_is_explained_and_kept_as_a_test() {
             runs
         );
         assert_eq!(output.stderr.contains("may miss its bug"), runs < 3);
+        assert_eq!(
+            output.stderr.contains("of the 3 runs that it needs"),
+            runs < 3
+        );
     }
     assert_eq!(read(&other, ".paxosctl", ".gitignore"), "*\n");
 

@@ -36,10 +36,14 @@ impl Explanation {
                 ),
             }
         });
+        let untried = (self.experiments.is_empty()
+            && failing.min(passing) >= Explanation::MIN_COMPARED)
+            .then(|| "no experiment was conclusive; a longer minimization may help".to_owned());
         let stand_ins = self.passing_without_faults;
         let caveat = (!self.events.is_empty() && stand_ins * 2 >= passing).then(|| format!("{stand_ins} of the {passing} passing runs below had no fault, so any recovery has events that they lack"));
         experiments
             .chain(self.point_of_no_return.map(no_return))
+            .chain(untried)
             .chain(without_events)
             .chain(caveat)
             .chain(self.shared_events.iter().map(shared))
@@ -98,7 +102,7 @@ impl Explanation {
 fn shared(event: &ContrastEvent) -> String {
     let ([failing, _], [hits, passing]) = (event.failing, event.passing);
     format!(
-        "all {failing} failing runs, and {hits} of {passing} passing runs, log `{}`",
+        "all {failing} failing runs, and {hits} of {passing} passing runs, log a line like `{}`",
         truncate(&event.text, MAX_EVENT_CHARS)
     )
 }

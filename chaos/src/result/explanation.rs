@@ -15,6 +15,8 @@ pub struct Explanation {
     pub plan_crc32c: u32,
     /// The failures and the runs of the plan with other seeds.
     pub rate: [u32; 2],
+    /// The reason for which some run of the plan was inconclusive, as it may also be on a corrected system.
+    pub inconclusive: Option<String>,
     pub experiments: Vec<Experiment>,
     /// The numbers of failing and of passing runs whose events were compared.
     pub compared: [u32; 2],

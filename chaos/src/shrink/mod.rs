@@ -25,13 +25,11 @@ mod simplify_faults;
 mod target;
 mod targets;
 mod times;
-mod witness;
 
 use std::collections::BTreeSet;
 
 pub use failure_rate::FailureRate;
 pub use target::target_check;
-pub use witness::add_witness;
 
 use paxosctl_judge::OrderBy;
 

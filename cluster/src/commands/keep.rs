@@ -2,13 +2,14 @@
 
 use std::fs::{self, File};
 use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 use paxosctl_engine::plan::{self, Plan, Project, Regression, Requirement, emit, shell_quote};
 use paxosctl_engine::report::{Exploration, wrap_text};
 use paxosctl_engine::result::{Explanation, RunResult};
-use paxosctl_engine::shrink::{FailureRate, add_witness, target_check};
+use paxosctl_engine::shrink::flaky::SMALL;
+use paxosctl_engine::shrink::{FailureRate, target_check};
 use paxosctl_text::{count, sanitize};
 
 use super::explore;
@@ -22,6 +23,8 @@ use crate::program::state::RunDir;
 
 /// The seeds with which a plan of unknown rate is measured.
 const DEFAULT_RUNS: u32 = 10;
+/// The value of `--regression` in the files of docs/ci.
+const CI_RUNS: u32 = 20;
 
 pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
     let (run, path) = (
@@ -32,6 +35,18 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         return Err(Failure::Usage(format!(
             "{} already exists; remove it, or choose another --name",
             shown(&path)
+        )));
+    }
+    let is_inside = std::path::absolute(&args.into)
+        .ok()
+        .zip(run.path().canonicalize().ok())
+        .is_some_and(|(into, run)| {
+            into.starts_with(run) && !into.components().any(|it| it == Component::ParentDir)
+        });
+    if is_inside {
+        return Err(Failure::Usage(format!(
+            "{} is inside the saved run; run `keep` in your project, or use --into",
+            shown(&args.into)
         )));
     }
     let shrunk = plans::load(&run.path().join(SHRUNK_FILE)).map_err(Failure::invalid_plan)?;
@@ -85,7 +100,28 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         wrap_text(&reliability, 0, width().into()),
         test.runs
     ))?;
+    warn_about_weaknesses(&shrunk, explanation, test.runs);
     Ok(needed.map_or(Exit::Inconclusive, |_| Exit::Success))
+}
+
+fn warn_about_weaknesses(plan: &Plan, explanation: Option<&Explanation>, runs: u32) {
+    let warn = |text: String| note(&format!("warning: {}", sanitize(&text)));
+    if plan.faults.len() > SMALL {
+        warn(format!(
+            "with {} faults, the plan's rate may depend on the machine; `shrink` it for longer",
+            plan.faults.len()
+        ));
+    }
+    if let Some(reason) = explanation.and_then(|it| it.inconclusive.as_ref()) {
+        warn(format!(
+            "on a corrected system it may be inconclusive: {reason}"
+        ));
+    }
+    if runs > CI_RUNS {
+        warn(format!(
+            "the CI files stop after {CI_RUNS} runs; raise their --regression, or `shrink` for longer"
+        ));
+    }
 }
 
 fn shown(path: &Path) -> String {
@@ -173,11 +209,7 @@ fn test_plan(shrunk: &Plan, name: &str) -> String {
     {
         test.events.requirement = Requirement::Run;
     }
-    if !add_witness(&mut test) {
-        note(
-            "warning: the plan overwrites its only key, so it may be inconclusive on a corrected system; raise `keys`",
-        );
-    }
+
     test.source = emit::yaml(&test);
     Project::of(shrunk).map_or(test.source.clone(), |project| project.portable(&test))
 }

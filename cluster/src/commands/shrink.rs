@@ -8,7 +8,7 @@ mod runner;
 use std::path::{Path, PathBuf};
 
 use paxosctl_engine::chat::sim::{self, PlantedBug, SimOptions};
-use paxosctl_engine::plan::Plan;
+use paxosctl_engine::plan::{Plan, TrafficAction};
 use paxosctl_engine::result::{FailureSignature, RunResult};
 use paxosctl_engine::schedule::expand_random;
 use paxosctl_engine::shrink::{Budget, ShrinkResult, StopReason, shrink, target_check};
@@ -203,7 +203,17 @@ fn save(
 
 /// Whether a plan has fewer faults, traffic items or servers than the original, whose random faults are expanded.
 fn is_smaller(plan: &Plan, original: &Plan) -> bool {
+    let clients = |plan: &Plan| {
+        plan.traffic
+            .iter()
+            .map(|it| match &it.what {
+                TrafficAction::Load { load, .. } => load.clients,
+                _ => 0,
+            })
+            .sum::<u32>()
+    };
     plan.faults.len() < original.faults.len()
+        || clients(plan) < clients(original)
         || plan.traffic.len() < original.traffic.len()
         || plan.cluster.servers < original.cluster.servers
 }

@@ -23,10 +23,11 @@ use super::{failovers, failpoints, milder};
 use crate::fault::pause::PAUSE;
 use crate::fault::{NodeSelector, Partition, PartitionShape, Selector};
 use crate::plan::{Fault, Plan, TriggerEvent};
+use crate::shrink::expectations::has_expected_read;
 use crate::shrink::lists::without_traffic;
 
 /// Number of faults up to which single faults are varied.
-pub(super) const SMALL: usize = 4;
+pub const SMALL: usize = 4;
 /// Number of faults or traffic items up to which each is removed on its own, and the number of chunks above it.
 const MAX_CHUNKS: usize = 8;
 /// Number of runs of consecutive faults that are tried for each length.
@@ -291,7 +292,7 @@ impl Generator<'_> {
     fn less_traffic(&mut self) {
         let items = self.plan.traffic.len();
         // An expectation can fail merely because traffic is missing.
-        if items < 2 || self.trace.is_expectation {
+        if items < 2 || self.trace.is_expectation || has_expected_read(self.plan) {
             return;
         }
         let chunks: BTreeSet<usize> = [items.div_ceil(2), items.div_ceil(MAX_CHUNKS)].into();

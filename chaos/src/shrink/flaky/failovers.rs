@@ -1,7 +1,8 @@
-//! Candidates that replace a dense plan by repeated failovers.
+//! Candidates that replace a dense plan by repeated failovers, or by power losses of all servers.
 //!
 //! Many bugs need only that a server falls behind, catches up and then leads. A dense plan does that by chance, with faults that lie
-//! far apart, so its small subsets pass. One failure of such a candidate saves most of the search.
+//! far apart, so its small subsets pass. Likewise, an unsynced write is lost only if the
+//! faults of several servers happen to meet. One failure of such a candidate saves most of the search.
 
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use super::rewrite::{round_up, with_faults};
 use super::trace::Trace;
 use crate::fault::kill::KILL;
 use crate::fault::partition::PARTITION;
+use crate::fault::power_off::POWER_OFF;
 use crate::fault::{FaultSpec, GroupMember, NodeSelector, Partition, Selector};
 use crate::plan::{Fault, Plan, TrafficAction};
 use crate::shrink::servers::with_servers;
@@ -20,12 +22,13 @@ const WEIGHT: f64 = 6.0;
 /// With fewer rounds, the server that fell behind first too rarely leads.
 const MIN_ROUNDS: u32 = 3;
 const MAX_ROUNDS: u32 = 5;
+const BLACKOUT: Duration = Duration::from_millis(100);
 const MIN_OUTAGE: Duration = Duration::from_millis(500);
 /// Bounds on the operations per second of the first load: enough for an absent server to fall behind, and cheap to run.
 const MIN_RATE: f64 = 80.0;
 const MAX_RATE: f64 = 200.0;
 
-/// One candidate for the plan's crashes, and one for its partitions. They get further rounds until `longest`.
+/// One candidate each for the plan's crashes, power losses and partitions. They get further rounds until `longest`.
 pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<Candidate> {
     let has_failpoint = plan.faults.iter().any(|it| it.failpoint().is_some());
     if has_failpoint || plan.cluster.servers < FEW_SERVERS || plan.layout().is_structured {
@@ -57,6 +60,12 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
                 6,
             )
         });
+    let blackout = (Crash::harshest(plan) >= Some(Crash::PowerLoss)).then(|| {
+        (
+            FaultSpec::new(&POWER_OFF, Selector::Nodes(NodeSelector::Servers)),
+            2,
+        )
+    });
     let outage = round_up(failover_time(trace) * 3 / 2).max(MIN_OUTAGE);
     let slowest_start = trace
         .firings
@@ -68,6 +77,11 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
     let length = |rounds| LEAD_IN + (outage + gap) * rounds - gap + TAIL;
     let end = longest.clamp(length(MIN_ROUNDS), length(MAX_ROUNDS));
     let candidate = |(spec, clients_per_server): (FaultSpec, u32)| {
+        // After a blackout, the election follows the restart.
+        let (outage, gap) = match *spec.kind == POWER_OFF {
+            true => (BLACKOUT, outage + gap - BLACKOUT),
+            false => (outage, gap),
+        };
         let what = format!("only `{spec}`, repeated");
         let fault = Fault {
             at: LEAD_IN,
@@ -91,6 +105,7 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
         })
     };
     kill.into_iter()
+        .chain(blackout)
         .chain(partition)
         .filter_map(candidate)
         .collect()

@@ -7,7 +7,7 @@ use crate::fault::torn_write::TORN_WRITE;
 use crate::fault::{DiskDamage, FaultEffect, FaultSpec, UnsyncedPolicy};
 use crate::plan::{Fault, Load, Plan, TrafficAction};
 use crate::shrink::servers::with_servers;
-use crate::shrink::witness::needs_witness;
+use crate::workload::Model;
 
 /// The smallest cluster that tolerates a failure.
 pub(super) const FEW_SERVERS: u16 = 3;
@@ -120,7 +120,13 @@ pub(super) fn candidates(plan: &Plan, is_small: bool) -> Vec<Candidate> {
             load.clients = load.clients.min(servers).max(load.clients / 2)
         }),
     ));
-    if !needs_witness(plan) {
+    // After a crash, only a register that is not overwritten shows that nothing was lost. Without one, a corrected system cannot pass.
+    if plan.workload != Model::Register
+        || !plan
+            .faults
+            .iter()
+            .any(|it| it.spec.kind.may_lose_data || Crash::of(it).is_some())
+    {
         all.push((
             "with one key".to_owned(),
             weight / 2.0,

@@ -28,6 +28,7 @@ mod trace;
 
 use std::time::Duration;
 
+pub use candidates::SMALL;
 pub use claim::ClaimGuard;
 pub(crate) use milder::Crash;
 pub use reliable::reduce_reliable;
@@ -124,10 +125,14 @@ pub fn minimize(
     runner: &mut dyn Runner,
     progress: &mut dyn FnMut(&str),
 ) -> Minimization {
-    let original = Plan {
+    let mut original = Plan {
         seed: Some(seed),
         ..crate::schedule::expand_random(plan, seed)
     };
+    // A plan that demonstrates violations may list those of its expectations.
+    if !trace.is_expectation && original.expect.violated.is_empty() {
+        super::expectations::clear_plan_specific(&mut original);
+    }
     search::run(original, trace, limits, runner, progress)
 }
 

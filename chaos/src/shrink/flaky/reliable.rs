@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::{Limits, Minimization, Runner, Trial, reseeded, run_all};
 use crate::plan::Plan;
+use crate::shrink::expectations::has_expected_read;
 use crate::shrink::{Budget, FailureRate, StopReason, shrink};
 
 /// Share of the remaining time that is kept for measuring the result.
@@ -25,7 +26,11 @@ pub fn reduce_reliable(
     let is_reliable = found.ending == StopReason::Minimal
         && runs > 0
         && (failed == runs || limits.is_deterministic);
-    let Some(plan) = found.plan.clone().filter(|_| is_reliable) else {
+    let Some(plan) = found
+        .plan
+        .clone()
+        .filter(|it| is_reliable && !has_expected_read(it))
+    else {
         return found;
     };
     let deadline = limits.time - limits.time.saturating_sub(runner.now()) / MEASURING_SHARE;
@@ -54,6 +59,7 @@ pub fn reduce_reliable(
     let Some(failures) =
         count_failures(runner, &shrunk.plan, 1..runs + 1, limits.jobs, limits.time)
     else {
+        progress("no time was left for that; keeping the earlier plan");
         return found;
     };
     found.runs += runs;
@@ -63,6 +69,8 @@ pub fn reduce_reliable(
         if shrunk.ending != StopReason::Minimal {
             found.ending = StopReason::OutOfRuns;
         }
+    } else {
+        progress("it fails less often; keeping the earlier plan");
     }
     found
 }

@@ -10,7 +10,7 @@ use super::milder::harshness;
 use super::repeat::traffic_end;
 use super::rewrite::{pruned, pruned_after_prefix, round_up, with_faults};
 use super::{Limits, Minimization, Runner, Trace, Trial, reseeded};
-use crate::plan::{self, Plan, emit};
+use crate::plan::{self, Fault, Plan, emit};
 use crate::shrink::{FailureRate, StopReason};
 
 /// Runs of the first estimate, and the assumed rate before it.
@@ -24,6 +24,8 @@ const CONFIRMING_FAILURES: u32 = 4;
 const FRESH_RUNS: u32 = 10;
 /// Fresh runs without a failure after which a plan is replaced.
 const MIN_FRESH_RUNS: u32 = 5;
+/// Below this rate over other seeds, a simulated plan is compared with an earlier one.
+const POOR_RATE: f64 = 0.35;
 /// The rate above which no effort goes into raising it.
 const GOOD_RATE: f64 = 0.75;
 /// The lower bound on the rate of a small plan that ends the search after [`Limits::soft_time`].
@@ -500,6 +502,9 @@ impl Search<'_> {
                 plan = safest;
             }
         }
+        if let Some(better) = self.more_reliable_ancestor(best, rate) {
+            (plan, rate) = better;
+        }
         Minimization {
             plan: Some(plan),
             fails_with_own_seed: always_failed[chosen],
@@ -507,6 +512,37 @@ impl Search<'_> {
             runs: self.runs,
             ending,
         }
+    }
+
+    /// A simulated search follows one seed, so less traffic may leave a plan that rarely fails with others. Returns the first plan that had
+    /// as few faults, if it fails more than twice as often.
+    fn more_reliable_ancestor(
+        &mut self,
+        best: usize,
+        rate: FailureRate,
+    ) -> Option<(Plan, FailureRate)> {
+        let share = |it: FailureRate| f64::from(it.failed) / f64::from(it.runs.max(1));
+        if rate.runs < MIN_FRESH_RUNS || share(rate) >= POOR_RATE {
+            return None;
+        }
+        let size = |it: &Entry| {
+            (
+                it.plan.faults.len(),
+                it.plan.faults.iter().filter_map(Fault::failpoint).count(),
+            )
+        };
+        let first = self.entries[..best]
+            .iter()
+            .position(|it| it.is_certain && size(it) == size(&self.entries[best]))?;
+        self.time = self
+            .time
+            .max(self.limits.time.saturating_add(self.limits.reserve / 2));
+        let plan = self
+            .parsed(first)
+            .filter(|_| self.runner.now() < self.time)?;
+        (self.progress)("that plan rarely fails with other seeds; measuring an earlier one");
+        let other = self.measure(&plan);
+        (other.failed > 1 && share(other) > 2.0 * share(rate)).then_some((plan, other))
     }
 
     /// Counts failures in runs with other seeds. A run that has started is awaited beyond the time limit: failing runs take longer,

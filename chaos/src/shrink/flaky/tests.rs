@@ -1,5 +1,7 @@
 //! Tests the search against a seeded model of a replicated system with a flaky bug, in virtual time.
 
+mod usable_plans;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -264,37 +266,6 @@ fn dense_plans_become_small_plans_that_usually_fail() {
 fn manual_success_rates_on_the_model() {
     let good = successes(10);
     assert!(good.iter().all(|good| *good >= 7), "{good:?}");
-}
-
-#[test]
-fn a_short_search_tries_repeated_failovers_early() {
-    let bug = Bug {
-        steps: &[("kill", true), ("kill", true)],
-        within: Duration::from_secs(4),
-        chance: 0.8,
-        has_time: false,
-    };
-    let limits = Limits::new(Duration::from_secs(45), 2);
-    let small = minimized(&parsed(DENSE), &mut Model::new(bug, 1), &limits)
-        .plan
-        .expect("a plan");
-    assert_eq!(
-        Vec::from_iter(small.faults.iter().map(|it| it.spec.to_string())),
-        ["kill leader"]
-    );
-}
-
-#[test]
-fn a_search_without_a_small_plan_uses_its_reserve() {
-    let (plan, mut model) = (parsed(DENSE), Model::new(BUGS[0], 1));
-    let (seed, trace) = model.find(&plan);
-    model.bug.chance = 0.0;
-    let limits = Limits {
-        reserve: Duration::from_secs(60),
-        ..Limits::new(Duration::from_secs(30), 2)
-    };
-    minimize(&plan, seed, &trace, &limits, &mut model, &mut |_| {});
-    assert!((31..=90).contains(&model.now.as_secs()), "{:?}", model.now);
 }
 
 #[test]

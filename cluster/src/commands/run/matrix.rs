@@ -95,6 +95,15 @@ impl RunMatrix {
         self.count() > 1 || self.shard.is_some()
     }
 
+    /// A line for each regression test that the whole series runs less often than it needs.
+    pub(super) fn shortfalls(&self) -> String {
+        let lines = self.firsts.chunk_by(|one, next| one.label == next.label).filter_map(|same| {
+let (runs, needed) = (same.len() as u64 * self.runs_per_plan?, same[0].written.regression?.runs);
+(runs < needed.into()).then(|| format!("warning: {} got {runs} of the {needed} runs that it needs to show its bug\n", paxosctl_text::sanitize(&same[0].label)))
+});
+        lines.collect()
+    }
+
     /// Number of runs to execute.
     pub fn count(&self) -> usize {
         let Some(runs_per_plan) = self.runs_per_plan else {

@@ -37,7 +37,7 @@ pub(super) struct SearchOutcome<'a> {
     depends_on_seed: bool,
     other_violations: u32,
     /// The reason for which a run of the plan was inconclusive.
-    doubt: Option<String>,
+    pub doubt: Option<String>,
 }
 
 impl<'a> SearchOutcome<'a> {

@@ -274,6 +274,7 @@ pub(in crate::program::commands) fn minimize_run(
         .explain(&plan, &run.read(), found.rate);
         run.result.explanation = Some(Explanation {
             check: check.to_owned(),
+            inconclusive: outcome.doubt.clone(),
             plan_crc32c: crc32c::crc32c(text.as_bytes()),
             ..found
         });

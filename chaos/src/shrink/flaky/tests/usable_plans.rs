@@ -1,0 +1,116 @@
+//! Tests that a short search ends with a plan that serves as a regression test.
+
+use super::*;
+
+#[test]
+fn a_short_search_tries_repeated_failovers_early() {
+    let bug = Bug {
+        steps: &[("kill", true), ("kill", true)],
+        within: Duration::from_secs(4),
+        chance: 0.8,
+        has_time: false,
+    };
+    let limits = Limits::new(Duration::from_secs(45), 2);
+    let small = minimized(&parsed(DENSE), &mut Model::new(bug, 1), &limits)
+        .plan
+        .expect("a plan");
+    assert_eq!(
+        Vec::from_iter(small.faults.iter().map(|it| it.spec.to_string())),
+        ["kill leader"]
+    );
+}
+
+#[test]
+fn a_search_without_a_small_plan_uses_its_reserve() {
+    let (plan, mut model) = (parsed(DENSE), Model::new(BUGS[0], 1));
+    let (seed, trace) = model.find(&plan);
+    model.bug.chance = 0.0;
+    let limits = Limits {
+        reserve: Duration::from_secs(60),
+        ..Limits::new(Duration::from_secs(30), 2)
+    };
+    minimize(&plan, seed, &trace, &limits, &mut model, &mut |_| {});
+    assert!((31..=90).contains(&model.now.as_secs()), "{:?}", model.now);
+}
+
+#[test]
+fn a_minimized_safety_violation_keeps_no_expectation_that_its_changes_could_break() {
+    let reads = "}}, {at: 1s, as: ann, write: {x: 1}}, {at: 2s, as: ann, read: x, sees: 1}]";
+    let plan = parsed(&(DENSE.replace("}}]", reads) + "expect: {unavailable: {max: 2s}}"));
+    let small = minimized(
+        &plan,
+        &mut Model::new(BUGS[1], 1),
+        &Limits::new(Duration::from_secs(60), 4),
+    )
+    .plan
+    .expect("a plan");
+    assert!(
+        !small.source.contains("sees") && !small.source.contains("unavailable"),
+        "{}",
+        small.source
+    );
+}
+
+/// Fails under any fault: with seed 1, or with all of its 30 clients.
+struct Crowded(Vec<(usize, Trial)>);
+
+fn one_firing() -> Trace {
+    let firing = Firing {
+        fault: "f1".to_owned(),
+        at: Duration::from_secs(1),
+        took_effect: true,
+        ..Firing::default()
+    };
+    Trace {
+        firings: vec![firing],
+        ..Trace::default()
+    }
+}
+
+impl Runner for Crowded {
+    fn start(&mut self, id: usize, plan: &Plan) {
+        let fails = !plan.faults.is_empty()
+            && (plan.seed == Some(1) || plan.source.contains("clients: 30"));
+        self.0.push((
+            id,
+            if fails {
+                Trial::Failed(one_firing())
+            } else {
+                Trial::Passed
+            },
+        ));
+    }
+
+    fn wait(&mut self, _deadline: Duration) -> Option<(usize, Trial)> {
+        self.0.pop()
+    }
+
+    fn cancel(&mut self) {
+        self.0.clear();
+    }
+
+    fn now(&self) -> Duration {
+        Duration::ZERO
+    }
+}
+
+#[test]
+fn a_simulated_plan_keeps_the_traffic_that_other_seeds_need() {
+    let plan = parsed(
+        "version: 1\nsystem: etcd\ncluster: {servers: 3}\ntraffic: [{at: 0s, for: 3s, load: {clients: 30}}]\nfaults: [{at: 1s, for: 1s, pause: s1}]",
+    );
+    let limits = Limits {
+        is_deterministic: true,
+        tries: Some(1),
+        ..Limits::new(TEN_MINUTES, 1)
+    };
+    let found = minimize(
+        &plan,
+        1,
+        &one_firing(),
+        &limits,
+        &mut Crowded(Vec::new()),
+        &mut |_| {},
+    );
+    assert_eq!((found.rate.failed, found.rate.runs), (10, 10));
+}
