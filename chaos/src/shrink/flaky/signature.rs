@@ -5,6 +5,7 @@
 //! | `nodes-alive` | the fatal message must also match, apart from dates and words with digits, and so must a Rust panic's location; without one, the exit status. A fatal message starts a stack trace, or mentions a panic, an assertion, an exception or `fatal`, or is a last line that mentions an error |
 //! | `assertions` | the assertion with the same id must fail |
 //! | `isolation` | the anomaly must also match |
+//! | `linearizable`, for a set or a log | `stale` and `lost` also count: the check is skipped when they report its violation |
 //! | a process crashes, but none did in the saved run | the run does not count as a reproduction |
 //! | its faults exceed `survives`, `spare` or `tolerates` in a way that the saved run's did not | the run does not count. A server is faulty until it is ready again. `settle` is never shortened |
 //! | the check is an expectation | faults are never repeated or lengthened, and no traffic is removed |
@@ -12,7 +13,7 @@
 
 use super::trace::Trace;
 use crate::check_spec::{CheckSpec, Subject, Tag};
-use crate::result::{FailureSignature, RunResult};
+use crate::result::{FailureSignature, Outcome, RunResult};
 
 const NODES_ALIVE: &str = "nodes-alive";
 
@@ -53,17 +54,31 @@ impl Signature {
         self.failure.check()
     }
 
+    /// The failure by which a run shows this violation.
+    pub fn failure_in(&self, result: &RunResult) -> Option<FailureSignature> {
+        let is_delegated = self.check() == "linearizable"
+            && result
+                .check(self.check())
+                .is_some_and(|it| it.outcome == Outcome::NotJudged);
+        match is_delegated {
+            true => ["stale", "lost"]
+                .into_iter()
+                .find_map(|check| FailureSignature::of_run(result, Some(check))),
+            false => self.failure.occurs_in(result).then(|| self.failure.clone()),
+        }
+    }
+
     /// The trace of a run, if it shows this violation.
     pub fn trace(&self, result: &RunResult) -> Option<Trace> {
-        if !self.failure.occurs_in(result) || (has_crash(result) && !self.has_crash) {
-            return None;
-        }
+        let failure = self
+            .failure_in(result)
+            .filter(|_| self.has_crash || !has_crash(result))?;
         let spec = CheckSpec::named(self.check());
         // Any system violates these under enough faults or without the right traffic, so the plan must not get harsher.
         let is_expectation = spec.subject == Subject::Expectation || spec.has(Tag::PlanSensitive);
         Some(Trace::new(
             result,
-            &self.failure.violations(result),
+            &failure.violations(result),
             is_expectation,
         ))
     }
@@ -76,7 +91,7 @@ fn has_crash(result: &RunResult) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::result::{CheckResult, Outcome, Stack, Violation};
+    use crate::result::{CheckResult, Stack, Violation};
 
     fn result(violated: &[(&str, &str)]) -> RunResult {
         let check = |(check, message): &(&str, &str)| CheckResult {
@@ -152,6 +167,23 @@ mod tests {
             Vec::from_iter(both.stacks().iter().map(|it| it.at_us)),
             [101, 80, 105, 10]
         );
+    }
+
+    #[test]
+    fn a_stale_read_of_a_set_reproduces_a_violation_of_linearizability() {
+        let signature =
+            Signature::new(&result(&[("linearizable", "no order")]), None).expect("violated");
+        for (check, outcome, counts) in [
+            ("stale", Outcome::NotJudged, true),
+            ("stale", Outcome::Holds, false),
+            ("doubled", Outcome::NotJudged, false),
+        ] {
+            let mut other = result(&[(check, "element 3")]);
+            other
+                .checks
+                .push(CheckResult::new("linearizable", outcome, String::new()));
+            assert_eq!(signature.trace(&other).is_some(), counts, "{check}");
+        }
     }
 
     #[test]

@@ -221,7 +221,10 @@ pub(in crate::program::commands) fn minimize_run(
     if let Some(failure) = runner.failure.take().filter(|_| found.runs == 0 && !stop()) {
         return Err(failure);
     }
-    let (check, path) = (signature.check(), dir.path().join(SHRUNK_FILE));
+    let run = found.plan.as_ref().and_then(|it| archive.take(it));
+    let shown = run.as_ref().and_then(|it| signature.failure_in(&it.result));
+    let check = shown.as_ref().map_or(signature.check(), |it| it.check());
+    let path = dir.path().join(SHRUNK_FILE);
     let outcome = SearchOutcome::new(&found, check, &runner, limits.is_deterministic);
     let Some(small) = outcome.reproduced_plan().cloned() else {
         return Ok(outcome.not_shrunk(dir));
@@ -237,7 +240,7 @@ pub(in crate::program::commands) fn minimize_run(
         });
     }
     let (rate, violations) = (outcome.rate(), runner.violations(&small, found.rate.runs));
-    let run = archive.take(&small);
+
     let mut small = match runner.inconclusive(&small, "traffic") {
         Some(_) => without_traffic_minimums(small),
         None => small,
