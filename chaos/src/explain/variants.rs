@@ -8,7 +8,7 @@ use crate::fault::{NodeSelector, Partition, PartitionShape, Selector};
 use crate::plan::{self, Fault, Plan, emit};
 use crate::result::Experiment;
 use crate::shrink::FailureRate;
-use crate::shrink::flaky::{Crash, reseeded, whole_millis, with_faults};
+use crate::shrink::flaky::{Crash, presupposes_faults, reseeded, whole_millis, with_faults};
 
 /// Bounds on the runs of a variant.
 const MIN_RUNS: u32 = 4;
@@ -140,6 +140,9 @@ impl Experimenter<'_, '_> {
         rate: FailureRate,
         deadline: Duration,
     ) -> Vec<Experiment> {
+        if presupposes_faults(plan) {
+            return Vec::new();
+        }
         let rate = [rate.failed, rate.runs];
         let softened =
             Crash::harshest(plan).filter(|it| Some(*it) < Crash::harshest(original) && rate[0] > 0);

@@ -30,29 +30,6 @@ impl Shrinker<'_> {
     }
 }
 
-/// Removes what a correct system meets only under the plan's own faults and traffic: limits on its service, and the values of reads.
-pub(super) fn clear_plan_specific(plan: &mut Plan) {
-    let expect = &mut plan.expect;
-    (
-        expect.acked,
-        expect.unavailable_max,
-        expect.ack_latency,
-        expect.recovered_within,
-    ) = Default::default();
-    for traffic in &mut plan.traffic {
-        if let TrafficAction::Do { sees, .. } = &mut traffic.what {
-            *sees = None;
-        }
-    }
-}
-
-/// Whether a read must return a given value, which fewer or retimed operations would make wrong.
-pub(super) fn has_expected_read(plan: &Plan) -> bool {
-    plan.traffic
-        .iter()
-        .any(|it| matches!(it.what, TrafficAction::Do { sees: Some(_), .. }))
-}
-
 /// Clears one expectation. Expected violations stay: they describe what a plan demonstrates, and are not requirements.
 fn clear_expectation(takes: &ExpectationType, expect: &mut Expect) {
     match takes {

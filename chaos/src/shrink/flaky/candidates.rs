@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use paxosctl_text::count;
 
+use super::expectations::presupposes_faults;
 use super::repeat::{is_repeatable, recovery_gap, repeated, span, traffic_end};
 use super::rewrite::{
     Naming, as_happened, by_events, by_name, pruned, retargeted, round_up, start, whole_millis,
@@ -23,7 +24,6 @@ use super::{failovers, failpoints, milder};
 use crate::fault::pause::PAUSE;
 use crate::fault::{NodeSelector, Partition, PartitionShape, Selector};
 use crate::plan::{Fault, Plan, TriggerEvent};
-use crate::shrink::expectations::has_expected_read;
 use crate::shrink::lists::without_traffic;
 
 /// Number of faults up to which single faults are varied.
@@ -49,6 +49,9 @@ pub(super) struct Candidate {
 
 /// The candidates for a plan that failed as `trace` says. Only repeated failovers may last beyond `longest`.
 pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<Candidate> {
+    if presupposes_faults(plan) {
+        return Vec::new();
+    }
     let singles = as_happened(plan, trace);
     let period = plan.faults.iter().filter_map(|fault| fault.every).max();
     let gap = period.and_then(|period| period.checked_sub(span(&singles)));
@@ -292,7 +295,7 @@ impl Generator<'_> {
     fn less_traffic(&mut self) {
         let items = self.plan.traffic.len();
         // An expectation can fail merely because traffic is missing.
-        if items < 2 || self.trace.is_expectation || has_expected_read(self.plan) {
+        if items < 2 || self.trace.is_expectation {
             return;
         }
         let chunks: BTreeSet<usize> = [items.div_ceil(2), items.div_ceil(MAX_CHUNKS)].into();

@@ -14,6 +14,7 @@
 
 mod candidates;
 mod claim;
+mod expectations;
 mod failovers;
 mod failpoints;
 mod milder;
@@ -30,6 +31,7 @@ use std::time::Duration;
 
 pub use candidates::SMALL;
 pub use claim::ClaimGuard;
+pub(crate) use expectations::presupposes_faults;
 pub(crate) use milder::Crash;
 pub use reliable::reduce_reliable;
 pub(crate) use repeat::traffic_end;
@@ -129,10 +131,7 @@ pub fn minimize(
         seed: Some(seed),
         ..crate::schedule::expand_random(plan, seed)
     };
-    // A plan that demonstrates violations may list those of its expectations.
-    if !trace.is_expectation && original.expect.violated.is_empty() {
-        super::expectations::clear_plan_specific(&mut original);
-    }
+    expectations::retain_only(&mut original, &trace.check);
     search::run(original, trace, limits, runner, progress)
 }
 

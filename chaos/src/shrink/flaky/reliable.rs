@@ -6,9 +6,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use super::expectations::{presupposes_faults, presupposes_traffic};
 use super::{Limits, Minimization, Runner, Trial, reseeded, run_all};
 use crate::plan::Plan;
-use crate::shrink::expectations::has_expected_read;
 use crate::shrink::{Budget, FailureRate, StopReason, shrink};
 
 /// Share of the remaining time that is kept for measuring the result.
@@ -29,7 +29,7 @@ pub fn reduce_reliable(
     let Some(plan) = found
         .plan
         .clone()
-        .filter(|it| is_reliable && !has_expected_read(it))
+        .filter(|it| is_reliable && !presupposes_faults(it) && !presupposes_traffic(it))
     else {
         return found;
     };

@@ -12,7 +12,6 @@
 //! | `wipe`, `roll_back`, `flip_byte`, membership changes, operator actions | never repeated, because that could exceed what the system tolerates |
 
 use super::trace::Trace;
-use crate::check_spec::{CheckSpec, Subject, Tag};
 use crate::result::{FailureSignature, Outcome, RunResult};
 
 const NODES_ALIVE: &str = "nodes-alive";
@@ -73,13 +72,10 @@ impl Signature {
         let failure = self
             .failure_in(result)
             .filter(|_| self.has_crash || !has_crash(result))?;
-        let spec = CheckSpec::named(self.check());
-        // Any system violates these under enough faults or without the right traffic, so the plan must not get harsher.
-        let is_expectation = spec.subject == Subject::Expectation || spec.has(Tag::PlanSensitive);
         Some(Trace::new(
             result,
             &failure.violations(result),
-            is_expectation,
+            self.check(),
         ))
     }
 }

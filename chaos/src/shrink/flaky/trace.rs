@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::check_spec::{CheckSpec, Subject, Tag};
 use crate::result::{Outcome, RunResult, Violation};
 
 /// The course of a failing run.
@@ -15,6 +16,8 @@ pub struct Trace {
     pub(super) complete: Option<Duration>,
     /// The changes of the known leader, in time order.
     pub(super) leaders: Vec<(Duration, Option<String>)>,
+    /// The violated check.
+    pub(super) check: String,
     /// Whether the violated check is one of the plan's own expectations.
     pub(super) is_expectation: bool,
     /// Whether a fault had no effect, which would make the run inconclusive on a corrected system.
@@ -37,11 +40,10 @@ pub(super) struct Firing {
 }
 
 impl Trace {
-    pub(super) fn new(
-        result: &RunResult,
-        violations: &[&Violation],
-        is_expectation: bool,
-    ) -> Trace {
+    pub(super) fn new(result: &RunResult, violations: &[&Violation], check: &str) -> Trace {
+        let spec = CheckSpec::named(check);
+        // Any system violates these under enough faults or without the right traffic, so the plan must not get harsher.
+        let is_expectation = spec.subject == Subject::Expectation || spec.has(Tag::PlanSensitive);
         let time = Duration::from_micros;
         let fired = result
             .faults
@@ -67,6 +69,7 @@ impl Trace {
             // A stall or a latency is reported at its start.
             complete: complete.min().filter(|_| !is_expectation).map(time),
             leaders: Vec::new(),
+            check: check.to_owned(),
             is_expectation,
             has_idle_fault: (result.check("faults-bit"))
                 .is_some_and(|check| check.outcome == Outcome::Inconclusive),

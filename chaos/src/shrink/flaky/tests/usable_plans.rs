@@ -36,7 +36,8 @@ fn a_search_without_a_small_plan_uses_its_reserve() {
 #[test]
 fn a_minimized_safety_violation_keeps_no_expectation_that_its_changes_could_break() {
     let reads = "}}, {at: 1s, as: ann, write: {x: 1}}, {at: 2s, as: ann, read: x, sees: 1}]";
-    let plan = parsed(&(DENSE.replace("}}]", reads) + "expect: {unavailable: {max: 2s}}"));
+    let expect = "expect: {violated: [linearizable, sees], unavailable: {max: 2s}}";
+    let plan = parsed(&(DENSE.replace("}}]", reads) + expect));
     let small = minimized(
         &plan,
         &mut Model::new(BUGS[1], 1),
@@ -49,10 +50,11 @@ fn a_minimized_safety_violation_keeps_no_expectation_that_its_changes_could_brea
         "{}",
         small.source
     );
+    assert_eq!(small.expect.violated, ["linearizable"]);
 }
 
 /// Fails under any fault: with seed 1, or with all of its 30 clients.
-struct Crowded(Vec<(usize, Trial)>);
+struct Crowded(Vec<(usize, Trial)>, Trace);
 
 fn one_firing() -> Trace {
     let firing = Firing {
@@ -74,7 +76,7 @@ impl Runner for Crowded {
         self.0.push((
             id,
             if fails {
-                Trial::Failed(one_firing())
+                Trial::Failed(self.1.clone())
             } else {
                 Trial::Passed
             },
@@ -109,8 +111,35 @@ fn a_simulated_plan_keeps_the_traffic_that_other_seeds_need() {
         1,
         &one_firing(),
         &limits,
-        &mut Crowded(Vec::new()),
+        &mut Crowded(Vec::new(), one_firing()),
         &mut |_| {},
     );
     assert_eq!((found.rate.failed, found.rate.runs), (10, 10));
+}
+
+#[test]
+fn a_violated_expectation_keeps_what_it_presupposes() {
+    let plan = parsed(
+        "version: 1\nsystem: etcd\ncluster: {servers: 3}\n\
+         traffic: [{at: 0s, for: 9s, load: {clients: 30}}]\n\
+         faults: [{at: 1s, for: 2s, pause: s1}, {at: 2s, for: 1s, pause: s2}]\n\
+         expect: {no_ack_during: [f2], acked: 70%}",
+    );
+    let limits = Limits::new(TEN_MINUTES, 1);
+    for (check, faults) in [("no-ack-during", 2), ("acked", 1)] {
+        let trace = Trace {
+            check: check.to_owned(),
+            is_expectation: true,
+            ..one_firing()
+        };
+        let runner = &mut Crowded(Vec::new(), trace.clone());
+        let found = minimize(&plan, 1, &trace, &limits, runner, &mut |_| {});
+        let small = reduce_reliable(found, &limits, runner, &mut |_| {})
+            .plan
+            .expect("a plan");
+        assert_eq!(small.faults.len(), faults, "{check}");
+        assert_eq!(traffic_end(&small), traffic_end(&plan), "{check}");
+        assert_eq!(small.expect.acked.is_some(), check == "acked");
+        assert_eq!(small.expect.no_ack_during.is_empty(), check == "acked");
+    }
 }
