@@ -27,6 +27,9 @@ const MIN_OUTAGE: Duration = Duration::from_millis(500);
 /// Bounds on the operations per second of the first load: enough for an absent server to fall behind, and cheap to run.
 const MIN_RATE: f64 = 80.0;
 const MAX_RATE: f64 = 200.0;
+/// Clients per server. They wait for a partitioned server, so more of them are needed to keep the others busy.
+const CRASH_CLIENTS: u32 = 2;
+const PARTITION_CLIENTS: u32 = 6;
 
 /// One candidate each for the plan's crashes, power losses and partitions. They get further rounds until `longest`.
 pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<Candidate> {
@@ -48,8 +51,12 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
         vec![GroupMember::Nodes(target.clone())],
         vec![GroupMember::Rest],
     ];
-    // Clients wait for a partitioned server, so more of them are needed to keep the others busy.
-    let kill = Crash::harshest(plan).map(|_| (FaultSpec::new(&KILL, Selector::Nodes(target)), 2));
+    let kill = Crash::harshest(plan).map(|_| {
+        (
+            FaultSpec::new(&KILL, Selector::Nodes(target)),
+            CRASH_CLIENTS,
+        )
+    });
     let partition = plan
         .faults
         .iter()
@@ -57,13 +64,13 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
         .then(|| {
             (
                 FaultSpec::new(&PARTITION, Selector::Partition(Partition::Groups(sides))),
-                6,
+                PARTITION_CLIENTS,
             )
         });
     let blackout = (Crash::harshest(plan) >= Some(Crash::PowerLoss)).then(|| {
         (
             FaultSpec::new(&POWER_OFF, Selector::Nodes(NodeSelector::Servers)),
-            2,
+            CRASH_CLIENTS,
         )
     });
     let outage = round_up(failover_time(trace) * 3 / 2).max(MIN_OUTAGE);

@@ -75,7 +75,7 @@ pub enum Trial {
 pub struct Limits {
     /// The total time, including the final measurement.
     pub time: Duration,
-    /// Further time, which is used only if no small plan has failed by the end of `time`.
+    /// Further time, which is used only if no small plan has failed by the end of `time`, or the best one rarely fails with other seeds.
     pub reserve: Duration,
     /// Number of concurrent runs.
     pub jobs: usize,

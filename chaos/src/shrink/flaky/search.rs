@@ -1,5 +1,7 @@
 //! Chooses which plan to run next, and which to keep.
 
+mod measurement;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -11,8 +13,8 @@ use super::milder::harshness;
 use super::repeat::traffic_end;
 use super::rewrite::{pruned, pruned_after_prefix, round_up, with_faults};
 use super::{Limits, Minimization, Runner, Trace, Trial, reseeded};
-use crate::plan::{self, Fault, Plan, emit};
-use crate::shrink::{FailureRate, StopReason};
+use crate::plan::{self, Plan, emit};
+use crate::shrink::StopReason;
 
 /// Runs of the first estimate, and the assumed rate before it.
 const FIRST_RUNS: u32 = 8;
@@ -23,10 +25,7 @@ const CONFIRMING_RUNS: u32 = 12;
 const CONFIRMING_FAILURES: u32 = 4;
 /// Runs of the final measurement.
 const FRESH_RUNS: u32 = 10;
-/// Fresh runs without a failure after which a plan is replaced.
-const MIN_FRESH_RUNS: u32 = 5;
-/// Below this rate over other seeds, a simulated plan is compared with an earlier one.
-const POOR_RATE: f64 = 0.35;
+
 /// The rate above which no effort goes into raising it.
 const GOOD_RATE: f64 = 0.75;
 /// The lower bound on the rate of a small plan that ends the search after [`Limits::soft_time`].
@@ -462,120 +461,6 @@ impl Search<'_> {
         }
         if has_news {
             self.find_neighbours();
-        }
-    }
-
-    /// Chooses the plan, and measures its rate. A plan that never fails in its fresh runs was chosen by luck, and is
-    /// replaced by the one that is most likely to fail.
-    fn finish(mut self, ending: StopReason) -> Minimization {
-        let best = self.winner();
-        let Some((best, mut plan)) = best.and_then(|best| Some((best, self.parsed(best)?))) else {
-            return Minimization {
-                plan: None,
-                fails_with_own_seed: false,
-                rate: FailureRate {
-                    failed: 0,
-                    runs: self.runs,
-                },
-                runs: self.runs,
-                ending: StopReason::NotReproduced,
-            };
-        };
-        let mut rate = FailureRate { failed: 0, runs: 0 };
-        if ending != StopReason::Stopped {
-            (self.progress)("measuring the failure rate on fresh runs");
-            rate = self.measure(&plan);
-        }
-        let mut chosen = best;
-        let always_failed: Vec<bool> = self
-            .entries
-            .iter()
-            .map(|it| it.is_certain || it.failed >= it.runs.max(CONFIRMING_FAILURES))
-            .collect();
-        if rate.runs >= MIN_FRESH_RUNS && rate.failed == 0 && !self.entries[best].is_certain {
-            self.entries[best].runs += rate.runs;
-            let safest = self
-                .best_by(Entry::safe_rate)
-                .filter(|safest| *safest != best);
-            if let Some((index, safest)) = safest.and_then(|it| Some((it, self.parsed(it)?))) {
-                chosen = index;
-                (self.progress)("that plan did not fail again; measuring a more reliable one");
-                rate = self.measure(&safest);
-                plan = safest;
-            }
-        }
-        if let Some(better) = self.more_reliable_ancestor(best, rate) {
-            (plan, rate) = better;
-        }
-        Minimization {
-            plan: Some(plan),
-            fails_with_own_seed: always_failed[chosen],
-            rate,
-            runs: self.runs,
-            ending,
-        }
-    }
-
-    /// A simulated search follows one seed, so less traffic may leave a plan that rarely fails with others. Returns the first plan that had
-    /// as few faults, if it fails more than twice as often.
-    fn more_reliable_ancestor(
-        &mut self,
-        best: usize,
-        rate: FailureRate,
-    ) -> Option<(Plan, FailureRate)> {
-        let share = |it: FailureRate| f64::from(it.failed) / f64::from(it.runs.max(1));
-        if rate.runs < MIN_FRESH_RUNS || share(rate) >= POOR_RATE {
-            return None;
-        }
-        let size = |it: &Entry| {
-            (
-                it.plan.faults.len(),
-                it.plan.faults.iter().filter_map(Fault::failpoint).count(),
-            )
-        };
-        let first = self.entries[..best]
-            .iter()
-            .position(|it| it.is_certain && size(it) == size(&self.entries[best]))?;
-        self.time = self
-            .time
-            .max(self.limits.time.saturating_add(self.limits.reserve / 2));
-        let plan = self
-            .parsed(first)
-            .filter(|_| self.runner.now() < self.time)?;
-        (self.progress)("that plan rarely fails with other seeds; measuring an earlier one");
-        let other = self.measure(&plan);
-        (other.failed > 1 && share(other) > 2.0 * share(rate)).then_some((plan, other))
-    }
-
-    /// Counts failures in runs with other seeds. A run that has started is awaited beyond the time limit: failing runs take longer,
-    /// so leaving the last runs out would bias the rate.
-    fn measure(&mut self, plan: &Plan) -> FailureRate {
-        let mut rate = FailureRate { failed: 0, runs: 0 };
-        let (mut started, mut open) = (0, 0);
-        // One round of runs always takes place.
-        let least = self.limits.jobs as u32;
-        loop {
-            while open < self.limits.jobs
-                && started < FRESH_RUNS
-                && (started < least || self.runner.now() < self.time)
-            {
-                self.runner
-                    .start(self.started as usize, &reseeded(plan, started + 1));
-                self.started += 1;
-                (started, open) = (started + 1, open + 1);
-            }
-            if open == 0 {
-                return rate;
-            }
-            let patience = (traffic_end(plan) + plan.settle + self.overhead) * 2;
-            let Some((_, trial)) = self.runner.wait(self.runner.now() + patience) else {
-                self.runner.cancel();
-                return rate;
-            };
-            open -= 1;
-            let counts = u32::from(!matches!(trial, Trial::Void));
-            (rate.runs, self.runs) = (rate.runs + counts, self.runs + counts);
-            rate.failed += u32::from(matches!(trial, Trial::Failed(_)));
         }
     }
 }
