@@ -38,7 +38,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::plan::{self, Plan, PlanErrors};
-use crate::result::CodeCoverage;
+use crate::result::{CodeCoverage, RunResult};
 use corpus::Corpus;
 use corpus::places::Places;
 use durations::Durations;
@@ -201,6 +201,16 @@ impl Explorer {
     /// Enters the duration of the minimization into the report.
     pub fn record_minimization(&mut self, took: Duration) {
         self.report.minimization_us = Some(crate::history::micros(took));
+    }
+
+    /// Enters the stacks from the run of a finding's minimized plan into the report.
+    pub fn record_stacks(&mut self, finding: usize, result: &RunResult) {
+        self.report.findings[finding].stacks = result.stacks().into_iter().cloned().collect();
+    }
+
+    /// Enters the code coverage of all runs into the report.
+    pub fn record_code_coverage(&mut self) {
+        self.report.code_coverage = self.code_coverage().summary();
     }
 
     /// The results so far.

@@ -8,6 +8,7 @@ use super::{Activity, Fault, Plan};
 use crate::fault::stall::STALL;
 use crate::system::EventSource;
 
+/// A place in a simulated server at which a thread can be stopped.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Failpoint {

@@ -107,7 +107,7 @@ pub enum Activity {
     File(FileActivity),
     /// It satisfies the assertion with this message for the first time.
     Reaches(String),
-    #[doc(hidden)]
+    /// One of its threads reaches this failpoint.
     Failpoint(Failpoint),
 }
 

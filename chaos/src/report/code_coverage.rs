@@ -6,6 +6,7 @@ use std::fmt::Write;
 
 use paxosctl_judge::OrderBy;
 
+use super::Exploration;
 use super::stacks::short_name;
 use super::table::{ReportTable, Tone, toned_cell};
 use super::terminal::{TerminalStyle, TerminalWriter};
@@ -129,6 +130,11 @@ impl CodeSummary {
 }
 
 impl CodeCoverage {
+    /// Enters the summary into the merged report of a search's shards.
+    pub fn summarize_in(&self, report: &mut Exploration) {
+        report.code_coverage = self.summary();
+    }
+
     /// `None` if no function is known.
     pub fn summary(&self) -> Option<CodeSummary> {
         let (mut units, mut never) = (Vec::new(), Vec::new());

@@ -13,9 +13,9 @@ use crate::system::{Description, System};
 
 pub use paxosctl_engine::plan::{
     AckLatency, Activity, Arrivals, Burst, Cluster, ComposeProject, DiskKind, EXAMPLE,
-    EXAMPLE_EXTERNAL, Expect, FileActivity, Learned, Lint, MAX_SCALE, MIN_SCALE, MinTraffic, Mix,
-    PlanError, PlanErrors, Scaffold, Watch, closest, describe_compose, describes_system,
-    is_compose, join_words, nearest, parse_duration, parse_http_matchers,
+    EXAMPLE_EXTERNAL, Expect, Failpoint, FileActivity, Learned, Lint, MAX_SCALE, MIN_SCALE,
+    MinTraffic, Mix, PlanError, PlanErrors, Scaffold, Watch, closest, describe_compose,
+    describes_system, is_compose, join_words, nearest, parse_duration, parse_http_matchers,
 };
 
 #[doc(hidden)]

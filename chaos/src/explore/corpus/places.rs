@@ -236,15 +236,13 @@ impl Explorer {
     pub fn code_coverage(&self) -> &CodeCoverage {
         &self.code
     }
-}
 
-impl Trial {
-    /// Whether its run should also record the sites inside functions, which costs more than the functions do.
-    pub fn profiles_sites(&self) -> bool {
-        let candidate = &self.candidate;
+    /// Whether a trial's run should also record the sites inside functions, which costs more than the functions do.
+    pub fn profiles_sites(&self, trial: &Trial) -> bool {
+        let candidate = &trial.candidate;
         candidate.faults.is_empty()
             || !candidate.actions().is_empty()
-            || self.purpose == Purpose::Screening
+            || trial.purpose == Purpose::Screening
             || candidate.seed.is_multiple_of(PROFILE_ONE_IN)
     }
 }

@@ -40,8 +40,7 @@ pub struct Finding {
     pub(crate) by_failpoints: bool,
     /// At the failpoints of the minimized plan, or else of the first run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
-    pub stacks: Vec<Stack>,
+    pub(crate) stacks: Vec<Stack>,
 }
 
 /// The circumstances of a finding.

@@ -82,8 +82,7 @@ pub struct Exploration {
     #[serde(skip_serializing_if = "Activity::is_empty")]
     pub(crate) activity: Activity,
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
-    pub code_coverage: Option<CodeSummary>,
+    pub(crate) code_coverage: Option<CodeSummary>,
     /// Whether the search ran in real time, on a system for which `--sim` has failpoints.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) could_simulate: bool,

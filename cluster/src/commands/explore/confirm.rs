@@ -43,8 +43,7 @@ impl Session<'_> {
                 let simulated =
                     RunResult::saved_in(&self.dir.join(path).with_file_name(Explanation::RUN_DIR));
                 if let Some(result) = &simulated {
-                    self.explorer.report_mut().findings[index].stacks =
-                        result.stacks().into_iter().cloned().collect();
+                    self.explorer.record_stacks(index, result);
                 }
                 if real_time_refusal(&plan).is_none() {
                     self.progress.event(&format!("running {path} in real time"));

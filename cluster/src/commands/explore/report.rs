@@ -207,7 +207,7 @@ pub(in crate::program::commands) fn merge(
         coverage.merge(code::load(Path::new(&shard.dir), 0)?);
     }
     let mut merged = combine(shards, shard_count(&first));
-    merged.code_coverage = coverage.summary();
+    coverage.summarize_in(&mut merged);
     show(&merged, requested)?;
     exit_status(&merged).map(Some)
 }

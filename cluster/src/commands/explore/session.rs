@@ -111,9 +111,8 @@ impl<'a> Session<'a> {
         }
         self.run_all()?;
         code::save(self.explorer.code_coverage(), self.dir)?;
-        let code_coverage = self.explorer.code_coverage().summary();
+        self.explorer.record_code_coverage();
         let report = self.explorer.report_mut();
-        report.code_coverage = code_coverage;
         if report.ending != Ending::CouldNotRun {
             report.ending = Ending::Complete;
             self.capacity
@@ -232,7 +231,7 @@ impl<'a> Session<'a> {
                         .map(|it| it.checksum)
                         .collect();
                     job.coverage = CoverageUse::Search(CoverageOptions {
-                        has_sites: job.trial.profiles_sites(),
+                        has_sites: self.explorer.profiles_sites(&job.trial),
                         known,
                     });
                 }
