@@ -80,17 +80,22 @@ fn a_failure_is_explained_and_kept_as_a_test() {
             runs
         );
         assert_eq!(output.stderr.contains("may miss its bug"), runs < 3);
-        assert_eq!(
-            output.stderr.contains("of the 3 runs that it needs"),
-            runs < 3
-        );
+        assert!(!output.stderr.contains("of the 3 runs that it needs"));
     }
+    let harmless = |plan: String| {
+        plan.replace("kill:", "pause:")
+            .replace("restart_after:", "for:")
+    };
+    other.write_file(
+        "paused.yaml",
+        &harmless(read(&workdir, "plans", "reused.yaml")),
+    );
+    let capped = other.run(&["run", "paused.yaml", "--regression=2", "--report=json"]);
+    assert!(capped.stderr.contains("2 of the 3 runs that it needs"));
     assert_eq!(read(&other, ".paxosctl", ".gitignore"), "*\n");
 
-    let harmless = read(&workdir, "run", "shrunk.yaml")
-        .replace("kill:", "pause:")
-        .replace("restart_after:", "for:");
-    fs::write(workdir.path().join("run/shrunk.yaml"), harmless).expect("written");
+    let edited = harmless(read(&workdir, "run", "shrunk.yaml"));
+    fs::write(workdir.path().join("run/shrunk.yaml"), edited).expect("written");
     assert!(
         keep("edited")
             .expect_code(4)

@@ -40,7 +40,12 @@ impl Explanation {
             && failing.min(passing) >= Explanation::MIN_COMPARED)
             .then(|| "no experiment was conclusive; a longer minimization may help".to_owned());
         let stand_ins = self.passing_without_faults;
-        let caveat = (!self.events.is_empty() && stand_ins * 2 >= passing).then(|| format!("{stand_ins} of the {passing} passing runs below had no fault, so any recovery has events that they lack"));
+        let caveat = (!self.events.is_empty() && stand_ins * 2 >= passing).then(|| {
+            format!(
+                "{stand_ins} of the {passing} passing runs below had no fault, \
+                 so any recovery has events that they lack"
+            )
+        });
         experiments
             .chain(self.point_of_no_return.map(no_return))
             .chain(untried)

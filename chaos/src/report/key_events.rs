@@ -307,6 +307,25 @@ fn restarts(source: &Source, timeline: &Timeline, faults: &[&FaultRow]) -> Vec<R
     merged
 }
 
+/// The title of the short form, which says whether that omits faults.
+pub(super) fn title(result: &RunResult) -> String {
+    let fired = || result.faults.iter().filter(|it| !it.never_fired());
+    let is_shown = |row: &&FaultRow| {
+        let label = sanitize(&injection_label(row));
+        result
+            .key_events
+            .iter()
+            .any(|it| it.major && it.kind == KeyEventKind::Fault && it.source == label)
+    };
+    match (fired().filter(is_shown).count(), fired().count()) {
+        (shown, all) if shown < all => format!(
+            "Key events, with {shown} of {}",
+            count(all as u64, "injected fault")
+        ),
+        _ => "Key events".to_owned(),
+    }
+}
+
 /// The short form: the major events as aligned lines. A bar marks the output of a node.
 pub(super) fn short_form(result: &RunResult, columns: usize) -> Vec<(KeyEventKind, String)> {
     let events = || result.key_events.iter().filter(|event| event.major);

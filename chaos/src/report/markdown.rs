@@ -7,7 +7,7 @@ use paxosctl_judge::OrderBy;
 use super::ascii_timeline::render_timeline;
 use super::code_coverage::FEW_UNITS;
 use super::group_failures::{FailureGroups, describe_repeats};
-use super::key_events::short_form;
+use super::key_events::{self, short_form};
 use super::notes::{notes, shrink_command};
 use super::phrases;
 use super::real_vs_sim::{COMPARISON_HEADER, compare_modes};
@@ -75,7 +75,7 @@ fn bounded_markdown(result: &RunResult, max_bytes: usize) -> String {
             .into_iter()
             .map(|(_, line)| line);
         let block = code_block("text", &Vec::from_iter(lines).join("\n"));
-        page.add(&format!("**Key events**\n\n{block}"));
+        page.add(&format!("**{}**\n\n{block}", key_events::title(result)));
     }
     let (fine, notable): (Vec<_>, Vec<_>) = result
         .checks

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::code_coverage::FEW_UNITS;
-use super::key_events::short_form;
+use super::key_events::{self, short_form};
 use super::phrases;
 use super::table;
 use super::terminal::{TerminalStyle, TerminalWriter};
@@ -118,7 +118,7 @@ fn lead(out: &mut TerminalWriter, result: &RunResult) {
 fn key_events(out: &mut TerminalWriter, result: &RunResult) {
     result.explanation.iter().for_each(|it| it.write(out));
     if !result.key_events.is_empty() {
-        out.title("Key events");
+        out.title(&key_events::title(result));
     }
     for (kind, line) in short_form(result, out.available_width(0)) {
         out.line(&match kind {

@@ -2,6 +2,7 @@
 
 use super::scheduler::explore;
 use super::*;
+use crate::report::TerminalStyle;
 
 #[test]
 fn a_required_event_must_occur_in_a_decided_run_of_the_current_release_under_claimed_faults() {
@@ -68,5 +69,24 @@ fn another_run_replaces_a_proposal_that_does_not_fit() {
             .search_with(1, Source::Generator, Limits::default(), &|_| fits)
             .expect("a trial");
         assert_eq!(trial.need.is_some(), fits);
+    }
+}
+
+#[test]
+fn a_named_event_has_no_row_beside_the_line_that_it_begins() {
+    let mut report = calibrated(described(3, "events: {restored: restored}"), 1).report;
+    let named = report.activity.named["restored"].definition.clone();
+    let line = named.replace("restored", "restored a snapshot");
+    let rows = |report: &Exploration| {
+        let text = report.text(TerminalStyle {
+            width: Some(120),
+            colour: false,
+        });
+        text.matches("`restored").count()
+    };
+    let before = rows(&report);
+    for event in [named, line] {
+        report.activity.add_run([event].into(), true);
+        assert_eq!(rows(&report), before + 1);
     }
 }

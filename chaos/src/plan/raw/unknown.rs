@@ -166,9 +166,6 @@ pub(in crate::plan) fn add_unknown_key(
         (known(candidate), (*hint).to_owned())
     } else if let Some(hint) = other_tools::hint(section, name, value) {
         hint
-    } else if section == "`expect`" && ["prints", "calls", "events", "require"].contains(&name) {
-        let help = "to require an event, write `events: {NAME: {prints: TEXT}}` and `require: [NAME]` at the top level";
-        (None, help.to_owned())
     } else if name == "<<" {
         let help = "YAML merge keys are not supported; write the keys out, or reuse a whole value with `*name`";
         (None, help.to_owned())

@@ -147,7 +147,7 @@ fn candidates<'a>(logs: &'a Logs, course: &Course) -> Vec<Pick<'a>> {
 }
 
 impl LogLine {
-    /// How much the line's wording suggests harm to data or a change of role. Negative for routine lines. Also returns whether it
+    /// A score for wording that suggests harm to data or a change of role. Negative for routine lines. Also returns whether it
     /// is about data.
     pub(crate) fn interest(&self) -> (f64, bool) {
         let (score, term) = content(self);

@@ -13,7 +13,9 @@ use crate::chat::check::support::*;
 use crate::fault::tests::parse_spec;
 use crate::fault::{FaultSpec, Partition};
 use crate::history::{FaultStep, Line};
-use crate::result::{ErrorRow, Outcome, Reason, RunResult, Verdict, WindowRow};
+use crate::result::{
+    ErrorRow, KeyEvent, KeyEventKind, Outcome, Reason, RunResult, Verdict, WindowRow,
+};
 use crate::stored::result::{parse_reason, restore};
 use crate::under_test::{Action, NodeChange};
 
@@ -486,5 +488,25 @@ fn time_as_leader_names_its_key_and_skips_other_shards() {
     assert_eq!(
         [&rows[0][5].text, &rows[1][5].text],
         ["2.00 s for key k0", "–"]
+    );
+}
+
+#[test]
+fn the_key_events_say_how_many_faults_they_omit() {
+    let mut result = result(&passing());
+    let events = result.faults.iter().map(|row| KeyEvent {
+        at_us: row.fired_at_us,
+        kind: KeyEventKind::Fault,
+        source: table::injection_label(row),
+        text: String::new(),
+        similar: 0,
+        major: true,
+    });
+    result.key_events = events.collect();
+    assert_eq!(key_events::title(&result), "Key events");
+    result.key_events[0].major = false;
+    assert_eq!(
+        key_events::title(&result),
+        "Key events, with 2 of 3 injected faults"
     );
 }

@@ -184,3 +184,20 @@ pub(super) fn supersede(dir: &Path) -> Result<(), Failure> {
     ));
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_cleared_suspects_are_removed() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let runs = ["cleared", "open", "finding"].map(|it| dir.path().join(RUNS).join(it));
+        runs.iter()
+            .for_each(|it| fs::create_dir_all(it).expect("created"));
+        let mut storage = Storage::new(dir.path());
+        storage.suspects = vec!["cleared".to_owned(), "open".to_owned()];
+        storage.remove_cleared(|run| run != "open");
+        assert_eq!(runs.map(|it| it.exists()), [false, true, true]);
+    }
+}

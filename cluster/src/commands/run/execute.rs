@@ -421,7 +421,7 @@ impl<'a> Reporter<'a> {
         lines += &summary::saved_location(results);
         let tallies = PassCounts::from_results(results, notes);
         lines += &pass_counts::format_rates(&tallies, usize::from(width()));
-        lines += &request.runs.shortfalls();
+        lines += &request.runs.shortfalls(results);
         request.reports.show_summary(&lines);
         if not_run > 0 {
             let planned = results.len() + not_run;

@@ -1,8 +1,10 @@
 //! The run matrix of a command: plans, execution modes and seeds, in order.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use paxosctl_engine::plan::Plan;
+use paxosctl_engine::result::{RunResult, Verdict};
 use paxosctl_engine::schedule;
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_text::sanitize;
@@ -95,13 +97,25 @@ impl RunMatrix {
         self.count() > 1 || self.shard.is_some()
     }
 
-    /// A line for each regression test that the whole series runs less often than it needs.
-    pub(super) fn shortfalls(&self) -> String {
-        let lines = self.firsts.chunk_by(|one, next| one.label == next.label).filter_map(|same| {
-let (runs, needed) = (same.len() as u64 * self.runs_per_plan?, same[0].written.regression?.runs);
-(runs < needed.into()).then(|| format!("warning: {} got {runs} of the {needed} runs that it needs to show its bug\n", paxosctl_text::sanitize(&same[0].label)))
-});
-        lines.collect()
+    /// A line for each regression test that showed no violation in fewer runs than it needs. `results` are in the order of the runs.
+    pub(super) fn shortfalls(&self, results: &[RunResult]) -> String {
+        let violated = results
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| it.verdict == Verdict::Violated);
+        let violated = BTreeSet::from_iter(violated.map(|(index, _)| self.get(index).label));
+        let line = |same: &[PlannedRun]| {
+            let runs = same.len() as u64 * self.runs_per_plan?;
+            let needed = same[0].written.regression?.runs;
+            let name = sanitize(&same[0].label);
+            let warning =
+                format!("warning: {name} got {runs} of the {needed} runs that it needs\n");
+            (runs < needed.into() && !violated.contains(&same[0].label)).then_some(warning)
+        };
+        self.firsts
+            .chunk_by(|one, next| one.label == next.label)
+            .filter_map(line)
+            .collect()
     }
 
     /// Number of runs to execute.

@@ -98,6 +98,14 @@ impl FinishedRun {
         let dir = RunDir::open(&path)?;
         if let Some(project) = project {
             save::save_portable_plan(&dir, project, &self.plan)?;
+            // The portable plan has other line numbers.
+            if self.result.violations().any(|it| it.plan_line.is_some()) {
+                let checked = check_run::saved_run(&dir, &check_run::saved_plan(&dir)?)?;
+                self.result = RunResult {
+                    explanation: self.result.explanation,
+                    ..checked.result
+                };
+            }
         }
         self.result.set_command(format!(
             "paxosctl run{flags} {}",

@@ -36,6 +36,7 @@ pub(super) struct SearchOutcome<'a> {
     /// Whether the plan's own seed is worth naming, since the rate says nothing about it.
     depends_on_seed: bool,
     other_violations: u32,
+    starved: u32,
     /// The reason for which a run of the plan was inconclusive.
     pub doubt: Option<String>,
 }
@@ -58,6 +59,7 @@ impl<'a> SearchOutcome<'a> {
             depends_on_seed: found.fails_with_own_seed
                 && (is_deterministic || found.rate.failed == 0),
             other_violations: runner.other_violations,
+            starved: runner.starved,
             doubt: doubt.map(str::to_owned),
         }
     }
@@ -97,21 +99,29 @@ impl<'a> SearchOutcome<'a> {
             text: format!(
                 "\nnot shrunk: {}\n{}the saved run remains the evidence: {}\n",
                 reason.as_ref().unwrap_or(&summary),
-                self.others(),
+                self.uncounted(),
                 dir.path().display()
             ),
             summary,
         }
     }
 
-    fn others(&self) -> String {
-        match self.other_violations {
-            0 => String::new(),
-            others => format!(
-                "{} showed another violation, which did not count\n",
-                count(others.into(), "run")
+    /// A line for each reason that runs did not count.
+    fn uncounted(&self) -> String {
+        let reasons = [
+            (
+                self.other_violations,
+                "showed another violation, which did not count",
             ),
-        }
+            (
+                self.starved,
+                "did not count, because the machine was overloaded; lower `--jobs`",
+            ),
+        ];
+        let occurred = reasons.into_iter().filter(|(runs, _)| *runs > 0);
+        occurred
+            .map(|(runs, reason)| format!("{} {reason}\n", count(runs.into(), "run")))
+            .collect()
     }
 
     /// `fails in 7 of 10 runs`
@@ -136,7 +146,7 @@ impl<'a> SearchOutcome<'a> {
 
     pub fn status(&self, has_run_limit: bool) -> String {
         let status = match self.found.ending {
-            StopReason::Minimal => "no smaller plan fails about as often",
+            StopReason::Minimal => "no better plan was found",
             StopReason::OutOfRuns if has_run_limit => {
                 "it may shrink further: raise `--runs` or `--for`"
             }
@@ -169,6 +179,6 @@ impl<'a> SearchOutcome<'a> {
         let caveat = self.doubt.as_ref().map_or_else(String::new, |evidence| {
             format!("on a corrected system it may be inconclusive: {evidence}\n")
         });
-        format!("{}the saved plan {rate}\n{caveat}", self.others())
+        format!("{}the saved plan {rate}\n{caveat}", self.uncounted())
     }
 }

@@ -12,7 +12,7 @@ use nix::unistd::Pid;
 use paxosctl_engine::history::Line;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::plan::emit::unseeded;
-use paxosctl_engine::result::{Outcome, RunResult, Verdict};
+use paxosctl_engine::result::{InconclusiveCause, Outcome, RunResult, Verdict};
 use paxosctl_engine::shrink::flaky::{Runner, Signature, Trace, Trial};
 use paxosctl_engine::under_test::ExecutionMode;
 
@@ -54,6 +54,8 @@ pub(super) struct SubprocessRunner<'a> {
     pub failure: Option<Failure>,
     /// Number of runs that were violated in another way.
     pub other_violations: u32,
+    /// Number of runs that the load on the machine left undecided.
+    pub starved: u32,
     pub archive: Option<&'a Archive>,
     /// Whether simulated runs report the functions that they reach.
     pub observes_code: bool,
@@ -79,6 +81,7 @@ impl<'a> SubprocessRunner<'a> {
             inconclusive: BTreeMap::new(),
             failure: None,
             other_violations: 0,
+            starved: 0,
             archive: None,
             observes_code: false,
         }
@@ -106,7 +109,10 @@ impl<'a> SubprocessRunner<'a> {
         if plan.faults_until.is_none()
             && !matches!(result.verdict, Verdict::CouldNotRun | Verdict::Interrupted)
         {
-            let open = result.checks.iter();
+            let open = result
+                .checks
+                .iter()
+                .filter(|it| it.cause != Some(InconclusiveCause::Starved));
             for check in open.filter(|check| check.outcome == Outcome::Inconclusive) {
                 let key = (source.clone(), check.property.clone());
                 self.inconclusive.insert(key, check.evidence.clone());
@@ -117,7 +123,10 @@ impl<'a> SubprocessRunner<'a> {
         match (result.verdict, trace(self.signature, &result, &dir)) {
             (Verdict::CouldNotRun, _) => Err(Failure::Cluster(result.reason_texts().join("; "))),
             (Verdict::Interrupted, _) => Ok(Trial::Void),
-            (_, None) if result.is_undecided_by_starvation() => Ok(Trial::Void),
+            (_, None) if result.is_undecided_by_starvation() => {
+                self.starved += 1;
+                Ok(Trial::Void)
+            }
             (verdict, trace) => {
                 self.other_violations += u32::from(trace.is_none() && verdict == Verdict::Violated);
                 if let Some(archive) = self.archive {

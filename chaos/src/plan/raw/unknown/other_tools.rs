@@ -27,6 +27,8 @@ const HINTS: &[(&str, &str, Option<&str>, &str)] = &[
      "write `for`, at the same level as `load`: {at: 1s, for: 10s, load: {…}}"),
     ("`load`", "executor stages", None,
      "a load with `rate` is open-loop, and one without is closed-loop; for stages, use one load per stage"),
+    ("`expect`", "prints calls events require", None,
+     "to require an event, write `events: {NAME: {prints: TEXT}}` and `require: [NAME]` at the top level"),
     (FAULT, "target targets selector node nodes", None,
      "the target is the value of the fault kind: kill: leader"),
     (FAULT, "port ports", None,
