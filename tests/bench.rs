@@ -86,7 +86,7 @@ fn clients_share_connections_and_pipeline_requests() {
 
 #[apply(slow!)]
 fn measures_failover_gap() {
-    require(&[Need::Program("etcd")]);
+    require(&[Need::AllTests, Need::Program("etcd")]);
     let workdir = Workdir::new();
     let arguments = [
         "bench",
@@ -217,7 +217,7 @@ fn compares_throughput_with_etcd() {
 
 #[apply(slow!)]
 fn compares_etcd_on_both_kinds_of_storage() {
-    require(&[Need::Disks, Need::Program("etcd")]);
+    require(&[Need::AllTests, Need::Disks, Need::Program("etcd")]);
     let (rows, _) = bench("disk --rounds 1 --clients 1 --ms 300");
     assert_eq!(rows.len(), 2, "{rows:?}");
 }
@@ -244,6 +244,7 @@ fn measures_simulation_speed() {
 /// The shortest soak takes a minute, so this test interrupts it.
 #[apply(slow!)]
 fn soak_restarts_a_killed_node() {
+    require(&[Need::AllTests]);
     let workdir = Workdir::new();
     let mut command = workdir.command(&["bench", "soak", "--clients", "1", "--seed", "1"]);
     let child = command.spawn().expect("paxosctl starts");

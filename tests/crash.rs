@@ -102,6 +102,7 @@ fn correct_wal_survives_every_crash_state() {
 
 #[apply(slow!)]
 fn missing_fsync_loses_acknowledged_writes() {
+    require(&[Need::AllTests]);
     let (symptom, minimal_loss) = first_violation("no-sync");
     assert!(symptom.starts_with("lost: "), "{symptom}");
     // The loss may include a new file's name, if a state that keeps the name would be rarer.
@@ -110,6 +111,7 @@ fn missing_fsync_loses_acknowledged_writes() {
 
 #[apply(slow!)]
 fn rename_before_fsync_may_leave_an_empty_file() {
+    require(&[Need::AllTests]);
     let (symptom, minimal_loss) = first_violation("wrong-order");
     assert!(symptom.starts_with("does not start: "), "{symptom}");
     assert!(
@@ -144,6 +146,7 @@ fn silent_loss_is_reported_before_startup_failure() {
 
 #[apply(slow!)]
 fn crash_during_read_reports_the_signal() {
+    require(&[Need::AllTests]);
     let (_, cuts) = crash_test_flaw("dies-of-a-leftover");
     let message = cuts["violations"][0]["message"].as_str().expect("a text");
     assert!(message.contains("; s1 exited (exit 137)\n"), "{message}");
@@ -263,7 +266,7 @@ fn assert_chat_wal_survives(rate: u32, kill_at: &str) {
 
 #[apply(slow!)]
 fn chat_is_crash_tested_like_an_external_system() {
-    require(&[Need::Disks]);
+    require(&[Need::AllTests, Need::Disks]);
     let workdir = Workdir::new();
     let plan = "version: 1
 system: system.yaml

@@ -264,7 +264,7 @@ settle: 5s
 
 #[apply(slow!)]
 fn a_postgres_replica_reconnects_after_a_peer_died_during_the_handshake() {
-    require(&[Need::Hosts, Need::Program("psql")]);
+    require(&[Need::AllTests, Need::Hosts, Need::Program("psql")]);
     let workdir = Workdir::new();
     let plan = "version: 1
 system: postgres

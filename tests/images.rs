@@ -363,6 +363,7 @@ services:
 
 #[apply(slow!)]
 fn compose_file_is_started_faulted_and_converted() {
+    require(&[Need::AllTests]);
     let fixture = Fixture::unprivileged();
     fixture.image("redis.tar", &TestImage::redis());
     fixture.workdir.write_file(

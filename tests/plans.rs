@@ -12,9 +12,8 @@ use crate::support::Workdir;
 const FAST: &str = "quickstart";
 
 /// The plans that run without `TEST_ALL=1`.
-const SAMPLE: [&str; 6] = [
+const SAMPLE: [&str; 5] = [
     FAST,
-    "damage",
     "members",
     "power-off",
     "seed/walkthrough",

@@ -112,6 +112,7 @@ fn small_run_is_drawn_completely_and_text_is_escaped() {
 
 #[apply(slow!)]
 fn a_long_history_is_drawn_in_40_bytes_per_operation() {
+    require(&[Need::AllTests]);
     let operations = test_settings::sample_or_all(40_000, 200_000);
     let chromium = chromium();
     let workdir = Workdir::new();
@@ -161,6 +162,7 @@ document.body.id = "seen";
 
 #[apply(slow!)]
 fn page_supports_zoom_and_dark_mode() {
+    require(&[Need::AllTests]);
     let chromium = chromium();
     let workdir = Workdir::new();
     let (page, _) = write_reports(&workdir, 1_000);
@@ -308,6 +310,7 @@ fn series_pages_link_to_their_runs() {
 
 #[apply(slow!)]
 fn pages_fit_a_phone() {
+    require(&[Need::AllTests]);
     let workdir = Workdir::new();
     let browser = Browser::start(&workdir);
     browser.emulate_screen((360, 740), "light");
@@ -345,6 +348,7 @@ fn manual_screenshot() {
 
 #[apply(slow!)]
 fn a_process_continues_the_row_of_the_one_that_timed_out() {
+    require(&[Need::AllTests]);
     let chromium = chromium();
     let workdir = Workdir::new();
     require(&[Need::Hosts, Need::Python]);

@@ -62,6 +62,7 @@ fn every_planted_bug_is_detected_in_simulation() {
 /// This bug needs no race: it shows in any acknowledgement.
 #[apply(slow!)]
 fn a_planted_bug_is_detected_on_real_processes() {
+    require(&[Need::AllTests]);
     assert_all_caught(&selftest(&["--processes", "acks-without-majority"]), 1);
 }
 

@@ -24,7 +24,7 @@ settle: 2s
 
 #[apply(simulated!)]
 fn lost_writes_violate_only_sessions_that_outlive_the_connection() {
-    require(&[Need::Hosts, Need::Python]);
+    require(&[Need::AllTests, Need::Hosts, Need::Python]);
     let workdir = Workdir::new();
     workdir.write_file("set.py", include_str!("support/set.py"));
     for (session_scope, outcome) in [("connection", "holds"), ("client", "violated")] {

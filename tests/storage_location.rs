@@ -212,6 +212,7 @@ fn crash_names_the_directory_outside_the_recorded_disk() {
 
 #[apply(slow!)]
 fn crash_does_not_accuse_a_server_that_keeps_a_marker_in_its_layer() {
+    require(&[Need::AllTests]);
     let script =
         format!("test -f /initialized || rm -rf /data/*; echo yes > /initialized; exec {REDIS}");
     let site = Site::compose(&format!("command: [sh, -c, \"{script}\"]"), "", "kill: s1");

@@ -468,6 +468,7 @@ faults: [{at: 4200ms, for: 700ms, pause: [s1, s2, s3]}]
 
 #[apply(slow!)]
 fn throughput_chart_shows_a_short_outage() {
+    require(&[Need::AllTests]);
     let workdir = Workdir::new();
     let browser = Browser::start(&workdir);
     workdir.write_file("outage.yaml", OUTAGE);
@@ -501,6 +502,7 @@ faults: [{at: 2s, wipe: s1, restart_after: 200ms}]
 
 #[apply(slow!)]
 fn playback_opens_at_the_first_lost_write() {
+    require(&[Need::AllTests]);
     let workdir = Workdir::new();
     require(&[Need::Hosts, Need::Program("redis-server")]);
     let browser = Browser::start(&workdir);

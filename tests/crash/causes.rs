@@ -144,6 +144,7 @@ fn leftover_time_goes_to_longer_recordings() {
 
 #[apply(slow!)]
 fn zeros_in_an_append_are_reported_as_a_whole_extent() {
+    require(&[Need::AllTests]);
     assert_reports("rejects-zeros", "needs a concurrent journal commit (");
 }
 
@@ -160,6 +161,7 @@ fn a_kill_is_not_enough_where_the_boot_id_matters() {
 
 #[apply(slow!)]
 fn a_kill_is_not_enough_where_tmp_matters() {
+    require(&[Need::AllTests]);
     assert_reports("tmp-marker", "a plain kill did not reproduce it");
 }
 
@@ -179,11 +181,13 @@ fn an_indeterminate_write_after_a_recovery_is_no_violation() {
 
 #[apply(slow!)]
 fn a_write_right_after_a_repair_must_survive() {
+    require(&[Need::AllTests]);
     assert_reports("forgets-after-repair", "lost: ");
 }
 
 /// The first start removes the cause of the bug, so the kill shows it only on restored files.
 #[apply(slow!)]
 fn a_kill_is_enough_for_a_bug_that_a_second_start_hides() {
+    require(&[Need::AllTests]);
     assert_reports("forgets-after-rollback", "no power loss is needed");
 }

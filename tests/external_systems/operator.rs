@@ -51,7 +51,7 @@ fn a_digest_excludes_stderr_and_removed_servers() {
 
 #[apply(simulated!)]
 fn an_etcd_member_rejoins_while_another_stays_removed() {
-    require(&[Need::Hosts, Need::Program("etcd")]);
+    require(&[Need::AllTests, Need::Hosts, Need::Program("etcd")]);
     let system = "{use: etcd, arguments: --strict-reconfig-check=false}";
     let report = run_actions(
         system,
@@ -95,6 +95,7 @@ fn the_setup_after_a_wipe_survives_a_power_loss() {
 
 #[apply(simulated!)]
 fn the_children_of_an_action_end_at_its_timeout() {
+    require(&[Need::AllTests]);
     // A child that survived the first attempt would stop the server after it has rejoined.
     let remove = r#"if mkdir attempted; then env -i setsid -f sh -c "sleep 35; redis-cli -h $1 -p 7000 shutdown nosave"; sleep 99; fi"#;
     let rest = "traffic: [{at: 0s, for: 38s, load: {clients: 1, rate: 4/s}}]\n\

@@ -7,6 +7,7 @@ use tempfile::TempDir;
 
 use super::listing::Listing;
 use super::rustdoc::{Crate, Workspace};
+use crate::harness::{Need, require};
 
 const ENGINE: &str = "
 mod private {
@@ -68,6 +69,7 @@ fn list(engine: &str, facade: &str) -> Listing {
 
 #[apply(slow!)]
 fn the_list_is_independent_of_where_items_are_defined() {
+    require(&[Need::AllTests]);
     let split = list(ENGINE, FACADE);
     assert_eq!(split.text(), LIST);
     assert!(split.unexported.is_empty(), "{:?}", split.unexported);

@@ -190,5 +190,5 @@ fn the_checks_agree_with_a_brute_force_search() {
 #[test]
 #[ignore = "slow: full tier"]
 fn the_checks_agree_on_many_histories() {
-    compare(test_settings::sample_or_all(5_000, 50_000));
+    compare(test_settings::sample_or_all(2_000, 50_000));
 }
