@@ -71,7 +71,8 @@ fn assert_detects_buggy_node(workload: &str, property: &str) {
     assert!(marked, "{workload}: {}", buggy.stdout);
 }
 
-#[apply(slow!)]
+/// On a busy machine, a message that was never polled leaves the run inconclusive.
+#[apply(alone!)]
 fn message_that_is_never_polled_is_lost() {
     require(&[Need::AllTests]);
     let workdir = Workdir::new();
