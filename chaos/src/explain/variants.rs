@@ -8,7 +8,7 @@ use crate::fault::{NodeSelector, Partition, PartitionShape, Selector};
 use crate::plan::{self, Fault, Plan, emit};
 use crate::result::Experiment;
 use crate::shrink::FailureRate;
-use crate::shrink::flaky::{Crash, presupposes_faults, reseeded, whole_millis, with_faults};
+use crate::shrink::flaky::{Crash, fault_dependency, reseeded, whole_millis, with_faults};
 
 /// Bounds on the runs of a variant.
 const MIN_RUNS: u32 = 4;
@@ -140,7 +140,7 @@ impl Experimenter<'_, '_> {
         rate: FailureRate,
         deadline: Duration,
     ) -> Vec<Experiment> {
-        if presupposes_faults(plan) {
+        if fault_dependency(plan).is_some() {
             return Vec::new();
         }
         let rate = [rate.failed, rate.runs];

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use paxosctl_text::count;
 
-use super::expectations::presupposes_faults;
+use super::expectations::fault_dependency;
 use super::repeat::{is_repeatable, recovery_gap, repeated, span, traffic_end};
 use super::rewrite::{
     Naming, as_happened, by_events, by_name, pruned, retargeted, round_up, start, whole_millis,
@@ -49,9 +49,18 @@ pub(super) struct Candidate {
 
 /// The candidates for a plan that failed as `trace` says. Only repeated failovers may last beyond `longest`.
 pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<Candidate> {
-    if presupposes_faults(plan) {
+    if fault_dependency(plan).is_some() {
         return Vec::new();
     }
+    // Under harsher faults, a correct system also takes longer to converge.
+    let trace = &Trace {
+        is_expectation: trace.is_expectation
+            || plan
+                .expect
+                .converged_within
+                .is_some_and(|it| it < plan.settle),
+        ..trace.clone()
+    };
     let singles = as_happened(plan, trace);
     let period = plan.faults.iter().filter_map(|fault| fault.every).max();
     let gap = period.and_then(|period| period.checked_sub(span(&singles)));

@@ -1,8 +1,11 @@
 //! Keeps a minimized plan satisfiable. A correct system meets an expectation under the plan's own faults and traffic, but perhaps
 //! under no others. So only the violated expectation stays, and what it presupposes does not change.
 
+use paxosctl_text::sanitize;
+
 use crate::check_spec::{CheckSpec, Subject};
-use crate::plan::{AckLatency, Expect, Plan, TrafficAction};
+use crate::fault::FaultEffect;
+use crate::plan::{AckLatency, Expect, Fault, Plan, TrafficAction};
 
 /// Removes the expectations of all checks but this one, and their entries in `expect.violated`.
 pub(super) fn retain_only(plan: &mut Plan, check: &str) {
@@ -17,6 +20,10 @@ pub(super) fn retain_only(plan: &mut Plan, check: &str) {
     violated.dedup();
     plan.expect = Expect {
         violated,
+        // A limit beyond `settle` is no further demand.
+        converged_within: old
+            .converged_within
+            .filter(|it| *it > plan.settle || ["converged", "convergence"].contains(&check)),
         acked: kept(old.acked, check == "acked"),
         unavailable_max: kept(old.unavailable_max, check == "unavailable"),
         recovered_within: kept(old.recovered_within, check == "recovered"),
@@ -58,17 +65,61 @@ fn one_limit(limits: AckLatency, name: Option<&str>) -> AckLatency {
     }
 }
 
-/// Whether the plan expects an effect of its faults, which fewer faults would not have.
-pub(crate) fn presupposes_faults(plan: &Plan) -> bool {
+/// The reason for which a correct system might fail with only some of the plan's faults, which then all stay.
+pub fn fault_dependency(plan: &Plan) -> Option<String> {
     let expect = &plan.expect;
-    [
+    let effects = [
         &expect.no_ack_during,
         &expect.nothing_chosen_during,
         &expect.told_no_majority,
         &expect.rerouted,
-    ]
-    .iter()
-    .any(|it| !it.is_empty())
+    ];
+    let has_limit =
+        presupposes_traffic(plan) || expect.unavailable_max.or(expect.recovered_within).is_some();
+    let is_presupposed = effects.iter().any(|it| !it.is_empty())
+        || has_expected_read(plan)
+        || (has_limit && has_separate_repair(plan));
+    if is_presupposed && !plan.faults.is_empty() {
+        return Some("the expectation may depend on them".to_owned());
+    }
+    let name = plan.faults.iter().find_map(|it| unsafe_action(plan, it))?;
+    Some(format!(
+        "the action `{}` is not declared `safe`",
+        sanitize(&name)
+    ))
+}
+
+/// The fault's operator action, if it may be one step of a procedure, as a promotion is after the primary's death.
+fn unsafe_action(plan: &Plan, fault: &Fault) -> Option<String> {
+    let FaultEffect::Step(name) = fault.spec.effect() else {
+        return None;
+    };
+    let operator = &plan.system.description()?.operator;
+    let is_safe = operator
+        .actions
+        .get(&name)
+        .is_some_and(|it| it.safe.is_some())
+        && (fault.lasts.is_some() || !operator.removes(&name));
+    (!is_safe).then_some(name)
+}
+
+/// Whether one fault may end another, as `restart` ends a `kill` without `restart_after`.
+fn has_separate_repair(plan: &Plan) -> bool {
+    let is_open = |it: &Fault| it.lasts.is_none() && !it.spec.effect().is_instantaneous();
+    plan.faults.iter().any(|it| match it.spec.effect() {
+        FaultEffect::Members(_) => true,
+        FaultEffect::Restart
+        | FaultEffect::Upgrade(_)
+        | FaultEffect::Modes
+        | FaultEffect::Step(_) => plan.faults.iter().any(is_open),
+        _ => false,
+    })
+}
+
+fn has_expected_read(plan: &Plan) -> bool {
+    plan.traffic
+        .iter()
+        .any(|it| matches!(it.what, TrafficAction::Do { sees: Some(_), .. }))
 }
 
 /// Whether the plan expects the value of a read, or a statistic of its operations. Fewer or retimed operations would change those.
@@ -76,8 +127,5 @@ pub(super) fn presupposes_traffic(plan: &Plan) -> bool {
     let expect = &plan.expect;
     expect.acked.or(expect.messages_per_op).is_some()
         || [expect.ack_latency, expect.stable_latency] != [AckLatency::default(); 2]
-        || plan
-            .traffic
-            .iter()
-            .any(|it| matches!(it.what, TrafficAction::Do { sees: Some(_), .. }))
+        || has_expected_read(plan)
 }

@@ -31,7 +31,7 @@ use std::time::Duration;
 
 pub use candidates::SMALL;
 pub use claim::ClaimGuard;
-pub(crate) use expectations::presupposes_faults;
+pub use expectations::fault_dependency;
 pub(crate) use milder::Crash;
 pub use reliable::reduce_reliable;
 pub(crate) use repeat::traffic_end;

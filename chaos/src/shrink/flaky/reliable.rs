@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::expectations::{presupposes_faults, presupposes_traffic};
+use super::expectations::{fault_dependency, presupposes_traffic};
 use super::{Limits, Minimization, Runner, Trial, reseeded, run_all};
 use crate::plan::Plan;
 use crate::shrink::{Budget, FailureRate, StopReason, shrink};
@@ -29,7 +29,7 @@ pub fn reduce_reliable(
     let Some(plan) = found
         .plan
         .clone()
-        .filter(|it| is_reliable && !presupposes_faults(it) && !presupposes_traffic(it))
+        .filter(|it| is_reliable && fault_dependency(it).is_none() && !presupposes_traffic(it))
     else {
         return found;
     };

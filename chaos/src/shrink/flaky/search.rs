@@ -8,7 +8,7 @@ use std::time::Duration;
 use paxosctl_text::count;
 
 use super::candidates::{SMALL, candidates, setup_size};
-use super::expectations::presupposes_faults;
+use super::expectations::fault_dependency;
 use super::milder::harshness;
 use super::repeat::traffic_end;
 use super::rewrite::{pruned, pruned_after_prefix, round_up, with_faults};
@@ -163,7 +163,7 @@ pub(super) fn run(
         longest: round_up((end * MAX_GROWTH).min(limits.time / 20)).max(end),
     };
     let first = match limits.is_deterministic {
-        _ if presupposes_faults(&original) => original.clone(),
+        _ if fault_dependency(&original).is_some() => original.clone(),
         true => pruned_after_prefix(&original, trace),
         false => pruned(&original, trace),
     };

@@ -36,8 +36,7 @@ pub(in crate::program::commands) fn create_run_dir(
 ) -> Result<RunDir, Failure> {
     let dir = RunDir::create(location, &plan.name, seed)?;
     dir.save(&dir.plan(), &plan.source)?;
-    let resolved = serde_json::to_string_pretty(plan).expect("a plan is JSON");
-    dir.save(&dir.resolved_plan(), &resolved)?;
+    save_resolved_plan(&dir, plan)?;
     dir.save(&dir.schedule(), &timeline::render(plan, seed))?;
     if let Some(project) = Project::of(plan) {
         save_project(&dir, &project)?;
@@ -56,6 +55,16 @@ pub(in crate::program::commands) fn save_project(
     serde_json::to_string_pretty(project).map_or(Ok(()), |text| {
         dir.save(&dir.path().join(Project::FILE), &text)
     })
+}
+
+/// # Errors
+/// The file cannot be written.
+pub(in crate::program::commands) fn save_resolved_plan(
+    dir: &RunDir,
+    plan: &Plan,
+) -> Result<(), Failure> {
+    let resolved = serde_json::to_string_pretty(plan).expect("a plan is JSON");
+    dir.save(&dir.resolved_plan(), &resolved)
 }
 
 /// Replaces the plan of a run by one that refers to its project.

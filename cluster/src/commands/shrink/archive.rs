@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use paxosctl_engine::explain::{Sample, SavedRun};
-use paxosctl_engine::plan::{Plan, Project, emit, shell_quote};
+use paxosctl_engine::plan::{self, Plan, Project, emit, shell_quote};
 use paxosctl_engine::result::{Explanation, RunResult};
 use paxosctl_engine::shrink::flaky::Trace;
 use paxosctl_hosts::remove_all;
@@ -98,12 +98,10 @@ impl FinishedRun {
         let dir = RunDir::open(&path)?;
         if let Some(project) = project {
             save::save_portable_plan(&dir, project, &self.plan)?;
-            // The portable plan has other line numbers.
             if self.result.violations().any(|it| it.plan_line.is_some()) {
-                let checked = check_run::saved_run(&dir, &check_run::saved_plan(&dir)?)?;
                 self.result = RunResult {
                     explanation: self.result.explanation,
-                    ..checked.result
+                    ..renumber(&dir)?
                 };
             }
         }
@@ -113,6 +111,20 @@ impl FinishedRun {
         ));
         Ok(save::finish(&dir, check_run::with_history(&dir, self.result)?, None)?.result)
     }
+}
+
+/// Gives a run's traffic the line numbers of its portable plan, and checks the run again.
+fn renumber(dir: &RunDir) -> Result<RunResult, Failure> {
+    let mut plan = check_run::saved_plan(dir)?;
+    // A project that is gone leaves the numbers as they are.
+    let portable = plan::load(&dir.plan())
+        .into_iter()
+        .flat_map(|it| it.traffic);
+    for (traffic, written) in plan.traffic.iter_mut().zip(portable) {
+        traffic.line = written.line;
+    }
+    save::save_resolved_plan(dir, &plan)?;
+    Ok(check_run::saved_run(dir, &plan)?.result)
 }
 
 /// Removes the run of an earlier minimization.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::shrink::flaky::Minimization;
+use paxosctl_engine::shrink::flaky::{Minimization, fault_dependency};
 use paxosctl_engine::shrink::{FailureRate, StopReason};
 use paxosctl_text::count;
 
@@ -155,6 +155,10 @@ impl<'a> SearchOutcome<'a> {
                 "stopped early: it may shrink further"
             }
         };
+        let dependency = self.found.plan.as_ref().and_then(fault_dependency);
+        let status = dependency.map_or(status.to_owned(), |it| {
+            format!("all faults stay, because {it}")
+        });
         format!(
             "still violates {} (after {}; {status})",
             self.check,

@@ -7,7 +7,7 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 use paxosctl_engine::explain::Experimenter;
-use paxosctl_engine::plan::{self, Plan, Project, emit};
+use paxosctl_engine::plan::{self, Plan, Project, Requirement, emit};
 use paxosctl_engine::result::{Explanation, RunResult};
 use paxosctl_engine::run::image_options;
 use paxosctl_engine::schedule::expand_random;
@@ -246,6 +246,13 @@ pub(in crate::program::commands) fn minimize_run(
         None => small,
     };
     let (mut flags, mut remarks) = (result.world.option().to_owned(), String::new());
+    if let Some(relaxed) = run
+        .as_ref()
+        .and_then(|it| without_absent_events(&small, &it.result))
+    {
+        small = relaxed;
+        progress("the plan fails without a required event, and no longer requires it");
+    }
     if let Some((saved, project)) = project.zip(own_project.as_ref()) {
         save_project(dir, &saved)?;
         small.source = project.portable(&small);
@@ -306,4 +313,36 @@ fn without_traffic_minimums(plan: Plan) -> Plan {
     let traffic = &mut relaxed.expect.traffic;
     (traffic.before, traffic.during, traffic.after) = (Some(0), Some(0), Some(0));
     plan::parse(&plan.path, &emit::yaml(&relaxed)).unwrap_or(plan)
+}
+
+/// The plan without a demand for the events that its failing run lacked, if there are any. Their causes may have been removed.
+fn without_absent_events(plan: &Plan, result: &RunResult) -> Option<Plan> {
+    let is_absent = |name: &String| result.events.get(name) == Some(&0);
+    let lacks_event = |it: &Plan| it.required_events().into_keys().any(is_absent);
+    let mut relaxed = lacks_event(plan).then(|| plan.clone())?;
+    relaxed.events.own.required.retain(|it| !is_absent(it));
+    // The description's requirements can only be waived together.
+    if lacks_event(&relaxed) {
+        relaxed.events.own.required.clear();
+        relaxed.events.requirement = Requirement::Waived;
+    }
+    plan::parse(&plan.path, &emit::yaml(&relaxed)).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_events_of_the_failing_run_stay_required() {
+        let text = "version: 1\nsystem: etcd\ncluster: {servers: 3}\n\
+            traffic: [{at: 0s, for: 1s, load: {clients: 1}}]\n\
+            events: {a: started, b: restored}\nrequire: [a, b]";
+        let plan = plan::parse("plan.yaml".as_ref(), text).expect("a plan");
+        let mut result = RunResult::could_not_run("plan", 1, "", String::new());
+        result.events = [("a".to_owned(), 1), ("b".to_owned(), 0)].into();
+        let relaxed = without_absent_events(&plan, &result).expect("a change");
+        assert!(relaxed.required_events().into_keys().eq(["a"]));
+        assert!(without_absent_events(&relaxed, &result).is_none());
+    }
 }

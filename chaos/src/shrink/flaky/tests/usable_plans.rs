@@ -143,3 +143,26 @@ fn a_violated_expectation_keeps_what_it_presupposes() {
         assert_eq!(small.expect.no_ack_during.is_empty(), check == "acked");
     }
 }
+
+#[test]
+fn faults_that_may_depend_on_each_other_all_stay() {
+    let read = ", {at: 5s, as: ann, read: x, sees: 1}";
+    for (second, traffic, expect, stay) in [
+        ("restart: s1", "", "acked: 70%", true),
+        ("restart: s1", "", "unavailable: {max: 1s}", true),
+        ("restart: s1", "", "", false),
+        ("pause: s2", "", "acked: 70%", false),
+        ("pause: s2", read, "", true),
+        ("do: {promote: s2}", "", "", true),
+        ("do: {flush: s2}", "", "", false),
+    ] {
+        let plan = parsed(&format!(
+            "version: 1\ncluster: {{servers: 3}}\nexpect: {{{expect}}}\n\
+             system: {{use: etcd, do: {{promote: sync, flush: {{run: sync, safe: any}}}}}}\n\
+             traffic: [{{at: 0s, for: 9s, load: {{clients: 3}}}}{traffic}]\n\
+             faults: [{{at: 1s, kill: s1}}, {{at: 2s, {second}}}]"
+        ));
+        let found = candidates::candidates(&plan, &one_firing(), TEN_MINUTES);
+        assert_eq!(found.is_empty(), stay, "{}", plan.source);
+    }
+}
