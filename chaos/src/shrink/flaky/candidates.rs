@@ -16,8 +16,8 @@ use paxosctl_text::count;
 use super::expectations::fault_dependency;
 use super::repeat::{is_repeatable, recovery_gap, repeated, span, traffic_end};
 use super::rewrite::{
-    Naming, as_happened, by_events, by_name, pruned, retargeted, round_up, start, whole_millis,
-    with_faults,
+    Naming, as_happened, by_events, by_name, pruned, pruned_after_prefix, retargeted, round_up,
+    start, whole_millis, with_faults,
 };
 use super::trace::{Firing, Trace};
 use super::{failovers, failpoints, milder};
@@ -78,11 +78,12 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
             .found
             .extend(milder::candidates(plan, plan.faults.len() <= SMALL));
     }
-    if !trace.is_expectation && plan.faults.len() > SMALL {
+    if !trace.is_expectation {
         generator
             .found
             .extend(failovers::candidates(plan, trace, longest));
     }
+    generator.until_first_wrong_response();
     generator.windows();
     generator.removals();
     generator.less_traffic();
@@ -185,6 +186,27 @@ impl Generator<'_> {
         }
         self.add(format!("{what}, repeated"), weight, Some(rounds));
         self.add(what.to_owned(), weight / 4.0, Some(own));
+    }
+
+    fn until_first_wrong_response(&mut self) {
+        let Some(wrong) = self
+            .trace
+            .first_wrong
+            .filter(|it| Some(*it) < self.trace.complete)
+        else {
+            return;
+        };
+        let early = pruned_after_prefix(
+            self.plan,
+            &Trace {
+                complete: Some(wrong),
+                ..self.trace.clone()
+            },
+        );
+        if early.faults.len() < self.plan.faults.len() {
+            let what = "without the faults after the first wrong response";
+            self.add(what.to_owned(), 13.0, Some(early));
+        }
     }
 
     /// Runs of consecutive faults, preferring those near the violation.

@@ -1,12 +1,13 @@
-//! Candidates that replace a dense plan by repeated failovers, or by power losses of all servers.
+//! Candidates that replace a dense plan by repeated failovers, crashes of one server, or power losses of all servers.
 //!
 //! Many bugs need only that a server falls behind, catches up and then leads. A dense plan does that by chance, with faults that lie
 //! far apart, so its small subsets pass. Likewise, an unsynced write is lost only if the
-//! faults of several servers happen to meet. One failure of such a candidate saves most of the search.
+//! faults of several servers happen to meet, and a received snapshot only if its server crashes again soon.
+//! One failure of such a candidate saves most of the search.
 
 use std::time::Duration;
 
-use super::candidates::Candidate;
+use super::candidates::{Candidate, SMALL};
 use super::milder::{Crash, FEW_SERVERS, with_loads};
 use super::repeat::{LEAD_IN, TAIL, repeated, with_traffic_until};
 use super::rewrite::{round_up, with_faults};
@@ -23,6 +24,8 @@ const WEIGHT: f64 = 6.0;
 const MIN_ROUNDS: u32 = 3;
 const MAX_ROUNDS: u32 = 5;
 const BLACKOUT: Duration = Duration::from_millis(100);
+/// The time that a restarted server gets to catch up before it crashes again.
+const CATCH_UP: Duration = Duration::from_millis(200);
 const MIN_OUTAGE: Duration = Duration::from_millis(500);
 /// Bounds on the operations per second of the first load: enough for an absent server to fall behind, and cheap to run.
 const MIN_RATE: f64 = 80.0;
@@ -31,10 +34,12 @@ const MAX_RATE: f64 = 200.0;
 const CRASH_CLIENTS: u32 = 2;
 const PARTITION_CLIENTS: u32 = 6;
 
-/// One candidate each for the plan's crashes, power losses and partitions. They get further rounds until `longest`.
+/// Candidates for the plan's crashes, power losses and partitions. They get further rounds until `longest`.
 pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<Candidate> {
-    let has_failpoint = plan.faults.iter().any(|it| it.failpoint().is_some());
-    if has_failpoint || plan.cluster.servers < FEW_SERVERS || plan.layout().is_structured {
+    // A plan with few other faults owes its failure to a failpoint.
+    let others = plan.faults.iter().filter(|it| it.failpoint().is_none());
+    if others.count() <= SMALL || plan.cluster.servers < FEW_SERVERS || plan.layout().is_structured
+    {
         return Vec::new();
     }
     let mut base = with_servers(&with_faults(plan, Vec::new()), FEW_SERVERS);
@@ -51,28 +56,6 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
         vec![GroupMember::Nodes(target.clone())],
         vec![GroupMember::Rest],
     ];
-    let kill = Crash::harshest(plan).map(|_| {
-        (
-            FaultSpec::new(&KILL, Selector::Nodes(target)),
-            CRASH_CLIENTS,
-        )
-    });
-    let partition = plan
-        .faults
-        .iter()
-        .any(|it| matches!(it.spec.on, Selector::Partition(_)))
-        .then(|| {
-            (
-                FaultSpec::new(&PARTITION, Selector::Partition(Partition::Groups(sides))),
-                PARTITION_CLIENTS,
-            )
-        });
-    let blackout = (Crash::harshest(plan) >= Some(Crash::PowerLoss)).then(|| {
-        (
-            FaultSpec::new(&POWER_OFF, Selector::Nodes(NodeSelector::Servers)),
-            CRASH_CLIENTS,
-        )
-    });
     let outage = round_up(failover_time(trace) * 3 / 2).max(MIN_OUTAGE);
     let slowest_start = trace
         .firings
@@ -83,12 +66,35 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
     let gap = round_up((outage / 2).max(slowest_start));
     let length = |rounds| LEAD_IN + (outage + gap) * rounds - gap + TAIL;
     let end = longest.clamp(length(MIN_ROUNDS), length(MAX_ROUNDS));
-    let candidate = |(spec, clients_per_server): (FaultSpec, u32)| {
+    // Each has its fault, its clients per server, and its duration.
+    let (period, mut rounds) = (outage + gap, Vec::new());
+    let crash = |kind, nodes| FaultSpec::new(kind, Selector::Nodes(nodes));
+    if Crash::harshest(plan).is_some() {
+        rounds.push((crash(&KILL, target), CRASH_CLIENTS, outage));
+        let last = NodeSelector::Named(Vec::from_iter(base.servers().pop()));
+        rounds.push((
+            crash(&KILL, last),
+            CRASH_CLIENTS,
+            period - gap.min(round_up(slowest_start + CATCH_UP)),
+        ));
+    }
+    if Crash::harshest(plan) >= Some(Crash::PowerLoss) {
         // After a blackout, the election follows the restart.
-        let (outage, gap) = match *spec.kind == POWER_OFF {
-            true => (BLACKOUT, outage + gap - BLACKOUT),
-            false => (outage, gap),
-        };
+        rounds.push((
+            crash(&POWER_OFF, NodeSelector::Servers),
+            CRASH_CLIENTS,
+            BLACKOUT,
+        ));
+    }
+    if plan
+        .faults
+        .iter()
+        .any(|it| matches!(it.spec.on, Selector::Partition(_)))
+    {
+        let spec = FaultSpec::new(&PARTITION, Selector::Partition(Partition::Groups(sides)));
+        rounds.push((spec, PARTITION_CLIENTS, outage));
+    }
+    let candidate = |(spec, clients_per_server, outage): (FaultSpec, u32, Duration)| {
         let what = format!("only `{spec}`, repeated");
         let fault = Fault {
             at: LEAD_IN,
@@ -106,16 +112,12 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
         });
         Some(Candidate {
             what,
-            plan: repeated(&few, &[fault], gap, end)?,
+            plan: repeated(&few, &[fault], period - outage, end)?,
             weight: WEIGHT,
             is_smaller: true,
         })
     };
-    kill.into_iter()
-        .chain(blackout)
-        .chain(partition)
-        .filter_map(candidate)
-        .collect()
+    rounds.into_iter().filter_map(candidate).collect()
 }
 
 /// The median time from a fault to a change of leader. In a dense plan the nearest fault may not be the cause, so it is at least half

@@ -53,6 +53,10 @@ pub(super) fn pruned(plan: &Plan, trace: &Trace) -> Plan {
 pub(super) fn pruned_after_prefix(plan: &Plan, trace: &Trace) -> Plan {
     let mut trace = trace.clone();
     trace.has_idle_fault = false;
+    let is_early = |it: &Firing| it.at <= trace.complete.unwrap_or_default().min(traffic_end(plan));
+    trace
+        .firings
+        .extend(trace.misfires.drain(..).filter(is_early));
     let mut left = pruned(&plan.clone().with_fixed_setup(), &trace);
     if crate::schedule::clients(&left) != crate::schedule::clients(plan) {
         left.traffic.clone_from(&plan.traffic);

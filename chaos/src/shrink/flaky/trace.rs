@@ -10,10 +10,14 @@ use crate::result::{Outcome, RunResult, Violation};
 pub struct Trace {
     /// In time order, without the faults that never fired.
     pub(super) firings: Vec<Firing>,
+    /// The injections that came due, but found no target. In a simulation, they still shape the schedule.
+    pub(super) misfires: Vec<Firing>,
     /// The time of the violation's first operation or event. Its cause is usually close.
     pub(super) began: Option<Duration>,
     /// The time by which the history contained the violation. Later faults played no part in it.
     pub(super) complete: Option<Duration>,
+    /// The time of the first wrong response, which may long precede the final read that proves a loss.
+    pub(super) first_wrong: Option<Duration>,
     /// The changes of the known leader, in time order.
     pub(super) leaders: Vec<(Duration, Option<String>)>,
     /// The violated check.
@@ -45,11 +49,7 @@ impl Trace {
         // Any system violates these under enough faults or without the right traffic, so the plan must not get harsher.
         let is_expectation = spec.subject == Subject::Expectation || spec.has(Tag::PlanSensitive);
         let time = Duration::from_micros;
-        let fired = result
-            .faults
-            .iter()
-            .filter(|row| row.bit || !row.resolved.is_empty());
-        let firings = fired.map(|row| Firing {
+        let injections = result.faults.iter().map(|row| Firing {
             fault: row.fault.clone(),
             at: time(row.fired_at_us),
             resolved: row.resolved.clone(),
@@ -58,13 +58,20 @@ impl Trace {
             ready: time(row.ready_us.unwrap_or_default()),
             recovery: time(row.recovery_us.unwrap_or_default()),
         });
+        let (firings, misfires) =
+            injections.partition(|it| it.took_effect || !it.resolved.is_empty());
         let complete = violations.iter().filter_map(|violation| {
             let operations = violation.operations.iter();
             let ends = operations.map(|row| row.returned_us.unwrap_or(row.called_us));
             ends.chain(violation.at_us).max()
         });
         Trace {
-            firings: firings.collect(),
+            firings,
+            misfires,
+            first_wrong: result
+                .first_wrong_response()
+                .filter(|_| !is_expectation)
+                .map(|it| time(it.0)),
             began: violations.iter().filter_map(|it| it.at_us).min().map(time),
             // A stall or a latency is reported at its start.
             complete: complete.min().filter(|_| !is_expectation).map(time),

@@ -166,3 +166,35 @@ fn faults_that_may_depend_on_each_other_all_stay() {
         assert_eq!(found.is_empty(), stay, "{}", plan.source);
     }
 }
+
+#[test]
+fn the_first_candidate_keeps_every_fault_before_the_first_wrong_response() {
+    let plan = parsed(
+        "version: 1\nsystem: etcd\ncluster: {servers: 3}\n\
+         traffic: [{at: 0s, for: 9s, load: {clients: 3}}]\n\
+         faults: [{at: 1s, kill: s1}, {at: 2s, pause: leader}, {at: 5s, kill: s2}]",
+    );
+    let second = Duration::from_secs(1);
+    let firing = |id: &str, at| Firing {
+        fault: id.to_owned(),
+        at: second * at,
+        ..Firing::default()
+    };
+    let trace = Trace {
+        firings: vec![firing("f1", 1), firing("f3", 5)],
+        misfires: vec![firing("f2", 2)],
+        first_wrong: Some(second * 3),
+        complete: Some(second * 10),
+        ..Trace::default()
+    };
+    let mut found = candidates::candidates(&plan, &trace, TEN_MINUTES);
+    found.sort_by(|one, other| other.weight.total_cmp(&one.weight));
+    assert!(
+        found[0]
+            .plan
+            .faults
+            .iter()
+            .map(|it| &it.id)
+            .eq(["f1", "f2"])
+    );
+}
