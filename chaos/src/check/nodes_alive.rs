@@ -10,7 +10,7 @@ use crate::under_test::reports_fault;
 /// Number of a dead process's last output lines that are quoted in the violation.
 const OUTPUT_LINES: usize = 5;
 /// Number of lines that are quoted from the top of a stack trace.
-const STACK_LINES: usize = 8;
+const STACK_LINES: usize = 12;
 
 /// The last lines, or the top of a stack trace that begins above them.
 fn excerpt(lines: &[String]) -> Vec<String> {

@@ -62,7 +62,7 @@ pub(super) struct Occurrence {
     pub key: u64,
     pub source: EventSource,
     pub text: String,
-    /// The text by which a plan can require the event, unless a corrected system may lack it.
+    /// The text by which a plan can require the event, unless a corrected system may lack it or every start has it.
     pub pattern: Option<String>,
     pub at_us: u64,
     pub server: Option<String>,
@@ -115,6 +115,14 @@ impl SavedRun<'_> {
             Logs::read(self.dir, self.result).unwrap_or_default(),
             self.plan.servers(),
         );
+        let startup = BTreeSet::from_iter(
+            logs.lines
+                .iter()
+                .filter(|it| it.at_us < 0)
+                .map(|it| it.message.template),
+        );
+        // Go's `log.Panic` prints the message of a panic as an ordinary line first.
+        let is_fatal = |text: &str| self.result.violations().any(|it| it.message.contains(text));
         let mut trace_ends_us = vec![i64::MIN; logs.sources.len()];
         let lines = logs.lines.iter().filter_map(|line| {
             let (source, message) = (&logs.sources[line.source], &line.message);
@@ -130,7 +138,8 @@ impl SavedRun<'_> {
                     source: EventSource::Output,
                     text: message.text.clone(),
                     pattern: literal_text(message.headline())
-                        .filter(|_| message.severity < Severity::Error)
+                        .filter(|it| message.severity < Severity::Error && !is_fatal(it))
+                        .filter(|_| !startup.contains(&message.template))
                         .map(str::to_owned),
                     at_us: line.at_us as u64,
                     server: Some(source.label.clone()),

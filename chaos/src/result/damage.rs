@@ -6,12 +6,14 @@ use paxosctl_text::{grouped, lines, sanitize, timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::ViolationKind;
-use super::model::{CheckResult, OperationRow, Outcome, RunResult};
+use super::model::{CheckResult, FaultRow, OperationRow, Outcome, RunResult};
 use crate::check_spec::{Tag, check_title};
 
 /// Number of faults or servers that a line names; the JSON has all.
 const MAX_NAMED: usize = 3;
 const MAX_SERVERS: usize = 7;
+/// The time before the damage in which the heal of a fault counts as recent.
+const RECENT_US: u64 = 1_000_000;
 
 /// The damage that a violated check found. It covers all violations, not only the listed ones.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -322,7 +324,31 @@ impl RunResult {
             false => Some("none injected"),
             true => damage.observed_us.map(|_| "none injected by then"),
         };
-        damage.fault_line(without_faults)
+        let line = damage.fault_line(without_faults)?;
+        Some(match self.recent_faults(damage) {
+            recent if recent.is_empty() => line,
+            recent => format!("{line}; just before: {}", list(&recent, MAX_NAMED)),
+        })
+    }
+
+    /// The faults that came and went just before the damage while all active ones lasted, the most recent first. A long delay would otherwise hide a crash.
+    fn recent_faults(&self, damage: &Damage) -> Vec<String> {
+        let Some(from_us) = damage.from_us.filter(|_| damage.earlier_faults.is_empty()) else {
+            return Vec::new();
+        };
+        let begun = self
+            .faults
+            .iter()
+            .filter(|it| it.bit && it.fired_at_us <= from_us);
+        let is_active = |it: &FaultRow| it.healed_at_us.is_none_or(|at_us| at_us >= from_us);
+        if !begun.clone().any(is_active) {
+            return Vec::new();
+        }
+        let nested = begun.rev().take_while(|it| !is_active(it));
+        nested
+            .filter(|it| it.healed_at_us >= Some(from_us.saturating_sub(RECENT_US)))
+            .map(|it| format!("{} ({})", it.fault, it.planned))
+            .collect()
     }
 
     /// A check's damage for formats that show the first line on its own: the counts with the faults, then the time span
@@ -337,5 +363,35 @@ impl RunResult {
         ];
         let lines = lines.iter().flatten();
         lines.map(|line| sanitize(line) + "\n").collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lasting_fault_does_not_hide_a_recent_one() {
+        let row = |(fault, from_ms, to_ms): (&str, u64, u64)| FaultRow {
+            fault: fault.to_owned(),
+            planned: "kill s1".to_owned(),
+            bit: true,
+            fired_at_us: from_ms * 1000,
+            healed_at_us: Some(to_ms * 1000),
+            ..FaultRow::default()
+        };
+        let mut result = RunResult::could_not_run("plan", 1, "", String::new());
+        result.faults = [("f1", 0, 5000), ("f2", 500, 600), ("f3", 2700, 2800)]
+            .map(row)
+            .into();
+        let damage = Damage {
+            from_us: Some(3_000_000),
+            faults: vec!["f1".to_owned()],
+            ..Damage::new(&Amount::new(1, "write", ""))
+        };
+        assert_eq!(
+            result.fault_line(&damage).as_deref(),
+            Some("faults: f1; just before: f3 (kill s1)")
+        );
     }
 }

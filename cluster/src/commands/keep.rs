@@ -69,7 +69,7 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
     };
     let needed = Regression::runs_for(failed, runs);
     let test = Regression {
-        runs: needed.unwrap_or(1),
+        runs: needed.unwrap_or(CI_RUNS),
         is_simulated: result.world.is_virtual(),
     };
     let (check, seeds) = (sanitize(check), count(runs.into(), "new seed"));
@@ -101,7 +101,14 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         test.runs
     ))?;
     warn_about_weaknesses(&shrunk, explanation, test.runs);
-    Ok(needed.map_or(Exit::Inconclusive, |_| Exit::Success))
+    // Among many faults, nearly every run has one without effect.
+    let rarely_passes =
+        shrunk.faults.len() > SMALL && explanation.is_some_and(|it| it.inconclusive.is_some());
+    Ok(if needed.is_none() || rarely_passes {
+        Exit::Inconclusive
+    } else {
+        Exit::Success
+    })
 }
 
 fn warn_about_weaknesses(plan: &Plan, explanation: Option<&Explanation>, runs: u32) {

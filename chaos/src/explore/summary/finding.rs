@@ -107,7 +107,7 @@ impl Finding {
         let circumstances = match self.origin {
             Origin::NoFaults => ", without any fault".to_owned(),
             Origin::SingleKind => format!(", under {kinds} alone"),
-            Origin::Search if !self.stacks.is_empty() => ", with failpoints".to_owned(),
+            Origin::Search if !self.stacks.is_empty() => ", in a run with failpoints".to_owned(),
             Origin::Search => String::new(),
             Origin::Upgrade => ", in a rolling upgrade or its rollback".to_owned(),
             Origin::PreviousRelease => ", which the previous release also shows alone".to_owned(),

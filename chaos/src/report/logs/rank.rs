@@ -24,7 +24,7 @@ const BURST_US: u64 = 300_000;
 /// The beginnings of words and phrases about harm to data or its replacement, about a change of role, and about other trouble.
 const DATA_TERMS: &str = "rollback,roll back,rolling back,rolled back,truncat,corrupt,discard,diverg,mismatch,\
     inconsisten,checksum,resync,rewind,unclean,torn,data loss,overwrit,conflict,repair,rebuild,evict,panic,assert,\
-    installed,state transfer";
+    installed,state transfer,restored snapshot,applied snapshot,received snapshot";
 const ROLE_TERMS: &str = "step down,stepping down,stepped down,stepdown,promot,demot,failover,elected,became,\
     new leader,new primary,new master,transition to,quorum,majority,fenc,takeover,switch";
 const TROUBLE_TERMS: &str = "lost,missing,invalid,expire,stale,recover,restored,interrupt,crash,abort,cancel,fail,\
@@ -188,7 +188,7 @@ fn content(line: &LogLine) -> (f64, Option<&'static str>) {
         Severity::Error => 1.5,
     };
     // Stack frames and banners.
-    let is_continuation = headline.starts_with(' ') || text.is_empty();
+    let is_continuation = headline.starts_with(' ') || headline.contains("(0x") || text.is_empty();
     let score = subject.unwrap_or(0.0) + outcome + severity - 4.0 * f64::from(is_continuation);
     (score, term)
 }

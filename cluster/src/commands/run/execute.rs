@@ -358,6 +358,7 @@ impl<'a> Reporter<'a> {
             .as_ref()
             .is_some_and(|it| it.replay.is_none())
             && !result.expected
+            && plan.regression.is_none()
             && result.violated().next().is_some();
         let shrinks =
             self.may_shrink && (is_simulated || is_new) && result.verdict == Verdict::Violated;

@@ -1,10 +1,10 @@
 //! Describes the outcome of a minimization on real processes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use paxosctl_engine::plan::Plan;
-use paxosctl_engine::shrink::flaky::{Minimization, fault_dependency};
+use paxosctl_engine::shrink::flaky::{Minimization, SMALL, fault_dependency};
 use paxosctl_engine::shrink::{FailureRate, StopReason};
 use paxosctl_text::count;
 
@@ -35,7 +35,7 @@ pub(super) struct SearchOutcome<'a> {
     check: &'a str,
     /// Whether the plan's own seed is worth naming, since the rate says nothing about it.
     depends_on_seed: bool,
-    other_violations: u32,
+    other_violations: Vec<String>,
     starved: u32,
     /// The reason for which a run of the plan was inconclusive.
     pub doubt: Option<String>,
@@ -58,7 +58,7 @@ impl<'a> SearchOutcome<'a> {
             check,
             depends_on_seed: found.fails_with_own_seed
                 && (is_deterministic || found.rate.failed == 0),
-            other_violations: runner.other_violations,
+            other_violations: runner.other_violations.clone(),
             starved: runner.starved,
             doubt: doubt.map(str::to_owned),
         }
@@ -108,11 +108,13 @@ impl<'a> SearchOutcome<'a> {
 
     /// A line for each reason that runs did not count.
     fn uncounted(&self) -> String {
+        let checks = BTreeSet::from_iter(self.other_violations.iter().cloned());
+        let others = format!(
+            "showed another violation, which did not count: {}",
+            Vec::from_iter(checks).join(", ")
+        );
         let reasons = [
-            (
-                self.other_violations,
-                "showed another violation, which did not count",
-            ),
+            (self.other_violations.len() as u32, others.as_str()),
             (
                 self.starved,
                 "did not count, because the machine was overloaded; lower `--jobs`",
@@ -168,9 +170,13 @@ impl<'a> SearchOutcome<'a> {
 
     pub fn summary(&self, original: &Plan, small: &Plan) -> String {
         let faults = count(small.faults.len() as u64, "fault");
-        match is_smaller(small, original) {
+        let summary = match is_smaller(small, original) {
             true => format!("{faults}, {}", self.rate()),
             false => format!("{faults} (nothing was removed), {}", self.rate()),
+        };
+        match small.faults.len() > SMALL {
+            true => summary + "; the failure may not need most of these faults",
+            false => summary,
         }
     }
 

@@ -265,7 +265,7 @@ pub(in crate::program::commands) fn minimize_run(
         && !plan.system.has_simulator()
         && found.rate.failed < found.rate.runs.max(1)
     {
-        remarks += "# In another directory or after a rebuild, this seed has another schedule: use `--runs`.\n";
+        remarks += "# In another directory or after a rebuild, this seed may have another schedule: use `--runs`.\n";
     }
     let text = format!("# Violates `{check}`: {rate}.\n{remarks}{}", small.source);
     archive::remove_saved(dir)?;

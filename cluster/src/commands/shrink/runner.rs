@@ -52,8 +52,8 @@ pub(super) struct SubprocessRunner<'a> {
     inconclusive: BTreeMap<(String, String), String>,
     /// The reason of the last run that could not run.
     pub failure: Option<Failure>,
-    /// Number of runs that were violated in another way.
-    pub other_violations: u32,
+    /// The first violated check of each run that was violated in another way.
+    pub other_violations: Vec<String>,
     /// Number of runs that the load on the machine left undecided.
     pub starved: u32,
     pub archive: Option<&'a Archive>,
@@ -80,7 +80,7 @@ impl<'a> SubprocessRunner<'a> {
             violated: BTreeMap::new(),
             inconclusive: BTreeMap::new(),
             failure: None,
-            other_violations: 0,
+            other_violations: Vec::new(),
             starved: 0,
             archive: None,
             observes_code: false,
@@ -127,8 +127,14 @@ impl<'a> SubprocessRunner<'a> {
                 self.starved += 1;
                 Ok(Trial::Void)
             }
-            (verdict, trace) => {
-                self.other_violations += u32::from(trace.is_none() && verdict == Verdict::Violated);
+            (_, trace) => {
+                self.other_violations.extend(
+                    result
+                        .violated()
+                        .next()
+                        .filter(|_| trace.is_none())
+                        .map(str::to_owned),
+                );
                 if let Some(archive) = self.archive {
                     archive.add(
                         FinishedRun {
