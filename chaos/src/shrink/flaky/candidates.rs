@@ -45,6 +45,8 @@ pub(super) struct Candidate {
     pub weight: f64,
     /// Whether it is smaller. Any other candidate is meant to raise the rate.
     pub is_smaller: bool,
+    /// Further tries in a simulation, for a plan so different that the failing seed means nothing to it.
+    pub extra_seeds: u32,
 }
 
 /// The candidates for a plan that failed as `trace` says. Only repeated failovers may last beyond `longest`.
@@ -148,6 +150,7 @@ impl Generator<'_> {
             plan,
             weight,
             is_smaller,
+            extra_seeds: 0,
         });
     }
 

@@ -1,9 +1,8 @@
 //! Candidates that replace a dense plan by repeated failovers, crashes of one server, or power losses of all servers.
 //!
 //! Many bugs need only that a server falls behind, catches up and then leads. A dense plan does that by chance, with faults that lie
-//! far apart, so its small subsets pass. Likewise, an unsynced write is lost only if the
-//! faults of several servers happen to meet, and a received snapshot only if its server crashes again soon.
-//! One failure of such a candidate saves most of the search.
+//! far apart, so its small subsets pass. Likewise, an unsynced write is lost only if the faults of several servers happen to meet,
+//! and a received snapshot only if its server crashes again soon. One failure of such a candidate saves most of the search.
 
 use std::time::Duration;
 
@@ -26,6 +25,7 @@ const MAX_ROUNDS: u32 = 5;
 const BLACKOUT: Duration = Duration::from_millis(100);
 /// The time that a restarted server gets to catch up before it crashes again.
 const CATCH_UP: Duration = Duration::from_millis(200);
+const MAX_DOWNTIME: Duration = Duration::from_secs(3);
 const MIN_OUTAGE: Duration = Duration::from_millis(500);
 /// Bounds on the operations per second of the first load: enough for an absent server to fall behind, and cheap to run.
 const MIN_RATE: f64 = 80.0;
@@ -64,18 +64,19 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
         .max()
         .unwrap_or_default();
     let gap = round_up((outage / 2).max(slowest_start));
-    let length = |rounds| LEAD_IN + (outage + gap) * rounds - gap + TAIL;
-    let end = longest.clamp(length(MIN_ROUNDS), length(MAX_ROUNDS));
-    // Each has its fault, its clients per server, and its duration.
-    let (period, mut rounds) = (outage + gap, Vec::new());
+
+    // Each has its fault, its clients per server, its duration and the pause after it.
+    let mut rounds = Vec::new();
     let crash = |kind, nodes| FaultSpec::new(kind, Selector::Nodes(nodes));
     if Crash::harshest(plan).is_some() {
-        rounds.push((crash(&KILL, target), CRASH_CLIENTS, outage));
+        rounds.push((crash(&KILL, target), CRASH_CLIENTS, outage, gap));
+        let (down, start) = restart_times(trace);
         let last = NodeSelector::Named(Vec::from_iter(base.servers().pop()));
         rounds.push((
             crash(&KILL, last),
             CRASH_CLIENTS,
-            period - gap.min(round_up(slowest_start + CATCH_UP)),
+            round_up(down).min(MAX_DOWNTIME).max(outage),
+            round_up(start + CATCH_UP),
         ));
     }
     if Crash::harshest(plan) >= Some(Crash::PowerLoss) {
@@ -84,6 +85,7 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
             crash(&POWER_OFF, NodeSelector::Servers),
             CRASH_CLIENTS,
             BLACKOUT,
+            outage + gap - BLACKOUT,
         ));
     }
     if plan
@@ -92,41 +94,41 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
         .any(|it| matches!(it.spec.on, Selector::Partition(_)))
     {
         let spec = FaultSpec::new(&PARTITION, Selector::Partition(Partition::Groups(sides)));
-        rounds.push((spec, PARTITION_CLIENTS, outage));
+        rounds.push((spec, PARTITION_CLIENTS, outage, gap));
     }
-    let candidate = |(spec, clients_per_server, outage): (FaultSpec, u32, Duration)| {
-        let what = format!("only `{spec}`, repeated");
-        let fault = Fault {
-            at: LEAD_IN,
-            when: None,
-            every: None,
-            times: 1,
-            lasts: Some(outage),
-            spec,
-            ..plan.faults.first()?.clone()
+    let candidate =
+        |(spec, clients_per_server, outage, gap): (FaultSpec, u32, Duration, Duration)| {
+            let length = |rounds| LEAD_IN + (outage + gap) * rounds - gap + TAIL;
+            let end = longest.clamp(length(MIN_ROUNDS), length(MAX_ROUNDS));
+            let what = format!("only `{spec}`, repeated");
+            let fault = Fault {
+                at: LEAD_IN,
+                when: None,
+                every: None,
+                times: 1,
+                lasts: Some(outage),
+                spec,
+                ..plan.faults.first()?.clone()
+            };
+            let few = with_loads(&with_traffic_until(&base, end), |load| {
+                load.clients = load
+                    .clients
+                    .min(clients_per_server * u32::from(FEW_SERVERS))
+            });
+            Some(Candidate {
+                what,
+                plan: repeated(&few, &[fault], gap, end)?,
+                weight: WEIGHT,
+                is_smaller: true,
+                extra_seeds: 1,
+            })
         };
-        let few = with_loads(&with_traffic_until(&base, end), |load| {
-            load.clients = load
-                .clients
-                .min(clients_per_server * u32::from(FEW_SERVERS))
-        });
-        Some(Candidate {
-            what,
-            plan: repeated(&few, &[fault], period - outage, end)?,
-            weight: WEIGHT,
-            is_smaller: true,
-        })
-    };
     rounds.into_iter().filter_map(candidate).collect()
 }
 
 /// The median time from a fault to a change of leader. In a dense plan the nearest fault may not be the cause, so it is at least half
 /// of the faults' median duration.
 fn failover_time(trace: &Trace) -> Duration {
-    let median = |mut times: Vec<Duration>| {
-        times.sort();
-        times.get(times.len().saturating_sub(1) / 2).copied()
-    };
     let elections = trace
         .leader_changes()
         .into_iter()
@@ -138,4 +140,20 @@ fn failover_time(trace: &Trace) -> Duration {
     median(elections.collect())
         .max(median(faults.collect()).map(|it| it / 2))
         .unwrap_or_default()
+}
+
+/// The longest downtime of a server, and the median time that a restart took. Other faults delay some restarts.
+fn restart_times(trace: &Trace) -> (Duration, Duration) {
+    let restarts = trace.firings.iter().filter(|it| !it.ready.is_zero());
+    let down = restarts
+        .clone()
+        .filter_map(|it| it.healed?.checked_sub(it.at))
+        .max();
+    let start = median(restarts.map(|it| it.ready).collect());
+    (down.unwrap_or_default(), start.unwrap_or_default())
+}
+
+fn median(mut times: Vec<Duration>) -> Option<Duration> {
+    times.sort();
+    times.get(times.len().saturating_sub(1) / 2).copied()
 }

@@ -36,6 +36,7 @@ pub(super) fn each_alone(plan: &Plan, trace: &Trace) -> Vec<Candidate> {
                 plan,
                 weight,
                 is_smaller: true,
+                extra_seeds: 0,
             }));
         };
         let longer = held_longer(fault);

@@ -151,6 +151,7 @@ pub(super) fn candidates(plan: &Plan, is_small: bool) -> Vec<Candidate> {
             plan,
             weight,
             is_smaller: true,
+            extra_seeds: 0,
         })
         .collect()
 }

@@ -110,6 +110,7 @@ struct Neighbour {
     entry: usize,
     weight: f64,
     is_smaller: bool,
+    extra_seeds: u32,
 }
 
 struct Search<'a> {
@@ -184,6 +185,7 @@ pub(super) fn run(
         entry,
         weight: 3.0,
         is_smaller: true,
+        extra_seeds: 0,
     });
     let ending = search.search();
     search.runner.cancel();
@@ -238,6 +240,7 @@ impl Search<'_> {
                 entry,
                 weight: candidate.weight,
                 is_smaller: candidate.is_smaller,
+                extra_seeds: candidate.extra_seeds * u32::from(self.limits.is_deterministic),
             });
         }
     }
@@ -361,7 +364,7 @@ impl Search<'_> {
                 && neighbour.entry != self.current
                 && entry.is_valid
                 && !entry.is_certain
-                && entry.started < limit
+                && entry.started < limit + neighbour.extra_seeds
         });
         let turn = |neighbour: &&Neighbour| {
             let entry = &self.entries[neighbour.entry];

@@ -158,7 +158,8 @@ fn faults_that_may_depend_on_each_other_all_stay() {
     ] {
         let plan = parsed(&format!(
             "version: 1\ncluster: {{servers: 3}}\nexpect: {{{expect}}}\n\
-             system: {{use: etcd, do: {{promote: sync, flush: {{run: sync, safe: any}}}}}}\n\
+             system: {{name: kv, servers: {{start: kv, ready: {{tcp: 1}}}}, clients: {{run: kv}}, \
+             workloads: [register], do: {{promote: sync, flush: {{run: sync, safe: any}}}}}}\n\
              traffic: [{{at: 0s, for: 9s, load: {{clients: 3}}}}{traffic}]\n\
              faults: [{{at: 1s, kill: s1}}, {{at: 2s, {second}}}]"
         ));
