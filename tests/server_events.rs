@@ -218,3 +218,15 @@ fn a_simulated_server_may_use_its_disk_while_that_is_copied() {
         Some(&Json::Null)
     );
 }
+
+#[apply(slow!)]
+fn a_restarted_leader_must_be_named_again() {
+    let workdir = project("leader: {run: \"cat {dir}/leader\"}\n");
+    server(&workdir, "new", "rm leader || echo s1 >leader");
+    let faults = "settle: 2s\nfaults:\n\
+        - {at: 50ms, kill: s1, restart_after: 10ms}\n\
+        - {at: 55ms, for: 100ms, pause: leader}\n";
+    plan(&workdir, "plan.yaml", 1, faults);
+    let result = run(&workdir, "plan.yaml --seed 1", 4);
+    assert_eq!(result["faults"][1]["bit"], false);
+}

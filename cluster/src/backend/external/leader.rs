@@ -9,6 +9,7 @@ use paxosctl_hosts::{Network, Program};
 use super::exec::Exec;
 use super::node_map::{NodeMap, OBSERVER};
 use super::sandbox::Sandbox;
+use super::server::Server;
 use super::start::StartError;
 use crate::program::clients::jsonl::LEADER_KEY_ENV;
 use crate::program::clients::login::mask_output;
@@ -77,7 +78,7 @@ impl LeaderTracker {
     }
 
     /// Advances all queries and updates the leader.
-    pub fn pump(&mut self, map: &NodeMap) {
+    pub fn pump(&mut self, map: &NodeMap, servers: &[Server]) {
         let pause = QUERY_INTERVAL * self.queries.len() as u32;
         let mut changed = false;
         for query in &mut self.queries {
@@ -85,6 +86,13 @@ impl LeaderTracker {
             if let Some(last) = query.poll(&self.command, &mut self.sandbox, map, pause) {
                 self.last = last;
             }
+            // A restarted server must be named again before it counts as the leader. A command that
+            // keeps running prints only changes, so its answer stays.
+            let is_streaming = query.exec.is_some() && query.has_printed;
+            let is_up = |name: &str| servers.iter().any(|it| it.name == name && it.is_up(None));
+            query
+                .reported
+                .take_if(|leader| !is_streaming && !is_up(leader));
             changed |= query.reported != before;
         }
         if !changed {

@@ -301,7 +301,7 @@ impl ExternalBackend {
         }
         self.poll_restarting();
         if let Some(leader_tracker) = &mut self.leader_tracker {
-            leader_tracker.pump(&self.map);
+            leader_tracker.pump(&self.map, &self.servers);
         }
         let server = self.leader();
         if server != self.reported_leader {
