@@ -331,7 +331,8 @@ impl RunResult {
         })
     }
 
-    /// The faults that came and went just before the damage while all active ones lasted, the most recent first. A long delay would otherwise hide a crash.
+    /// The faults that came and went just before the damage while all active ones lasted, the most recent first.
+    /// A long delay would otherwise hide a crash.
     fn recent_faults(&self, damage: &Damage) -> Vec<String> {
         let Some(from_us) = damage.from_us.filter(|_| damage.earlier_faults.is_empty()) else {
             return Vec::new();

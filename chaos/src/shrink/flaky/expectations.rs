@@ -90,7 +90,7 @@ pub fn fault_dependency(plan: &Plan) -> Option<String> {
 }
 
 /// The fault's operator action, if it may be one step of a procedure, as a promotion is after the primary's death.
-fn unsafe_action(plan: &Plan, fault: &Fault) -> Option<String> {
+pub(super) fn unsafe_action(plan: &Plan, fault: &Fault) -> Option<String> {
     let FaultEffect::Step(name) = fault.spec.effect() else {
         return None;
     };

@@ -34,6 +34,15 @@ const MAX_RATE: f64 = 200.0;
 const CRASH_CLIENTS: u32 = 2;
 const PARTITION_CLIENTS: u32 = 6;
 
+/// The fault that a candidate repeats.
+struct Round {
+    spec: FaultSpec,
+    clients_per_server: u32,
+    outage: Duration,
+    /// The time from the heal to the next round.
+    gap: Duration,
+}
+
 /// Candidates for the plan's crashes, power losses and partitions. They get further rounds until `longest`.
 pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<Candidate> {
     // A plan with few other faults owes its failure to a failpoint.
@@ -65,28 +74,31 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
         .unwrap_or_default();
     let gap = round_up((outage / 2).max(slowest_start));
 
-    // Each has its fault, its clients per server, its duration and the pause after it.
+    let round = |spec| Round {
+        spec,
+        clients_per_server: CRASH_CLIENTS,
+        outage,
+        gap,
+    };
     let mut rounds = Vec::new();
     let crash = |kind, nodes| FaultSpec::new(kind, Selector::Nodes(nodes));
     if Crash::harshest(plan).is_some() {
-        rounds.push((crash(&KILL, target), CRASH_CLIENTS, outage, gap));
+        rounds.push(round(crash(&KILL, target)));
         let (down, start) = restart_times(trace);
         let last = NodeSelector::Named(Vec::from_iter(base.servers().pop()));
-        rounds.push((
-            crash(&KILL, last),
-            CRASH_CLIENTS,
-            round_up(down).min(MAX_DOWNTIME).max(outage),
-            round_up(start + CATCH_UP),
-        ));
+        rounds.push(Round {
+            outage: round_up(down).min(MAX_DOWNTIME).max(outage),
+            gap: round_up(start + CATCH_UP),
+            ..round(crash(&KILL, last))
+        });
     }
     if Crash::harshest(plan) >= Some(Crash::PowerLoss) {
         // After a blackout, the election follows the restart.
-        rounds.push((
-            crash(&POWER_OFF, NodeSelector::Servers),
-            CRASH_CLIENTS,
-            BLACKOUT,
-            outage + gap - BLACKOUT,
-        ));
+        rounds.push(Round {
+            outage: BLACKOUT,
+            gap: outage + gap - BLACKOUT,
+            ..round(crash(&POWER_OFF, NodeSelector::Servers))
+        });
     }
     if plan
         .faults
@@ -94,35 +106,43 @@ pub(super) fn candidates(plan: &Plan, trace: &Trace, longest: Duration) -> Vec<C
         .any(|it| matches!(it.spec.on, Selector::Partition(_)))
     {
         let spec = FaultSpec::new(&PARTITION, Selector::Partition(Partition::Groups(sides)));
-        rounds.push((spec, PARTITION_CLIENTS, outage, gap));
+        rounds.push(Round {
+            clients_per_server: PARTITION_CLIENTS,
+            ..round(spec)
+        });
     }
-    let candidate =
-        |(spec, clients_per_server, outage, gap): (FaultSpec, u32, Duration, Duration)| {
-            let length = |rounds| LEAD_IN + (outage + gap) * rounds - gap + TAIL;
-            let end = longest.clamp(length(MIN_ROUNDS), length(MAX_ROUNDS));
-            let what = format!("only `{spec}`, repeated");
-            let fault = Fault {
-                at: LEAD_IN,
-                when: None,
-                every: None,
-                times: 1,
-                lasts: Some(outage),
-                spec,
-                ..plan.faults.first()?.clone()
-            };
-            let few = with_loads(&with_traffic_until(&base, end), |load| {
-                load.clients = load
-                    .clients
-                    .min(clients_per_server * u32::from(FEW_SERVERS))
-            });
-            Some(Candidate {
-                what,
-                plan: repeated(&few, &[fault], gap, end)?,
-                weight: WEIGHT,
-                is_smaller: true,
-                extra_seeds: 1,
-            })
+    let candidate = |round: Round| {
+        let Round {
+            spec,
+            clients_per_server,
+            outage,
+            gap,
+        } = round;
+        let length = |rounds| LEAD_IN + (outage + gap) * rounds - gap + TAIL;
+        let end = longest.clamp(length(MIN_ROUNDS), length(MAX_ROUNDS));
+        let what = format!("only `{spec}`, repeated");
+        let fault = Fault {
+            at: LEAD_IN,
+            when: None,
+            every: None,
+            times: 1,
+            lasts: Some(outage),
+            spec,
+            ..plan.faults.first()?.clone()
         };
+        let few = with_loads(&with_traffic_until(&base, end), |load| {
+            load.clients = load
+                .clients
+                .min(clients_per_server * u32::from(FEW_SERVERS))
+        });
+        Some(Candidate {
+            what,
+            plan: repeated(&few, &[fault], gap, end)?,
+            weight: WEIGHT,
+            is_smaller: true,
+            extra_seeds: 1,
+        })
+    };
     rounds.into_iter().filter_map(candidate).collect()
 }
 

@@ -199,3 +199,25 @@ fn the_first_candidate_keeps_every_fault_before_the_first_wrong_response() {
             .eq(["f1", "f2"])
     );
 }
+
+#[test]
+fn one_server_crashes_again_just_after_it_catches_up() {
+    let ms = Duration::from_millis;
+    let restart = Firing {
+        at: ms(1000),
+        healed: Some(ms(3000)),
+        ready: ms(300),
+        ..Firing::default()
+    };
+    let trace = Trace {
+        firings: vec![restart],
+        ..Trace::default()
+    };
+    let plan = crate::schedule::expand_random(&parsed(DENSE), 1);
+    let found = failovers::candidates(&plan, &trace, TEN_MINUTES);
+    let mut faults = found.iter().flat_map(|it| &it.plan.faults);
+    let crash = faults
+        .find(|it| it.spec.to_string() == "kill s3")
+        .expect("a candidate");
+    assert_eq!((crash.lasts, crash.every), (Some(ms(2000)), Some(ms(2500))));
+}
