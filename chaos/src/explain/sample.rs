@@ -62,7 +62,8 @@ pub(super) struct Occurrence {
     pub key: u64,
     pub source: EventSource,
     pub text: String,
-    /// The text by which a plan can require the event, unless a corrected system may lack it or every start has it.
+    /// The text by which a plan can require the event. A line has none if a corrected system may lack it, if every start has it, or if
+    /// it is not about data: any fault causes lines about connections and elections.
     pub pattern: Option<String>,
     pub at_us: u64,
     pub server: Option<String>,
@@ -139,7 +140,7 @@ impl SavedRun<'_> {
                     text: message.text.clone(),
                     pattern: literal_text(message.headline())
                         .filter(|it| message.severity < Severity::Error && !is_fatal(it))
-                        .filter(|_| !startup.contains(&message.template))
+                        .filter(|_| !startup.contains(&message.template) && line.concerns_state())
                         .map(str::to_owned),
                     at_us: line.at_us as u64,
                     server: Some(source.label.clone()),

@@ -1,11 +1,13 @@
 //! Tests of the explanations, on a model of a store that loses unsynced data.
 
+use std::fs;
 use std::path::Path;
 
 use super::no_return::bisect;
 use super::*;
 use crate::explore::FileOperationCount;
-use crate::result::{CheckResult, FaultRow, Outcome, RunResult};
+use crate::history::output_index::start_time_path;
+use crate::result::{CheckResult, FaultRow, Outcome, RunResult, Violation};
 use crate::shrink::flaky::{Crash, Trace, Trial};
 
 fn plan(fault: &str) -> Plan {
@@ -166,4 +168,26 @@ fn a_point_of_no_return_needs_a_single_change_of_the_outcome() {
     assert_eq!(search(|ms| (1_500..3_000).contains(&ms)).single_us(), None);
     assert_eq!(search(|_| true).prevented_us, None);
     assert_eq!(bisect(0, 4_000_000, &[1_000_000], |_| None), None);
+}
+
+#[test]
+fn only_a_line_about_data_that_a_corrected_system_prints_can_be_required() {
+    let dir = tempfile::tempdir().unwrap();
+    let nodes = dir.path().join("nodes");
+    fs::create_dir_all(nodes.join("s1")).unwrap();
+    fs::write(start_time_path(&nodes), "1000000").unwrap();
+    let log = "0.5 loading the store\n2.1 loading the store\n2.2 aborting pipeline replication\n\
+        2.3 restored from snapshot\n2.4 snapshot is out of date\n";
+    fs::write(nodes.join("s1/stderr.log"), log).unwrap();
+    let (plan, mut result) = (plan("kill"), result(Outcome::Violated));
+    result.checks[0].violations.push(Violation {
+        message: "panic: snapshot is out of date".to_owned(),
+        ..Violation::default()
+    });
+    let run = SavedRun {
+        dir: dir.path(),
+        ..saved(&plan, &result, &[])
+    };
+    let patterns = run.occurrences().into_iter().filter_map(|it| it.pattern);
+    assert_eq!(Vec::from_iter(patterns), ["restored from snapshot"]);
 }

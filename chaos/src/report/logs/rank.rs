@@ -25,6 +25,9 @@ const BURST_US: u64 = 300_000;
 const DATA_TERMS: &str = "rollback,roll back,rolling back,rolled back,truncat,corrupt,discard,diverg,mismatch,\
     inconsisten,checksum,resync,rewind,unclean,torn,data loss,overwrit,conflict,repair,rebuild,evict,panic,assert,\
     installed,state transfer,restored snapshot,applied snapshot,received snapshot";
+/// The ordinary handling of stored state, which suggests no harm.
+const STATE_TERMS: &str =
+    "snapshot,checkpoint,restor,recover,replay,load,compact,flush,merg,migrat,catch,caught up,sync";
 const ROLE_TERMS: &str = "step down,stepping down,stepped down,stepdown,promot,demot,failover,elected,became,\
     new leader,new primary,new master,transition to,quorum,majority,fenc,takeover,switch";
 const TROUBLE_TERMS: &str = "lost,missing,invalid,expire,stale,recover,restored,interrupt,crash,abort,cancel,fail,\
@@ -153,19 +156,34 @@ impl LogLine {
         let (score, term) = content(self);
         (score, DATA_TERMS.split(',').any(|it| Some(it) == term))
     }
+
+    /// Whether the line is about stored or replicated data, rather than connections or elections.
+    pub(crate) fn concerns_state(&self) -> bool {
+        let text = searchable(self.message.headline());
+        mention(&text, DATA_TERMS)
+            .or(mention(&text, STATE_TERMS))
+            .is_some()
+    }
+}
+
+/// The words of a line in lower case, each after a space.
+fn searchable(headline: &str) -> String {
+    String::from_iter(words(headline).flat_map(|word| [" ", word])).to_lowercase()
+}
+
+/// The first of the terms that begins a word of a [`searchable`] text.
+fn mention(text: &str, terms: &'static str) -> Option<&'static str> {
+    terms.split(',').find(|term| {
+        text.match_indices(term)
+            .any(|(at, _)| text[..at].ends_with(' '))
+    })
 }
 
 /// The score for what a line says, and the term that decided it.
 fn content(line: &LogLine) -> (f64, Option<&'static str>) {
     let headline = line.message.headline();
-    let text: String = words(headline).flat_map(|word| [" ", word]).collect();
-    let text = text.to_lowercase();
-    let mention = |terms: &'static str| {
-        terms.split(',').find(|term| {
-            text.match_indices(term)
-                .any(|(at, _)| text[..at].ends_with(' '))
-        })
-    };
+    let text = searchable(headline);
+    let mention = |terms| mention(&text, terms);
     let subjects = [
         (DATA_TERMS, 3.0),
         (ROLE_TERMS, 3.0),
