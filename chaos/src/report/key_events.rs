@@ -224,12 +224,18 @@ fn exits(lane: &Lane) -> impl Iterator<Item = KeyEvent> {
     })
 }
 
-/// The events of the episodes nearest to the violation. What began after it cannot have caused it, and comes last.
+/// The events of the episodes nearest to the violation. What began after it cannot have caused it, and comes last. The last
+/// episode before its end comes first: a write may be lost long after it was acknowledged.
 fn nearest(mut episodes: Vec<Vec<KeyEvent>>, (from_us, to_us): (u64, u64)) -> Vec<KeyEvent> {
+    let last_us = episodes
+        .iter()
+        .map(|it| it[0].at_us)
+        .filter(|it| *it <= to_us)
+        .max();
     episodes.sort_by_key(|events| {
         let (start_us, end_us) = (events[0].at_us, events[events.len() - 1].at_us);
         let distance_us = (start_us.saturating_sub(from_us)).max(from_us.saturating_sub(end_us));
-        (start_us > to_us, distance_us)
+        (start_us > to_us, Some(start_us) != last_us, distance_us)
     });
     episodes.truncate(OTHERS.0);
     for (rank, events) in episodes.iter_mut().enumerate() {
@@ -380,6 +386,15 @@ mod tests {
             ]
         );
         assert_eq!(effects("", &servers), [""]);
+    }
+
+    #[test]
+    fn the_last_fault_before_the_wrong_response_is_shown() {
+        let faults = (1..=9).map(|at_us| vec![event(at_us, KeyEventKind::Fault, "", "")]);
+        let shown = nearest(faults.collect(), (1, 8))
+            .into_iter()
+            .filter(|it| it.major);
+        assert_eq!(Vec::from_iter(shown.map(|it| it.at_us)), [8, 1, 2, 3]);
     }
 
     #[test]

@@ -198,7 +198,18 @@ impl Exploration {
     }
 
     pub(super) fn tables(&self, max_rows: usize) -> Vec<ReportTable> {
-        let kinds = self.kinds.iter().map(|(name, kind)| {
+        let mut tables = self.outcome_tables(true);
+        tables.extend(Some(self.event_table(max_rows)).filter(|it| !it.rows.is_empty()));
+        tables.extend(self.code_coverage.as_ref().map(|it| it.table(max_rows)));
+        tables
+    }
+
+    /// The tables of faults and checks.
+    fn outcome_tables(&self, lists_untried: bool) -> Vec<ReportTable> {
+        let kinds = self.kinds.iter().filter(|(_, it)| {
+            lists_untried || it.injected > 0 || it.status == KindStatus::Unavailable
+        });
+        let kinds = kinds.map(|(name, kind)| {
             let (tone, status) = match kind.status {
                 KindStatus::Claimed if kind.injected == 0 => (Tone::Doubt, "claimed; not tried"),
                 KindStatus::Claimed if kind.effective == 0 => (Tone::Doubt, "claimed; no effect"),
@@ -243,7 +254,7 @@ impl Exploration {
             wraps: vec![0, 1],
             rows,
         };
-        let mut tables = vec![
+        vec![
             table(
                 "Faults",
                 ["kind", "status", "injected", "took effect"],
@@ -254,10 +265,7 @@ impl Exploration {
                 ["check", "result", "runs", "comparisons"],
                 checks.collect(),
             ),
-        ];
-        tables.extend(Some(self.event_table(max_rows)).filter(|it| !it.rows.is_empty()));
-        tables.extend(self.code_coverage.as_ref().map(|it| it.table(max_rows)));
-        tables
+        ]
     }
 
     /// The lines below a finding's headline, each with a label.
@@ -333,8 +341,14 @@ impl Exploration {
         let mut out = TerminalWriter::new(style);
         let verdict = self.verdict();
         if verdict != Verdict::CouldNotRun {
-            self.tables(MAX_ROWS)
+            // What the search left untested qualifies a pass, but would only delay the findings.
+            let tables = match verdict {
+                Verdict::Violated => self.outcome_tables(false),
+                _ => self.tables(MAX_ROWS),
+            };
+            tables
                 .iter()
+                .filter(|it| !it.rows.is_empty())
                 .for_each(|table| out.sheet(table));
             out.title("Coverage");
             for line in self.coverage_lines() {

@@ -9,7 +9,7 @@ function rowsOfBands(context) {
   return timeline.bands.map((band) => {
     const text = `${band.fault}  ${band.planned}${namesTarget(band) ? "" : ` → ${band.target}`}`;
     const x = Math.max(xOf(band.from_us), GUTTER), end = Math.min(xOf(band.to_us ?? full.to), right());
-    const shown = fit(context, text, Math.max(end - x - 8, 230));
+    const shown = fit(context, text, Math.max(end - x - 8, 320));
     const width = context.measureText(shown).width + 10;
     const from = Math.min(x, right() - width);
     const visible = xOf(band.to_us ?? full.to) >= GUTTER && xOf(band.from_us) <= right();
