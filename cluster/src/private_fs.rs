@@ -15,14 +15,18 @@ pub const HOME: &str = ".paxosctl";
 pub fn make_dir(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)?;
     if let Some(home) = path.ancestors().find(|it| it.ends_with(HOME)) {
-        // Secrets and server data must stay out of version control. The file exists in all but the first call.
-        let _ = options()
-            .write(true)
-            .create_new(true)
-            .open(home.join(".gitignore"))
-            .and_then(|mut file| file.write_all(b"*\n"));
+        ignore_in_git(home);
     }
     Ok(())
+}
+
+/// Keeps the secrets and server data in a directory out of version control, unless it has its own rules.
+pub(crate) fn ignore_in_git(dir: &Path) {
+    let _ = options()
+        .write(true)
+        .create_new(true)
+        .open(dir.join(".gitignore"))
+        .and_then(|mut file| file.write_all(b"*\n"));
 }
 
 /// Creates a directory, or restricts the permissions of one that an older version left open.

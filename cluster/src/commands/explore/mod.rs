@@ -31,6 +31,7 @@ use crate::program::cli::ExploreArgs;
 use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::plans;
+use crate::program::private_fs;
 use crate::program::randomness::default_seed;
 use crate::program::state::{RunDir, RunLocation, home};
 use session::Session;
@@ -194,7 +195,11 @@ fn output_dir(args: &ExploreArgs, system: &str, seed: u64) -> Result<PathBuf, Fa
         }
         storage::supersede(&dir)?;
     }
-    Ok(RunDir::create(&RunLocation::Out(dir), system, seed)?
-        .path()
-        .to_owned())
+    // An existing directory may hold the user's own files.
+    let is_new = !dir.exists();
+    RunDir::create(&RunLocation::Out(dir.clone()), system, seed)?;
+    if is_new {
+        private_fs::ignore_in_git(&dir);
+    }
+    Ok(dir)
 }

@@ -136,6 +136,15 @@ impl SmokeTest<'_> {
             return Ok(());
         }
         self.restart(&working, leader.as_deref())?;
+        if self
+            .description
+            .operator
+            .digest
+            .as_ref()
+            .is_some_and(|it| !it.is_built_in())
+        {
+            self.step("`digest` was not tried; `run` and `explore` compare the replicas with it")?;
+        }
         self.report_exits()
     }
 
