@@ -1,7 +1,10 @@
 //! `keep`: saves a minimized plan in the user's project, as a regression test.
 
+mod rate;
+
 use std::fs::{self, File};
 use std::io::Write;
+use std::ops::Range;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
@@ -20,35 +23,18 @@ use crate::program::interrupt::Interrupt;
 use crate::program::output::{note, print, width};
 use crate::program::plans;
 use crate::program::state::RunDir;
+use rate::{DEFAULT_RUNS, Estimate};
 
-/// The seeds with which a plan of unknown rate is measured.
-const DEFAULT_RUNS: u32 = 10;
 /// The value of `--regression` in the files of docs/ci.
 const CI_RUNS: u32 = 20;
+const COMMENT_WIDTH: usize = 120;
 
 pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
     let (run, path) = (
         minimized_run(args)?,
         args.into.join(format!("{}.yaml", args.name)),
     );
-    if path.exists() {
-        return Err(Failure::Usage(format!(
-            "{} already exists; remove it, or choose another --name",
-            shown(&path)
-        )));
-    }
-    let is_inside = std::path::absolute(&args.into)
-        .ok()
-        .zip(run.path().canonicalize().ok())
-        .is_some_and(|(into, run)| {
-            into.starts_with(run) && !into.components().any(|it| it == Component::ParentDir)
-        });
-    if is_inside {
-        return Err(Failure::Usage(format!(
-            "{} is inside the saved run; run `keep` in your project, or use --into",
-            shown(&args.into)
-        )));
-    }
+    check_destination(&path, &args.into, &run)?;
     let shrunk = plans::load(&run.path().join(SHRUNK_FILE)).map_err(Failure::invalid_plan)?;
     let result = RunResult::saved_in(&run.path().join(Explanation::RUN_DIR))
         .map_or_else(|| saved_result(&run), Ok)?;
@@ -59,14 +45,23 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
         .ok_or_else(|| Failure::Usage(format!("{} is not a violated run", shown(run.path()))))?;
     let body = test_plan(&shrunk, &args.name);
     fs::create_dir_all(&args.into).map_err(|error| Failure::file("create", &args.into, error))?;
-    plans::warn_about_checkout(&plan::parse(&path, &body).map_err(Failure::invalid_plan)?);
+    let kept = plan::parse(&path, &body).map_err(|errors| {
+        note(&format!(
+            "the plan would not work in {}; keep it in a checkout that has its system description",
+            shown(&args.into)
+        ));
+        Failure::invalid_plan(errors)
+    })?;
+    plans::warn_about_checkout(&kept);
 
     let explanation =
         explanation.filter(|it| it.plan_crc32c == crc32c::crc32c(shrunk.source.as_bytes()));
-    let FailureRate { failed, runs } = match (explanation.map(|it| it.rate), args.runs) {
-        (Some([failed, runs]), None) if runs >= failed.max(1) => FailureRate { failed, runs },
-        (_, runs) => measure(&shrunk, &result, check, runs.unwrap_or(DEFAULT_RUNS))?,
-    };
+    let known = explanation
+        .map(|it| it.rate)
+        .filter(|[failed, runs]| runs >= failed.max(&1))
+        .map(|[failed, runs]| FailureRate { failed, runs });
+    let estimate = estimate(&shrunk, &result, check, known, args.runs)?;
+    let FailureRate { failed, runs } = estimate.rate();
     let needed = Regression::runs_for(failed, runs);
     let test = Regression {
         runs: needed.unwrap_or(CI_RUNS),
@@ -82,22 +77,23 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
             "This is no reliable test: it violated `{check}` with none of {seeds}. A pass does not show that the bug is fixed."
         ),
     };
+    let reliability = [Some(reliability.as_str()), estimate.caveat()]
+        .into_iter()
+        .flatten();
+    let reliability = String::from_iter(
+        reliability.map(|it| wrap_text(it, 0, COMMENT_WIDTH.min(width().into()))),
+    );
     let event = explanation
         .and_then(|it| it.event_to_require.as_deref())
         .filter(|_| shrunk.system.needs_supervisor());
     let advice = event.map_or_else(String::new, |event| format!("Every failing run had this event before the damage. Uncomment these lines in the plan to require it:\nevents: {{precondition: {}}}\nrequire: [precondition]\n", sanitize(event)));
-    let text = format!(
-        "# {reliability}\n{body}{}{}",
-        test.yaml(),
-        String::from_iter(advice.lines().map(|line| format!("# {line}\n")))
-    );
+    let text = [comment(&reliability), body, test.yaml(), comment(&advice)].concat();
     File::create_new(&path)
         .and_then(|mut file| file.write_all(text.as_bytes()))
         .map_err(|error| Failure::file("write", &path, error))?;
     print(&format!(
-        "saved {0}\n{1}{advice}run it: paxosctl run {0} --regression {2}\n",
+        "saved {0}\n{reliability}{advice}run it: paxosctl run {0} --regression {1}\n",
         shown(&path),
-        wrap_text(&reliability, 0, width().into()),
         test.runs
     ))?;
     warn_about_weaknesses(&shrunk, explanation, test.runs);
@@ -109,6 +105,28 @@ pub(super) fn keep(args: &KeepArgs) -> Result<Exit, Failure> {
     } else {
         Exit::Success
     })
+}
+
+fn check_destination(path: &Path, dir: &Path, run: &RunDir) -> Result<(), Failure> {
+    if path.exists() {
+        return Err(Failure::Usage(format!(
+            "{} already exists; remove it, or choose another --name",
+            shown(path)
+        )));
+    }
+    let is_inside = std::path::absolute(dir)
+        .ok()
+        .zip(run.path().canonicalize().ok())
+        .is_some_and(|(dir, run)| {
+            dir.starts_with(run) && !dir.components().any(|it| it == Component::ParentDir)
+        });
+    if is_inside {
+        return Err(Failure::Usage(format!(
+            "{} is inside the saved run; run `keep` in your project, or use --into",
+            shown(dir)
+        )));
+    }
+    Ok(())
 }
 
 fn warn_about_weaknesses(plan: &Plan, explanation: Option<&Explanation>, runs: u32) {
@@ -129,6 +147,10 @@ fn warn_about_weaknesses(plan: &Plan, explanation: Option<&Explanation>, runs: u
             "the CI files stop after {CI_RUNS} runs; raise their --regression, or `shrink` for longer"
         ));
     }
+}
+
+fn comment(text: &str) -> String {
+    text.lines().map(|line| format!("# {line}\n")).collect()
 }
 
 fn shown(path: &Path) -> String {
@@ -221,25 +243,44 @@ fn test_plan(shrunk: &Plan, name: &str) -> String {
     Project::of(shrunk).map_or(test.source.clone(), |project| project.portable(&test))
 }
 
-fn measure(
+/// `known` is the rate of the minimization, and `runs` the value of `--runs`.
+fn estimate(
     plan: &Plan,
     result: &RunResult,
     check: &str,
-    runs: u32,
-) -> Result<FailureRate, Failure> {
+    known: Option<FailureRate>,
+    runs: Option<u32>,
+) -> Result<Estimate, Failure> {
     let interrupt = Interrupt::install()?;
-    note(&format!(
-        "measuring the failure rate with {}",
-        count(runs.into(), "seed")
-    ));
-    let options = MinimizeOptions {
-        time: Duration::MAX,
-        check: Some(check.to_owned()),
-        ..MinimizeOptions::for_mode(result.world)
+    let defaults = MinimizeOptions::for_mode(result.world);
+    let measure = |offsets: Range<u32>, jobs| {
+        note(&format!(
+            "running the plan with {}, {jobs} at a time",
+            count(offsets.len() as u64, "seed")
+        ));
+        let options = MinimizeOptions {
+            time: Duration::MAX,
+            check: Some(check.to_owned()),
+            jobs,
+            ..defaults.clone()
+        };
+        let rate = measure_rate(plan, result, offsets, &options, &|| interrupt.is_set());
+        interrupt.check()?;
+        Ok(rate?.unwrap_or(FailureRate { failed: 0, runs: 0 }))
     };
-    let rate = measure_rate(plan, result, 1..runs + 1, &options, &|| interrupt.is_set());
-    interrupt.check()?;
-    rate?.filter(|it| it.runs > 0).ok_or_else(|| {
-        Failure::Cluster("no run was decided; try again on a less busy machine".to_owned())
-    })
+    let is_simulated = result.world.is_virtual();
+    let estimate = match known.filter(|_| runs.is_none()) {
+        Some(rate) if is_simulated => Estimate::Representative(rate),
+        Some(rate) => Estimate::in_real_time(rate, defaults.jobs, measure)?,
+        None => {
+            let jobs = if is_simulated { defaults.jobs } else { 1 };
+            Estimate::Representative(measure(1..runs.unwrap_or(DEFAULT_RUNS) + 1, jobs)?)
+        }
+    };
+    match estimate.rate().runs {
+        0 => Err(Failure::Cluster(
+            "no run was decided; try again on a less busy machine".to_owned(),
+        )),
+        _ => Ok(estimate),
+    }
 }
