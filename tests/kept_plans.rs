@@ -35,6 +35,7 @@ fn the_plan_of_a_finding_tests_the_checkout_that_holds_it() {
         .expect_code(1);
     let read =
         |path: &str| fs::read_to_string(origin.path().join("search").join(path)).expect(path);
+    assert_eq!(read(".gitignore"), "*\n");
     let report: serde_json::Value = serde_json::from_str(&read("exploration.json")).expect("JSON");
     let run = report["findings"][0]["runs"][0]
         .as_str()
@@ -47,5 +48,36 @@ fn the_plan_of_a_finding_tests_the_checkout_that_holds_it() {
         other
             .run(&["run", "plans/kept.yaml", "--no-shrink"])
             .expect_code(code);
+    }
+}
+
+#[test]
+fn a_regression_run_in_which_a_fault_had_no_effect_gets_another_seed() {
+    let workdir = Workdir::new();
+    // With seed 3, the first fault picks s2.
+    let plan = "version: 1\nseed: 1\nregression: {runs: 3, sim: true}\ncluster: {servers: 5}\n\
+        traffic: [{at: 0s, for: 3s, load: {clients: 2, rate: 10/s}}]\nfaults:\n\
+        - {at: 1s, kill: random(1), restart_after: 500ms}\n\
+        - {at: 1.2s, kill: s2, restart_after: 500ms}\n";
+    workdir.write_file("rare.yaml", plan);
+    workdir.write_file("always.yaml", &plan.replace("random(1)", "random(5)"));
+    for (arguments, code, text) in [
+        ("rare.yaml --sim --runs=3", 4, "2 of 3 passed"),
+        (
+            "rare.yaml --regression=9",
+            0,
+            "1 inconclusive run of rare\n  seed 3: faults-bit",
+        ),
+        (
+            "always.yaml --regression=9",
+            4,
+            "replaced 4 inconclusive runs",
+        ),
+    ] {
+        let output = workdir.run(&Vec::from_iter(
+            ["run"].into_iter().chain(arguments.split(' ')),
+        ));
+        let stdout = &output.expect_code(code).stdout;
+        assert!(stdout.contains(text), "{arguments}: {stdout}");
     }
 }

@@ -45,6 +45,8 @@ pub struct RunProgress<'a> {
     /// Line prefix that identifies the run.
     label: String,
     pub(crate) gauge: Option<&'a Gauge>,
+    /// Whether events get no lines. A bar still shows the latest.
+    pub(crate) hides_events: bool,
 }
 
 /// The state of a run, for another thread.
@@ -106,6 +108,7 @@ impl ProgressBoard {
             name,
             label,
             gauge: None,
+            hides_events: false,
         }
     }
 
@@ -183,7 +186,9 @@ impl RunProgress<'_> {
         }
         match (self.mode, &update.line) {
             (DisplayMode::Bars(_), _) => self.show_on_bar(update),
-            (DisplayMode::Plain, Some(line)) => note(&format!("{}{line}", self.label)),
+            (DisplayMode::Plain, Some(line)) if !self.hides_events => {
+                note(&format!("{}{line}", self.label))
+            }
             (DisplayMode::Json, _) => self.print_json(update.object),
             (DisplayMode::Plain | DisplayMode::Silent, _) => {}
         }
@@ -219,7 +224,9 @@ impl RunProgress<'_> {
                 bar.set_message(format!("{} {text}  {}", seconds(at), self.last_event));
             }
             (kind, Some(line)) => {
-                bar.println(format!("{}{line}", self.label));
+                if !self.hides_events {
+                    bar.println(format!("{}{line}", self.label));
+                }
                 if matches!(kind, UpdateKind::Event) {
                     self.last_event = line.trim().to_owned();
                 }

@@ -17,6 +17,7 @@ use super::deterministic::DeterministicRun;
 use super::matrix::PlannedRun;
 use super::pass_counts::{self, PassCounts};
 use super::required_events::RequiredEvents;
+use super::reseed::Reseeder;
 use super::retry::Retries;
 use super::series_progress::{SeriesProgress, TimeBudget};
 use super::simulated::{self, SavePolicy};
@@ -32,7 +33,7 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::interrupt::Interrupt;
 use crate::program::output::{note, print, streams_are_merged, width};
 use crate::program::process::file_limit;
-use crate::program::progress::ProgressBoard;
+use crate::program::progress::{ProgressBoard, RunProgress};
 use crate::program::state::{RunDir, RunLocation};
 use crate::program::supervisor::SupervisorSlot;
 
@@ -89,6 +90,7 @@ pub(super) fn execute(
         saves: &saves,
         may_keep: AtomicBool::new(request.keep == Keep::OnFail),
         retries: Retries::default(),
+        reseeder: Reseeder::default(),
     };
     let mut reporter = Reporter::new(request, &board, &interrupt);
     let done = job_pool::run_in_order(
@@ -96,12 +98,8 @@ pub(super) fn execute(
         request.jobs,
         |index| {
             let planned = runs.get(index);
-            let mut plan = planned.resolved_plan();
-            if !plan.required_events().is_empty() && is_series {
-                plan.events.requirement = Requirement::Series;
-            }
             let begun = Instant::now();
-            let done = runner.execute(&planned, &plan);
+            let (plan, done) = runner.execute_or_replace(&planned);
             series_progress.record_run(planned.mode, begun.elapsed(), done.as_ref().ok());
             (planned, plan, done)
         },
@@ -129,7 +127,11 @@ pub(super) fn execute(
         None => runs.count() - results.len(),
     };
     if is_series {
-        reporter.report_series(not_run, saves.took_us.load(Ordering::Relaxed))?;
+        reporter.report_series(
+            not_run,
+            saves.took_us.load(Ordering::Relaxed),
+            &runner.reseeder,
+        )?;
     }
     if let Some(shortfall) = &shortfall {
         request
@@ -177,16 +179,48 @@ struct Runner<'a> {
     /// Whether `--keep-on-fail` may still keep a cluster.
     may_keep: AtomicBool,
     retries: Retries,
+    reseeder: Reseeder,
 }
 
 impl Runner<'_> {
+    /// Executes a run, or in its place one with another seed. Also returns the resolved plan of that run.
+    fn execute_or_replace(&self, planned: &PlannedRun) -> (Plan, Result<CheckedRun, Failure>) {
+        let (mut run, mut replaced) = (planned.clone(), 0);
+        loop {
+            let mut plan = run.resolved_plan();
+            if !plan.required_events().is_empty() && self.request.runs.is_series() {
+                plan.events.requirement = Requirement::Series;
+            }
+            let done = self.execute(&run, &plan);
+            if let Ok(checked) = &done
+                && self.request.is_regression_run(&run)
+                && !self.interrupt.is_set()
+                && let Some(next) = self.reseeder.replacement(&run, &checked.result, replaced)
+            {
+                remove_run_dir(&checked.result);
+                (run, replaced) = (next, replaced + 1);
+            } else {
+                return (plan, done);
+            }
+        }
+    }
+
+    fn display(&self, planned: &PlannedRun) -> RunProgress<'_> {
+        let request = self.request;
+        let mut display = self.board.run((request.jobs > 1).then(|| planned.name()));
+        // The runs of a kept plan all print much the same.
+        display.hides_events =
+            request.progress == ProgressKind::Auto && request.is_regression_run(planned);
+        display
+    }
+
     fn execute(&self, planned: &PlannedRun, plan: &Plan) -> Result<CheckedRun, Failure> {
         if planned.mode == ExecutionMode::Simulation {
             return simulated::execute(plan, planned.seed, self.saves, self.interrupt);
         }
         let request = self.request;
         if planned.mode == ExecutionMode::Deterministic {
-            let mut display = self.board.run((request.jobs > 1).then(|| planned.name()));
+            let mut display = self.display(planned);
             let run = DeterministicRun {
                 plan,
                 seed: planned.seed,
@@ -211,13 +245,7 @@ impl Runner<'_> {
         let discard = |done: Result<CheckedRun, Failure>| {
             let reason = match done {
                 Ok(checked) => {
-                    // The directory of a discarded attempt would count as a run of the series.
-                    let _ = checked
-                        .result
-                        .run_dir
-                        .as_deref()
-                        .map(Path::new)
-                        .map(remove_all);
+                    remove_run_dir(&checked.result);
                     checked.result.first_reason()
                 }
                 Err(failure) => failure.to_string(),
@@ -232,7 +260,7 @@ impl Runner<'_> {
 
     fn attempt(&self, planned: &PlannedRun, plan: &Plan) -> Result<CheckedRun, Failure> {
         let request = self.request;
-        let mut display = self.board.run((request.jobs > 1).then(|| planned.name()));
+        let mut display = self.display(planned);
         let run = SingleRun {
             plan,
             seed: planned.seed,
@@ -250,6 +278,11 @@ impl Runner<'_> {
         display.finish();
         done
     }
+}
+
+/// The directory of a discarded run would count as a run of the series.
+fn remove_run_dir(result: &RunResult) {
+    let _ = result.run_dir.as_deref().map(Path::new).map(remove_all);
 }
 
 /// Reports the runs in order, and collects their results for the summary.
@@ -405,7 +438,12 @@ impl<'a> Reporter<'a> {
 
     /// Prints the summary of a series, and saves the result of a shard. `simulated_us` is the real time that the
     /// simulated runs took.
-    fn report_series(&self, not_run: usize, simulated_us: u64) -> Result<(), Failure> {
+    fn report_series(
+        &self,
+        not_run: usize,
+        simulated_us: u64,
+        reseeder: &Reseeder,
+    ) -> Result<(), Failure> {
         let (request, results, notes) = (self.request, &self.results, &self.notes);
         let columns = usize::from(width().min(MAX_TABLE_WIDTH));
         let mut lines = summary::table(results, notes, columns);
@@ -422,6 +460,7 @@ impl<'a> Reporter<'a> {
         lines += &summary::saved_location(results);
         let tallies = PassCounts::from_results(results, notes);
         lines += &pass_counts::format_rates(&tallies, usize::from(width()));
+        lines += &reseeder.summary();
         lines += &request.runs.shortfalls(results);
         request.reports.show_summary(&lines);
         if not_run > 0 {

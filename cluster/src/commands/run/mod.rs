@@ -10,6 +10,7 @@ mod overview;
 pub(super) mod pass_counts;
 mod paths;
 mod required_events;
+mod reseed;
 mod retry;
 pub(super) mod save;
 mod series_progress;
@@ -46,6 +47,8 @@ pub struct RunRequest {
     pub jobs: usize,
     /// Start no further run after the first that does not pass.
     pub fail_fast: bool,
+    /// Whether `--regression` is given.
+    is_regression: bool,
     pub keep: Keep,
     /// Show the run on the dashboard.
     pub watch: bool,
@@ -61,6 +64,13 @@ pub struct RunRequest {
     /// Bug to plant in all simulated clusters.
     pub plant: Option<PlantedBug>,
     pub clusters: Clusters,
+}
+
+impl RunRequest {
+    /// Whether this is one of several runs, and that of a kept plan under `--regression`.
+    fn is_regression_run(&self, run: &PlannedRun) -> bool {
+        self.is_regression && self.runs.is_series() && run.written.regression.is_some()
+    }
 }
 
 /// Whether a cluster is left running after its run.

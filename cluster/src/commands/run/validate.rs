@@ -85,6 +85,7 @@ impl RunRequest {
             index,
             jobs,
             fail_fast: args.fail_fast,
+            is_regression: regression.is_some(),
             keep: match (args.keep, args.keep_on_fail) {
                 (true, _) => Keep::Always,
                 (false, true) => Keep::OnFail,
