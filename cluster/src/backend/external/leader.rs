@@ -1,6 +1,6 @@
 //! Tracks the leader by running the description's leader command.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use paxosctl_engine::system::{Command, tracked_key};
@@ -28,6 +28,8 @@ pub struct LeaderTracker {
     sandbox: Sandbox,
     command: Command,
     queries: Vec<LeaderQuery>,
+    /// Whether the query for some server has named that server. With some commands, only followers name the leader.
+    pub(super) has_self_votes: bool,
     /// The leader's name.
     pub leader: Option<String>,
     /// Description of the last result, for messages.
@@ -44,6 +46,12 @@ struct LeaderQuery {
     has_printed: bool,
     /// The leader according to this query.
     reported: Option<String>,
+    /// The server that this query named last, if it has been down since.
+    outdated: Option<String>,
+    /// The number of the node's restarts that this query has seen.
+    restarts: u64,
+    /// Whether the node has restarted, and has not named itself since.
+    is_unconfirmed: bool,
 }
 
 impl LeaderTracker {
@@ -67,11 +75,15 @@ impl LeaderTracker {
             next_at: Duration::ZERO,
             has_printed: false,
             reported: None,
+            outdated: None,
+            restarts: 0,
+            is_unconfirmed: false,
         });
         Ok(LeaderTracker {
             sandbox: Sandbox::start(OBSERVER, map, network)?,
             command: command.clone(),
             queries: queries.collect(),
+            has_self_votes: false,
             leader: None,
             last: "the leader probe has printed nothing yet".into(),
         })
@@ -80,19 +92,24 @@ impl LeaderTracker {
     /// Advances all queries and updates the leader.
     pub fn pump(&mut self, map: &NodeMap, servers: &[Server]) {
         let pause = QUERY_INTERVAL * self.queries.len() as u32;
+        let is_up = |name: &str| servers.iter().any(|it| it.name == name && it.is_up(None));
         let mut changed = false;
         for query in &mut self.queries {
             let before = query.reported.clone();
+            if let Some(server) = servers
+                .iter()
+                .find(|it| it.name == query.node && it.restarts != query.restarts)
+            {
+                query.reset(server.restarts, &mut self.sandbox);
+                changed = true;
+            }
             if let Some(last) = query.poll(&self.command, &mut self.sandbox, map, pause) {
                 self.last = last;
             }
-            // A restarted server must be named again before it counts as the leader. A command that
-            // keeps running prints only changes, so its answer stays.
-            let is_streaming = query.exec.is_some() && query.has_printed;
-            let is_up = |name: &str| servers.iter().any(|it| it.name == name && it.is_up(None));
-            query
-                .reported
-                .take_if(|leader| !is_streaming && !is_up(leader));
+            query.expire(is_up, &mut self.sandbox);
+            let names_itself = query.reported.as_ref() == Some(&query.node);
+            self.has_self_votes |= names_itself;
+            query.is_unconfirmed &= !names_itself;
             changed |= query.reported != before;
         }
         if !changed {
@@ -102,15 +119,43 @@ impl LeaderTracker {
         for query in &mut self.queries {
             query.next_at = query.next_at.min(monotonic() + QUERY_INTERVAL);
         }
+        // Until their election timeout, followers still name a leader that has restarted.
+        let unconfirmed = self
+            .queries
+            .iter()
+            .filter(|it| it.is_unconfirmed && self.has_self_votes);
+        let unconfirmed = BTreeSet::from_iter(unconfirmed.map(|it| it.node.as_str()));
         let reports = self
             .queries
             .iter()
-            .filter_map(|one| one.reported.as_deref());
+            .filter_map(|one| one.reported.as_deref())
+            .filter(|leader| !unconfirmed.contains(leader));
         self.leader = most_voted(reports, self.leader.as_deref());
     }
 }
 
 impl LeaderQuery {
+    /// Begins anew after the node's restart. After a power loss, the running command might wait forever.
+    fn reset(&mut self, restarts: u64, sandbox: &mut Sandbox) {
+        (self.restarts, self.is_unconfirmed, self.reported) = (restarts, true, None);
+        if let Some(exec) = self.exec.take() {
+            exec.kill(sandbox);
+        }
+    }
+
+    /// Forgets a leader that is down. A command that keeps running prints only changes, so it is restarted if it has printed
+    /// nothing by the time that the server is up again.
+    fn expire(&mut self, is_up: impl Fn(&str) -> bool, sandbox: &mut Sandbox) {
+        if let Some(leader) = self.reported.take_if(|it| !is_up(it)) {
+            self.outdated = Some(leader);
+        }
+        if self.outdated.take_if(|it| is_up(it)).is_some()
+            && let Some(exec) = self.exec.take_if(|_| self.has_printed)
+        {
+            exec.kill(sandbox);
+        }
+    }
+
     /// Starts the command when it is due and parses its output. Returns a description of any new result.
     fn poll(
         &mut self,
@@ -133,12 +178,17 @@ impl LeaderQuery {
         let done = exec.try_wait(sandbox);
         let answer = match &done {
             Some(done) => done.answer.clone(),
-            None => exec.take_lines().pop().unwrap_or_default(),
+            None => exec
+                .take_lines()
+                .into_iter()
+                .rfind(|it| !it.is_empty())
+                .unwrap_or_default(),
         };
         let line = mask_output(&answer);
         let mut status = None;
         if !line.is_empty() {
             self.has_printed = true;
+            self.outdated = None;
             self.reported = map.resolve_server(&answer);
             status = Some(format!("the leader probe printed `{line}`"));
         }

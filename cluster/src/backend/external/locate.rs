@@ -98,11 +98,12 @@ impl ExternalBackend {
             Some(sandbox) => sandbox,
             None => Sandbox::start(PROBER, &self.map, &self.network).map_err(|e| e.to_string())?,
         };
+        let mut self_votes = Vec::new();
         let mut last = "none of its servers is running".to_owned();
         let mut pending = Vec::new();
         for server in &asked {
             match start(command, key, server, &mut sandbox, &self.map) {
-                Ok(exec) => pending.push(exec),
+                Ok(exec) => pending.push((*server, exec)),
                 Err(error) => last = error,
             }
         }
@@ -113,15 +114,18 @@ impl ExternalBackend {
         while !pending.is_empty()
             && monotonic() < deadline
             && !self.interrupt.is_set()
-            && votes.values().all(|count| 2 * count <= asked.len())
+            && votes.iter().all(|(leader, count)| {
+                2 * count <= asked.len() || pending.iter().any(|it| it.0 == leader)
+            })
         {
             self.wait(FAST_POLL_INTERVAL);
-            for mut exec in std::mem::take(&mut pending) {
+            for (voter, mut exec) in std::mem::take(&mut pending) {
                 match poll(&mut exec, &mut sandbox, &self.map) {
-                    None => pending.push(exec),
+                    None => pending.push((voter, exec)),
                     Some(Ok(leader))
                         if candidates.contains(&leader) && self.is_running(&leader) =>
                     {
+                        self_votes.extend((*voter == leader).then_some(voter));
                         *votes.entry(leader).or_default() += 1;
                         deadline = deadline.min(monotonic() + MIN_GRACE.max(monotonic() - begun));
                         is_answered = true;
@@ -142,8 +146,31 @@ impl ExternalBackend {
         // A probe may keep running to print each change.
         sandbox.terminate(Signal::SIGKILL);
         self.prober = Some(sandbox);
+        if !self_votes.is_empty() && !self.self_voting_probes.contains(command) {
+            self.self_voting_probes.push(command.clone());
+        }
+        if self.has_self_votes(command, key) {
+            // Until their election timeout, followers still name a leader that has restarted.
+            let restarted = self
+                .servers
+                .iter()
+                .filter(|it| it.restarts > 0)
+                .map(|it| &it.name);
+            let unconfirmed = restarted.filter(|it| asked.contains(it) && !self_votes.contains(it));
+            for server in unconfirmed.filter(|it| votes.remove(*it).is_some()) {
+                last = format!("{server} has restarted, and does not name itself as the leader");
+            }
+        }
         let winner = votes.into_iter().max_by_key(|(_, count)| *count);
         winner.map(|(leader, _)| leader).ok_or(last)
+    }
+
+    /// Whether a leader is known to name itself when this probe asks it.
+    fn has_self_votes(&self, command: &Command, key: Option<&str>) -> bool {
+        let is_tracked = key
+            .and(self.leader_tracker.as_ref())
+            .is_some_and(|it| it.has_self_votes);
+        is_per_server(command) && (is_tracked || self.self_voting_probes.contains(command))
     }
 
     pub(super) fn is_running(&self, name: &str) -> bool {

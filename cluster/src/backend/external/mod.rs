@@ -117,6 +117,8 @@ pub struct ExternalBackend {
     role_leaders: role_leaders::RoleLeaders,
     /// The host of the probes that run on demand, once one has run.
     prober: Option<sandbox::Sandbox>,
+    /// The on-demand probes with which a leader has named itself.
+    self_voting_probes: Vec<paxosctl_engine::system::Command>,
     /// The leader that was last reported to the history.
     reported_leader: Option<String>,
     terms: Terms,

@@ -248,6 +248,7 @@ impl ExternalBackend {
             leader_tracker: None,
             role_leaders: Default::default(),
             prober: None,
+            self_voting_probes: Vec::new(),
             reported_leader: None,
             reads: FinalReadOps::new(plan.workload),
             final_reads: FinalReads::default(),
