@@ -278,9 +278,7 @@ fn estimate(
         }
     };
     match estimate.rate().runs {
-        0 => Err(Failure::Cluster(
-            "no run was decided; try again on a less busy machine".to_owned(),
-        )),
+        0 => Err(rate::undecided()),
         _ => Ok(estimate),
     }
 }

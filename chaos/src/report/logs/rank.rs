@@ -26,8 +26,7 @@ const DATA_TERMS: &str = "rollback,roll back,rolling back,rolled back,truncat,co
     inconsisten,checksum,resync,rewind,unclean,torn,data loss,overwrit,conflict,repair,rebuild,evict,panic,assert,\
     installed,state transfer,restored snapshot,applied snapshot,received snapshot";
 /// The ordinary handling of stored state, which suggests no harm.
-const STATE_TERMS: &str =
-    "snapshot,checkpoint,restor,recover,replay,load,compact,flush,merg,migrat,catch,caught up,sync";
+const STATE_TERMS: &str = "snapshot,checkpoint,restor,recover,replay,loaded,loading,compact,flush,merg,migrat,catch,caught up,sync";
 const ROLE_TERMS: &str = "step down,stepping down,stepped down,stepdown,promot,demot,failover,elected,became,\
     new leader,new primary,new master,transition to,quorum,majority,fenc,takeover,switch";
 const TROUBLE_TERMS: &str = "lost,missing,invalid,expire,stale,recover,restored,interrupt,crash,abort,cancel,fail,\

@@ -29,9 +29,12 @@ impl Estimate {
         jobs: usize,
         measure: impl Fn(Range<u32>, usize) -> Result<FailureRate, Failure>,
     ) -> Result<Estimate, Failure> {
+        let mut decided = 0;
         // Concurrent runs show sooner whether the bug is still there.
         for first in (1..=DEFAULT_RUNS).step_by(jobs) {
-            if measure(first..first + jobs as u32, jobs)?.failed > 0 {
+            let batch = measure(first..first + jobs as u32, jobs)?;
+            decided += batch.runs;
+            if batch.failed > 0 {
                 let serial = measure(1..DEFAULT_RUNS + 1, 1)?;
                 return Ok(
                     match 2 * serial.failed * known.runs <= known.failed * serial.runs {
@@ -41,7 +44,10 @@ impl Estimate {
                 );
             }
         }
-        Ok(Estimate::Unconfirmed(known))
+        match decided {
+            0 => Err(undecided()),
+            _ => Ok(Estimate::Unconfirmed(known)),
+        }
     }
 
     pub fn rate(self) -> FailureRate {
@@ -67,9 +73,22 @@ impl Estimate {
     }
 }
 
+pub(super) fn undecided() -> Failure {
+    Failure::Cluster(
+        "no run was decided: the machine is too busy, or the system acknowledged nothing"
+            .to_owned(),
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn undecided_runs_do_not_show_a_fix() {
+        let [known, none] = [9, 0].map(|runs| FailureRate { failed: runs, runs });
+        assert!(Estimate::in_real_time(known, 4, |_, _| Ok(none)).is_err());
+    }
 
     #[test]
     fn serial_runs_decide_while_the_bug_is_present() {

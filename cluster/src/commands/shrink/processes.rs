@@ -137,6 +137,7 @@ pub(in crate::program::commands) fn sample_rate(
 }
 
 /// Counts the runs of a plan that fail as `result` did, at these offsets from its seed. `None` unless they all end within the time.
+/// No run counts if the system acknowledged nothing in any.
 ///
 /// # Errors
 /// No run could be started.
@@ -160,6 +161,9 @@ pub(in crate::program::commands) fn measure_rate(
     for trial in trials {
         rate.runs += u32::from(!matches!(trial, Trial::Void));
         rate.failed += u32::from(matches!(trial, Trial::Failed(_)));
+    }
+    if runner.unserved == rate.runs {
+        rate.runs = 0;
     }
     runner
         .failure

@@ -56,6 +56,8 @@ pub(super) struct SubprocessRunner<'a> {
     pub other_violations: Vec<String>,
     /// Number of runs that the load on the machine left undecided.
     pub starved: u32,
+    /// Number of other runs that were inconclusive, without any acknowledgement.
+    pub unserved: u32,
     pub archive: Option<&'a Archive>,
     /// Whether simulated runs report the functions that they reach.
     pub observes_code: bool,
@@ -82,6 +84,7 @@ impl<'a> SubprocessRunner<'a> {
             failure: None,
             other_violations: Vec::new(),
             starved: 0,
+            unserved: 0,
             archive: None,
             observes_code: false,
         }
@@ -127,7 +130,12 @@ impl<'a> SubprocessRunner<'a> {
                 self.starved += 1;
                 Ok(Trial::Void)
             }
-            (_, trace) => {
+            (verdict, trace) => {
+                self.unserved += u32::from(
+                    verdict == Verdict::Inconclusive
+                        && trace.is_none()
+                        && result.traffic.acked == 0,
+                );
                 self.other_violations.extend(
                     result
                         .violated()
