@@ -51,7 +51,7 @@ fn the_plan_of_a_finding_tests_the_checkout_that_holds_it() {
     }
 }
 
-#[test]
+#[apply(fast!)]
 fn a_regression_run_in_which_a_fault_had_no_effect_gets_another_seed() {
     let workdir = Workdir::new();
     // With seed 3, the first fault picks s2.
@@ -63,11 +63,7 @@ fn a_regression_run_in_which_a_fault_had_no_effect_gets_another_seed() {
     workdir.write_file("always.yaml", &plan.replace("random(1)", "random(5)"));
     for (arguments, code, text) in [
         ("rare.yaml --sim --runs=3", 4, "2 of 3 passed"),
-        (
-            "rare.yaml --regression=9",
-            0,
-            "1 inconclusive run of rare\n  seed 3: faults-bit",
-        ),
+        ("rare.yaml --regression=9", 0, "seed 3: faults-bit"),
         (
             "always.yaml --regression=9",
             4,

@@ -74,10 +74,14 @@ pub(crate) fn check(
             .unwrap_or(u64::from(from_us >= FROM_THE_START_US));
         let requires_after = injection.heals_itself() && healed_us < quorum_lost_us;
         let min_after = expected.after.unwrap_or(u64::from(requires_after));
+        let min_during = match was_missed(base, injection) {
+            true => 0,
+            false => expected.during.unwrap_or(1),
+        };
         let open = format!("{} or outstanding during", base.request_verb);
         for (number, min, predicate) in [
             (before, min_before, "acknowledged before"),
-            (during, expected.during.unwrap_or(1), &open),
+            (during, min_during, &open),
             (after, min_after, "acknowledged after"),
         ] {
             comparisons += u64::from(min > 0);
@@ -92,6 +96,13 @@ pub(crate) fn check(
         text.push_str(&format!("; traffic around each of {injection_count}"));
     }
     findings.finish(comparisons, text)
+}
+
+/// Whether a fault that is not random changed nothing. `faults-bit` reports that, and the fault has no duration.
+fn was_missed(base: &CheckBase, injection: &Injection) -> bool {
+    let mut faults = base.plan.faults.iter();
+    matches!(injection.breaks[..], [line] if line.changes.is_empty())
+        && faults.any(|it| it.id == injection.fault && it.drawn_by.is_none())
 }
 
 /// Whether the operations that a fault can harm come after it. A `reset` breaks an idle connection at its next message.

@@ -175,6 +175,12 @@ fn suite(result: &RunResult, class: &str) -> Suite {
         ("command", result.command.clone()),
     ];
     properties.extend(result.run_dir.clone().map(|dir| ("run_dir", dir)));
+    properties.extend(
+        result
+            .replaced_runs
+            .iter()
+            .map(|run| ("replaced_run", run.clone())),
+    );
     let mut suite = Suite::new(&result.plan, result.duration_us, properties);
     // The seed appears here, not in the names of cases.
     let rerun = format!("run again: {}", result.command);

@@ -140,6 +140,13 @@ fn series_markdown(results: &[RunResult], max_bytes: usize) -> String {
         let line = format!("{}, seed {}: {headline}", result.plan, result.seed);
         page.add(&format!("{}\n\n", escaped(&line)));
     }
+    let replaced: usize = results.iter().map(|it| it.replaced_runs.len()).sum();
+    if replaced > 0 {
+        let runs = count(replaced as u64, "run");
+        page.add(&format!(
+            "Other seeds replaced {runs} in which a fault had no effect.\n\n"
+        ));
+    }
     let mut groups = FailureGroups::default();
     let rows = results
         .iter()

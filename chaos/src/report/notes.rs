@@ -38,6 +38,12 @@ pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
         .chain(simulation)
         .chain(
             result
+                .replaced_runs
+                .iter()
+                .map(|run| format!("replaces {run}")),
+        )
+        .chain(
+            result
                 .code_summary()
                 .and_then(|it| it.gaps())
                 .map(|(label, names)| format!("{label}: {names}")),

@@ -114,6 +114,9 @@ pub struct RunResult {
     /// The occurrences of each named event that the run could observe.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub events: BTreeMap<String, u64>,
+    /// The seed and the reason of each inconclusive run that this one replaced under `--regression`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced_runs: Vec<String>,
 }
 
 /// The servers of one role or shard.
@@ -483,6 +486,7 @@ impl RunResult {
             machine: None,
             key_events: Vec::new(),
             explanation: None,
+            replaced_runs: Vec::new(),
             write_stall: None,
             events: BTreeMap::new(),
         }

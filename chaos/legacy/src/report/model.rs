@@ -132,6 +132,7 @@ impl Convert for RunResult {
             overrides: Vec::new(),
             key_events: Vec::new(),
             explanation: None,
+            replaced_runs: Vec::new(),
             write_stall: None,
             events: Default::default(),
         };
@@ -171,6 +172,7 @@ impl Convert for RunResult {
             overrides: _,
             key_events: _,
             explanation: _,
+            replaced_runs: _,
             write_stall: _,
             events: _,
         } = value;

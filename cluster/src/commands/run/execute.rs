@@ -17,7 +17,7 @@ use super::deterministic::DeterministicRun;
 use super::matrix::PlannedRun;
 use super::pass_counts::{self, PassCounts};
 use super::required_events::RequiredEvents;
-use super::reseed::Reseeder;
+use super::reseed::{self, Reseeder};
 use super::retry::Retries;
 use super::series_progress::{SeriesProgress, TimeBudget};
 use super::simulated::{self, SavePolicy};
@@ -127,11 +127,7 @@ pub(super) fn execute(
         None => runs.count() - results.len(),
     };
     if is_series {
-        reporter.report_series(
-            not_run,
-            saves.took_us.load(Ordering::Relaxed),
-            &runner.reseeder,
-        )?;
+        reporter.report_series(not_run, saves.took_us.load(Ordering::Relaxed))?;
     }
     if let Some(shortfall) = &shortfall {
         request
@@ -185,7 +181,7 @@ struct Runner<'a> {
 impl Runner<'_> {
     /// Executes a run, or in its place one with another seed. Also returns the resolved plan of that run.
     fn execute_or_replace(&self, planned: &PlannedRun) -> (Plan, Result<CheckedRun, Failure>) {
-        let (mut run, mut replaced) = (planned.clone(), 0);
+        let (mut run, mut replaced) = (planned.clone(), Vec::new());
         loop {
             let mut plan = run.resolved_plan();
             if !plan.required_events().is_empty() && self.request.runs.is_series() {
@@ -195,12 +191,19 @@ impl Runner<'_> {
             if let Ok(checked) = &done
                 && self.request.is_regression_run(&run)
                 && !self.interrupt.is_set()
-                && let Some(next) = self.reseeder.replacement(&run, &checked.result, replaced)
+                && let Some(next) = self
+                    .reseeder
+                    .replacement(&run, &checked.result, replaced.len())
             {
                 remove_run_dir(&checked.result);
-                (run, replaced) = (next, replaced + 1);
+                replaced.push(format!(
+                    "seed {}: {}",
+                    run.seed,
+                    checked.result.first_reason()
+                ));
+                run = next;
             } else {
-                return (plan, done);
+                return (plan, done.and_then(|it| reseed::record(it, replaced)));
             }
         }
     }
@@ -438,12 +441,7 @@ impl<'a> Reporter<'a> {
 
     /// Prints the summary of a series, and saves the result of a shard. `simulated_us` is the real time that the
     /// simulated runs took.
-    fn report_series(
-        &self,
-        not_run: usize,
-        simulated_us: u64,
-        reseeder: &Reseeder,
-    ) -> Result<(), Failure> {
+    fn report_series(&self, not_run: usize, simulated_us: u64) -> Result<(), Failure> {
         let (request, results, notes) = (self.request, &self.results, &self.notes);
         let columns = usize::from(width().min(MAX_TABLE_WIDTH));
         let mut lines = summary::table(results, notes, columns);
@@ -460,8 +458,10 @@ impl<'a> Reporter<'a> {
         lines += &summary::saved_location(results);
         let tallies = PassCounts::from_results(results, notes);
         lines += &pass_counts::format_rates(&tallies, usize::from(width()));
-        lines += &reseeder.summary();
-        lines += &request.runs.shortfalls(results);
+
+        if not_run == 0 {
+            lines += &request.runs.shortfalls(results);
+        }
         request.reports.show_summary(&lines);
         if not_run > 0 {
             let planned = results.len() + not_run;

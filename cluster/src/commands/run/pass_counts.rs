@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use paxosctl_engine::report::describe_repeats;
+use paxosctl_engine::report::{describe_repeats, wrap_text};
 use paxosctl_engine::result::{Reason, RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_engine::wilson;
-use paxosctl_text::sanitize;
+use paxosctl_text::{count, sanitize};
 use serde::{Deserialize, Serialize};
 use unicode_width::UnicodeWidthStr;
 
@@ -23,6 +23,9 @@ pub struct PassCounts {
     pub passed: u64,
     /// In execution order.
     pub failed: Vec<FailedRun>,
+    /// The [`RunResult::replaced_runs`] of all runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    replaced_runs: Vec<String>,
 }
 
 /// A run that did not pass.
@@ -82,6 +85,9 @@ impl PassCounts {
                 continue;
             }
             let counts = PassCounts::entry(&mut all, &result.plan, result.world);
+            counts
+                .replaced_runs
+                .extend_from_slice(&result.replaced_runs);
             match result.effective_verdict() {
                 Verdict::Pass => counts.passed += 1,
                 verdict => counts.failed.push(FailedRun {
@@ -109,6 +115,7 @@ impl PassCounts {
         for counts in more {
             let known = PassCounts::entry(all, &counts.plan, counts.world);
             known.passed += counts.passed;
+            known.replaced_runs.extend(counts.replaced_runs);
             for mut run in counts.failed {
                 // A run that repeats an earlier one joins that run's group.
                 let is_similar = |first: &&FailedRun| match run.earlier {
@@ -135,6 +142,7 @@ impl PassCounts {
                 world,
                 passed: 0,
                 failed: Vec::new(),
+                replaced_runs: Vec::new(),
             });
             all.len() - 1
         });
@@ -180,8 +188,26 @@ pub fn format_rates(all: &[PassCounts], columns: usize) -> String {
             text += "\n";
             text += &rate(counts, columns);
         }
+        text += &replacements(counts, columns);
     }
     text
+}
+
+fn replacements(counts: &PassCounts, columns: usize) -> String {
+    let runs = &counts.replaced_runs;
+    if runs.is_empty() {
+        return String::new();
+    }
+    let listed = runs
+        .iter()
+        .take(MAX_COMMANDS)
+        .map(|run| wrap_text(&sanitize(run), 2, columns));
+    format!(
+        "note: other seeds replaced {} of {}\n{}",
+        count(runs.len() as u64, "inconclusive run"),
+        sanitize(&counts.plan),
+        String::from_iter(listed)
+    )
 }
 
 /// Formats the counts: `18 of 20 passed, 1 violated, 1 inconclusive`.

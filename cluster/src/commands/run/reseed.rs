@@ -3,27 +3,26 @@
 //! A minimized plan times its faults tightly, so with some seeds one of them finds its server down or no leader. The seeds of a kept
 //! plan are fixed, and such a run would fail the CI job every time. A run is replaced only if no other check is in doubt.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
 
+use paxosctl_engine::fault::FaultEffect;
+use paxosctl_engine::plan::Plan;
 use paxosctl_engine::result::{Outcome, Reason, RunResult, Verdict};
-use paxosctl_text::{count, sanitize};
 
 use super::matrix::PlannedRun;
+use crate::program::commands::check_run::CheckedRun;
+use crate::program::exit::Failure;
+use crate::program::state::RunDir;
 
-const MAX_REPLACEMENTS: u32 = 4;
+const MAX_REPLACEMENTS: usize = 4;
 /// The distance to the next replacement, beyond the consecutive seeds of any series.
 const SEED_STRIDE: u64 = 1_000_000_000;
 
 #[derive(Debug, Default)]
-pub(super) struct Reseeder(Mutex<State>);
-
-#[derive(Debug, Default)]
-struct State {
-    /// The reason of each replaced run, by the plan's label and the seed.
-    replaced: BTreeMap<Arc<str>, BTreeMap<u64, String>>,
-    /// The plans with a run that no replacement decided. Their series cannot pass any more.
-    exhausted: BTreeSet<Arc<str>>,
+pub(super) struct Reseeder {
+    /// The labels of the plans with a run that no replacement decided. Their series cannot pass any more.
+    exhausted: Mutex<BTreeSet<Arc<str>>>,
 }
 
 impl Reseeder {
@@ -32,45 +31,60 @@ impl Reseeder {
         &self,
         run: &PlannedRun,
         result: &RunResult,
-        earlier: u32,
+        earlier: usize,
     ) -> Option<PlannedRun> {
-        let mut state = self.state();
-        if !lacks_only_a_fault(result) || state.exhausted.contains(&run.label) {
+        if !lacks_only_a_fault(result) || has_failed_operation(&run.resolved_plan(), result) {
             return None;
         }
+        let mut exhausted = self
+            .exhausted
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         if earlier == MAX_REPLACEMENTS {
-            state.exhausted.insert(run.label.clone());
-            return None;
+            exhausted.insert(run.label.clone());
         }
-        state
-            .replaced
-            .entry(run.label.clone())
-            .or_default()
-            .insert(run.seed, result.first_reason());
-        Some(PlannedRun {
+        (!exhausted.contains(&run.label)).then(|| PlannedRun {
             seed: run.seed.wrapping_add(SEED_STRIDE),
             ..run.clone()
         })
     }
+}
 
-    /// A note for each plan that had runs replaced.
-    pub fn summary(&self) -> String {
-        let state = self.state();
-        let notes = state.replaced.iter().filter_map(|(label, runs)| {
-            let (seed, reason) = runs.first_key_value()?;
-            Some(format!(
-                "note: other seeds replaced {} of {}\n  seed {seed}: {}\n",
-                count(runs.len() as u64, "inconclusive run"),
-                sanitize(label),
-                sanitize(reason)
-            ))
-        });
-        notes.collect()
+/// Enters the runs that a run replaced into its result, and into the saved copy.
+///
+/// # Errors
+/// The result cannot be saved.
+pub(super) fn record(
+    mut checked: CheckedRun,
+    replaced: Vec<String>,
+) -> Result<CheckedRun, Failure> {
+    let result = &mut checked.result;
+    result.replaced_runs = replaced;
+    if let Some(dir) = result
+        .run_dir
+        .as_ref()
+        .filter(|_| !result.replaced_runs.is_empty())
+    {
+        let dir = RunDir::open_with_result(dir.as_ref())?;
+        dir.save(&dir.result(), &result.json())?;
     }
+    Ok(checked)
+}
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+/// Whether the system failed to carry out an operator action, a membership change or an upgrade. A bug may be the cause.
+fn has_failed_operation(plan: &Plan, result: &RunResult) -> bool {
+    let mut operations = plan.faults.iter().filter(|it| {
+        matches!(
+            it.spec.effect(),
+            FaultEffect::Step(_) | FaultEffect::Members(_) | FaultEffect::Upgrade(_)
+        )
+    });
+    operations.any(|fault| {
+        result
+            .faults
+            .iter()
+            .any(|row| row.fault == fault.id && !row.bit && !row.resolved.is_empty())
+    })
 }
 
 fn lacks_only_a_fault(result: &RunResult) -> bool {
