@@ -52,6 +52,8 @@ struct LeaderQuery {
     restarts: u64,
     /// Whether the node has restarted, and has not named itself since.
     is_unconfirmed: bool,
+    /// The number of the command's runs that have ended.
+    exits: u64,
 }
 
 impl LeaderTracker {
@@ -77,6 +79,7 @@ impl LeaderTracker {
             reported: None,
             outdated: None,
             restarts: 0,
+            exits: 0,
             is_unconfirmed: false,
         });
         Ok(LeaderTracker {
@@ -87,6 +90,15 @@ impl LeaderTracker {
             leader: None,
             last: "the leader probe has printed nothing yet".into(),
         })
+    }
+
+    /// The number of times that the leader was asked in vain. `None` if leaders name themselves, or it is never asked.
+    pub(super) fn missed_self_votes(&self) -> Option<u64> {
+        let own = self
+            .queries
+            .iter()
+            .find(|it| Some(&it.node) == self.leader.as_ref())?;
+        (!self.has_self_votes).then_some(own.exits)
     }
 
     /// Advances all queries and updates the leader.
@@ -194,6 +206,7 @@ impl LeaderQuery {
         }
         if let Some(done) = done {
             self.exec = None;
+            self.exits += 1;
             self.next_at = monotonic() + pause;
             if !done.is_well() {
                 self.reported = None;

@@ -13,6 +13,7 @@ use super::exec::Exec;
 use super::leader::with_key;
 use super::node_map::{NodeMap, PROBER};
 use super::sandbox::Sandbox;
+use super::start::StartError;
 use crate::program::clock::monotonic;
 use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
 
@@ -107,17 +108,42 @@ impl ExternalBackend {
                 Err(error) => last = error,
             }
         }
+        // Until their election timeout, followers still name a leader that has restarted. It must confirm that, if leaders do.
+        let restarted = |name: &&String| {
+            self.servers
+                .iter()
+                .any(|it| it.name == **name && it.restarts > 0)
+        };
+        let doubted = Vec::from_iter(
+            asked
+                .iter()
+                .copied()
+                .filter(restarted)
+                .filter(|_| self.has_self_votes(command, key)),
+        );
+        // The probe at startup shows whether they do.
+        let awaited = if self.ready.is_some() {
+            &doubted
+        } else {
+            &asked
+        };
         let begun = monotonic();
         let mut deadline = begun + PROBE_TIMEOUT;
         let mut votes: BTreeMap<String, usize> = BTreeMap::new();
         let mut is_answered = false;
-        while !pending.is_empty()
-            && monotonic() < deadline
-            && !self.interrupt.is_set()
-            && votes.iter().all(|(leader, count)| {
-                2 * count <= asked.len() || pending.iter().any(|it| it.0 == leader)
-            })
-        {
+        while !pending.is_empty() && !self.interrupt.is_set() {
+            let awaits_leader = pending
+                .iter()
+                .any(|(voter, _)| votes.contains_key(*voter) && awaited.contains(voter));
+            let is_over = match awaits_leader {
+                true => monotonic() >= begun + PROBE_TIMEOUT,
+                false => {
+                    monotonic() >= deadline || votes.values().any(|count| 2 * count > asked.len())
+                }
+            };
+            if is_over {
+                break;
+            }
             self.wait(FAST_POLL_INTERVAL);
             for (voter, mut exec) in std::mem::take(&mut pending) {
                 match poll(&mut exec, &mut sandbox, &self.map) {
@@ -149,20 +175,38 @@ impl ExternalBackend {
         if !self_votes.is_empty() && !self.self_voting_probes.contains(command) {
             self.self_voting_probes.push(command.clone());
         }
-        if self.has_self_votes(command, key) {
-            // Until their election timeout, followers still name a leader that has restarted.
-            let restarted = self
-                .servers
-                .iter()
-                .filter(|it| it.restarts > 0)
-                .map(|it| &it.name);
-            let unconfirmed = restarted.filter(|it| asked.contains(it) && !self_votes.contains(it));
-            for server in unconfirmed.filter(|it| votes.remove(*it).is_some()) {
-                last = format!("{server} has restarted, and does not name itself as the leader");
-            }
+        for server in doubted
+            .iter()
+            .filter(|it| !self_votes.contains(it) && votes.remove(**it).is_some())
+        {
+            last = format!("{server} has restarted, and does not name itself as the leader");
         }
         let winner = votes.into_iter().max_by_key(|(_, count)| *count);
         winner.map(|(leader, _)| leader).ok_or(last)
+    }
+
+    /// Waits for the first leader's own answer. Returns a warning if a probe gets its answers only from followers.
+    ///
+    /// # Errors
+    /// The run was interrupted.
+    pub(super) fn check_self_votes(&mut self) -> Result<Option<String>, StartError> {
+        let missed = |backend: &Self| backend.leader_tracker.as_ref()?.missed_self_votes();
+        // The running command may have begun before the election.
+        let (enough, deadline) = (missed(self).unwrap_or(0) + 2, monotonic() + PROBE_TIMEOUT);
+        while missed(self).is_some_and(|it| it < enough) && monotonic() < deadline {
+            self.check_interrupt()?;
+            self.wait(FAST_POLL_INTERVAL);
+        }
+        let mut of_roles = self
+            .map
+            .layout
+            .groups
+            .iter()
+            .filter_map(|it| self.map.description.role(&it.role)?.leader);
+        let is_silent = missed(self).is_some()
+            || of_roles.any(|it| is_per_server(&it) && !self.has_self_votes(&it, None));
+        let warning = "warning: a leader did not name itself to its probe, so a fault on the leader may hit a former one that has just restarted";
+        Ok(is_silent.then(|| warning.to_owned()))
     }
 
     /// Whether a leader is known to name itself when this probe asks it.

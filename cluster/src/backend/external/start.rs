@@ -166,6 +166,7 @@ impl ExternalBackend {
         cluster.await_clients(CLIENT_TIMEOUT, progress)?;
         cluster.find_leader(progress)?;
         cluster.find_group_leaders(progress)?;
+        notes.extend(cluster.check_self_votes()?);
         notes.extend(partition_warning(plan, &cluster.sidecars));
         notes.iter().for_each(|note| report(note));
         cluster.read_initial_digests(plan)?;
