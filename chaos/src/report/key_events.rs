@@ -1,10 +1,12 @@
 //! Selects the key events of a violated run: the faults, changes of leader and log lines around its gravest violation.
 
+mod earlier_response;
+
 use std::ops::Range;
 use std::path::Path;
 
 use super::logs::rank::{self, Course};
-use super::logs::{Logs, Source};
+use super::logs::{LogLine, Logs, Source};
 use super::table::{injection_label, targets};
 use super::terminal::wrap;
 use super::text::{count, fit, grouped, sanitize, timestamp};
@@ -83,6 +85,15 @@ impl RunResult {
         );
         events.extend(log_events(&logs, &course));
         if !events.is_empty() {
+            // Damage to acknowledged writes has its own events.
+            let example = check.violations.first().filter(|_| !damage.acknowledged);
+            for new in example
+                .into_iter()
+                .flat_map(|it| earlier_response::events(it, &logs))
+            {
+                events.retain(|old| (old.at_us, &old.text) != (new.at_us, &new.text));
+                events.push(new);
+            }
             let wrong = self.first_wrong_response();
             // Without acknowledged writes, the first violation mostly names the same response.
             if damage.acknowledged || wrong.is_none_or(|it| it.1 != check.property) {
@@ -140,18 +151,26 @@ fn event(at_us: u64, kind: KeyEventKind, source: &str, text: &str) -> KeyEvent {
     }
 }
 
+fn log_event(logs: &Logs, line: &LogLine) -> KeyEvent {
+    KeyEvent {
+        at_us: line.at_us as u64,
+        kind: KeyEventKind::Log,
+        source: logs.sources[line.source].label.clone(),
+        text: line.message.text.clone(),
+        similar: 0,
+        major: true,
+    }
+}
+
 fn log_events(logs: &Logs, course: &Course) -> Vec<KeyEvent> {
     let picks = rank::best(logs, course, LOG_LINES.0);
     let mut picks: Vec<_> = picks.into_iter().enumerate().collect();
     // Lines that share a timestamp keep their order in the log.
     picks.sort_by_key(|(_, pick)| std::ptr::from_ref(pick.line));
     let events = picks.into_iter().map(|(rank, pick)| KeyEvent {
-        at_us: pick.line.at_us as u64,
-        kind: KeyEventKind::Log,
-        source: logs.sources[pick.line.source].label.clone(),
-        text: pick.line.message.text.clone(),
         similar: pick.similar,
         major: rank < LOG_LINES.1,
+        ..log_event(logs, pick.line)
     });
     events.collect()
 }
