@@ -144,7 +144,7 @@ fn warn_about_weaknesses(plan: &Plan, explanation: Option<&Explanation>, runs: u
     }
     if runs > CI_RUNS {
         warn(format!(
-            "the CI files stop after {CI_RUNS} runs; raise their --regression, or `shrink` for longer"
+            "the CI files stop after {CI_RUNS} runs; raise their --regression, narrow the estimate with `keep --runs`, or `shrink` for longer"
         ));
     }
 }

@@ -171,6 +171,12 @@ impl PassCounts {
         })
     }
 
+    pub(super) fn replacement_note(&self) -> Option<String> {
+        let runs = count(self.replaced_runs.len() as u64, "inconclusive run");
+        (!self.replaced_runs.is_empty())
+            .then(|| format!("other seeds replaced {runs} of {}", self.name()))
+    }
+
     pub fn runs(&self) -> usize {
         self.passed as usize + self.failed.len()
     }
@@ -194,20 +200,17 @@ pub fn format_rates(all: &[PassCounts], columns: usize) -> String {
 }
 
 fn replacements(counts: &PassCounts, columns: usize) -> String {
-    let runs = &counts.replaced_runs;
-    if runs.is_empty() {
-        return String::new();
-    }
-    let listed = runs
+    let listed = counts
+        .replaced_runs
         .iter()
         .take(MAX_COMMANDS)
         .map(|run| wrap_text(&sanitize(run), 2, columns));
-    format!(
-        "note: other seeds replaced {} of {}\n{}",
-        count(runs.len() as u64, "inconclusive run"),
-        sanitize(&counts.plan),
-        String::from_iter(listed)
-    )
+    counts
+        .replacement_note()
+        .map(|it| format!("note: {it}\n"))
+        .into_iter()
+        .chain(listed)
+        .collect()
 }
 
 /// Formats the counts: `18 of 20 passed, 1 violated, 1 inconclusive`.
