@@ -98,10 +98,11 @@ pub(crate) fn check(
     findings.finish(comparisons, text)
 }
 
-/// Whether a fault that is not random changed nothing. `faults-bit` reports that, and the fault has no duration.
+/// Whether a kept plan's own fault changed nothing. `faults-bit` reports that, and a second doubt would keep the run from being replaced.
 fn was_missed(base: &CheckBase, injection: &Injection) -> bool {
     let mut faults = base.plan.faults.iter();
-    matches!(injection.breaks[..], [line] if line.changes.is_empty())
+    base.plan.regression.is_some()
+        && matches!(injection.breaks[..], [line] if line.changes.is_empty())
         && faults.any(|it| it.id == injection.fault && it.drawn_by.is_none())
 }
 
