@@ -155,6 +155,7 @@ fn crash_during_read_reports_the_signal() {
 
 #[apply(slow!)]
 fn kill_only_failure_is_not_blamed_on_power_loss() {
+    require(&[Need::AllTests]);
     let (_, minimal_loss) = first_violation("removes-first");
     assert!(
         minimal_loss.starts_with("no power loss is needed: "),

@@ -131,6 +131,7 @@ fn assert_reports(bug: &str, expected: &str) {
 
 #[apply(slow!)]
 fn a_missing_sync_needs_only_an_idle_disk() {
+    require(&[Need::AllTests]);
     assert_reports("no-sync", "needs only an idle disk\n");
 }
 

@@ -167,6 +167,7 @@ fn a_replay_with_coverage_is_identical_and_lists_what_never_ran() {
 
 #[apply(slow!)]
 fn a_search_finds_the_race_unasked() {
+    require(&[Need::AllTests]);
     let workdir = build("");
     write_plan(&workdir, "");
     let output = workdir.run(&[

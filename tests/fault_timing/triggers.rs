@@ -195,6 +195,7 @@ fn a_held_operation_delays_no_fault_and_triggers_repeat() {
 /// The engine's `shrink::flaky` tests cover failures that repeat only by chance, on a seeded model.
 #[apply(slow!)]
 fn a_failure_in_real_time_is_minimized_and_measured() {
+    require(&[Need::AllTests]);
     require(&[Need::Hosts]);
     let faults = [
         "{when: {acked: 99999}, pause: s1}",
