@@ -195,8 +195,7 @@ fn a_held_operation_delays_no_fault_and_triggers_repeat() {
 /// The engine's `shrink::flaky` tests cover failures that repeat only by chance, on a seeded model.
 #[apply(slow!)]
 fn a_failure_in_real_time_is_minimized_and_measured() {
-    require(&[Need::AllTests]);
-    require(&[Need::Hosts]);
+    require(&[Need::AllTests, Need::Hosts]);
     let faults = [
         "{when: {acked: 99999}, pause: s1}",
         "{at: 150ms, every: 100ms, times: 3, kill: s1/side, restart_after: 20ms}",

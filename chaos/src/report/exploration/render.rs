@@ -341,7 +341,7 @@ impl Exploration {
         let mut out = TerminalWriter::new(style);
         let verdict = self.verdict();
         if verdict != Verdict::CouldNotRun {
-            // What the search left untested qualifies a pass, but would only delay the findings.
+            // Gaps in coverage qualify a pass, but would only delay the findings.
             let tables = match verdict {
                 Verdict::Violated => self.outcome_tables(false),
                 _ => self.tables(MAX_ROWS),

@@ -191,9 +191,9 @@ impl Runner<'_> {
             if let Ok(checked) = &done
                 && self.request.is_regression_run(&run)
                 && !self.interrupt.is_set()
-                && let Some(next) = self
-                    .reseeder
-                    .replacement(&run, &checked.result, replaced.len())
+                && let Some(next) =
+                    self.reseeder
+                        .replacement(&run, &plan, &checked.result, replaced.len())
             {
                 remove_run_dir(&checked.result);
                 replaced.push(format!(

@@ -30,10 +30,11 @@ impl Reseeder {
     pub fn replacement(
         &self,
         run: &PlannedRun,
+        plan: &Plan,
         result: &RunResult,
         earlier: usize,
     ) -> Option<PlannedRun> {
-        if !lacks_only_a_fault(result) || has_failed_operation(&run.resolved_plan(), result) {
+        if !lacks_only_a_fault(result) || has_failed_operation(plan, result) {
             return None;
         }
         let mut exhausted = self
