@@ -71,6 +71,11 @@ impl LeaderViews {
         let leaders: Vec<&str> = claims.map(|&(leader, _)| leader).collect();
         let votes = |leader: &&&str| leaders.iter().filter(|other| other == leader).count();
         let leader = *leaders.iter().max_by_key(votes)?;
+        // Until their election timeout, followers still name a leader that has restarted.
+        let mut views = self.views.iter().flatten();
+        if views.any(|it| it.me.as_deref() == Some(leader) && it.leader != it.me) {
+            return None;
+        }
         (0..self.servers.len()).find(|&server| {
             self.names[server].as_deref() == Some(leader) || self.servers[server].matches(leader)
         })
@@ -262,6 +267,17 @@ mod tests {
         assert_eq!(leader_views.leader(), Some(0));
         leader_views.record(0, None);
         assert_eq!(leader_views.leader(), None);
+    }
+
+    #[test]
+    fn a_server_that_denies_leading_is_not_the_leader() {
+        let mut leader_views = leader_views(3);
+        leader_views.record(1, view("b", Some("a"), 3));
+        leader_views.record(2, view("c", Some("a"), 3));
+        for (own, expected) in [(None, None), (Some("a"), Some(0))] {
+            leader_views.record(0, view("a", own, 3));
+            assert_eq!(leader_views.leader(), expected);
+        }
     }
 
     #[test]
