@@ -66,6 +66,7 @@ mod released_behaviour;
 mod released_paths;
 mod report_html;
 mod reports;
+mod restarted_leaders;
 mod robustness;
 #[cfg(debug_assertions)]
 mod secrets;

@@ -220,33 +220,6 @@ fn a_simulated_server_may_use_its_disk_while_that_is_copied() {
 }
 
 #[apply(slow!)]
-fn a_restarted_leader_must_be_named_again() {
-    // The second probe keeps running. With the third, the followers name s1 throughout.
-    for (probe, servers) in [
-        ("cat $1/leader", 1),
-        ("cat $1/leader && sleep 99", 1),
-        ("cat $1/leader", 3),
-    ] {
-        let workdir = project("leader: {run: \"./probe {dir}\"}\n");
-        workdir.write_script("probe", &format!("#!/bin/sh\n{probe}\n"));
-        server(&workdir, "new", "rm leader || echo s1 >leader");
-        let faults = format!(
-            "cluster: {{servers: {servers}}}\nsettle: 2s\nfaults:\n\
-            - {{at: 50ms, kill: s1, restart_after: 10ms}}\n\
-            - {{at: 55ms, for: 100ms, pause: leader}}\n"
-        );
-        plan(&workdir, "plan.yaml", 1, &faults);
-        // Three servers without replication diverge.
-        let result = run(
-            &workdir,
-            "plan.yaml --seed 1",
-            if servers == 1 { 4 } else { 1 },
-        );
-        assert_eq!(result["faults"][1]["bit"], false, "{probe}, {servers}");
-    }
-}
-
-#[apply(slow!)]
 fn a_missed_trigger_gets_another_seed_but_a_failed_action_does_not() {
     let workdir = project("do: {backup: {run: \"false\", retry: false}}\n");
     for (fault, replaced) in [

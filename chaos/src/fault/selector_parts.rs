@@ -54,6 +54,15 @@ fn each_in(nodes: &mut NodeSelector, visit: &mut dyn FnMut(&mut NodeSelector)) {
 }
 
 impl FaultSpec {
+    /// Whether the fault's target depends on which server leads.
+    pub(crate) fn depends_on_leader(&self) -> bool {
+        self.on.parts().iter().any(|nodes| match nodes {
+            NodeSelector::Leader | NodeSelector::Follower | NodeSelector::Followers => true,
+            NodeSelector::Role(role) => role.depends_on_leader(),
+            _ => false,
+        })
+    }
+
     /// Whether the fault's selector has the name of a node that satisfies `predicate`.
     pub fn names_node(&self, predicate: &dyn Fn(&str) -> bool) -> bool {
         self.on.parts().iter().any(|nodes| match nodes {

@@ -186,6 +186,17 @@ impl Trigger {
 }
 
 impl Fault {
+    /// Whether the fault's trigger watches the leader or the followers.
+    pub(crate) fn watches_by_leadership(&self) -> bool {
+        let Some(TriggerEvent::Match(wanted)) = self.when.as_ref().map(|it| &it.event) else {
+            return false;
+        };
+        matches!(
+            wanted.server,
+            WatchedServer::Leader | WatchedServer::Follower
+        )
+    }
+
     /// Whether each injection waits for the trigger anew, so that `times` is only an upper bound.
     pub(crate) fn rearms(&self) -> bool {
         self.when.is_some() && self.every.is_none() && self.times > 1

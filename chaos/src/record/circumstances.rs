@@ -26,6 +26,8 @@ pub struct Circumstances {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub role_leaders: Vec<RoleLeader>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub presumed_leaders: Vec<PresumedLeader>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<Removal>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub thread_holds: Vec<ThreadHold>,
@@ -44,6 +46,13 @@ pub struct Circumstances {
     /// Whether it was `fail_fast` that interrupted the run.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub failed_fast: bool,
+}
+
+/// The first time that a restarted server was taken for a leader without having named itself.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PresumedLeader {
+    pub at_us: u64,
+    pub server: String,
 }
 
 /// The time in which a server may not have been a member: from the first attempt to remove it until it had rejoined.

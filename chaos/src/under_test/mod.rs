@@ -133,6 +133,11 @@ pub trait Backend {
         false
     }
 
+    /// Additional time for which a fault should wait for a leader, because the one that a probe named is not confirmed yet.
+    fn leader_patience(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Advances the final polls of the `watch` workload, and returns whether some stream still needs one. `is_late` says
     /// whether their time limit has passed.
     fn poll_watches(&mut self, _acks: &LastAcks, _is_late: bool) -> bool {

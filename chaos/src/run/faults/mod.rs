@@ -100,9 +100,13 @@ impl Run<'_> {
             return Some(false);
         }
         let cause = self.cause(injection, FaultStep::Break);
+        let patience = match fault.spec.depends_on_leader() {
+            true => self.backend.leader_patience(),
+            false => Duration::ZERO,
+        };
         let resolved = match resolved {
             Ok(resolved) => resolved,
-            Err(_) if late < RESOLVE_TIMEOUT => return None,
+            Err(_) if late < RESOLVE_TIMEOUT + patience => return None,
             Err(reason) => {
                 self.record_unresolved(&cause, &fault.spec, &reason);
                 return Some(false);

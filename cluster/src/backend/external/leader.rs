@@ -1,12 +1,15 @@
 //! Tracks the leader by running the description's leader command.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use paxosctl_engine::system::{Command, tracked_key};
+use paxosctl_engine::under_test::Observation;
 use paxosctl_hosts::{Network, Program};
 
+use super::ExternalBackend;
 use super::exec::Exec;
+use super::leader_evidence::{LeaderEvidence, LeaderProbe, Trust, is_per_server};
 use super::node_map::{NodeMap, OBSERVER};
 use super::sandbox::Sandbox;
 use super::server::Server;
@@ -19,8 +22,6 @@ use crate::program::clock::monotonic;
 const NO_TIMEOUT: Duration = Duration::from_secs(1 << 30);
 /// Interval between two queries, across all servers.
 const QUERY_INTERVAL: Duration = Duration::from_millis(200);
-/// A command with one of these placeholders is run once per server.
-const SERVER_PLACEHOLDERS: [&str; 4] = ["{ip}", "{name}", "{i}", "{dir}"];
 
 /// Tracks the leader from a separate host that no fault affects.
 #[derive(Debug)]
@@ -28,12 +29,19 @@ pub struct LeaderTracker {
     sandbox: Sandbox,
     command: Command,
     queries: Vec<LeaderQuery>,
-    /// Whether the query for some server has named that server. With some commands, only followers name the leader.
-    pub(super) has_self_votes: bool,
+    /// The servers that have restarted, by name.
+    restarted: BTreeMap<String, Incarnation>,
     /// The leader's name.
     pub leader: Option<String>,
     /// Description of the last result, for messages.
     pub last: String,
+}
+
+/// A server since its latest restart.
+#[derive(Debug)]
+struct Incarnation {
+    restarts: u64,
+    trust: Trust,
 }
 
 /// The leader command for one node.
@@ -46,14 +54,29 @@ struct LeaderQuery {
     has_printed: bool,
     /// The leader according to this query.
     reported: Option<String>,
-    /// The server that this query named last, if it has been down since.
-    outdated: Option<String>,
-    /// The number of the node's restarts that this query has seen.
-    restarts: u64,
-    /// Whether the node has restarted, and has not named itself since.
-    is_unconfirmed: bool,
-    /// The number of the command's runs that have ended.
-    exits: u64,
+}
+
+impl ExternalBackend {
+    /// Advances the tracker, and reports a change of leader.
+    pub(super) fn poll_leader(&mut self) {
+        if let Some(leader_tracker) = &mut self.leader_tracker {
+            leader_tracker.pump(&self.map, &self.servers, &mut self.leader_evidence);
+        }
+        let server = self.leader();
+        if server != self.reported_leader {
+            self.reported_leader.clone_from(&server);
+            self.terms.begin(server.as_deref());
+            self.watches.set_leader(server.as_deref());
+            self.failpoints.set_leader(server.as_deref());
+            let at_us = self.now_us();
+            self.inbox.push(Observation::Leader { at_us, server });
+        }
+    }
+
+    /// Declares that the cluster is operated by hand, so that finding its leader must not depend on traffic.
+    pub(crate) fn set_manual(&mut self) {
+        self.leader_evidence.is_manual = true;
+    }
 }
 
 impl LeaderTracker {
@@ -65,9 +88,7 @@ impl LeaderTracker {
         let for_key = tracked_key(&map.description, map.workload)
             .and_then(|key| map.description.leader_command(key));
         let command = for_key.as_ref().unwrap_or(command);
-        let args = command.0.iter();
-        let mut matches = args.flat_map(|arg| SERVER_PLACEHOLDERS.map(|item| arg.contains(item)));
-        let nodes: Vec<String> = match matches.any(|is_there| is_there) {
+        let nodes: Vec<String> = match is_per_server(command) {
             true => map.layout.client_servers().into_iter().cloned().collect(),
             false => vec![OBSERVER.to_owned()],
         };
@@ -77,93 +98,113 @@ impl LeaderTracker {
             next_at: Duration::ZERO,
             has_printed: false,
             reported: None,
-            outdated: None,
-            restarts: 0,
-            exits: 0,
-            is_unconfirmed: false,
         });
         Ok(LeaderTracker {
             sandbox: Sandbox::start(OBSERVER, map, network)?,
             command: command.clone(),
             queries: queries.collect(),
-            has_self_votes: false,
+            restarted: BTreeMap::new(),
             leader: None,
             last: "the leader probe has printed nothing yet".into(),
         })
     }
 
-    /// The number of times that the leader was asked in vain. `None` if leaders name themselves, or it is never asked.
-    pub(super) fn missed_self_votes(&self) -> Option<u64> {
-        let own = self
-            .queries
-            .iter()
-            .find(|it| Some(&it.node) == self.leader.as_ref())?;
-        (!self.has_self_votes).then_some(own.exits)
+    /// Advances all queries and updates the leader.
+    fn pump(&mut self, map: &NodeMap, servers: &[Server], evidence: &mut LeaderEvidence) {
+        for server in servers.iter().filter(|it| it.restarts > 0) {
+            self.update_trust(server, map, evidence);
+        }
+        self.poll_queries(map, evidence);
+        self.count_votes(servers, evidence);
     }
 
-    /// Advances all queries and updates the leader.
-    pub fn pump(&mut self, map: &NodeMap, servers: &[Server]) {
+    /// Discards the answers from before a server's restart, and later those from before its votes count again.
+    fn update_trust(&mut self, server: &Server, map: &NodeMap, evidence: &LeaderEvidence) {
+        let Server { name, restarts, .. } = server;
+        let known = self
+            .restarted
+            .get(name)
+            .filter(|it| it.restarts == *restarts);
+        if known.is_some_and(|it| it.trust != Trust::Pending) {
+            return;
+        }
+        let is_new = known.is_none();
+        let trust = evidence.trust(probe(&self.command, map), server, map);
+        self.restarted.insert(
+            name.clone(),
+            Incarnation {
+                restarts: *restarts,
+                trust,
+            },
+        );
+        for query in &mut self.queries {
+            let names_it = query.reported.as_ref() == Some(name);
+            let is_in_flight = query.exec.is_some() && !query.has_printed;
+            let is_outdated = match is_new {
+                true => names_it || query.node == *name,
+                false => trust.counts_votes() && (names_it || is_in_flight),
+            };
+            if is_outdated {
+                query.reset(&mut self.sandbox);
+            }
+        }
+    }
+
+    fn poll_queries(&mut self, map: &NodeMap, evidence: &mut LeaderEvidence) {
         let pause = QUERY_INTERVAL * self.queries.len() as u32;
-        let is_up = |name: &str| servers.iter().any(|it| it.name == name && it.is_up(None));
         let mut changed = false;
         for query in &mut self.queries {
             let before = query.reported.clone();
-            if let Some(server) = servers
-                .iter()
-                .find(|it| it.name == query.node && it.restarts != query.restarts)
-            {
-                query.reset(server.restarts, &mut self.sandbox);
-                changed = true;
-            }
-            if let Some(last) = query.poll(&self.command, &mut self.sandbox, map, pause) {
-                self.last = last;
-            }
-            query.expire(is_up, &mut self.sandbox);
-            let names_itself = query.reported.as_ref() == Some(&query.node);
-            self.has_self_votes |= names_itself;
-            query.is_unconfirmed &= !names_itself;
+            let Some(last) = query.poll(&self.command, &mut self.sandbox, map, pause) else {
+                continue;
+            };
+            self.last = last;
             changed |= query.reported != before;
+            if query.reported.as_ref() == Some(&query.node) {
+                evidence.record_self_vote(probe(&self.command, map));
+                if let Some(incarnation) = self.restarted.get_mut(&query.node) {
+                    incarnation.trust = Trust::Full;
+                }
+            }
         }
-        if !changed {
-            return;
+        if changed {
+            self.query_soon();
         }
-        // The other servers probably know the new leader too, so query them soon.
+    }
+
+    /// After a change, the other servers' answers are probably outdated too.
+    fn query_soon(&mut self) {
         for query in &mut self.queries {
             query.next_at = query.next_at.min(monotonic() + QUERY_INTERVAL);
         }
-        // Until their election timeout, followers still name a leader that has restarted.
-        let unconfirmed = self
-            .queries
-            .iter()
-            .filter(|it| it.is_unconfirmed && self.has_self_votes);
-        let unconfirmed = BTreeSet::from_iter(unconfirmed.map(|it| it.node.as_str()));
-        let reports = self
-            .queries
-            .iter()
-            .filter_map(|one| one.reported.as_deref())
-            .filter(|leader| !unconfirmed.contains(leader));
-        self.leader = most_voted(reports, self.leader.as_deref());
+    }
+
+    fn count_votes(&mut self, servers: &[Server], evidence: &mut LeaderEvidence) {
+        let is_up = |name: &&str| servers.iter().any(|it| it.name == *name && it.is_up(None));
+        let trust = |name: &str| self.restarted.get(name).map_or(Trust::Full, |it| it.trust);
+        let votes = self.queries.iter().filter_map(|it| it.reported.as_deref());
+        let leader = elect(votes.filter(is_up), self.leader.as_deref(), trust, evidence);
+        if let Some(leader) = &leader {
+            // The probe has moved on, so a later vote for another server is about a new term.
+            for (name, incarnation) in &mut self.restarted {
+                if name != leader && incarnation.trust == Trust::Presumed {
+                    incarnation.trust = Trust::Full;
+                }
+            }
+        }
+        if leader != self.leader {
+            self.leader = leader;
+            self.query_soon();
+        }
     }
 }
 
 impl LeaderQuery {
-    /// Begins anew after the node's restart. After a power loss, the running command might wait forever.
-    fn reset(&mut self, restarts: u64, sandbox: &mut Sandbox) {
-        (self.restarts, self.is_unconfirmed, self.reported) = (restarts, true, None);
+    /// Discards the answer and starts the command anew. A command that keeps running prints only changes, and after a power
+    /// loss it might wait forever.
+    fn reset(&mut self, sandbox: &mut Sandbox) {
+        (self.reported, self.next_at) = (None, Duration::ZERO);
         if let Some(exec) = self.exec.take() {
-            exec.kill(sandbox);
-        }
-    }
-
-    /// Forgets a leader that is down. A command that keeps running prints only changes, so it is restarted if it has printed
-    /// nothing by the time that the server is up again.
-    fn expire(&mut self, is_up: impl Fn(&str) -> bool, sandbox: &mut Sandbox) {
-        if let Some(leader) = self.reported.take_if(|it| !is_up(it)) {
-            self.outdated = Some(leader);
-        }
-        if self.outdated.take_if(|it| is_up(it)).is_some()
-            && let Some(exec) = self.exec.take_if(|_| self.has_printed)
-        {
             exec.kill(sandbox);
         }
     }
@@ -200,13 +241,13 @@ impl LeaderQuery {
         let mut status = None;
         if !line.is_empty() {
             self.has_printed = true;
-            self.outdated = None;
+
             self.reported = map.resolve_server(&answer);
             status = Some(format!("the leader probe printed `{line}`"));
         }
         if let Some(done) = done {
             self.exec = None;
-            self.exits += 1;
+
             self.next_at = monotonic() + pause;
             if !done.is_well() {
                 self.reported = None;
@@ -217,6 +258,14 @@ impl LeaderQuery {
             }
         }
         status
+    }
+}
+
+fn probe<'a>(command: &'a Command, map: &NodeMap) -> LeaderProbe<'a> {
+    LeaderProbe {
+        command,
+        role: None,
+        key: tracked_key(&map.description, map.workload),
     }
 }
 
@@ -244,6 +293,19 @@ fn start(
         )
     };
     Exec::start(sandbox, NO_TIMEOUT, false, program).map_err(|error| error.to_string())
+}
+
+/// The server that most votes name, if those votes count.
+pub(super) fn elect<'a>(
+    votes: impl Iterator<Item = &'a str>,
+    before: Option<&str>,
+    trust: impl Fn(&str) -> Trust,
+    evidence: &mut LeaderEvidence,
+) -> Option<String> {
+    let named = most_voted(votes, before)?;
+    // A minority that names an even earlier leader must not win while the majority's candidate is in doubt.
+    evidence.record_answer(&named, trust(&named));
+    trust(&named).counts_votes().then_some(named)
 }
 
 /// The server that most responses name. Ties go to the previous leader, so that the result does not flap between two

@@ -10,10 +10,10 @@ use paxosctl_hosts::Program;
 
 use super::ExternalBackend;
 use super::exec::Exec;
-use super::leader::with_key;
+use super::leader::{elect, with_key};
+use super::leader_evidence::{LeaderProbe, Trust, is_per_server};
 use super::node_map::{NodeMap, PROBER};
 use super::sandbox::Sandbox;
-use super::start::StartError;
 use crate::program::clock::monotonic;
 use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
 
@@ -21,8 +21,20 @@ use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Once one server has named a leader, the least time for which the other servers' answers are awaited.
 const MIN_GRACE: Duration = Duration::from_millis(500);
-/// A command with one of these placeholders is run once per server.
-const SERVER_PLACEHOLDERS: [&str; 5] = ["{ip}", "{name}", "{i}", "{dir}", "{rank}"];
+
+/// The answers of one round of a probe.
+struct Ballot {
+    /// The leader according to each server that named one.
+    votes: BTreeMap<String, String>,
+    /// The reason that the last of the other servers named none.
+    problem: Option<String>,
+}
+
+impl Ballot {
+    fn count(&self, server: &str) -> usize {
+        self.votes.values().filter(|it| *it == server).count()
+    }
+}
 
 impl ExternalBackend {
     /// Answers a selector's question.
@@ -59,7 +71,12 @@ impl ExternalBackend {
                 None => Err("the system has no leader now".into()),
             };
         };
-        let leader = self.ask_leader(&command, None, &group.servers, &group.servers)?;
+        let probe = LeaderProbe {
+            command: &command,
+            role: Some(&group.role),
+            key: None,
+        };
+        let leader = self.ask_leader(probe, &group.servers, &group.servers)?;
         if self.map.layout.groups.contains(group) {
             self.role_leaders.confirm(group, &command, &leader);
             self.poll_role_leaders();
@@ -78,153 +95,123 @@ impl ExternalBackend {
             .cloned()
             .collect();
         let all: Vec<String> = self.servers.iter().map(|it| it.name.clone()).collect();
-        self.ask_leader(&command, Some(key), &asked, &all)
+        let probe = LeaderProbe {
+            command: &command,
+            role: None,
+            key: Some(key),
+        };
+        self.ask_leader(probe, &asked, &all)
     }
 
     /// Runs a leader probe for the running servers among `asked`, or once if it names no single server. Returns the
     /// one of `candidates` that most of them report.
     fn ask_leader(
         &mut self,
-        command: &Command,
-        key: Option<&str>,
+        probe: LeaderProbe,
         asked: &[String],
         candidates: &[String],
     ) -> Result<String, String> {
         self.role_leaders.abandon_probe();
         let mut asked: Vec<&String> = asked.iter().filter(|name| self.is_running(name)).collect();
-        if !is_per_server(command) {
+        if !is_per_server(probe.command) {
             asked.truncate(1);
         }
+        // Evidence that arrives while the probe runs says nothing about its answer.
+        let candidates = self
+            .servers
+            .iter()
+            .filter(|it| candidates.contains(&it.name));
+        let trust = |server| self.leader_evidence.trust(probe, server, &self.map);
+        let mut candidates = BTreeMap::from_iter(candidates.map(|it| (it.name.clone(), trust(it))));
         let mut sandbox = match self.prober.take() {
             Some(sandbox) => sandbox,
             None => Sandbox::start(PROBER, &self.map, &self.network).map_err(|e| e.to_string())?,
         };
-        let mut self_votes = Vec::new();
-        let mut last = "none of its servers is running".to_owned();
-        let mut pending = Vec::new();
-        for server in &asked {
-            match start(command, key, server, &mut sandbox, &self.map) {
-                Ok(exec) => pending.push((*server, exec)),
-                Err(error) => last = error,
+        let Ballot { votes, problem } =
+            self.collect_votes(probe, &asked, &candidates, &mut sandbox);
+        // A probe may keep running to print each change.
+        sandbox.terminate(Signal::SIGKILL);
+        self.prober = Some(sandbox);
+        if votes.is_empty() {
+            return Err(problem.unwrap_or_else(|| "none of its servers is running".into()));
+        }
+        for (voter, leader) in &votes {
+            if voter == leader && is_per_server(probe.command) {
+                self.leader_evidence.record_self_vote(probe);
+                candidates.insert(leader.clone(), Trust::Full);
             }
         }
-        // Until their election timeout, followers still name a leader that has restarted. It must confirm that, if leaders do.
-        let restarted = |name: &&String| {
-            self.servers
-                .iter()
-                .any(|it| it.name == **name && it.restarts > 0)
+        let votes = votes.values().map(String::as_str);
+        let leader = elect(votes, None, |it| candidates[it], &mut self.leader_evidence);
+        leader.ok_or_else(|| {
+            "the leader probe names a server that has restarted, and may no longer lead".into()
+        })
+    }
+
+    fn collect_votes(
+        &mut self,
+        probe: LeaderProbe,
+        asked: &[&String],
+        candidates: &BTreeMap<String, Trust>,
+        sandbox: &mut Sandbox,
+    ) -> Ballot {
+        let mut ballot = Ballot {
+            votes: BTreeMap::new(),
+            problem: None,
         };
-        let doubted = Vec::from_iter(
-            asked
-                .iter()
-                .copied()
-                .filter(restarted)
-                .filter(|_| self.has_self_votes(command, key)),
-        );
-        // The probe at startup shows whether they do.
-        let awaited = if self.ready.is_some() {
-            &doubted
-        } else {
-            &asked
-        };
+        let mut pending = Vec::new();
+        for server in asked {
+            match start(probe.command, probe.key, server, sandbox, &self.map) {
+                Ok(exec) => pending.push((*server, exec)),
+                Err(error) => ballot.problem = Some(error),
+            }
+        }
         let begun = monotonic();
-        let mut deadline = begun + PROBE_TIMEOUT;
-        let mut votes: BTreeMap<String, usize> = BTreeMap::new();
-        let mut is_answered = false;
+        let mut grace_end = begun + PROBE_TIMEOUT;
         while !pending.is_empty() && !self.interrupt.is_set() {
-            let awaits_leader = pending
-                .iter()
-                .any(|(voter, _)| votes.contains_key(*voter) && awaited.contains(voter));
-            let is_over = match awaits_leader {
-                true => monotonic() >= begun + PROBE_TIMEOUT,
-                false => {
-                    monotonic() >= deadline || votes.values().any(|count| 2 * count > asked.len())
-                }
+            let has_majority = candidates
+                .keys()
+                .any(|it| 2 * ballot.count(it) > asked.len());
+            let silent_nominee = pending.iter().find(|(voter, _)| ballot.count(voter) > 0);
+            let deadline = match silent_nominee.map(|(voter, _)| candidates[*voter]) {
+                Some(Trust::NeedsSelfVote) => begun + PROBE_TIMEOUT,
+                // The round at startup shows whether leaders name themselves.
+                Some(trust) if trust != Trust::Full || self.ready.is_none() => grace_end,
+                _ if has_majority => break,
+                _ => grace_end,
             };
-            if is_over {
+            if monotonic() >= deadline {
+                ballot
+                    .problem
+                    .get_or_insert_with(|| "the leader probe named no server in time".into());
                 break;
             }
             self.wait(FAST_POLL_INTERVAL);
             for (voter, mut exec) in std::mem::take(&mut pending) {
-                match poll(&mut exec, &mut sandbox, &self.map) {
+                match poll(&mut exec, sandbox, &self.map) {
                     None => pending.push((voter, exec)),
                     Some(Ok(leader))
-                        if candidates.contains(&leader) && self.is_running(&leader) =>
+                        if candidates.contains_key(&leader) && self.is_running(&leader) =>
                     {
-                        self_votes.extend((*voter == leader).then_some(voter));
-                        *votes.entry(leader).or_default() += 1;
-                        deadline = deadline.min(monotonic() + MIN_GRACE.max(monotonic() - begun));
-                        is_answered = true;
+                        ballot.votes.insert(voter.clone(), leader);
+                        grace_end = grace_end.min(monotonic() + MIN_GRACE.max(monotonic() - begun));
                     }
-                    Some(answer) => {
-                        last = answer.map_or_else(
-                            |reason| reason,
-                            |other| format!("the leader probe named {other}, which is not one of its running servers"),
-                        );
-                        is_answered = true;
+                    Some(Ok(other)) => {
+                        ballot.problem = Some(format!(
+                            "the leader probe named {other}, which is not one of its running servers"
+                        ));
                     }
+                    Some(Err(reason)) => ballot.problem = Some(reason),
                 }
             }
         }
-        if !pending.is_empty() && !is_answered {
-            last = "the leader probe named no server in time".into();
-        }
-        // A probe may keep running to print each change.
-        sandbox.terminate(Signal::SIGKILL);
-        self.prober = Some(sandbox);
-        if !self_votes.is_empty() && !self.self_voting_probes.contains(command) {
-            self.self_voting_probes.push(command.clone());
-        }
-        for server in doubted
-            .iter()
-            .filter(|it| !self_votes.contains(it) && votes.remove(**it).is_some())
-        {
-            last = format!("{server} has restarted, and does not name itself as the leader");
-        }
-        let winner = votes.into_iter().max_by_key(|(_, count)| *count);
-        winner.map(|(leader, _)| leader).ok_or(last)
-    }
-
-    /// Waits for the first leader's own answer. Returns a warning if a probe gets its answers only from followers.
-    ///
-    /// # Errors
-    /// The run was interrupted.
-    pub(super) fn check_self_votes(&mut self) -> Result<Option<String>, StartError> {
-        let missed = |backend: &Self| backend.leader_tracker.as_ref()?.missed_self_votes();
-        // The running command may have begun before the election.
-        let (enough, deadline) = (missed(self).unwrap_or(0) + 2, monotonic() + PROBE_TIMEOUT);
-        while missed(self).is_some_and(|it| it < enough) && monotonic() < deadline {
-            self.check_interrupt()?;
-            self.wait(FAST_POLL_INTERVAL);
-        }
-        let mut of_roles = self
-            .map
-            .layout
-            .groups
-            .iter()
-            .filter_map(|it| self.map.description.role(&it.role)?.leader);
-        let is_silent = missed(self).is_some()
-            || of_roles.any(|it| is_per_server(&it) && !self.has_self_votes(&it, None));
-        let warning = "warning: a leader did not name itself to its probe, so a fault on the leader may hit a former one that has just restarted";
-        Ok(is_silent.then(|| warning.to_owned()))
-    }
-
-    /// Whether a leader is known to name itself when this probe asks it.
-    fn has_self_votes(&self, command: &Command, key: Option<&str>) -> bool {
-        let is_tracked = key
-            .and(self.leader_tracker.as_ref())
-            .is_some_and(|it| it.has_self_votes);
-        is_per_server(command) && (is_tracked || self.self_voting_probes.contains(command))
+        ballot
     }
 
     pub(super) fn is_running(&self, name: &str) -> bool {
         let mut servers = self.servers.iter();
         servers.any(|it| it.name == name && it.is_up(None) && !it.sandbox.is_paused())
     }
-}
-
-pub(super) fn is_per_server(command: &Command) -> bool {
-    (command.0.iter()).any(|arg| SERVER_PLACEHOLDERS.iter().any(|it| arg.contains(it)))
 }
 
 /// Starts the probe for one server, in a host that no fault affects.

@@ -23,6 +23,7 @@ mod hooks;
 mod http_probe;
 mod image;
 mod leader;
+mod leader_evidence;
 mod link_hits;
 mod locate;
 pub(crate) mod malformed_log;
@@ -117,8 +118,7 @@ pub struct ExternalBackend {
     role_leaders: role_leaders::RoleLeaders,
     /// The host of the probes that run on demand, once one has run.
     prober: Option<sandbox::Sandbox>,
-    /// The on-demand probes with which a leader has named itself.
-    self_voting_probes: Vec<paxosctl_engine::system::Command>,
+    leader_evidence: leader_evidence::LeaderEvidence,
     /// The leader that was last reported to the history.
     reported_leader: Option<String>,
     terms: Terms,
@@ -283,6 +283,7 @@ impl ExternalBackend {
         self.watches.set_time(self.now_us());
         self.poll_commands();
         let since = self.ready.unwrap_or_else(monotonic);
+        let has_restarts = self.servers.iter().any(|it| it.restarts > 0);
         for worker in &mut self.clients {
             let before = self.inbox.len();
             worker.pump(since, &self.map, &mut self.numbers, &mut self.inbox);
@@ -292,6 +293,9 @@ impl ExternalBackend {
                 self.client_startup = self.client_startup.max(ready - worker.client.started);
             }
             for observation in &self.inbox[before..] {
+                if has_restarts {
+                    self.leader_evidence.observe(observation, since);
+                }
                 if let Observation::Call(call) = observation {
                     self.reads.record_op(&call.operation);
                 }
@@ -302,18 +306,7 @@ impl ExternalBackend {
             }
         }
         self.poll_restarting();
-        if let Some(leader_tracker) = &mut self.leader_tracker {
-            leader_tracker.pump(&self.map, &self.servers);
-        }
-        let server = self.leader();
-        if server != self.reported_leader {
-            self.reported_leader.clone_from(&server);
-            self.terms.begin(server.as_deref());
-            self.watches.set_leader(server.as_deref());
-            self.failpoints.set_leader(server.as_deref());
-            let at_us = self.now_us();
-            self.inbox.push(Observation::Leader { at_us, server });
-        }
+        self.poll_leader();
         self.poll_role_leaders();
         self.poll_links();
         self.poll_assertions();
@@ -531,16 +524,15 @@ impl Backend for ExternalBackend {
 
     fn circumstances(&mut self) -> Circumstances {
         self.sample_cpu();
-        let recreations = self
-            .map
-            .creations
-            .recreations(self.ready.unwrap_or_default());
+        let since = self.ready.unwrap_or_default();
+        let recreations = self.map.creations.recreations(since);
         if let Some(first) = recreations.first() {
             crate::program::output::note(&format!("warning: {first}"));
         }
         Circumstances {
             recreations,
             events: self.take_events(),
+            presumed_leaders: self.leader_evidence.presumed_leaders(since),
             cpu_waits: self.cpu.waits().to_vec(),
             ..self.circumstances.clone()
         }
@@ -576,6 +568,10 @@ impl Backend for ExternalBackend {
 
     fn has_lost_thread(&mut self, id: usize) -> bool {
         self.failpoints.has_lost_thread(id, self.now_us())
+    }
+
+    fn leader_patience(&self) -> Duration {
+        self.leader_evidence.patience()
     }
 
     fn client_startup(&self) -> Duration {

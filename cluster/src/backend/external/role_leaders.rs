@@ -12,6 +12,7 @@ use paxosctl_engine::system::{Command, Group};
 
 use super::exec::Exec;
 use super::leader::most_voted;
+use super::leader_evidence::is_per_server;
 use super::{ExternalBackend, locate};
 use crate::program::clock::monotonic;
 use crate::program::process::trial::is_trial;
@@ -53,7 +54,7 @@ impl RoleLeaders {
         self.leaders.entry(group.name.clone()).or_default();
         self.next_at = monotonic() + MIN_PAUSE;
         self.queries.retain(|query| query.group.name != group.name);
-        let size = if locate::is_per_server(command) {
+        let size = if is_per_server(command) {
             1
         } else {
             usize::MAX

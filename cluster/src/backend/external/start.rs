@@ -166,7 +166,6 @@ impl ExternalBackend {
         cluster.await_clients(CLIENT_TIMEOUT, progress)?;
         cluster.find_leader(progress)?;
         cluster.find_group_leaders(progress)?;
-        notes.extend(cluster.check_self_votes()?);
         notes.extend(partition_warning(plan, &cluster.sidecars));
         notes.iter().for_each(|note| report(note));
         cluster.read_initial_digests(plan)?;
@@ -249,7 +248,7 @@ impl ExternalBackend {
             leader_tracker: None,
             role_leaders: Default::default(),
             prober: None,
-            self_voting_probes: Vec::new(),
+            leader_evidence: Default::default(),
             reported_leader: None,
             reads: FinalReadOps::new(plan.workload),
             final_reads: FinalReads::default(),

@@ -1,0 +1,101 @@
+//! Faults on the leader while a probe still names a former leader that has restarted. Each server is a Redis with a file that
+//! names its leader.
+
+use serde_json::{Value as Json, json};
+
+use crate::harness::{Need, require};
+use crate::support::Workdir;
+
+/// Each place for a probe in a description, with its target.
+const SCOPES: [(&str, &str); 3] = [
+    (
+        "roles: {data: {count: 2}}\nleader: {run: './probe ARGS'}",
+        "leader",
+    ),
+    (
+        "roles: {data: {count: 2, leader: {run: './probe ARGS'}}}",
+        "leader of data",
+    ),
+    (
+        "roles: {data: {count: 2}}\nleader: {run: './probe ARGS {key}'}",
+        "leader(k0)",
+    ),
+];
+
+/// Restarts s1, which then runs `on_restart`, and at once pauses the leader. Returns the result for each scope.
+fn pause_after_restart(probe: &str, arguments: &str, on_restart: &str, traffic: &str) -> [Json; 3] {
+    require(&[Need::Disks, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    workdir.write_script("probe", &format!("#!/bin/sh\n{probe}\n"));
+    workdir.write_script(
+        "server",
+        &format!(
+            "#!/bin/sh\nif [ -e leader ]; then {on_restart}\nelse echo s1 >leader; fi\n\
+        exec redis-server --protected-mode no --hz 1\n"
+        ),
+    );
+    SCOPES.map(|(leader, target)| {
+        let leader = leader.replace("ARGS", arguments);
+        workdir.write_file(
+            "kv.yaml",
+            &format!(
+                "version: 1\nservers: {{start: ./server, ready: {{tcp: 6379}}}}\n\
+            clients: {{speaks: redis}}\nworkloads: [register]\n{leader}\n"
+            ),
+        );
+        workdir.write_file(
+            "plan.yaml",
+            &format!(
+                "version: 1\nsystem: kv.yaml\nsettle: 1s\n\
+            traffic: [{{at: 0s, for: {traffic}, load: {{clients: 2, rate: 30/s, keys: 1}}}}]\n\
+            faults:\n\
+            - {{at: 400ms, kill: s1, restart_after: 10ms}}\n\
+            - {{at: 405ms, for: 100ms, pause: '{target}'}}\n"
+            ),
+        );
+        let arguments = "run plan.yaml --sim --seed=1 --no-shrink --report=json";
+        let output = workdir.run(&Vec::from_iter(arguments.split(' ')));
+        serde_json::from_str(&output.stdout).expect(&output.stderr)
+    })
+}
+
+fn has_caveat(result: &Json) -> bool {
+    result["checks"]
+        .to_string()
+        .contains("presumed, not confirmed, for s1")
+}
+
+#[apply(slow!)]
+fn a_restarted_leader_must_name_itself_if_leaders_do() {
+    // The second probe keeps running.
+    for probe in ["cat $1/leader", "cat $1/leader && sleep 99"] {
+        for result in pause_after_restart(probe, "{dir}", "rm leader", "1s") {
+            assert_eq!(result["faults"][1]["bit"], false, "{probe}");
+        }
+    }
+}
+
+#[apply(slow!)]
+fn without_a_write_the_fault_waits_for_the_election() {
+    let election = "(sleep 3; echo s2 >leader) &";
+    // Only followers answer the first probe, and the second is not run per server.
+    for (probe, arguments) in [
+        ("grep -v $2 $1/leader", "{s1.dir} {name}"),
+        ("cat $1/leader", "{s1.dir}"),
+    ] {
+        for result in pause_after_restart(probe, arguments, election, "300ms") {
+            assert_eq!(result["faults"][1]["resolved"], json!(["s2"]), "{probe}");
+            assert!(!has_caveat(&result), "{probe}");
+        }
+    }
+}
+
+#[apply(slow!)]
+fn a_static_primary_is_presumed_to_lead_after_a_write() {
+    for result in pause_after_restart("echo s1", "", ":", "2s") {
+        let fault = &result["faults"][1];
+        assert_eq!(fault["resolved"], json!(["s1"]));
+        assert!(fault["at_us"].as_u64().unwrap() < 2_000_000, "{fault}");
+        assert!(has_caveat(&result), "{}", result["checks"]);
+    }
+}
