@@ -23,7 +23,7 @@ const SCOPES: [(&str, &str); 3] = [
 ];
 
 /// Restarts s1, which then runs `on_restart`, and at once pauses the leader. Returns the result for each scope.
-fn pause_after_restart(probe: &str, arguments: &str, on_restart: &str, traffic: &str) -> [Json; 3] {
+fn pause_after_restart(probe: &str, arguments: &str, on_restart: &str, mix: &str) -> [Json; 3] {
     require(&[Need::Disks, Need::Program("redis-server")]);
     let workdir = Workdir::new();
     workdir.write_script("probe", &format!("#!/bin/sh\n{probe}\n"));
@@ -47,7 +47,7 @@ fn pause_after_restart(probe: &str, arguments: &str, on_restart: &str, traffic: 
             "plan.yaml",
             &format!(
                 "version: 1\nsystem: kv.yaml\nsettle: 1s\n\
-            traffic: [{{at: 0s, for: {traffic}, load: {{clients: 2, rate: 30/s, keys: 1}}}}]\n\
+            traffic: [{{at: 0s, for: 3s, load: {{clients: 2, rate: 10/s, keys: 1, mix: {{{mix}: 1}}}}}}]\n\
             faults:\n\
             - {{at: 400ms, kill: s1, restart_after: 10ms}}\n\
             - {{at: 405ms, for: 100ms, pause: '{target}'}}\n"
@@ -60,30 +60,40 @@ fn pause_after_restart(probe: &str, arguments: &str, on_restart: &str, traffic: 
 }
 
 fn has_caveat(result: &Json) -> bool {
-    result["checks"]
+    result["faults"]
         .to_string()
-        .contains("presumed, not confirmed, for s1")
+        .contains("s1 was presumed to lead")
 }
 
 #[apply(slow!)]
 fn a_restarted_leader_must_name_itself_if_leaders_do() {
-    // The second probe keeps running.
+    // The second probe keeps running. While s1 starts, its outdated file still names it.
     for probe in ["cat $1/leader", "cat $1/leader && sleep 99"] {
-        for result in pause_after_restart(probe, "{dir}", "rm leader", "1s") {
-            assert_eq!(result["faults"][1]["bit"], false, "{probe}");
+        for result in pause_after_restart(
+            &format!("sleep 0.1; {probe}"),
+            "{dir}",
+            "sleep 0.3; rm leader",
+            "write",
+        ) {
+            let fault = &result["faults"][1];
+            assert_eq!(fault["bit"], false, "{probe}");
+            assert!(
+                fault.to_string().contains("has not named itself"),
+                "{fault}"
+            );
         }
     }
 }
 
 #[apply(slow!)]
 fn without_a_write_the_fault_waits_for_the_election() {
-    let election = "(sleep 3; echo s2 >leader) &";
+    let election = "(sleep 0.5; echo s2 >leader) &";
     // Only followers answer the first probe, and the second is not run per server.
     for (probe, arguments) in [
         ("grep -v $2 $1/leader", "{s1.dir} {name}"),
         ("cat $1/leader", "{s1.dir}"),
     ] {
-        for result in pause_after_restart(probe, arguments, election, "300ms") {
+        for result in pause_after_restart(probe, arguments, election, "read") {
             assert_eq!(result["faults"][1]["resolved"], json!(["s2"]), "{probe}");
             assert!(!has_caveat(&result), "{probe}");
         }
@@ -91,11 +101,14 @@ fn without_a_write_the_fault_waits_for_the_election() {
 }
 
 #[apply(slow!)]
-fn a_static_primary_is_presumed_to_lead_after_a_write() {
-    for result in pause_after_restart("echo s1", "", ":", "2s") {
+fn a_server_that_is_still_named_is_presumed_to_lead_after_a_write() {
+    for result in pause_after_restart("echo s1", "", ":", "write") {
         let fault = &result["faults"][1];
         assert_eq!(fault["resolved"], json!(["s1"]));
-        assert!(fault["at_us"].as_u64().unwrap() < 2_000_000, "{fault}");
-        assert!(has_caveat(&result), "{}", result["checks"]);
+        assert!(
+            fault["fired_at_us"].as_u64().unwrap() < 2_000_000,
+            "{fault}"
+        );
+        assert!(has_caveat(&result), "{}", result["faults"]);
     }
 }

@@ -6,7 +6,6 @@ use paxosctl_text::{count, sanitize};
 use super::CheckBase;
 use crate::history::{ActionLine, Injection};
 use crate::name::server_of;
-use crate::record::PresumedLeader;
 use crate::result::{FaultRow, LinkRow};
 use crate::under_test::{
     Action, LinkHits, NodeChange, describe_clock_change, describe_unsynced, format_file_list,
@@ -36,10 +35,6 @@ pub(crate) trait FaultImpact {
     /// Describes the traffic that passed a port fault in these generations because it used other ports.
     fn other_ports(&self, _fault: &str, _tables: (u64, u64)) -> String {
         String::new()
-    }
-
-    fn presumed_leaders(&self) -> &[PresumedLeader] {
-        &[]
     }
 
     /// Whether servers never send each other anything, so that no link fault can have an effect.

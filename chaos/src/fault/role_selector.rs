@@ -114,18 +114,6 @@ impl RoleSelector {
         }
     }
 
-    pub(crate) fn depends_on_leader(&self) -> bool {
-        match self {
-            RoleSelector::Of { pick, .. } => matches!(
-                pick,
-                Pick::Leader | Pick::Leaders | Pick::Follower | Pick::Followers
-            ),
-            RoleSelector::KeyLeader(_)
-            | RoleSelector::KeyFollower(_)
-            | RoleSelector::KeyFollowers(_) => true,
-        }
-    }
-
     /// Whether it selects only leaders.
     pub(crate) fn is_leader(&self) -> bool {
         match self {

@@ -54,13 +54,15 @@ fn each_in(nodes: &mut NodeSelector, visit: &mut dyn FnMut(&mut NodeSelector)) {
 }
 
 impl FaultSpec {
-    /// Whether the fault's target depends on which server leads.
-    pub(crate) fn depends_on_leader(&self) -> bool {
-        self.on.parts().iter().any(|nodes| match nodes {
-            NodeSelector::Leader | NodeSelector::Follower | NodeSelector::Followers => true,
-            NodeSelector::Role(role) => role.depends_on_leader(),
-            _ => false,
-        })
+    /// Whether the target refers to the plain `leader`. `followers` does, unless the fault names the leader of a role or key.
+    pub(crate) fn needs_tracked_leader(&self) -> bool {
+        let parts = self.on.parts();
+        let has_followers =
+            parts.contains(&NodeSelector::Follower) || parts.contains(&NodeSelector::Followers);
+        let has_other_leader = parts
+            .iter()
+            .any(|it| matches!(it, NodeSelector::Role(role) if role.is_leader()));
+        parts.contains(&NodeSelector::Leader) || (has_followers && !has_other_leader)
     }
 
     /// Whether the fault's selector has the name of a node that satisfies `predicate`.

@@ -48,10 +48,11 @@ pub struct Circumstances {
     pub failed_fast: bool,
 }
 
-/// The first time that a restarted server was taken for a leader without having named itself.
+/// A restarted server that an injection took for a leader, although it had not named itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PresumedLeader {
-    pub at_us: u64,
+    pub fault: String,
+    pub firing: u32,
     pub server: String,
 }
 

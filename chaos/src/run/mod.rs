@@ -242,6 +242,7 @@ impl Run<'_> {
         circumstances.digests = self.digests.take().map(Box::new);
         let is_measured = !circumstances.cpu_waits.is_empty();
         (circumstances.cpu_waits).retain(|sample| sample.share() >= MIN_STORED_SHARE);
+        circumstances.presumed_leaders = std::mem::take(&mut self.faults.presumed_leaders);
         circumstances.fault_delay_us =
             (is_measured && self.fault_delay >= MIN_STORED_DELAY).then(|| micros(self.fault_delay));
         circumstances

@@ -133,9 +133,14 @@ pub trait Backend {
         false
     }
 
-    /// Additional time for which a fault should wait for a leader, because the one that a probe named is not confirmed yet.
-    fn leader_patience(&self) -> Duration {
-        Duration::ZERO
+    /// The reason that the leader probe's answer does not count, if it names a server.
+    fn why_no_leader(&self) -> Option<String> {
+        None
+    }
+
+    /// Whether this leader has restarted, and only indirect evidence says that it leads again.
+    fn is_presumed_leader(&self, _server: &str) -> bool {
+        false
     }
 
     /// Advances the final polls of the `watch` workload, and returns whether some stream still needs one. `is_late` says

@@ -12,15 +12,10 @@ use crate::external::OpHistory;
 use crate::fault::FaultEffect;
 use crate::history::{Injection, ProcessStates};
 use crate::plan::Plan;
-use crate::record::PresumedLeader;
 use crate::under_test::NodeChange;
 
 /// Measures impact by the packets that the virtual switch counted.
 impl FaultImpact for Context<'_> {
-    fn presumed_leaders(&self) -> &[PresumedLeader] {
-        &self.history.circumstances.presumed_leaders
-    }
-
     fn hit_unit(&self, _: &str) -> &'static str {
         "packet"
     }

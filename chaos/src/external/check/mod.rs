@@ -78,6 +78,7 @@ pub fn judge_context(context: &Context) -> RunResult {
     let mut faults = check::fault_rows(context, context);
     storage::annotate(context, &mut faults);
     clock_skew::annotate(context, &mut faults);
+    rows::mark_presumed_leaders(context, &mut faults);
     let mut result = RunResult {
         replicas: rows::servers(context),
         faults,

@@ -11,7 +11,9 @@ use super::broadcast_cost::stable;
 use super::context::Context;
 use crate::check::ack_latency::latency;
 use crate::history::ProcessState;
-use crate::result::{ClientRow, ErrorRow, GroupRow, MessageCounts, ReplicaRow, TrafficSummary};
+use crate::result::{
+    ClientRow, ErrorRow, FaultRow, GroupRow, MessageCounts, ReplicaRow, TrafficSummary,
+};
 use crate::system::tracked_key;
 use crate::under_test::NodeChange;
 use crate::workload::{Model, OpKind, Outcome};
@@ -207,4 +209,17 @@ pub(super) fn errors(context: &Context) -> Vec<ErrorRow> {
         error: sanitize(&history.asked.values.display_plain(error, MAX_ERROR_CHARS)),
     })
     .collect()
+}
+
+pub(super) fn mark_presumed_leaders(context: &Context, rows: &mut [FaultRow]) {
+    for presumed in &context.history.circumstances.presumed_leaders {
+        let is_its_row =
+            |row: &&mut FaultRow| row.fault == presumed.fault && row.firing == presumed.firing;
+        if let Some(row) = rows.iter_mut().find(is_its_row) {
+            row.effect += &format!(
+                "; {} was presumed to lead after its restart",
+                sanitize(&presumed.server)
+            );
+        }
+    }
 }

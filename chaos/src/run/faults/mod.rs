@@ -10,6 +10,7 @@ mod operator;
 mod removals;
 mod rules;
 mod stalls;
+mod target;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,9 +25,10 @@ pub use rules::rules;
 use rules::target_names;
 
 use super::{Progress, RESOLVE_TIMEOUT, Run, RunAbort};
-use crate::fault::{FaultEffect, FaultSpec, NodeSelector};
+use crate::fault::{FaultEffect, FaultSpec};
 use crate::history::{ActionLine, FaultStep, HEAL, Line, Phase, micros};
-use crate::schedule::{ResolveError, ResolvedTarget, injection_rng, resolve_in};
+use crate::record::PresumedLeader;
+use crate::schedule::{ResolveError, ResolvedTarget};
 use crate::under_test::{Action, NodeChange};
 
 /// Identifies one injection of one fault.
@@ -50,6 +52,7 @@ pub(super) struct ActiveFaults {
     reconfigs: PendingReconfigs,
     /// Time that the latest injection spent on finding its target, which is not part of the fault's duration.
     pub probe_time: Duration,
+    pub presumed_leaders: Vec<PresumedLeader>,
 }
 
 impl ActiveFaults {
@@ -79,34 +82,16 @@ impl Run<'_> {
         if self.waits_for_turn(fault, late) {
             return None;
         }
-        let mut rng = injection_rng(self.seed, &fault.id, injection.number);
-        let mut view = self.tracker.view();
-        view.down.extend(self.absent_servers().cloned());
         let asked_at = self.backend.now();
-        view.trigger = self.trigger_target(injection);
-        if fault.spec.selects(&NodeSelector::Ahead) {
-            view.ahead = self.backend.ahead();
-        }
-        let mut locate = |query: &_| self.backend.locate(query);
-        let resolved = resolve_in(
-            &fault.spec,
-            &view,
-            &self.plan.layout(),
-            &mut locate,
-            &mut rng,
-        );
+        let resolved = self.resolve_target(injection);
         self.faults.probe_time = self.backend.now().saturating_sub(asked_at);
         if self.abandon_if_thread_lost(injection) {
             return Some(false);
         }
         let cause = self.cause(injection, FaultStep::Break);
-        let patience = match fault.spec.depends_on_leader() {
-            true => self.backend.leader_patience(),
-            false => Duration::ZERO,
-        };
         let resolved = match resolved {
             Ok(resolved) => resolved,
-            Err(_) if late < RESOLVE_TIMEOUT + patience => return None,
+            Err(_) if late < RESOLVE_TIMEOUT => return None,
             Err(reason) => {
                 self.record_unresolved(&cause, &fault.spec, &reason);
                 return Some(false);

@@ -33,6 +33,8 @@ pub struct LeaderTracker {
     restarted: BTreeMap<String, Incarnation>,
     /// The leader's name.
     pub leader: Option<String>,
+    /// The reason that the server with the most votes is not the leader.
+    pub doubt: Option<String>,
     /// Description of the last result, for messages.
     pub last: String,
 }
@@ -59,8 +61,15 @@ struct LeaderQuery {
 impl ExternalBackend {
     /// Advances the tracker, and reports a change of leader.
     pub(super) fn poll_leader(&mut self) {
-        if let Some(leader_tracker) = &mut self.leader_tracker {
-            leader_tracker.pump(&self.map, &self.servers, &mut self.leader_evidence);
+        if let Some(tracker) = &mut self.leader_tracker {
+            // Until a server is ready, even its own answer may come from the files of its previous life.
+            for (index, server) in self.servers.iter().enumerate() {
+                if server.restarts > 0 && !self.restarting.contains_key(&index) {
+                    tracker.update_trust(server, &self.map, &self.leader_evidence);
+                }
+            }
+            tracker.poll_queries(&self.map, &mut self.leader_evidence);
+            tracker.count_votes(&self.servers, &mut self.leader_evidence);
         }
         let server = self.leader();
         if server != self.reported_leader {
@@ -105,17 +114,9 @@ impl LeaderTracker {
             queries: queries.collect(),
             restarted: BTreeMap::new(),
             leader: None,
+            doubt: None,
             last: "the leader probe has printed nothing yet".into(),
         })
-    }
-
-    /// Advances all queries and updates the leader.
-    fn pump(&mut self, map: &NodeMap, servers: &[Server], evidence: &mut LeaderEvidence) {
-        for server in servers.iter().filter(|it| it.restarts > 0) {
-            self.update_trust(server, map, evidence);
-        }
-        self.poll_queries(map, evidence);
-        self.count_votes(servers, evidence);
     }
 
     /// Discards the answers from before a server's restart, and later those from before its votes count again.
@@ -183,7 +184,10 @@ impl LeaderTracker {
         let is_up = |name: &&str| servers.iter().any(|it| it.name == *name && it.is_up(None));
         let trust = |name: &str| self.restarted.get(name).map_or(Trust::Full, |it| it.trust);
         let votes = self.queries.iter().filter_map(|it| it.reported.as_deref());
-        let leader = elect(votes.filter(is_up), self.leader.as_deref(), trust, evidence);
+        let named = most_voted(votes.filter(is_up), self.leader.as_deref());
+        let answer = named.map(|it| evidence.accept(it.clone(), trust(&it)));
+        self.doubt = answer.clone().and_then(Result::err);
+        let leader = answer.and_then(Result::ok);
         if let Some(leader) = &leader {
             // The probe has moved on, so a later vote for another server is about a new term.
             for (name, incarnation) in &mut self.restarted {
@@ -293,19 +297,6 @@ fn start(
         )
     };
     Exec::start(sandbox, NO_TIMEOUT, false, program).map_err(|error| error.to_string())
-}
-
-/// The server that most votes name, if those votes count.
-pub(super) fn elect<'a>(
-    votes: impl Iterator<Item = &'a str>,
-    before: Option<&str>,
-    trust: impl Fn(&str) -> Trust,
-    evidence: &mut LeaderEvidence,
-) -> Option<String> {
-    let named = most_voted(votes, before)?;
-    // A minority that names an even earlier leader must not win while the majority's candidate is in doubt.
-    evidence.record_answer(&named, trust(&named));
-    trust(&named).counts_votes().then_some(named)
 }
 
 /// The server that most responses name. Ties go to the previous leader, so that the result does not flap between two

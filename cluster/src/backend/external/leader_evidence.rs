@@ -4,12 +4,12 @@
 //! follower. The server's own vote settles the question. If a probe never yields such a vote, its answer counts once the system
 //! has acknowledged a write since the restart, because that takes a live leader. Where no write can tell, it counts after a
 //! timeout. Neither is proof, so the history records that the server was presumed to lead.
+//!
+//! A fault waits for this evidence no longer than for any election. A longer delay would change what the plan tests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use paxosctl_engine::history::micros;
-use paxosctl_engine::record::PresumedLeader;
 use paxosctl_engine::system::{Command, ProtocolSpec};
 use paxosctl_engine::under_test::Observation;
 use paxosctl_engine::workload::Outcome;
@@ -20,8 +20,6 @@ use crate::program::clock::monotonic;
 
 /// The assumed upper bound of the followers' election timeout.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
-/// The additional time for which a fault waits for a leader that is [`Trust::Pending`]. It includes another run of the probe.
-const FAULT_PATIENCE: Duration = Duration::from_secs(13);
 /// A command with one of these placeholders is run once per server.
 const SERVER_PLACEHOLDERS: [&str; 5] = ["{ip}", "{name}", "{i}", "{dir}", "{rank}"];
 
@@ -36,6 +34,13 @@ pub(super) struct LeaderProbe<'a> {
 
 pub(super) fn is_per_server(command: &Command) -> bool {
     (command.0.iter()).any(|arg| SERVER_PLACEHOLDERS.iter().any(|it| arg.contains(it)))
+}
+
+/// Whether a probe cannot relay a follower's outdated view. A built-in probe compares the servers' views itself, and
+/// `echo s1` declares a static primary.
+fn is_authoritative(command: &Command) -> bool {
+    let program = command.0.first().and_then(|it| it.rsplit('/').next());
+    matches!(program, Some("echo" | "printf")) || ProtocolSpec::from_command(command).is_some()
 }
 
 /// How far the votes for a server can be believed.
@@ -89,10 +94,8 @@ pub(super) struct LeaderEvidence {
     outstanding: BTreeMap<u64, (Duration, Option<String>)>,
     writes: Writes,
     writes_by_key: BTreeMap<String, Writes>,
-    /// When a probe last named a server that was [`Trust::Pending`].
-    pending_at: Option<Duration>,
-    /// When each server was first presumed to lead.
-    presumed_at: BTreeMap<String, Duration>,
+    /// The servers that were [`Trust::Presumed`] when a probe last named them.
+    presumed: BTreeSet<String>,
 }
 
 impl LeaderEvidence {
@@ -150,11 +153,7 @@ impl LeaderEvidence {
                 .flat_map(|it| &it.servers)
                 .any(|it| *it != server.name),
         };
-        // Built-in probes compare the servers' views themselves.
-        if server.restarts == 0
-            || !has_rivals
-            || ProtocolSpec::from_command(probe.command).is_some()
-        {
+        if server.restarts == 0 || !has_rivals || is_authoritative(probe.command) {
             return Trust::Full;
         }
         let is_asked = probe.role.is_some() || map.layout.client_servers().contains(&&server.name);
@@ -174,7 +173,7 @@ impl LeaderEvidence {
         let leads_all = !map.description.is_sharded()
             && probe
                 .role
-                .is_none_or(|role| serving.all(|it| it.role == role));
+                .is_none_or(|role| serving.any(|it| it.role == role));
         // A counter and unique ids are stored under the workload's name.
         if leads_all || probe.key == Some(map.workload.as_str()) {
             return self.writes;
@@ -183,40 +182,44 @@ impl LeaderEvidence {
         of_key.copied().unwrap_or_default()
     }
 
-    /// Records that a probe's answer was `server`, whether or not that answer counts.
-    pub fn record_answer(&mut self, server: &str, trust: Trust) {
+    /// Accepts a probe's answer.
+    ///
+    /// # Errors
+    /// The reason that the answer does not count.
+    pub fn accept(&mut self, server: String, trust: Trust) -> Result<String, String> {
+        if !trust.counts_votes() {
+            return Err(format!(
+                "the leader probe names {server}, which has restarted and has not named itself since"
+            ));
+        }
         match trust {
-            Trust::Pending => self.pending_at = Some(monotonic()),
-            Trust::Presumed => {
-                self.presumed_at
-                    .entry(server.to_owned())
-                    .or_insert_with(monotonic);
-            }
-            Trust::Full | Trust::NeedsSelfVote => {}
-        }
+            Trust::Presumed => self.presumed.insert(server.clone()),
+            _ => self.presumed.remove(&server),
+        };
+        Ok(server)
     }
 
-    /// The additional time for which a fault should wait for a leader.
-    pub fn patience(&self) -> Duration {
-        match self.pending_at {
-            Some(at) if monotonic() < at + ELECTION_TIMEOUT => FAULT_PATIENCE,
-            _ => Duration::ZERO,
-        }
-    }
-
-    /// The presumed leaders of a run that began at the monotonic time `since`.
-    pub fn presumed_leaders(&self, since: Duration) -> Vec<PresumedLeader> {
-        let presumed = self.presumed_at.iter().map(|(server, at)| PresumedLeader {
-            at_us: micros(at.saturating_sub(since)),
-            server: server.clone(),
-        });
-        presumed.collect()
+    pub fn is_presumed(&self, server: &str) -> bool {
+        self.presumed.contains(server)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_constant_and_built_in_probes_are_authoritative() {
+        for (command, expected) in [
+            ("echo s1", true),
+            ("/bin/echo s1", true),
+            ("paxosctl speak etcd", true),
+            ("./leader echo", false),
+        ] {
+            let command = Command(command.split(' ').map(str::to_owned).collect());
+            assert_eq!(is_authoritative(&command), expected, "{command:?}");
+        }
+    }
 
     #[test]
     fn a_later_write_or_the_timeout_ends_the_doubt() {

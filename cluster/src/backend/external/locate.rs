@@ -10,7 +10,7 @@ use paxosctl_hosts::Program;
 
 use super::ExternalBackend;
 use super::exec::Exec;
-use super::leader::{elect, with_key};
+use super::leader::{most_voted, with_key};
 use super::leader_evidence::{LeaderProbe, Trust, is_per_server};
 use super::node_map::{NodeMap, PROBER};
 use super::sandbox::Sandbox;
@@ -123,6 +123,12 @@ impl ExternalBackend {
             .filter(|it| candidates.contains(&it.name));
         let trust = |server| self.leader_evidence.trust(probe, server, &self.map);
         let mut candidates = BTreeMap::from_iter(candidates.map(|it| (it.name.clone(), trust(it))));
+        // Until a server is ready, even its own answer may come from the files of its previous life.
+        let starting = Vec::from_iter(
+            self.restarting
+                .keys()
+                .map(|it| self.servers[*it].name.clone()),
+        );
         let mut sandbox = match self.prober.take() {
             Some(sandbox) => sandbox,
             None => Sandbox::start(PROBER, &self.map, &self.network).map_err(|e| e.to_string())?,
@@ -132,20 +138,18 @@ impl ExternalBackend {
         // A probe may keep running to print each change.
         sandbox.terminate(Signal::SIGKILL);
         self.prober = Some(sandbox);
-        if votes.is_empty() {
-            return Err(problem.unwrap_or_else(|| "none of its servers is running".into()));
-        }
+
         for (voter, leader) in &votes {
-            if voter == leader && is_per_server(probe.command) {
+            if voter == leader && is_per_server(probe.command) && !starting.contains(voter) {
                 self.leader_evidence.record_self_vote(probe);
                 candidates.insert(leader.clone(), Trust::Full);
             }
         }
-        let votes = votes.values().map(String::as_str);
-        let leader = elect(votes, None, |it| candidates[it], &mut self.leader_evidence);
-        leader.ok_or_else(|| {
-            "the leader probe names a server that has restarted, and may no longer lead".into()
-        })
+        let named = most_voted(votes.values().map(String::as_str), None);
+        let named =
+            named.ok_or_else(|| problem.unwrap_or("none of its servers is running".into()))?;
+        let trust = candidates[&named];
+        self.leader_evidence.accept(named, trust)
     }
 
     fn collect_votes(

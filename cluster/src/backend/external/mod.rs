@@ -532,7 +532,6 @@ impl Backend for ExternalBackend {
         Circumstances {
             recreations,
             events: self.take_events(),
-            presumed_leaders: self.leader_evidence.presumed_leaders(since),
             cpu_waits: self.cpu.waits().to_vec(),
             ..self.circumstances.clone()
         }
@@ -570,8 +569,12 @@ impl Backend for ExternalBackend {
         self.failpoints.has_lost_thread(id, self.now_us())
     }
 
-    fn leader_patience(&self) -> Duration {
-        self.leader_evidence.patience()
+    fn why_no_leader(&self) -> Option<String> {
+        self.leader_tracker.as_ref()?.doubt.clone()
+    }
+
+    fn is_presumed_leader(&self, server: &str) -> bool {
+        self.leader_evidence.is_presumed(server)
     }
 
     fn client_startup(&self) -> Duration {

@@ -1,0 +1,58 @@
+//! Resolves the target of an injection against the current state of the cluster.
+
+use std::collections::BTreeSet;
+
+use super::InjectionId;
+use crate::fault::NodeSelector;
+use crate::record::PresumedLeader;
+use crate::run::Run;
+use crate::schedule::{ResolveError, ResolvedTarget, injection_rng, resolve_in};
+use crate::under_test::ServerQuery;
+
+impl Run<'_> {
+    /// Also records the presumed leaders on which the target or the trigger rests.
+    pub(super) fn resolve_target(
+        &mut self,
+        injection: InjectionId,
+    ) -> Result<ResolvedTarget, ResolveError> {
+        let fault = &self.plan.faults[injection.fault];
+        let mut rng = injection_rng(self.seed, &fault.id, injection.number);
+        let mut view = self.tracker.view();
+        view.down.extend(self.absent_servers().cloned());
+        view.trigger = self.trigger_target(injection);
+        if fault.spec.selects(&NodeSelector::Ahead) {
+            view.ahead = self.backend.ahead();
+        }
+        let mut leaders = BTreeSet::new();
+        let mut locate = |query: &ServerQuery| {
+            let server = self.backend.locate(query)?;
+            if matches!(query, ServerQuery::Leader(_) | ServerQuery::KeyLeader(_)) {
+                leaders.insert(server.clone());
+            }
+            Ok(server)
+        };
+        let resolved = resolve_in(
+            &fault.spec,
+            &view,
+            &self.plan.layout(),
+            &mut locate,
+            &mut rng,
+        );
+        let needs_leader = fault.spec.needs_tracked_leader();
+        let resolved = resolved.map_err(|error| {
+            let doubt = self.backend.why_no_leader().filter(|_| needs_leader);
+            doubt.map_or(error, ResolveError)
+        })?;
+        if needs_leader || fault.watches_by_leadership() {
+            leaders.extend(view.leader);
+        }
+        leaders.retain(|it| self.backend.is_presumed_leader(it));
+        let presumed = leaders.into_iter().map(|server| PresumedLeader {
+            fault: fault.id.clone(),
+            firing: injection.number,
+            server,
+        });
+        self.faults.presumed_leaders.extend(presumed);
+        Ok(resolved)
+    }
+}
