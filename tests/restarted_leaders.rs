@@ -22,8 +22,14 @@ const SCOPES: [(&str, &str); 3] = [
     ),
 ];
 
-/// Restarts s1, which then runs `on_restart`, and at once pauses the leader. Returns the result for each scope.
-fn pause_after_restart(probe: &str, arguments: &str, on_restart: &str, mix: &str) -> [Json; 3] {
+/// Restarts s1, which then runs `on_restart`, and pauses the leader `at` a later time. Returns the result for each scope.
+fn pause_after_restart(
+    probe: &str,
+    arguments: &str,
+    on_restart: &str,
+    mix: &str,
+    at: &str,
+) -> [Json; 3] {
     require(&[Need::Disks, Need::Program("redis-server")]);
     let workdir = Workdir::new();
     workdir.write_script("probe", &format!("#!/bin/sh\n{probe}\n"));
@@ -31,7 +37,7 @@ fn pause_after_restart(probe: &str, arguments: &str, on_restart: &str, mix: &str
         "server",
         &format!(
             "#!/bin/sh\nif [ -e leader ]; then {on_restart}\nelse echo s1 >leader; fi\n\
-        exec redis-server --protected-mode no --hz 1\n"
+        exec redis-server --protected-mode no --hz 1 $@\n"
         ),
     );
     SCOPES.map(|(leader, target)| {
@@ -47,10 +53,10 @@ fn pause_after_restart(probe: &str, arguments: &str, on_restart: &str, mix: &str
             "plan.yaml",
             &format!(
                 "version: 1\nsystem: kv.yaml\nsettle: 1s\n\
-            traffic: [{{at: 0s, for: 3s, load: {{clients: 2, rate: 10/s, keys: 1, mix: {{{mix}: 1}}}}}}]\n\
+            traffic: [{{at: 0s, for: 3s, load: {{clients: 1, rate: 10/s, keys: 1, mix: {{{mix}: 1}}}}}}]\n\
             faults:\n\
             - {{at: 400ms, kill: s1, restart_after: 10ms}}\n\
-            - {{at: 405ms, for: 100ms, pause: '{target}'}}\n"
+            - {{at: {at}, for: 100ms, pause: '{target}'}}\n"
             ),
         );
         let arguments = "run plan.yaml --sim --seed=1 --no-shrink --report=json";
@@ -74,6 +80,7 @@ fn a_restarted_leader_must_name_itself_if_leaders_do() {
             "{dir}",
             "sleep 0.3; rm leader",
             "write",
+            "405ms",
         ) {
             let fault = &result["faults"][1];
             assert_eq!(fault["bit"], false, "{probe}");
@@ -87,13 +94,14 @@ fn a_restarted_leader_must_name_itself_if_leaders_do() {
 
 #[apply(slow!)]
 fn without_a_write_the_fault_waits_for_the_election() {
-    let election = "(sleep 0.5; echo s2 >leader) &";
+    let election = "(sleep 0.5; redis-cli set leader s2) &";
+    let ask = "redis-cli -h $1 get leader | grep . || echo s1";
     // Only followers answer the first probe, and the second is not run per server.
     for (probe, arguments) in [
-        ("grep -v $2 $1/leader", "{s1.dir} {name}"),
-        ("cat $1/leader", "{s1.dir}"),
+        (&*format!("({ask}) | grep -v $2"), "{s1.ip} {name}"),
+        (ask, "{s1.ip}"),
     ] {
-        for result in pause_after_restart(probe, arguments, election, "read") {
+        for result in pause_after_restart(probe, arguments, election, "read", "405ms") {
             assert_eq!(result["faults"][1]["resolved"], json!(["s2"]), "{probe}");
             assert!(!has_caveat(&result), "{probe}");
         }
@@ -102,13 +110,40 @@ fn without_a_write_the_fault_waits_for_the_election() {
 
 #[apply(slow!)]
 fn a_server_that_is_still_named_is_presumed_to_lead_after_a_write() {
-    for result in pause_after_restart("echo s1", "", ":", "write") {
+    for result in pause_after_restart("echo s1", "", ":", "write", "2s") {
         let fault = &result["faults"][1];
         assert_eq!(fault["resolved"], json!(["s1"]));
-        assert!(
-            fault["fired_at_us"].as_u64().unwrap() < 2_000_000,
-            "{fault}"
-        );
         assert!(has_caveat(&result), "{}", result["faults"]);
     }
+}
+
+#[apply(slow!)]
+fn a_fault_is_not_postponed_until_a_write() {
+    // For a second after its restart, s1 refuses writes.
+    for result in pause_after_restart(
+        "sleep 0.1; echo s1",
+        "",
+        "(sleep 1; redis-cli config set maxmemory 0) & set -- --maxmemory 1",
+        "write",
+        "405ms",
+    ) {
+        let fault = &result["faults"][1];
+        assert_eq!(fault["bit"], false);
+        assert!(
+            fault.to_string().contains("cannot tell whether it led"),
+            "{fault}"
+        );
+    }
+}
+
+#[apply(slow!)]
+fn a_probe_that_delays_its_fault_is_reported() {
+    let results = pause_after_restart("sleep 2.5; echo s2", "", ":", "write", "1s");
+    let is_reported = results.map(|it| {
+        it["faults"]
+            .to_string()
+            .contains("delayed the schedule by 2.5")
+    });
+    // The plain leader is tracked in the background.
+    assert_eq!(is_reported, [false, true, true]);
 }

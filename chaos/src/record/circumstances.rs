@@ -28,6 +28,8 @@ pub struct Circumstances {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub presumed_leaders: Vec<PresumedLeader>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub probe_delays: Vec<ProbeDelay>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<Removal>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub thread_holds: Vec<ThreadHold>,
@@ -46,6 +48,14 @@ pub struct Circumstances {
     /// Whether it was `fail_fast` that interrupted the run.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub failed_fast: bool,
+}
+
+/// A delay of the schedule by the probe that looked for a fault's target.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProbeDelay {
+    pub fault: String,
+    pub firing: u32,
+    pub delay_us: u64,
 }
 
 /// A restarted server that an injection took for a leader, although it had not named itself.

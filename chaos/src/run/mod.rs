@@ -243,6 +243,7 @@ impl Run<'_> {
         let is_measured = !circumstances.cpu_waits.is_empty();
         (circumstances.cpu_waits).retain(|sample| sample.share() >= MIN_STORED_SHARE);
         circumstances.presumed_leaders = std::mem::take(&mut self.faults.presumed_leaders);
+        circumstances.probe_delays = std::mem::take(&mut self.faults.probe_delays);
         circumstances.fault_delay_us =
             (is_measured && self.fault_delay >= MIN_STORED_DELAY).then(|| micros(self.fault_delay));
         circumstances
@@ -357,8 +358,17 @@ impl Run<'_> {
                 self.before_injection(injection);
                 let fired = self.with_traffic(queue, heals_at, fire);
                 self.after_injection(injection, fired);
+                let next_due = queue.keys().next().map(|(at, _)| *at);
+                self.note_probe_delay(
+                    injection,
+                    now,
+                    (fired == Some(true)).then_some(planned),
+                    next_due,
+                );
                 let Some(fired) = fired else {
-                    queue.insert((now + RETRY_INTERVAL, Task::Inject(injection)), planned);
+                    // The tasks that a probe has held up come first.
+                    let retry_at = now + self.faults.probe_time + RETRY_INTERVAL;
+                    queue.insert((retry_at, Task::Inject(injection)), planned);
                     return Ok(());
                 };
                 if fired {

@@ -138,9 +138,9 @@ pub trait Backend {
         None
     }
 
-    /// Whether this leader has restarted, and only indirect evidence says that it leads again.
-    fn is_presumed_leader(&self, _server: &str) -> bool {
-        false
+    /// For a leader that has restarted and is only presumed to lead again, the time until which the votes for it were rejected.
+    fn presumed_leader_since(&self, _server: &str) -> Option<Duration> {
+        None
     }
 
     /// Advances the final polls of the `watch` workload, and returns whether some stream still needs one. `is_late` says

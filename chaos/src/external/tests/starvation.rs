@@ -7,7 +7,7 @@ use super::faults::kill;
 use super::recoveries::adds;
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::history::Line;
-use crate::record::CpuWait;
+use crate::record::{CpuWait, ProbeDelay};
 use crate::result::{Outcome, RunResult};
 use crate::system::Claim;
 use crate::workload::Model;
@@ -144,5 +144,23 @@ fn starvation_during_the_longest_outage_excuses_no_other() {
             outcome(&starved(run.clone(), ms, 90), "unavailable"),
             Some(expected)
         );
+    }
+}
+
+#[test]
+fn a_slow_probe_excuses_an_outage_but_no_loss() {
+    let mut outage = adds(1_000..3_000, 4_000);
+    outage.plan.expect.unavailable_max = Some(Duration::from_secs(1));
+    for (mut run, name, expected) in [
+        (outage, "unavailable", Outcome::Inconclusive),
+        (reads(Claim::Durable, "[1]"), "lost", Outcome::Violated),
+    ] {
+        assert_eq!(outcome(&run.check(), name), Some(Outcome::Violated));
+        run.circumstances.probe_delays = vec![ProbeDelay {
+            fault: "f1".into(),
+            firing: 1,
+            delay_us: 1_500_000,
+        }];
+        assert_eq!(outcome(&run.check(), name), Some(expected));
     }
 }

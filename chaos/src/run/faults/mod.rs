@@ -27,7 +27,7 @@ use rules::target_names;
 use super::{Progress, RESOLVE_TIMEOUT, Run, RunAbort};
 use crate::fault::{FaultEffect, FaultSpec};
 use crate::history::{ActionLine, FaultStep, HEAL, Line, Phase, micros};
-use crate::record::PresumedLeader;
+use crate::record::{PresumedLeader, ProbeDelay};
 use crate::schedule::{ResolveError, ResolvedTarget};
 use crate::under_test::{Action, NodeChange};
 
@@ -53,6 +53,7 @@ pub(super) struct ActiveFaults {
     /// Time that the latest injection spent on finding its target, which is not part of the fault's duration.
     pub probe_time: Duration,
     pub presumed_leaders: Vec<PresumedLeader>,
+    pub probe_delays: Vec<ProbeDelay>,
 }
 
 impl ActiveFaults {
@@ -75,6 +76,7 @@ impl Run<'_> {
     /// Injects a fault that is overdue by `late`. Returns whether it may need healing, or `None` to retry later because
     /// its selector does not resolve yet or another fault must come first.
     pub(super) fn inject(&mut self, injection: InjectionId, late: Duration) -> Option<bool> {
+        self.faults.probe_time = Duration::ZERO;
         let fault = &self.plan.faults[injection.fault];
         if self.abandon_if_thread_lost(injection) {
             return Some(false);
@@ -83,7 +85,7 @@ impl Run<'_> {
             return None;
         }
         let asked_at = self.backend.now();
-        let resolved = self.resolve_target(injection);
+        let resolved = self.resolve_target(injection, asked_at.saturating_sub(late));
         self.faults.probe_time = self.backend.now().saturating_sub(asked_at);
         if self.abandon_if_thread_lost(injection) {
             return Some(false);

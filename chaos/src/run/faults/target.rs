@@ -1,19 +1,25 @@
 //! Resolves the target of an injection against the current state of the cluster.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::InjectionId;
 use crate::fault::NodeSelector;
-use crate::record::PresumedLeader;
-use crate::run::Run;
+use crate::history::micros;
+use crate::record::{PresumedLeader, ProbeDelay};
+use crate::run::{RESOLVE_TIMEOUT, Run};
 use crate::schedule::{ResolveError, ResolvedTarget, injection_rng, resolve_in};
 use crate::under_test::ServerQuery;
 
+/// Any probe takes some time, so shorter delays count as part of the schedule.
+const MIN_PROBE_DELAY: Duration = Duration::from_millis(500);
+
 impl Run<'_> {
-    /// Also records the presumed leaders on which the target or the trigger rests.
+    /// Resolves a target that was `due` at this time. Also records the presumed leaders on which the target or the trigger rests.
     pub(super) fn resolve_target(
         &mut self,
         injection: InjectionId,
+        due: Duration,
     ) -> Result<ResolvedTarget, ResolveError> {
         let fault = &self.plan.faults[injection.fault];
         let mut rng = injection_rng(self.seed, &fault.id, injection.number);
@@ -46,7 +52,15 @@ impl Run<'_> {
         if needs_leader || fault.watches_by_leadership() {
             leaders.extend(view.leader);
         }
-        leaders.retain(|it| self.backend.is_presumed_leader(it));
+        leaders.retain(|it| self.backend.presumed_leader_since(it).is_some());
+        // The server may have led all along, and then only our doubt has moved the fault.
+        let was_in_doubt =
+            |server: &&String| self.backend.presumed_leader_since(server) > Some(due);
+        if let Some(server) = leaders.iter().find(was_in_doubt) {
+            return Err(ResolveError(format!(
+                "{server} had restarted, and the leader probe cannot tell whether it led when the fault was due; see \"Restarted leaders\" in topologies.md"
+            )));
+        }
         let presumed = leaders.into_iter().map(|server| PresumedLeader {
             fault: fault.id.clone(),
             firing: injection.number,
@@ -54,5 +68,32 @@ impl Run<'_> {
         });
         self.faults.presumed_leaders.extend(presumed);
         Ok(resolved)
+    }
+
+    /// Records it if the latest probe has held up the task that was `next_due`, or has made its own fault later than an election may.
+    /// `injected_for` is the planned time of that fault, if it was injected.
+    pub(in crate::run) fn note_probe_delay(
+        &mut self,
+        injection: InjectionId,
+        begun: Duration,
+        injected_for: Option<Duration>,
+        next_due: Option<Duration>,
+    ) {
+        let probe_time = self.faults.probe_time;
+        let overdue = |due| (begun + probe_time).saturating_sub(due);
+        let own = injected_for
+            .map(overdue)
+            .filter(|late| *late > RESOLVE_TIMEOUT);
+        let delay = own
+            .max(next_due.map(overdue))
+            .unwrap_or_default()
+            .min(probe_time);
+        if delay >= MIN_PROBE_DELAY {
+            self.faults.probe_delays.push(ProbeDelay {
+                fault: self.plan.faults[injection.fault].id.clone(),
+                firing: injection.number,
+                delay_us: micros(delay),
+            });
+        }
     }
 }

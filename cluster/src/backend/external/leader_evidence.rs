@@ -5,7 +5,8 @@
 //! has acknowledged a write since the restart, because that takes a live leader. Where no write can tell, it counts after a
 //! timeout. Neither is proof, so the history records that the server was presumed to lead.
 //!
-//! A fault waits for this evidence no longer than for any election. A longer delay would change what the plan tests.
+//! A fault that was due before this evidence is not injected into that server. The server may have led all along, and the wait
+//! would have changed what the plan tests, for example two crashes with no write in between.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -96,6 +97,8 @@ pub(super) struct LeaderEvidence {
     writes_by_key: BTreeMap<String, Writes>,
     /// The servers that were [`Trust::Presumed`] when a probe last named them.
     presumed: BTreeSet<String>,
+    /// The monotonic time at which each server was last named in vain.
+    rejected_at: BTreeMap<String, Duration>,
 }
 
 impl LeaderEvidence {
@@ -188,8 +191,9 @@ impl LeaderEvidence {
     /// The reason that the answer does not count.
     pub fn accept(&mut self, server: String, trust: Trust) -> Result<String, String> {
         if !trust.counts_votes() {
+            self.rejected_at.insert(server.clone(), monotonic());
             return Err(format!(
-                "the leader probe names {server}, which has restarted and has not named itself since"
+                "the leader probe names {server}, which has restarted and has not named itself since; see \"Restarted leaders\" in topologies.md"
             ));
         }
         match trust {
@@ -199,8 +203,10 @@ impl LeaderEvidence {
         Ok(server)
     }
 
-    pub fn is_presumed(&self, server: &str) -> bool {
-        self.presumed.contains(server)
+    /// For a presumed leader, the monotonic time until which it was rejected; zero if it never was.
+    pub fn presumed_since(&self, server: &str) -> Option<Duration> {
+        let rejected_at = self.rejected_at.get(server).copied().unwrap_or_default();
+        self.presumed.contains(server).then_some(rejected_at)
     }
 }
 

@@ -573,8 +573,9 @@ impl Backend for ExternalBackend {
         self.leader_tracker.as_ref()?.doubt.clone()
     }
 
-    fn is_presumed_leader(&self, server: &str) -> bool {
-        self.leader_evidence.is_presumed(server)
+    fn presumed_leader_since(&self, server: &str) -> Option<Duration> {
+        let since = self.leader_evidence.presumed_since(server)?;
+        Some(since.saturating_sub(self.ready?))
     }
 
     fn client_startup(&self) -> Duration {
