@@ -27,7 +27,7 @@ fn pause_after_restart(
     probe: &str,
     arguments: &str,
     on_restart: &str,
-    mix: &str,
+    writes_at: &str,
     at: &str,
 ) -> [Json; 3] {
     require(&[Need::Disks, Need::Program("redis-server")]);
@@ -37,7 +37,7 @@ fn pause_after_restart(
         "server",
         &format!(
             "#!/bin/sh\nif [ -e leader ]; then {on_restart}\nelse echo s1 >leader; fi\n\
-        exec redis-server --protected-mode no --hz 1 $@\n"
+        exec redis-server --protected-mode no --hz 1\n"
         ),
     );
     SCOPES.map(|(leader, target)| {
@@ -53,7 +53,9 @@ fn pause_after_restart(
             "plan.yaml",
             &format!(
                 "version: 1\nsystem: kv.yaml\nsettle: 1s\n\
-            traffic: [{{at: 0s, for: 3s, load: {{clients: 1, rate: 10/s, keys: 1, mix: {{{mix}: 1}}}}}}]\n\
+            traffic:\n\
+            - {{at: 0s, for: 3s, load: {{clients: 1, rate: 5/s, keys: 1, mix: {{read: 1}}}}}}\n\
+            - {{at: {writes_at}, for: 1s, load: {{clients: 1, rate: 10/s, keys: 1, mix: {{write: 1}}}}}}\n\
             faults:\n\
             - {{at: 400ms, kill: s1, restart_after: 10ms}}\n\
             - {{at: {at}, for: 100ms, pause: '{target}'}}\n"
@@ -79,7 +81,7 @@ fn a_restarted_leader_must_name_itself_if_leaders_do() {
             &format!("sleep 0.1; {probe}"),
             "{dir}",
             "sleep 0.3; rm leader",
-            "write",
+            "1300ms",
             "405ms",
         ) {
             let fault = &result["faults"][1];
@@ -95,13 +97,13 @@ fn a_restarted_leader_must_name_itself_if_leaders_do() {
 #[apply(slow!)]
 fn without_a_write_the_fault_waits_for_the_election() {
     let election = "(sleep 0.5; redis-cli set leader s2) &";
-    let ask = "redis-cli -h $1 get leader | grep . || echo s1";
+    let ask = "sleep 0.05; redis-cli -h $1 get leader | grep . || echo s1";
     // Only followers answer the first probe, and the second is not run per server.
     for (probe, arguments) in [
         (&*format!("({ask}) | grep -v $2"), "{s1.ip} {name}"),
         (ask, "{s1.ip}"),
     ] {
-        for result in pause_after_restart(probe, arguments, election, "read", "405ms") {
+        for result in pause_after_restart(probe, arguments, election, "2900ms", "405ms") {
             assert_eq!(result["faults"][1]["resolved"], json!(["s2"]), "{probe}");
             assert!(!has_caveat(&result), "{probe}");
         }
@@ -110,7 +112,7 @@ fn without_a_write_the_fault_waits_for_the_election() {
 
 #[apply(slow!)]
 fn a_server_that_is_still_named_is_presumed_to_lead_after_a_write() {
-    for result in pause_after_restart("echo s1", "", ":", "write", "2s") {
+    for result in pause_after_restart("echo s1", "", ":", "1300ms", "2s") {
         let fault = &result["faults"][1];
         assert_eq!(fault["resolved"], json!(["s1"]));
         assert!(has_caveat(&result), "{}", result["faults"]);
@@ -119,14 +121,7 @@ fn a_server_that_is_still_named_is_presumed_to_lead_after_a_write() {
 
 #[apply(slow!)]
 fn a_fault_is_not_postponed_until_a_write() {
-    // For a second after its restart, s1 refuses writes.
-    for result in pause_after_restart(
-        "sleep 0.1; echo s1",
-        "",
-        "(sleep 1; redis-cli config set maxmemory 0) & set -- --maxmemory 1",
-        "write",
-        "405ms",
-    ) {
+    for result in pause_after_restart("echo s1", "", ":", "1300ms", "405ms") {
         let fault = &result["faults"][1];
         assert_eq!(fault["bit"], false);
         assert!(
@@ -138,12 +133,15 @@ fn a_fault_is_not_postponed_until_a_write() {
 
 #[apply(slow!)]
 fn a_probe_that_delays_its_fault_is_reported() {
-    let results = pause_after_restart("sleep 2.5; echo s2", "", ":", "write", "1s");
-    let is_reported = results.map(|it| {
-        it["faults"]
-            .to_string()
-            .contains("delayed the schedule by 2.5")
-    });
-    // The plain leader is tracked in the background.
-    assert_eq!(is_reported, [false, true, true]);
+    let results = pause_after_restart("sleep 0.5; echo s2", "", ":", "1300ms", "1s");
+    for (part, text) in [
+        ("faults", "delayed by its probe for 5"),
+        ("checks", "later traffic began before it"),
+    ] {
+        let is_reported = results
+            .each_ref()
+            .map(|it| it[part].to_string().contains(text));
+        // The plain leader is tracked in the background.
+        assert_eq!(is_reported, [false, true, true], "{text}");
+    }
 }

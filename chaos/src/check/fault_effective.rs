@@ -13,7 +13,7 @@ use paxosctl_text::count;
 use super::fault_impact::{
     hit_only_idle_links, is_port_fault, killed_only_starting, why_ineffective,
 };
-use super::{CheckBase, FaultImpact, Findings};
+use super::{CheckBase, FaultImpact, Findings, probe_delays};
 use crate::history::Injection;
 use crate::result::CheckResult;
 
@@ -63,7 +63,8 @@ pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
             }
             let problem = match injected {
                 None => Some("it never fired".to_string()),
-                Some(injection) => why_ineffective(base, injection, impact),
+                Some(injection) => why_ineffective(base, injection, impact)
+                    .or_else(|| probe_delays::reordering(base, injection)),
             };
             let problem = problem.map(|problem| {
                 let label = if fault.times > 1 {

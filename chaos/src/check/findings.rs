@@ -6,7 +6,8 @@ use paxosctl_judge::workloads::{self, Amount, Verdict};
 
 use super::CheckBase;
 use super::extent::{Extent, faults_between};
-use super::starvation;
+use super::{probe_delays, starvation};
+use crate::check_spec::{CheckSpec, Timing};
 use crate::result::{CheckResult, InconclusiveCause, Outcome, Violation};
 
 /// Number of reasons that the evidence of an inconclusive check lists.
@@ -106,16 +107,21 @@ impl<'c> Findings<'c> {
         self.inner.undecided(reason);
     }
 
-    /// Whether starvation explains that this period exceeded its limit. If so, the check can no longer pass.
-    pub fn excuse_starved(&mut self, period_us: (u64, u64), limit_us: u64) -> bool {
-        let is_expected = self.base.plan.expect.accepts(self.inner.property);
-        let Some(lost) =
-            starvation::within(self.base, period_us, limit_us).filter(|_| !is_expected)
-        else {
+    /// Whether starvation or a slow probe explains that this period exceeded its limit. If so, the check can no longer pass.
+    pub fn excuse_delay(&mut self, period_us: (u64, u64), limit_us: u64) -> bool {
+        if self.base.plan.expect.accepts(self.inner.property) {
+            return false;
+        }
+        let problem = format!("the limit of {} was missed", paxosctl_text::time(limit_us));
+        let is_outage = CheckSpec::timed_by(Timing::Outage).any(|it| it == self.inner.property);
+        if is_outage && let Some(cause) = probe_delays::disturbance(self.base, period_us.1) {
+            self.inner.undecided(format!("{problem}, but {cause}"));
+            return true;
+        }
+        let Some(lost) = starvation::within(self.base, period_us, limit_us) else {
             return false;
         };
         if self.cause.replace(InconclusiveCause::Starved).is_none() {
-            let problem = format!("the limit of {} was missed", paxosctl_text::time(limit_us));
             self.inner.undecided(starvation::describe(&problem, &lost));
         }
         true

@@ -286,7 +286,7 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
                 let to_us = recovery
                     .took_us
                     .map_or(last_us, |took_us| required_from_us + took_us);
-                if findings.excuse_starved((required_from_us, to_us), limit_us) {
+                if findings.excuse_delay((required_from_us, to_us), limit_us) {
                     continue;
                 }
                 // The fault that the system did not recover from has ended, but belongs to the damage.

@@ -26,7 +26,7 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
         timestamp(gap.from_us)
     );
     let mut outages = base.gaps.longer_than(limit_us);
-    outages.retain(|it| !findings.excuse_starved((it.from_us, it.to_us), limit_us));
+    outages.retain(|it| !findings.excuse_delay((it.from_us, it.to_us), limit_us));
     let is_explained = |gap: &mut Gap| {
         base.without_refusals(*gap)
             .iter()

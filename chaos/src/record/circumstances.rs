@@ -55,7 +55,12 @@ pub struct Circumstances {
 pub struct ProbeDelay {
     pub fault: String,
     pub firing: u32,
+    pub at_us: u64,
     pub delay_us: u64,
+    /// Whether traffic that was planned after the fault became due meanwhile.
+    pub is_overtaken: bool,
+    /// Whether the probe held up another step, or moved the fault's heal close to one.
+    pub meets_other_steps: bool,
 }
 
 /// A restarted server that an injection took for a leader, although it had not named itself.

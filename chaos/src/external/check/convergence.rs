@@ -107,7 +107,7 @@ fn check_rejoins(context: &Context, limit_us: u64, findings: &mut Findings) {
             removal.to_us.unwrap_or(phase_us(Phase::Drain)),
         );
         if to_us.saturating_sub(from_us) >= limit_us
-            && !findings.excuse_starved((from_us, to_us), limit_us)
+            && !findings.excuse_delay((from_us, to_us), limit_us)
         {
             let message = format!(
                 "{server} was added again, but was not ready within {}",

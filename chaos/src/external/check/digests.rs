@@ -160,7 +160,7 @@ fn limit_us(context: &Context) -> u64 {
 /// Reports digests that became equal, but only after `converged_within`.
 fn report_late(context: &Context, shard: &ShardDigests, findings: &mut Findings) {
     let healed_us = context.history.phase(Phase::Drain).unwrap_or(0);
-    if !findings.excuse_starved((healed_us, shard.since_us), limit_us(context)) {
+    if !findings.excuse_delay((healed_us, shard.since_us), limit_us(context)) {
         let (took, limit) = (
             time(shard.since_us.saturating_sub(healed_us)),
             time(limit_us(context)),

@@ -256,7 +256,7 @@ impl<'a> KeyAvailability<'a> {
         // A transaction may have failed because of another of its keys.
         let single = (self.outside_faults(outage.failures)).filter(|write| !write.key.is_null());
         if single.count() >= MIN_CONCLUSIVE && outage.start_us() - from_us <= limit_us {
-            if findings.excuse_starved((from_us, outage.end_us()), limit_us) {
+            if findings.excuse_delay((from_us, outage.end_us()), limit_us) {
                 return;
             }
             findings.extent.add(None, Some((from_us, outage.end_us())));

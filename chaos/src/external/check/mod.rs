@@ -18,7 +18,6 @@ mod fault_impact;
 mod ignored_keys;
 mod key_outages;
 mod loss;
-mod probe_delays;
 mod reads_observed;
 mod rows;
 mod sidecar_exits;
@@ -62,7 +61,7 @@ pub fn judge_context(context: &Context) -> RunResult {
         let keys = KeyAvailability::new(context);
         checks.extend(liveness_checks(context, &keys));
         sidecar_exits::withdraw_violations(context, &mut checks);
-        probe_delays::withdraw_violations(context, &mut checks);
+        check::probe_delays::withdraw_violations(context, &mut checks);
         digests::mention_divergence(context, &mut checks);
         if checks.iter().all(|it| it.outcome != Outcome::Violated) {
             client_outages::qualify(context, &mut checks);
@@ -80,7 +79,7 @@ pub fn judge_context(context: &Context) -> RunResult {
     let mut faults = check::fault_rows(context, context);
     storage::annotate(context, &mut faults);
     clock_skew::annotate(context, &mut faults);
-    probe_delays::annotate(context, &mut faults);
+    check::probe_delays::annotate(context, &mut faults);
     rows::mark_presumed_leaders(context, &mut faults);
     let mut result = RunResult {
         replicas: rows::servers(context),

@@ -115,7 +115,7 @@ pub(super) fn refine_recovered(context: &Context, check: CheckResult) -> CheckRe
         return check;
     }
     let mut findings = Findings::new(context, "recovered");
-    if findings.excuse_starved((from_us, to_us), limit_us) {
+    if findings.excuse_delay((from_us, to_us), limit_us) {
         return findings.finish(1, String::new());
     }
     let heals = context.injections.iter().filter_map(Injection::healed_us);

@@ -148,18 +148,41 @@ fn starvation_during_the_longest_outage_excuses_no_other() {
 }
 
 #[test]
-fn a_slow_probe_excuses_an_outage_but_no_loss() {
+fn a_slow_probe_excuses_a_later_outage_but_no_loss() {
     let mut outage = adds(1_000..3_000, 4_000);
     outage.plan.expect.unavailable_max = Some(Duration::from_secs(1));
-    for (mut run, name, expected) in [
-        (outage, "unavailable", Outcome::Inconclusive),
-        (reads(Claim::Durable, "[1]"), "lost", Outcome::Violated),
+    for (mut run, at_us, meets_other_steps, name, expected) in [
+        (
+            outage.clone(),
+            900_000,
+            true,
+            "unavailable",
+            Outcome::Inconclusive,
+        ),
+        (
+            outage.clone(),
+            900_000,
+            false,
+            "unavailable",
+            Outcome::Violated,
+        ),
+        (outage, 3_500_000, true, "unavailable", Outcome::Violated),
+        (
+            reads(Claim::Durable, "[1]"),
+            0,
+            true,
+            "lost",
+            Outcome::Violated,
+        ),
     ] {
         assert_eq!(outcome(&run.check(), name), Some(Outcome::Violated));
         run.circumstances.probe_delays = vec![ProbeDelay {
             fault: "f1".into(),
             firing: 1,
+            at_us,
             delay_us: 1_500_000,
+            is_overtaken: false,
+            meets_other_steps,
         }];
         assert_eq!(outcome(&run.check(), name), Some(expected));
     }

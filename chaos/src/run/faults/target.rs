@@ -7,12 +7,12 @@ use super::InjectionId;
 use crate::fault::NodeSelector;
 use crate::history::micros;
 use crate::record::{PresumedLeader, ProbeDelay};
-use crate::run::{RESOLVE_TIMEOUT, Run};
+use crate::run::{Run, TaskQueue};
 use crate::schedule::{ResolveError, ResolvedTarget, injection_rng, resolve_in};
 use crate::under_test::ServerQuery;
 
 /// Any probe takes some time, so shorter delays count as part of the schedule.
-const MIN_PROBE_DELAY: Duration = Duration::from_millis(500);
+const MIN_PROBE_DELAY: Duration = Duration::from_millis(100);
 
 impl Run<'_> {
     /// Resolves a target that was `due` at this time. Also records the presumed leaders on which the target or the trigger rests.
@@ -70,30 +70,33 @@ impl Run<'_> {
         Ok(resolved)
     }
 
-    /// Records it if the latest probe has held up the task that was `next_due`, or has made its own fault later than an election may.
-    /// `injected_for` is the planned time of that fault, if it was injected.
+    /// Records the latest probe, which was `begun` at this time, if it was slow. Without it, the fault would have healed at `heals_at`.
     pub(in crate::run) fn note_probe_delay(
         &mut self,
         injection: InjectionId,
         begun: Duration,
-        injected_for: Option<Duration>,
-        next_due: Option<Duration>,
+        heals_at: Option<Duration>,
+        queue: &TaskQueue,
     ) {
-        let probe_time = self.faults.probe_time;
-        let overdue = |due| (begun + probe_time).saturating_sub(due);
-        let own = injected_for
-            .map(overdue)
-            .filter(|late| *late > RESOLVE_TIMEOUT);
-        let delay = own
-            .max(next_due.map(overdue))
-            .unwrap_or_default()
-            .min(probe_time);
-        if delay >= MIN_PROBE_DELAY {
-            self.faults.probe_delays.push(ProbeDelay {
-                fault: self.plan.faults[injection.fault].id.clone(),
-                firing: injection.number,
-                delay_us: micros(delay),
-            });
+        let delay = self.faults.probe_time;
+        if delay < MIN_PROBE_DELAY {
+            return;
         }
+        let ended = begun + delay;
+        // The recovery moves with the heal, so a step shortly after the late heal is affected too.
+        let healed = heals_at.unwrap_or(begun);
+        let is_affected = |at: &Duration| *at < ended || (healed..healed + 2 * delay).contains(at);
+        self.faults.probe_delays.push(ProbeDelay {
+            fault: self.plan.faults[injection.fault].id.clone(),
+            firing: injection.number,
+            at_us: micros(begun),
+            delay_us: micros(delay),
+            is_overtaken: self
+                .plan
+                .traffic
+                .iter()
+                .any(|it| begun < it.at && it.at < ended),
+            meets_other_steps: queue.keys().any(|(at, _)| is_affected(at)),
+        });
     }
 }
