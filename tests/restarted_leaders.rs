@@ -133,15 +133,18 @@ fn a_fault_is_not_postponed_until_a_write() {
 
 #[apply(slow!)]
 fn a_probe_that_delays_its_fault_is_reported() {
-    let results = pause_after_restart("sleep 0.5; echo s2", "", ":", "1300ms", "1s");
-    for (part, text) in [
-        ("faults", "delayed by its probe for 5"),
-        ("checks", "later traffic began before it"),
-    ] {
-        let is_reported = results
-            .each_ref()
-            .map(|it| it[part].to_string().contains(text));
-        // The plain leader is tracked in the background.
-        assert_eq!(is_reported, [false, true, true], "{text}");
+    // The probe delays the fault past the beginning of the writes, or past their end.
+    for at in ["1s", "2s"] {
+        let results = pause_after_restart("sleep 0.5; echo s2", "", ":", "1300ms", at);
+        for (part, text) in [
+            ("faults", "delayed by its probe for 5"),
+            ("checks", "other traffic than planned"),
+        ] {
+            let is_reported = results
+                .each_ref()
+                .map(|it| it[part].to_string().contains(text));
+            // The plain leader is tracked in the background.
+            assert_eq!(is_reported, [false, true, true], "{at}: {text}");
+        }
     }
 }

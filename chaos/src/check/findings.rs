@@ -114,7 +114,7 @@ impl<'c> Findings<'c> {
         }
         let problem = format!("the limit of {} was missed", paxosctl_text::time(limit_us));
         let is_outage = CheckSpec::timed_by(Timing::Outage).any(|it| it == self.inner.property);
-        if is_outage && let Some(cause) = probe_delays::disturbance(self.base, period_us.1) {
+        if is_outage && let Some(cause) = probe_delays::disturbance(self.base, period_us) {
             self.inner.undecided(format!("{problem}, but {cause}"));
             return true;
         }

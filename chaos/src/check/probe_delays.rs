@@ -20,29 +20,31 @@ fn describe(delay: &ProbeDelay) -> String {
     )
 }
 
-/// Describes the first change of the schedule before this time.
-pub(super) fn disturbance(base: &CheckBase, before_us: u64) -> Option<String> {
+/// Describes the first change of the schedule that may have affected this period.
+pub(super) fn disturbance(base: &CheckBase, (from_us, to_us): (u64, u64)) -> Option<String> {
     let mut delays = base.circumstances.probe_delays.iter();
     delays
-        .find(|it| it.at_us < before_us && (it.is_overtaken || it.meets_other_steps))
+        .find(|it| {
+            it.at_us < to_us && from_us <= it.until_us && (it.is_overtaken || it.meets_other_steps)
+        })
         .map(describe)
 }
 
-/// The problem of an injection that came after traffic which it was planned to precede.
+/// The problem of an injection that was delayed past the beginning or the end of some traffic.
 pub(super) fn reordering(base: &CheckBase, injection: &Injection) -> Option<String> {
     let mut delays = base.circumstances.probe_delays.iter();
     let delay = delays.find(|it| {
         it.is_overtaken && it.fault == injection.fault && it.firing == injection.number
     })?;
     Some(format!(
-        "later traffic began before it, because {}",
+        "it met other traffic than planned, because {}",
         describe(delay)
     ))
 }
 
 /// Withdraws the violations of limits on the whole run. Outages are excused one by one, where they are found.
 pub(crate) fn withdraw_violations(base: &CheckBase, checks: &mut [CheckResult]) {
-    let Some(cause) = disturbance(base, u64::MAX) else {
+    let Some(cause) = disturbance(base, (0, u64::MAX)) else {
         return;
     };
     for check in checks {

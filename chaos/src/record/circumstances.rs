@@ -57,7 +57,9 @@ pub struct ProbeDelay {
     pub firing: u32,
     pub at_us: u64,
     pub delay_us: u64,
-    /// Whether traffic that was planned after the fault became due meanwhile.
+    /// The time by which the delayed faults have healed, with a margin for their recovery.
+    pub until_us: u64,
+    /// Whether traffic was planned to begin or end meanwhile.
     pub is_overtaken: bool,
     /// Whether the probe held up another step, or moved the fault's heal close to one.
     pub meets_other_steps: bool,

@@ -148,7 +148,7 @@ fn starvation_during_the_longest_outage_excuses_no_other() {
 }
 
 #[test]
-fn a_slow_probe_excuses_a_later_outage_but_no_loss() {
+fn a_slow_probe_excuses_a_nearby_outage_but_no_loss() {
     let mut outage = adds(1_000..3_000, 4_000);
     outage.plan.expect.unavailable_max = Some(Duration::from_secs(1));
     for (mut run, at_us, meets_other_steps, name, expected) in [
@@ -166,6 +166,7 @@ fn a_slow_probe_excuses_a_later_outage_but_no_loss() {
             "unavailable",
             Outcome::Violated,
         ),
+        (outage.clone(), 0, true, "unavailable", Outcome::Violated),
         (outage, 3_500_000, true, "unavailable", Outcome::Violated),
         (
             reads(Claim::Durable, "[1]"),
@@ -180,7 +181,8 @@ fn a_slow_probe_excuses_a_later_outage_but_no_loss() {
             fault: "f1".into(),
             firing: 1,
             at_us,
-            delay_us: 1_500_000,
+            delay_us: 200_000,
+            until_us: at_us + 600_000,
             is_overtaken: false,
             meets_other_steps,
         }];

@@ -52,6 +52,8 @@ pub(super) struct ActiveFaults {
     reconfigs: PendingReconfigs,
     /// Time that the latest injection spent on finding its target, which is not part of the fault's duration.
     pub probe_time: Duration,
+    /// Time for which probes have held up the overdue steps, and which is not recorded yet.
+    probe_backlog: Duration,
     pub presumed_leaders: Vec<PresumedLeader>,
     pub probe_delays: Vec<ProbeDelay>,
 }

@@ -7,7 +7,7 @@ use super::InjectionId;
 use crate::fault::NodeSelector;
 use crate::history::micros;
 use crate::record::{PresumedLeader, ProbeDelay};
-use crate::run::{Run, TaskQueue};
+use crate::run::{Run, Task, TaskQueue};
 use crate::schedule::{ResolveError, ResolvedTarget, injection_rng, resolve_in};
 use crate::under_test::ServerQuery;
 
@@ -78,11 +78,26 @@ impl Run<'_> {
         heals_at: Option<Duration>,
         queue: &TaskQueue,
     ) {
-        let delay = self.faults.probe_time;
+        let probe_time = self.faults.probe_time;
+        let ended = begun + probe_time;
+        let held_up = queue.keys().take_while(|(at, _)| *at < ended);
+        // Fast probes add up for as long as some step is overdue.
+        self.faults.probe_backlog = match held_up.clone().next() {
+            Some((at, _)) => self.faults.probe_backlog + probe_time.min(ended - *at),
+            None => Duration::ZERO,
+        };
+        let delay = probe_time.max(self.faults.probe_backlog);
         if delay < MIN_PROBE_DELAY {
             return;
         }
-        let ended = begun + delay;
+        self.faults.probe_backlog = Duration::ZERO;
+        let longest_held_up = held_up
+            .filter_map(|(_, task)| match task {
+                Task::Inject(other) => self.plan.faults[other.fault].lasts,
+                Task::Heal(_) | Task::Traffic(_) => None,
+            })
+            .max();
+        let mut traffic_changes = self.plan.traffic.iter().flat_map(|it| [it.at, it.ends()]);
         // The recovery moves with the heal, so a step shortly after the late heal is affected too.
         let healed = heals_at.unwrap_or(begun);
         let is_affected = |at: &Duration| *at < ended || (healed..healed + 2 * delay).contains(at);
@@ -91,11 +106,8 @@ impl Run<'_> {
             firing: injection.number,
             at_us: micros(begun),
             delay_us: micros(delay),
-            is_overtaken: self
-                .plan
-                .traffic
-                .iter()
-                .any(|it| begun < it.at && it.at < ended),
+            until_us: micros(healed.max(ended + longest_held_up.unwrap_or_default()) + 2 * delay),
+            is_overtaken: traffic_changes.any(|at| begun < at && at < ended),
             meets_other_steps: queue.keys().any(|(at, _)| is_affected(at)),
         });
     }
