@@ -137,7 +137,7 @@ fn a_probe_that_delays_its_fault_is_reported() {
     for at in ["1s", "2s"] {
         let results = pause_after_restart("sleep 0.5; echo s2", "", ":", "1300ms", at);
         for (part, text) in [
-            ("faults", "delayed by its probe for 5"),
+            ("faults", "delayed by probes for 5"),
             ("checks", "other traffic than planned"),
         ] {
             let is_reported = results

@@ -7,6 +7,7 @@ mod holds;
 mod host;
 mod members;
 mod operator;
+mod probe_delays;
 mod removals;
 mod rules;
 mod stalls;
@@ -52,8 +53,8 @@ pub(super) struct ActiveFaults {
     reconfigs: PendingReconfigs,
     /// Time that the latest injection spent on finding its target, which is not part of the fault's duration.
     pub probe_time: Duration,
-    /// Time for which probes have held up the overdue steps, and which is not recorded yet.
-    probe_backlog: Duration,
+    /// The latest probes, if they have held up a step.
+    probe_chain: Option<probe_delays::ProbeChain>,
     pub presumed_leaders: Vec<PresumedLeader>,
     pub probe_delays: Vec<ProbeDelay>,
 }

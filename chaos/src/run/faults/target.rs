@@ -5,14 +5,10 @@ use std::time::Duration;
 
 use super::InjectionId;
 use crate::fault::NodeSelector;
-use crate::history::micros;
-use crate::record::{PresumedLeader, ProbeDelay};
-use crate::run::{Run, Task, TaskQueue};
+use crate::record::PresumedLeader;
+use crate::run::Run;
 use crate::schedule::{ResolveError, ResolvedTarget, injection_rng, resolve_in};
 use crate::under_test::ServerQuery;
-
-/// Any probe takes some time, so shorter delays count as part of the schedule.
-const MIN_PROBE_DELAY: Duration = Duration::from_millis(100);
 
 impl Run<'_> {
     /// Resolves a target that was `due` at this time. Also records the presumed leaders on which the target or the trigger rests.
@@ -68,47 +64,5 @@ impl Run<'_> {
         });
         self.faults.presumed_leaders.extend(presumed);
         Ok(resolved)
-    }
-
-    /// Records the latest probe, which was `begun` at this time, if it was slow. Without it, the fault would have healed at `heals_at`.
-    pub(in crate::run) fn note_probe_delay(
-        &mut self,
-        injection: InjectionId,
-        begun: Duration,
-        heals_at: Option<Duration>,
-        queue: &TaskQueue,
-    ) {
-        let probe_time = self.faults.probe_time;
-        let ended = begun + probe_time;
-        let held_up = queue.keys().take_while(|(at, _)| *at < ended);
-        // Fast probes add up for as long as some step is overdue.
-        self.faults.probe_backlog = match held_up.clone().next() {
-            Some((at, _)) => self.faults.probe_backlog + probe_time.min(ended - *at),
-            None => Duration::ZERO,
-        };
-        let delay = probe_time.max(self.faults.probe_backlog);
-        if delay < MIN_PROBE_DELAY {
-            return;
-        }
-        self.faults.probe_backlog = Duration::ZERO;
-        let longest_held_up = held_up
-            .filter_map(|(_, task)| match task {
-                Task::Inject(other) => self.plan.faults[other.fault].lasts,
-                Task::Heal(_) | Task::Traffic(_) => None,
-            })
-            .max();
-        let mut traffic_changes = self.plan.traffic.iter().flat_map(|it| [it.at, it.ends()]);
-        // The recovery moves with the heal, so a step shortly after the late heal is affected too.
-        let healed = heals_at.unwrap_or(begun);
-        let is_affected = |at: &Duration| *at < ended || (healed..healed + 2 * delay).contains(at);
-        self.faults.probe_delays.push(ProbeDelay {
-            fault: self.plan.faults[injection.fault].id.clone(),
-            firing: injection.number,
-            at_us: micros(begun),
-            delay_us: micros(delay),
-            until_us: micros(healed.max(ended + longest_held_up.unwrap_or_default()) + 2 * delay),
-            is_overtaken: traffic_changes.any(|at| begun < at && at < ended),
-            meets_other_steps: queue.keys().any(|(at, _)| is_affected(at)),
-        });
     }
 }
