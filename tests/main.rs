@@ -59,6 +59,7 @@ mod overlapping_faults;
 mod permissions;
 mod plans;
 mod planted_store;
+mod probe_delays;
 mod processes;
 mod public_api;
 mod published_ports;

@@ -15,7 +15,7 @@ use crate::result::{CheckResult, FaultRow, Outcome};
 
 fn describe(delay: &ProbeDelay) -> String {
     format!(
-        "the probe for the target of {} delayed the schedule by {}",
+        "probes, the last for {}, delayed the schedule by {}",
         sanitize(&delay.fault),
         time(delay.delay_us)
     )

@@ -1,0 +1,68 @@
+//! Verdicts of runs whose schedule a role's leader probe has delayed.
+
+use serde_json::Value as Json;
+
+use crate::harness::{Need, require};
+use crate::support::Workdir;
+
+/// Runs a plan on one Redis that takes a second to start. Returns the check of this name.
+fn check(probe_seconds: f64, plan: &str, name: &str) -> Json {
+    require(&[Need::Disks, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    workdir.write_script(
+        "probe",
+        &format!("#!/bin/sh\nsleep {probe_seconds}; echo s1\n"),
+    );
+    workdir.write_script(
+        "server",
+        "#!/bin/sh\nsleep 1; exec redis-server --protected-mode no --appendonly yes\n",
+    );
+    workdir.write_file(
+        "kv.yaml",
+        "version: 1\nservers: {start: ./server, ready: {tcp: 6379}}\nclients: {speaks: redis}\n\
+        workloads: [set]\nroles: {data: {count: 1, leader: {run: ./probe}}}\n",
+    );
+    workdir.write_file("plan.yaml", &format!("version: 1\nsystem: kv.yaml\n{plan}"));
+    let arguments = "run plan.yaml --sim --seed=1 --no-shrink --report=json";
+    let output = workdir.run(&Vec::from_iter(arguments.split(' ')));
+    let result: Json = serde_json::from_str(&output.stdout).expect(&output.stderr);
+    let mut checks = result["checks"].as_array().unwrap().iter();
+    checks
+        .find(|it| it["property"] == name)
+        .expect(name)
+        .clone()
+}
+
+#[apply(slow!)]
+fn the_delays_of_consecutive_probes_add_up() {
+    for (faults, expected) in [(1, "holds"), (2, "inconclusive")] {
+        let plan = format!(
+            "traffic: [{{at: 0s, for: 550ms, load: {{clients: 1, rate: 10/s}}}}, {{at: 0s, for: 2s, load: {{clients: 1, rate: 10/s}}}}]\n\
+            faults:\n{}",
+            "- {at: 500ms, for: 1ms, pause: leader of data}\n".repeat(faults)
+        );
+        let check = check(0.07, &plan, "faults-bit");
+        assert_eq!(check["outcome"], expected, "{check}");
+        assert_eq!(check.to_string().contains("other traffic"), faults > 1);
+    }
+}
+
+#[apply(slow!)]
+fn a_delayed_restart_excuses_only_the_load_that_it_meets() {
+    // The server is ready at 1.8 s instead of 1.6 s. In the second plan, only the last kill fails operations.
+    for (load_at, more, expected) in [
+        ("1700ms", "", "inconclusive"),
+        (
+            "3s",
+            "- {at: 3200ms, kill: s1, restart_after: 10ms}",
+            "violated",
+        ),
+    ] {
+        let plan = format!(
+            "traffic: [{{at: {load_at}, for: 2s, load: {{clients: 1, rate: 30/s}}}}]\nexpect: {{acked: 100%}}\n\
+            faults:\n- {{at: 500ms, kill: leader of data, restart_after: 100ms}}\n{more}"
+        );
+        let check = check(0.2, &plan, "acked");
+        assert_eq!(check["outcome"], expected, "{check}");
+    }
+}
