@@ -7,11 +7,12 @@ use std::process::ChildStdin;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use paxosctl::process::Identity;
 use serde_json::Value;
 
 use crate::support::live_cluster::{LiveCluster, count_events, events, send_message};
-use crate::support::{Workdir, assert_no_processes, corrupt_segment, wait_for_exit, wait_until};
+use crate::support::{
+    Workdir, assert_no_processes, corrupt_segment, is_alive, wait_for_exit, wait_until,
+};
 
 const PLAN: &str = "\
 version: 1
@@ -64,11 +65,6 @@ fn kill_server(workdir: &Workdir, server: &str) {
     let pid = node["pid"].as_u64().expect("a pid") as i32;
     kill(Pid::from_raw(pid), Signal::SIGKILL).expect("it runs");
     wait_until("it is gone", || (!is_alive(pid as u32)).then_some(()));
-}
-
-/// Whether the process is running. A zombie is not.
-fn is_alive(pid: u32) -> bool {
-    Identity::from_pid(pid).is_some_and(|process| process.is_alive())
 }
 
 /// Sends a message and waits until the client has `number` acknowledgements.

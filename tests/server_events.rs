@@ -32,9 +32,7 @@ fn plan(workdir: &Workdir, name: &str, seconds: u32, more: &str) {
 }
 
 fn run(workdir: &Workdir, arguments: &str, code: i32) -> Json {
-    let arguments = format!("run --sim --no-shrink --report=json {arguments}");
-    let out = workdir.run(&Vec::from_iter(arguments.split(' ')));
-    serde_json::from_str(&out.expect_code(code).stdout).expect("JSON")
+    workdir.simulate(arguments).expect_code(code).json()
 }
 
 #[apply(slow!)]

@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use crate::harness::{Need, ROLE_FLAG, require};
 use crate::support::hosts::{ROLE_ARG, role_arg};
-use crate::support::{Output, Workdir, spawn_until_stderr, wait_for_exit, wait_until};
+use crate::support::{Output, Workdir, is_alive, spawn_until_stderr, wait_for_exit, wait_until};
 
 /// An in-memory HTTP key-value server. Counts its starts in a file, and prints the count with its address.
 #[apply(role!)]
@@ -164,14 +164,9 @@ fn processes(workdir: &Workdir) -> Vec<u32> {
         .collect()
 }
 
-fn is_alive(pid: &u32) -> bool {
-    // A zombie that another parent has yet to reap counts as dead.
-    fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| !line.is_empty())
-}
-
 #[track_caller]
 fn assert_cleaned_up(workdir: &Workdir, processes: &[u32]) {
-    let alive: Vec<&u32> = processes.iter().filter(|pid| is_alive(pid)).collect();
+    let alive: Vec<&u32> = processes.iter().filter(|pid| is_alive(**pid)).collect();
     assert_eq!(alive, Vec::<&u32>::new());
     assert_eq!(state(workdir), None);
     assert!(!socket(workdir).exists());
@@ -269,7 +264,7 @@ fn killing_the_supervisor_leaves_nothing() {
     let before = processes(&workdir);
     kill(Pid::from_raw(before[0] as i32), Signal::SIGKILL).expect("it runs");
     wait_until("all ends with the keeper", || {
-        (!before.iter().any(is_alive)).then_some(())
+        (!before.iter().copied().any(is_alive)).then_some(())
     });
     let ps = workdir.run(&["ps"]);
     ps.expect_code(0);
@@ -287,7 +282,7 @@ fn killing_the_supervisor_leaves_nothing() {
     up(&workdir, &[]).expect_code(0);
     let second = processes(&workdir);
     kill(Pid::from_raw(second[0] as i32), Signal::SIGKILL).expect("it runs");
-    wait_until("the keeper ends", || (!is_alive(&second[0])).then_some(()));
+    wait_until("the keeper ends", || (!is_alive(second[0])).then_some(()));
     up(&workdir, &[]).expect_code(0);
     let third = processes(&workdir);
     // If a single host is killed, its server restarts in a new host.

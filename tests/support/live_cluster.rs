@@ -16,7 +16,7 @@ use paxosctl_node::wire::frame::{self, FrameDecoder};
 use paxosctl_node::wire::{ClientMessage, Hello, HelloResponse, Role, Secret, ServerMessage};
 use serde_json::Value;
 
-use super::{Workdir, wait_until};
+use super::{Workdir, is_alive, wait_until};
 
 /// Path of the cluster secret, relative to the working directory.
 const SECRET: &str = ".paxosctl/clusters/live/secret";
@@ -181,11 +181,7 @@ impl LiveNode {
         kill(pid, Signal::SIGKILL).expect("it runs");
         match &mut self.child {
             Some(child) => drop(child.wait().expect("a child")),
-            // A zombie that another parent has yet to reap counts as dead.
-            None => wait_until("the node is gone", || {
-                let line = fs::read(format!("/proc/{}/cmdline", self.pid)).unwrap_or_default();
-                line.is_empty().then_some(())
-            }),
+            None => wait_until("the node is gone", || (!is_alive(self.pid)).then_some(())),
         }
     }
 
@@ -208,7 +204,7 @@ impl LiveNode {
     }
 
     pub fn is_alive(&self) -> bool {
-        fs::read(format!("/proc/{}/cmdline", self.pid)).is_ok_and(|line| !line.is_empty())
+        is_alive(self.pid)
     }
 
     /// Peak resident memory, in MiB.

@@ -26,6 +26,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use paxosctl_hosts::process::Identity;
 
 use crate::harness::find_program;
 
@@ -88,6 +89,12 @@ impl Output {
             self.stderr
         );
         self
+    }
+
+    /// Parses stdout, and prints stderr if that is not JSON.
+    #[track_caller]
+    pub fn json(&self) -> serde_json::Value {
+        serde_json::from_str(&self.stdout).expect(&self.stderr)
     }
 }
 
@@ -179,6 +186,13 @@ impl Workdir {
         wait_for_exit(child)
     }
 
+    /// Simulates a plan, with the JSON report on stdout. Spaces separate the `arguments` of `run`.
+    #[track_caller]
+    pub fn simulate(&self, arguments: &str) -> Output {
+        let arguments = format!("run --sim --no-shrink --report=json {arguments}");
+        self.run(&Vec::from_iter(arguments.split(' ')))
+    }
+
     /// PIDs of all processes with this directory on their command line.
     pub fn processes(&self) -> Vec<u32> {
         processes_matching(&self.path().display().to_string())
@@ -230,6 +244,11 @@ pub fn wait_until<T>(description: &str, mut poll: impl FnMut() -> Option<T>) -> 
         // A poll may start a process or query a browser, so a long wait backs off.
         thread::sleep((waited / 10).clamp(Duration::from_millis(5), Duration::from_millis(50)));
     }
+}
+
+/// Whether a process still holds its files and ports. Its command line is no evidence, because the kernel empties that first.
+pub fn is_alive(pid: u32) -> bool {
+    Identity::from_pid(pid).is_some()
 }
 
 /// PIDs of the running processes whose command line contains `text`, excluding zombies.
