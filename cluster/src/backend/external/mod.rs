@@ -48,6 +48,7 @@ mod startup_progress;
 mod status;
 mod storage;
 mod triggers;
+mod under_test;
 mod watches;
 mod worker;
 
@@ -72,14 +73,9 @@ use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_engine::history::micros;
-use paxosctl_engine::plan::Watch;
-use paxosctl_engine::record::{Circumstances, CpuWait, Fact, Record, ShutdownCrash, SidecarState};
-use paxosctl_engine::under_test::{
-    Action, Backend, BackendError, Effect, HostFaultTables, Observation, Op, OperatorBackend,
-    Readiness, ScheduledOp, ServerQuery,
-};
+use paxosctl_engine::record::{Circumstances, Fact, Record, ShutdownCrash, SidecarState};
+use paxosctl_engine::under_test::{Backend, HostFaultTables, Observation, Readiness};
 use paxosctl_engine::workload::Model;
-use paxosctl_engine::workload::watch::LastAcks;
 use paxosctl_hosts::{Disk, Network, Recording};
 
 pub(crate) use super::common::final_read_ops::FinalReadOps;
@@ -402,198 +398,5 @@ impl ProcessMonitor for ExternalBackend {
         drop(fds);
         self.submit_due();
         self.pump();
-    }
-}
-
-impl Backend for ExternalBackend {
-    fn world(&self) -> paxosctl_engine::under_test::ExecutionMode {
-        crate::program::clock::execution_mode()
-    }
-
-    fn now(&self) -> Duration {
-        self.ready
-            .map_or(Duration::ZERO, |ready| monotonic().saturating_sub(ready))
-    }
-
-    fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
-        self.note_fault();
-        paxosctl_sim::guest::tick();
-        let changes = self.execute(action)?;
-        let clock_gaps = self.survey_changed_clocks(&changes);
-        Ok(Effect {
-            changes,
-            clock_gaps,
-        })
-    }
-
-    fn operator(&mut self) -> Option<&mut dyn OperatorBackend> {
-        Some(self)
-    }
-
-    fn poll_watches(&mut self, acks: &LastAcks, is_late: bool) -> bool {
-        self.advance_final_polls(acks, is_late)
-    }
-
-    fn failure(&self) -> Option<BackendError> {
-        self.refusals.refusal.clone().map(BackendError)
-    }
-
-    fn submit(&mut self, op: Op) {
-        match op {
-            Op::Join { client } => {
-                if let Err(error) = self.join(&client, 1) {
-                    self.inbox.push(not_started(&client, &error));
-                }
-            }
-            Op::Leave { client } => {
-                self.clients.retain(|worker| worker.client.name != client);
-            }
-            Op::Do {
-                id,
-                client,
-                operation,
-            } => {
-                if let Some(key) = &operation.key {
-                    self.reads.record_key(key);
-                }
-                match self.worker(&client) {
-                    Some(Worker {
-                        client,
-                        source: OpSource::Single(waiting),
-                        ..
-                    }) if !client.is_down => waiting.push_back((id, operation)),
-                    _ => self.inbox.push(Observation::Refused { id }),
-                }
-            }
-            Op::Load { name, load } => self.start_load(&name, &load),
-            Op::EndLoad { name } => self.end_load(name),
-            Op::Settle => {
-                self.allow_stalls(None);
-                for server in &mut self.servers {
-                    server.http_requests.begin_settling(self.settle_limit);
-                }
-                let servers = self.servers.iter();
-                let again = servers.map(|server| match &self.map.absent {
-                    absent if absent.is_empty() => Prober::new(server),
-                    absent if absent.contains(&server.name) => Prober::default(),
-                    // A probe of all servers would wait for the removed ones.
-                    _ => Prober::single_server(server, &self.map),
-                });
-                self.settling = Some(again.collect());
-            }
-            Op::ReadLogs => {
-                let probes = self.settling.iter().flatten().zip(&self.servers);
-                let unready = probes.filter(|(probe, _)| !probe.has_passed());
-                self.circumstances.unready = unready.map(|(_, it)| it.name.clone()).collect();
-                self.count_hits();
-                self.survey_initial_skews();
-                self.save_file_operations();
-                self.begin_final_reads();
-            }
-            // Only the chat has these operations.
-            Op::Say { .. } | Op::Read { .. } => {}
-        }
-    }
-
-    fn begin_meanwhile(&mut self, due: &mut dyn Iterator<Item = ScheduledOp>) {
-        self.background.open = due.collect();
-    }
-
-    fn end_meanwhile(&mut self) -> Vec<ScheduledOp> {
-        std::mem::take(&mut self.background).submitted
-    }
-
-    fn poll(&mut self, until: Duration) -> Vec<Observation> {
-        self.pump();
-        while self.inbox.is_empty() && !self.interrupt.is_set() {
-            let now = self.now();
-            if now >= until {
-                break;
-            }
-            self.wait(until - now);
-        }
-        if self.inbox.contains(&Observation::AllRead) {
-            self.finish_storage();
-            self.read_assertions();
-        }
-        if self.cpu.is_due() {
-            self.sample_cpu();
-        }
-        std::mem::take(&mut self.inbox)
-    }
-
-    fn circumstances(&mut self) -> Circumstances {
-        self.sample_cpu();
-        let since = self.ready.unwrap_or_default();
-        let recreations = self.map.creations.recreations(since);
-        if let Some(first) = recreations.first() {
-            crate::program::output::note(&format!("warning: {first}"));
-        }
-        Circumstances {
-            recreations,
-            events: self.take_events(),
-            cpu_waits: self.cpu.waits().to_vec(),
-            ..self.circumstances.clone()
-        }
-    }
-
-    fn cpu_waits(&self) -> &[CpuWait] {
-        self.cpu.waits()
-    }
-
-    fn has_printed(&mut self, server: &str, text: &str) -> bool {
-        self.is_triggered(server, text)
-    }
-
-    fn why_not_printed(&mut self, server: &str, text: &str) -> Option<String> {
-        Some(self.trigger_hint(server, text))
-    }
-
-    fn watch(&mut self, id: usize, watch: &Watch) {
-        self.arm(id, watch);
-    }
-
-    fn watch_fired_on(&mut self, id: usize) -> Option<String> {
-        self.fired_on(id)
-    }
-
-    fn why_watch_not_fired(&mut self, id: usize) -> Option<String> {
-        self.watch_hint(id)
-    }
-
-    fn end_watch(&mut self, id: usize) {
-        self.disarm(id);
-    }
-
-    fn has_lost_thread(&mut self, id: usize) -> bool {
-        self.failpoints.has_lost_thread(id, self.now_us())
-    }
-
-    fn why_no_leader(&self) -> Option<String> {
-        self.leader_tracker.as_ref()?.doubt.clone()
-    }
-
-    fn presumed_leader_since(&self, server: &str) -> Option<Duration> {
-        let since = self.leader_evidence.presumed_since(server)?;
-        Some(since.saturating_sub(self.ready?))
-    }
-
-    fn client_startup(&self) -> Duration {
-        self.client_startup
-    }
-
-    fn ahead(&mut self) -> Option<String> {
-        let servers: Vec<String> = self
-            .map
-            .layout
-            .client_servers()
-            .into_iter()
-            .cloned()
-            .collect();
-        self.most_advanced_of(&servers)
-    }
-
-    fn locate(&mut self, query: &ServerQuery) -> Result<String, String> {
-        self.find_server(query)
     }
 }
