@@ -55,15 +55,13 @@ fn pause_after_restart(
                 "version: 1\nsystem: kv.yaml\nsettle: 1s\n\
             traffic:\n\
             - {{at: 0s, for: 3s, load: {{clients: 1, rate: 5/s, keys: 1, mix: {{read: 1}}}}}}\n\
-            - {{at: {writes_at}, for: 1s, load: {{clients: 1, rate: 10/s, keys: 1, mix: {{write: 1}}}}}}\n\
+            - {{at: {writes_at}, for: 1s, load: {{clients: 2, rate: 10/s, keys: 1, mix: {{write: 1}}}}}}\n\
             faults:\n\
             - {{at: 400ms, kill: s1, restart_after: 10ms}}\n\
             - {{at: {at}, for: 100ms, pause: '{target}'}}\n"
             ),
         );
-        let arguments = "run plan.yaml --sim --seed=1 --no-shrink --report=json";
-        let output = workdir.run(&Vec::from_iter(arguments.split(' ')));
-        serde_json::from_str(&output.stdout).expect(&output.stderr)
+        workdir.simulate("plan.yaml --seed=1").json()
     })
 }
 
@@ -132,6 +130,17 @@ fn a_fault_is_not_postponed_until_a_write() {
 }
 
 #[apply(slow!)]
+fn an_answer_from_before_the_restart_is_discarded() {
+    // The probe's second run reads s1 before the kill, and prints it after s2 has acknowledged a write and s1 is ready.
+    let probe = "[ -e asked ] || { touch asked; exec echo s2; }\n\
+        leader=$(redis-cli -h $1 config get dbfilename | grep -x s2 || echo s1); sleep 1; echo $leader";
+    let follow = "sleep 0.4; exec redis-server --protected-mode no --dbfilename s2";
+    for result in pause_after_restart(probe, "{s1.ip}", follow, "0s", "1300ms") {
+        assert_eq!(result["faults"][1]["resolved"], json!(["s2"]));
+    }
+}
+
+#[apply(slow!)]
 fn a_probe_that_delays_its_fault_is_reported() {
     // The probe delays the fault past the beginning of the writes, or past their end.
     for at in ["1s", "2s"] {
@@ -146,5 +155,37 @@ fn a_probe_that_delays_its_fault_is_reported() {
             // The plain leader is tracked in the background.
             assert_eq!(is_reported, [false, true, true], "{at}: {text}");
         }
+    }
+}
+
+#[apply(slow!)]
+fn a_lone_server_leads_again_once_its_probe_names_it() {
+    require(&[Need::Disks, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    workdir.write_file(
+        "plan.yaml",
+        "version: 1\nsettle: 1s\n\
+        system: {servers: {start: ./server, count: 1, ready: {tcp: 6379}}, clients: {speaks: redis}, workloads: [set], leader: {run: './probe {dir}'}}\n\
+        traffic: [{at: 0s, for: 1s, load: {clients: 2, rate: 30/s}}]\n\
+        faults: [{at: 400ms, kill: s1, restart_after: 100ms}, {at: 405ms, for: 100ms, pause: leader}]\n",
+    );
+    // The first server names itself only before its restart. The second probe keeps running.
+    for (start, probe, code) in [
+        ("rm leader || echo s1 >leader", "cat $1/leader", 4),
+        (
+            "rm leader || echo s1 >leader",
+            "cat $1/leader && sleep 99",
+            4,
+        ),
+        ("echo s1 >leader", "cat $1/leader", 0),
+    ] {
+        workdir.write_script("probe", &format!("#!/bin/sh\n{probe}\n"));
+        workdir.write_script("server", &format!("#!/bin/sh\n{start}\nexec redis-server --protected-mode no --appendonly yes --appendfsync always\n"));
+        let result = workdir
+            .simulate("plan.yaml --seed=1")
+            .expect_code(code)
+            .json();
+        assert_eq!(result["faults"][1]["bit"], code == 0, "{start}, {probe}");
+        assert!(!has_caveat(&result), "{start}, {probe}");
     }
 }

@@ -82,9 +82,9 @@ impl ExternalBackend {
         }
     }
 
-    /// Declares that the cluster is operated by hand, so that finding its leader must not depend on traffic.
-    pub(crate) fn set_manual(&mut self) {
-        self.leader_evidence.is_manual = true;
+    /// Declares that the cluster is interactive, so that finding its leader must not depend on traffic.
+    pub(crate) fn set_interactive(&mut self) {
+        self.leader_evidence.is_interactive = true;
     }
 }
 
@@ -141,8 +141,11 @@ impl LeaderTracker {
         for query in &mut self.queries {
             let names_it = query.reported.as_ref() == Some(name);
             let is_in_flight = query.exec.is_some() && !query.has_printed;
+            // A slow query may have read its answer before the evidence, even if that came before the server was ready.
             let is_outdated = match is_new {
-                true => names_it || query.node == *name,
+                true => {
+                    names_it || query.node == *name || (is_in_flight && trust == Trust::Presumed)
+                }
                 false => trust.counts_votes() && (names_it || is_in_flight),
             };
             if is_outdated {

@@ -1,4 +1,4 @@
-//! Decides whether to believe a leader probe that names a server which has restarted.
+//! Decides whether to trust a leader probe that names a server which has restarted.
 //!
 //! Until their election timeout, followers still name a leader that has restarted, and a fault on the leader would hit a
 //! follower. The server's own vote settles the question. If a probe never yields such a vote, its answer counts once the system
@@ -44,7 +44,7 @@ fn is_authoritative(command: &Command) -> bool {
     matches!(program, Some("echo" | "printf")) || ProtocolSpec::from_command(command).is_some()
 }
 
-/// How far the votes for a server can be believed.
+/// How far the votes for a server can be trusted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Trust {
     Full,
@@ -87,8 +87,8 @@ impl Writes {
 
 #[derive(Debug, Default)]
 pub(super) struct LeaderEvidence {
-    /// Whether a leader is presumed at once. A cluster that is operated by hand may have no traffic.
-    pub is_manual: bool,
+    /// Whether a leader is presumed at once. An interactive cluster may have no traffic.
+    pub is_interactive: bool,
     /// The [`LeaderProbe::role`] of each probe to which a leader has named itself.
     self_voting: Vec<Option<String>>,
     /// The invocation time and key of each outstanding write, by id.
@@ -162,7 +162,7 @@ impl LeaderEvidence {
         let is_asked = probe.role.is_some() || map.layout.client_servers().contains(&&server.name);
         if is_asked && self.has_self_votes(probe) {
             Trust::NeedsSelfVote
-        } else if self.is_manual {
+        } else if self.is_interactive {
             Trust::Presumed
         } else {
             self.dependent_writes(probe, map)

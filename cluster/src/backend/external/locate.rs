@@ -23,14 +23,14 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 const MIN_GRACE: Duration = Duration::from_millis(500);
 
 /// The answers of one round of a probe.
-struct Ballot {
+struct ProbeRound {
     /// The leader according to each server that named one.
     votes: BTreeMap<String, String>,
     /// The reason that the last of the other servers named none.
     problem: Option<String>,
 }
 
-impl Ballot {
+impl ProbeRound {
     fn count(&self, server: &str) -> usize {
         self.votes.values().filter(|it| *it == server).count()
     }
@@ -133,7 +133,7 @@ impl ExternalBackend {
             Some(sandbox) => sandbox,
             None => Sandbox::start(PROBER, &self.map, &self.network).map_err(|e| e.to_string())?,
         };
-        let Ballot { votes, problem } =
+        let ProbeRound { votes, problem } =
             self.collect_votes(probe, &asked, &candidates, &mut sandbox);
         // A probe may keep running to print each change.
         sandbox.terminate(Signal::SIGKILL);
@@ -158,8 +158,8 @@ impl ExternalBackend {
         asked: &[&String],
         candidates: &BTreeMap<String, Trust>,
         sandbox: &mut Sandbox,
-    ) -> Ballot {
-        let mut ballot = Ballot {
+    ) -> ProbeRound {
+        let mut round = ProbeRound {
             votes: BTreeMap::new(),
             problem: None,
         };
@@ -167,7 +167,7 @@ impl ExternalBackend {
         for server in asked {
             match start(probe.command, probe.key, server, sandbox, &self.map) {
                 Ok(exec) => pending.push((*server, exec)),
-                Err(error) => ballot.problem = Some(error),
+                Err(error) => round.problem = Some(error),
             }
         }
         let begun = monotonic();
@@ -175,8 +175,8 @@ impl ExternalBackend {
         while !pending.is_empty() && !self.interrupt.is_set() {
             let has_majority = candidates
                 .keys()
-                .any(|it| 2 * ballot.count(it) > asked.len());
-            let silent_nominee = pending.iter().find(|(voter, _)| ballot.count(voter) > 0);
+                .any(|it| 2 * round.count(it) > asked.len());
+            let silent_nominee = pending.iter().find(|(voter, _)| round.count(voter) > 0);
             let deadline = match silent_nominee.map(|(voter, _)| candidates[*voter]) {
                 Some(Trust::NeedsSelfVote) => begun + PROBE_TIMEOUT,
                 // The round at startup shows whether leaders name themselves.
@@ -185,7 +185,7 @@ impl ExternalBackend {
                 _ => grace_end,
             };
             if monotonic() >= deadline {
-                ballot
+                round
                     .problem
                     .get_or_insert_with(|| "the leader probe named no server in time".into());
                 break;
@@ -197,19 +197,19 @@ impl ExternalBackend {
                     Some(Ok(leader))
                         if candidates.contains_key(&leader) && self.is_running(&leader) =>
                     {
-                        ballot.votes.insert(voter.clone(), leader);
+                        round.votes.insert(voter.clone(), leader);
                         grace_end = grace_end.min(monotonic() + MIN_GRACE.max(monotonic() - begun));
                     }
                     Some(Ok(other)) => {
-                        ballot.problem = Some(format!(
+                        round.problem = Some(format!(
                             "the leader probe named {other}, which is not one of its running servers"
                         ));
                     }
-                    Some(Err(reason)) => ballot.problem = Some(reason),
+                    Some(Err(reason)) => round.problem = Some(reason),
                 }
             }
         }
-        ballot
+        round
     }
 
     pub(super) fn is_running(&self, name: &str) -> bool {

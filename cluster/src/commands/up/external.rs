@@ -97,7 +97,7 @@ fn start(
         }
         _ => error.into(),
     })?;
-    cluster.set_manual();
+    cluster.set_interactive();
     clusters.write_disks(name, &state::StoredSystem::new(&description.name, servers))?;
     let leader = cluster.status().leader;
     let publisher = Publisher::start(&cluster, &request.publish)?;
