@@ -5,7 +5,7 @@ use serde_json::Value as Json;
 use crate::harness::{Need, require};
 use crate::support::Workdir;
 
-/// Runs a plan on one Redis that takes a second to start. Returns the check of this name.
+/// Runs a plan on a Redis that takes a second to start, and is alone unless the plan says otherwise. Returns the check of this name.
 fn check(probe_seconds: f64, plan: &str, name: &str) -> Json {
     require(&[Need::Disks, Need::Program("redis-server")]);
     let workdir = Workdir::new();
@@ -19,13 +19,11 @@ fn check(probe_seconds: f64, plan: &str, name: &str) -> Json {
     );
     workdir.write_file(
         "kv.yaml",
-        "version: 1\nservers: {start: ./server, ready: {tcp: 6379}}\nclients: {speaks: redis}\n\
+        "version: 1\nservers: {start: ./server, ready: {tcp: 6379}}\nclients: {speaks: redis, own: '{s1.ip}:6379'}\n\
         workloads: [set]\nroles: {data: {count: 1, leader: {run: ./probe}}}\n",
     );
     workdir.write_file("plan.yaml", &format!("version: 1\nsystem: kv.yaml\n{plan}"));
-    let arguments = "run plan.yaml --sim --seed=1 --no-shrink --report=json";
-    let output = workdir.run(&Vec::from_iter(arguments.split(' ')));
-    let result: Json = serde_json::from_str(&output.stdout).expect(&output.stderr);
+    let result = workdir.simulate("plan.yaml --seed=1").json();
     let mut checks = result["checks"].as_array().unwrap().iter();
     checks
         .find(|it| it["property"] == name)
@@ -65,4 +63,20 @@ fn a_delayed_restart_excuses_only_the_load_that_it_meets() {
         let check = check(0.2, &plan, "acked");
         assert_eq!(check["outcome"], expected, "{check}");
     }
+}
+
+#[apply(slow!)]
+fn a_random_faults_probe_puts_the_planned_fault_that_it_holds_up_in_doubt() {
+    // With this seed, the first random fault needs the leader. The pause of s5 then misses the short load.
+    let plan = "cluster: {roles: {data: 5}}\n\
+        traffic: [{at: 0s, for: 4s, load: {clients: 1, rate: 10/s}}, {at: 100ms, for: 300ms, load: {clients: 1, rate: 10/s}}]\n\
+        faults:\n\
+        - {at: 0s, for: 2500ms, random: {pick: [pause], every: 1s, lasts: 200ms}}\n\
+        - {at: 200ms, for: 50ms, pause: s5}";
+    let check = check(0.5, plan, "faults-bit");
+    assert_eq!(check["outcome"], "inconclusive", "{check}");
+    assert!(
+        check.to_string().contains("f2 (pause s5): it may have met"),
+        "{check}"
+    );
 }

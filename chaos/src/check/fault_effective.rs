@@ -23,8 +23,8 @@ const MIN_LINK_FAULTS_FOR_HIT: u64 = 4;
 /// The problem of a `random` block none of whose port faults had an effect. Its other faults must not hide a wrong port.
 fn missed_ports(base: &CheckBase, impact: &dyn FaultImpact, random: &str) -> Option<String> {
     let is_generated = |injection: &&Injection| {
-        let mut faults = base.plan.faults.iter();
-        faults.any(|fault| fault.id == injection.fault && fault.drawn_by.as_deref() == Some(random))
+        base.fault_of(injection)
+            .is_some_and(|it| it.drawn_by.as_deref() == Some(random))
     };
     let on_ports = base.injections.iter().filter(|one| is_port_fault(one));
     let problems = on_ports.filter(is_generated).map(|injection| {

@@ -371,7 +371,7 @@ pub(crate) fn rows(base: &CheckBase, impact: &dyn FaultImpact) -> Vec<FaultRow> 
     base.injections
         .iter()
         .map(|injection| {
-            let planned = base.plan.faults.iter().find(|f| f.id == injection.fault);
+            let planned = base.fault_of(injection);
             let reason = why_ineffective(base, injection, impact);
             let readiness = base.restart_readiness(injection);
             let mut resolved: Vec<String> = Vec::new();

@@ -34,7 +34,7 @@ pub(crate) use verdict::{STORAGE, decide_verdict, empty_result};
 use std::ops::Range;
 
 use crate::history::{Connectivity, Injection, RunRecord};
-use crate::plan::Plan;
+use crate::plan::{Fault, Plan};
 use crate::record::Circumstances;
 
 /// System-independent facts about a run, computed before its checks.
@@ -50,4 +50,11 @@ pub struct CheckBase<'a> {
     /// Noun and verb for a client request in messages, such as `message` and `sent`.
     pub(crate) request_noun: &'static str,
     pub(crate) request_verb: &'static str,
+}
+
+impl<'a> CheckBase<'a> {
+    /// The plan's fault that an injection belongs to.
+    fn fault_of(&self, injection: &Injection) -> Option<&'a Fault> {
+        self.plan.faults.iter().find(|it| it.id == injection.fault)
+    }
 }

@@ -81,8 +81,7 @@ impl CheckBase<'_> {
     /// Whether a trigger fired again so shortly before the end of the traffic that no acknowledgement could be expected
     /// afterwards, judging by the fault's other recoveries. A plan cannot prevent such a firing.
     pub(crate) fn is_late_firing(&self, injection: &Injection) -> bool {
-        let mut faults = self.plan.faults.iter();
-        let rearms = faults.any(|fault| fault.id == injection.fault && fault.rearms());
+        let rearms = self.fault_of(injection).is_some_and(|it| it.rearms());
         let is_unanswered = |at_us| self.gaps.next_ack_us(at_us).is_none();
         if !rearms || !injection.healed_us().is_some_and(is_unanswered) {
             return false;

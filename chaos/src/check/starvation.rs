@@ -57,9 +57,13 @@ pub(crate) fn withdraw(check: &mut CheckResult, outcome: Outcome, reason: String
     check.downgrade(outcome, reason);
 }
 
+/// The summary of a violated limit.
+pub(super) fn missed_limit(check: &CheckResult) -> &str {
+    (check.damage.as_ref()).map_or("a limit was missed", |damage| &damage.summary)
+}
+
 fn blame_machine(check: &mut CheckResult, lost: &CpuWait) {
-    let summary = check.damage.as_ref().map(|damage| damage.summary.as_str());
-    let reason = describe(summary.unwrap_or("a limit was missed"), lost);
+    let reason = describe(missed_limit(check), lost);
     withdraw(check, Outcome::Inconclusive, reason);
     check.cause = Some(InconclusiveCause::Starved);
 }

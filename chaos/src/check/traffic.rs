@@ -100,10 +100,11 @@ pub(crate) fn check(
 
 /// Whether a kept plan's own fault changed nothing. `faults-bit` reports that, and a second doubt would keep the run from being replaced.
 fn was_missed(base: &CheckBase, injection: &Injection) -> bool {
-    let mut faults = base.plan.faults.iter();
     base.plan.regression.is_some()
         && matches!(injection.breaks[..], [line] if line.changes.is_empty())
-        && faults.any(|it| it.id == injection.fault && it.drawn_by.is_none())
+        && base
+            .fault_of(injection)
+            .is_some_and(|it| it.drawn_by.is_none())
 }
 
 /// Whether the operations that a fault can harm come after it. A `reset` breaks an idle connection at its next message.

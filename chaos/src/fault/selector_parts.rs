@@ -37,6 +37,16 @@ impl Selector {
         self.parts().contains(&NodeSelector::Trigger)
     }
 
+    /// The parts that select leaders. If there are any, `followers` refers to them.
+    pub(crate) fn leaders(&self) -> Vec<NodeSelector> {
+        let mut parts = self.parts();
+        parts.retain(|nodes| match nodes {
+            NodeSelector::Role(role) => role.is_leader(),
+            nodes => *nodes == NodeSelector::Leader,
+        });
+        parts
+    }
+
     /// The node selectors that [`Selector::each_part`] visits.
     pub(crate) fn parts(&self) -> Vec<NodeSelector> {
         let mut parts = Vec::new();
@@ -59,10 +69,7 @@ impl FaultSpec {
         let parts = self.on.parts();
         let has_followers =
             parts.contains(&NodeSelector::Follower) || parts.contains(&NodeSelector::Followers);
-        let has_other_leader = parts
-            .iter()
-            .any(|it| matches!(it, NodeSelector::Role(role) if role.is_leader()));
-        parts.contains(&NodeSelector::Leader) || (has_followers && !has_other_leader)
+        parts.contains(&NodeSelector::Leader) || (has_followers && self.on.leaders().is_empty())
     }
 
     /// Whether the fault's selector has the name of a node that satisfies `predicate`.

@@ -50,19 +50,22 @@ pub struct Circumstances {
     pub failed_fast: bool,
 }
 
-/// A delay of the schedule by the probe that looked for a fault's target.
+/// An interval in which the schedule waited for one or more consecutive probes, each looking for a fault's target.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeDelay {
+    /// The fault of the last probe.
     pub fault: String,
     pub firing: u32,
-    pub at_us: u64,
+    pub from_us: u64,
+    pub to_us: u64,
+    /// The time that the probes took, without the actions between them.
     pub delay_us: u64,
-    /// The time by which the delayed faults have healed, with a margin for their recovery.
-    pub until_us: u64,
-    /// Whether traffic was planned to begin or end meanwhile.
-    pub is_overtaken: bool,
-    /// Whether the probe held up another step, or moved the fault's heal close to one.
-    pub meets_other_steps: bool,
+}
+
+impl ProbeDelay {
+    pub(crate) fn is_for(&self, fault: &str, firing: u32) -> bool {
+        self.fault == fault && self.firing == firing
+    }
 }
 
 /// A restarted server that an injection took for a leader, although it had not named itself.

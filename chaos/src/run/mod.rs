@@ -358,7 +358,7 @@ impl Run<'_> {
                 self.before_injection(injection);
                 let fired = self.with_traffic(queue, heals_at, fire);
                 self.after_injection(injection, fired);
-                self.note_probe_delay(injection, planned, now, heals_at, queue);
+                self.note_probe_delay(injection, planned, now, queue);
                 let Some(fired) = fired else {
                     // The tasks that a probe has held up come first.
                     let retry_at = now + self.faults.probe_time + RETRY_INTERVAL;

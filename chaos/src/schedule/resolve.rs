@@ -268,12 +268,8 @@ impl Resolver<'_> {
     /// `leader(k3) | followers` would cut a link between two shards.
     fn followers(&mut self) -> Result<Vec<String>, ResolveError> {
         let mut leaders = Vec::new();
-        for nodes in self.selector.parts() {
-            if nodes == NodeSelector::Leader
-                || matches!(&nodes, NodeSelector::Role(role) if role.is_leader())
-            {
-                leaders.extend(self.nodes(&nodes, &BTreeSet::new())?);
-            }
+        for nodes in self.selector.leaders() {
+            leaders.extend(self.nodes(&nodes, &BTreeSet::new())?);
         }
         if leaders.is_empty() {
             leaders.push(self.leader()?);

@@ -7,7 +7,7 @@ use super::faults::kill;
 use super::recoveries::adds;
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::history::Line;
-use crate::record::{CpuWait, ProbeDelay};
+use crate::record::CpuWait;
 use crate::result::{Outcome, RunResult};
 use crate::system::Claim;
 use crate::workload::Model;
@@ -144,48 +144,5 @@ fn starvation_during_the_longest_outage_excuses_no_other() {
             outcome(&starved(run.clone(), ms, 90), "unavailable"),
             Some(expected)
         );
-    }
-}
-
-#[test]
-fn a_slow_probe_excuses_a_nearby_outage_but_no_loss() {
-    let mut outage = adds(1_000..3_000, 4_000);
-    outage.plan.expect.unavailable_max = Some(Duration::from_secs(1));
-    for (mut run, at_us, meets_other_steps, name, expected) in [
-        (
-            outage.clone(),
-            900_000,
-            true,
-            "unavailable",
-            Outcome::Inconclusive,
-        ),
-        (
-            outage.clone(),
-            900_000,
-            false,
-            "unavailable",
-            Outcome::Violated,
-        ),
-        (outage.clone(), 0, true, "unavailable", Outcome::Violated),
-        (outage, 3_500_000, true, "unavailable", Outcome::Violated),
-        (
-            reads(Claim::Durable, "[1]"),
-            0,
-            true,
-            "lost",
-            Outcome::Violated,
-        ),
-    ] {
-        assert_eq!(outcome(&run.check(), name), Some(Outcome::Violated));
-        run.circumstances.probe_delays = vec![ProbeDelay {
-            fault: "f1".into(),
-            firing: 1,
-            at_us,
-            delay_us: 200_000,
-            until_us: at_us + 600_000,
-            is_overtaken: false,
-            meets_other_steps,
-        }];
-        assert_eq!(outcome(&run.check(), name), Some(expected));
     }
 }

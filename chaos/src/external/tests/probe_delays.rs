@@ -1,0 +1,177 @@
+//! Tests of the verdicts that a slow probe puts in doubt, and of those that stand.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use super::faults::{add_action, fault};
+use super::recoveries::adds;
+use super::{SyntheticRun, outcome, synthetic_run};
+use crate::fault::tests::parse_spec;
+use crate::history::{FaultStep, Line};
+use crate::plan::{Fault, Traffic, TrafficAction, Trigger, TriggerEvent};
+use crate::record::ProbeDelay;
+use crate::result::Outcome;
+use crate::system::Claim;
+use crate::under_test::{Action, NodeChange};
+use crate::workload::Model;
+
+/// Adds a pause of s1 that was planned for `due_ms` and this duration, and was in force during `actual_ms`.
+fn pause(run: &mut SyntheticRun, due_ms: u64, lasts_ms: u64, actual_ms: Range<u64>) -> &mut Fault {
+    let id = format!("f{}", run.plan.faults.len() + 1);
+    let (node, nodes) = (|| "s1".to_owned(), || vec!["s1".to_owned()]);
+    let paused = vec![NodeChange::Paused { node: node() }];
+    let resumed = vec![NodeChange::Resumed { node: node() }];
+    let first = run.lines.len();
+    add_action(
+        run,
+        FaultStep::Break,
+        actual_ms.start,
+        Action::Pause { nodes: nodes() },
+        paused,
+    );
+    add_action(
+        run,
+        FaultStep::Heal,
+        actual_ms.end,
+        Action::Resume { nodes: nodes() },
+        resumed,
+    );
+    for line in &mut run.lines[first..] {
+        if let Line::Action(action) = line {
+            action.fault.clone_from(&id);
+        }
+    }
+    run.plan.faults.push(Fault {
+        id,
+        at: Duration::from_millis(due_ms),
+        lasts: Some(Duration::from_millis(lasts_ms)),
+        ..fault(parse_spec("pause: s1"))
+    });
+    run.plan.faults.last_mut().unwrap()
+}
+
+/// Adds a pause of 300 ms whose probe took from `due_ms` until 200 ms later.
+fn probed_pause(run: &mut SyntheticRun, due_ms: u64) -> &mut Fault {
+    run.circumstances.probe_delays.push(ProbeDelay {
+        fault: format!("f{}", run.plan.faults.len() + 1),
+        firing: 1,
+        from_us: due_ms * 1000,
+        to_us: (due_ms + 200) * 1000,
+        delay_us: 200_000,
+    });
+    pause(run, due_ms, 300, due_ms + 200..due_ms + 500)
+}
+
+fn begin_traffic(run: &mut SyntheticRun, at_ms: u64) {
+    let client = "bob".to_owned();
+    run.plan.traffic.push(Traffic {
+        at: Duration::from_millis(at_ms),
+        line: 3,
+        what: TrafficAction::Join { client },
+    });
+}
+
+/// A run whose random block has one slow probe, from 1 s to 1.2 s, and tolerates the doubt about that fault.
+fn random_probe(traffic_ms: u64) -> SyntheticRun {
+    let mut run = adds(0..0, 4_000);
+    probed_pause(&mut run, 1_000).drawn_by = Some("r".into());
+    pause(&mut run, 3_000, 10, 3_000..3_010).drawn_by = Some("r".into());
+    begin_traffic(&mut run, traffic_ms);
+    run
+}
+
+#[test]
+fn a_fault_that_another_probe_moves_across_traffic_is_in_doubt() {
+    for (due_ms, lasts_ms, actual_ms, traffic_ms, expected) in [
+        (1_050, 10, 1_201..1_211, 1_100, Outcome::Inconclusive),
+        (1_100, 10, 1_201..1_211, 1_100, Outcome::Holds),
+        (1_050, 10, 1_201..1_211, 1_200, Outcome::Holds),
+        (1_200, 10, 1_201..1_211, 1_100, Outcome::Holds),
+        // Only the heal waits.
+        (900, 150, 900..1_201, 1_100, Outcome::Inconclusive),
+        (900, 250, 900..1_201, 1_100, Outcome::Holds),
+        (900, 50, 900..950, 1_100, Outcome::Holds),
+    ] {
+        let mut run = random_probe(traffic_ms);
+        pause(&mut run, due_ms, lasts_ms, actual_ms);
+        let outcome = outcome(&run.check(), "faults-bit");
+        assert_eq!(outcome, Some(expected), "{due_ms} {lasts_ms} {traffic_ms}");
+    }
+}
+
+#[test]
+fn a_trigger_that_is_seen_just_after_a_probe_may_have_waited() {
+    for (after_ms, begun_ms, expected) in [
+        (0, 900, Outcome::Holds),
+        (0, 1_201, Outcome::Inconclusive),
+        (0, 1_450, Outcome::Holds),
+        (500, 1_201, Outcome::Inconclusive),
+        (500, 1_701, Outcome::Inconclusive),
+        (500, 1_950, Outcome::Holds),
+    ] {
+        let mut run = random_probe(1_100);
+        pause(&mut run, after_ms, 10, begun_ms..begun_ms + 10).when = Some(Trigger {
+            event: TriggerEvent::Acked(1),
+            from: None,
+        });
+        let outcome = outcome(&run.check(), "faults-bit");
+        assert_eq!(outcome, Some(expected), "{after_ms} {begun_ms}");
+    }
+}
+
+#[test]
+fn the_row_of_a_fault_shows_its_own_wait() {
+    let mut run = random_probe(0);
+    pause(&mut run, 1_050, 10, 1_201..1_211);
+    let effects = Vec::from_iter(run.check().faults.into_iter().map(|row| row.effect));
+    let expected = [
+        "s1 paused; delayed by probes for 200 ms",
+        "s1 paused; delayed by probes for 150 ms",
+        "s1 paused",
+    ];
+    assert_eq!(effects, expected);
+}
+
+#[test]
+fn a_probe_excuses_only_an_outage_near_a_step_that_it_meets() {
+    // The outage lasts from 2 s to 4 s. The probed pause heals 500 ms after it was due, instead of 300 ms.
+    for (due_ms, traffic_ms, expected) in [
+        (1_400, 0, Outcome::Violated),
+        (1_400, 1_400, Outcome::Violated),
+        (1_400, 1_500, Outcome::Inconclusive),
+        (1_400, 1_650, Outcome::Violated),
+        (1_400, 1_700, Outcome::Inconclusive),
+        (1_400, 2_090, Outcome::Inconclusive),
+        (1_400, 2_100, Outcome::Violated),
+        (1_100, 1_200, Outcome::Inconclusive),
+        (1_000, 1_100, Outcome::Violated),
+        (4_100, 4_200, Outcome::Violated),
+    ] {
+        let mut run = adds(2_000..4_000, 5_000);
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
+        probed_pause(&mut run, due_ms);
+        begin_traffic(&mut run, traffic_ms);
+        let outcome = outcome(&run.check(), "unavailable");
+        assert_eq!(outcome, Some(expected), "{due_ms} {traffic_ms}");
+    }
+}
+
+#[test]
+fn a_probe_excuses_an_outage_until_the_faults_that_it_held_up_are_over() {
+    for (lasts_ms, expected) in [(10, Outcome::Violated), (1_500, Outcome::Inconclusive)] {
+        let mut run = adds(2_000..4_000, 5_000);
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
+        probed_pause(&mut run, 100);
+        pause(&mut run, 200, lasts_ms, 301..301 + lasts_ms);
+        assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
+    }
+}
+
+#[test]
+fn a_probe_excuses_no_loss() {
+    let script = "ann 10..20 add 1\nann 30..40 add 2\nfinal 1000\nbob 1010..1020 read [1]";
+    let mut run = synthetic_run(Model::Set, Claim::Durable, script);
+    probed_pause(&mut run, 0);
+    begin_traffic(&mut run, 100);
+    assert_eq!(outcome(&run.check(), "lost"), Some(Outcome::Violated));
+}
