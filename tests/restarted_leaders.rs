@@ -132,12 +132,24 @@ fn a_fault_is_not_postponed_until_a_write() {
 #[apply(slow!)]
 fn an_answer_from_before_the_restart_is_discarded() {
     // The probe's second run reads s1 before the kill, and prints it after s2 has acknowledged a write and s1 is ready.
-    let probe = "[ -e asked ] || { touch asked; exec echo s2; }\n\
-        leader=$(redis-cli -h $1 config get dbfilename | grep -x s2 || echo s1); sleep 1; echo $leader";
+    let first = "[ -e asked ] || { touch asked; exec echo s2; }";
+    let ask = "leader=$(redis-cli -h $1 config get dbfilename | grep -x s2 || echo s1); sleep 1; echo $leader";
     let follow = "sleep 0.4; exec redis-server --protected-mode no --dbfilename s2";
-    for result in pause_after_restart(probe, "{s1.ip}", follow, "0s", "1300ms") {
-        assert_eq!(result["faults"][1]["resolved"], json!(["s2"]));
+    for banner in [":", "echo asking"] {
+        let probe = format!("{first}; {banner}; {ask}");
+        for result in pause_after_restart(&probe, "{s1.ip}", follow, "0s", "1300ms") {
+            assert_eq!(result["faults"][1]["resolved"], json!(["s2"]), "{banner}");
+        }
     }
+}
+
+#[apply(slow!)]
+fn a_followers_restart_does_not_delay_a_fault_on_the_leader() {
+    let [result, ..] = pause_after_restart("sleep 1; echo s2", "", "sleep 0.4", "0s", "1s");
+    let fired_us = result["faults"][1]["fired_at_us"]
+        .as_u64()
+        .expect("it fired");
+    assert!(fired_us < 1_100_000, "{}", result["faults"]);
 }
 
 #[apply(slow!)]

@@ -1,6 +1,6 @@
 //! Tracks the leader by running the description's leader command.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use paxosctl_engine::system::{Command, tracked_key};
@@ -54,6 +54,8 @@ struct LeaderQuery {
     next_at: Duration,
     /// Whether the current run has printed anything yet.
     has_printed: bool,
+    /// The restarted servers that the current run may name only from an outdated view.
+    outdated_for: BTreeSet<String>,
     /// The leader according to this query.
     reported: Option<String>,
 }
@@ -106,6 +108,7 @@ impl LeaderTracker {
             exec: None,
             next_at: Duration::ZERO,
             has_printed: false,
+            outdated_for: BTreeSet::new(),
             reported: None,
         });
         Ok(LeaderTracker {
@@ -138,18 +141,13 @@ impl LeaderTracker {
                 trust,
             },
         );
+        let has_evidence = trust == Trust::Presumed || (!is_new && trust.counts_votes());
         for query in &mut self.queries {
             let names_it = query.reported.as_ref() == Some(name);
-            let is_in_flight = query.exec.is_some() && !query.has_printed;
-            // A slow query may have read its answer before the evidence, even if that came before the server was ready.
-            let is_outdated = match is_new {
-                true => {
-                    names_it || query.node == *name || (is_in_flight && trust == Trust::Presumed)
-                }
-                false => trust.counts_votes() && (names_it || is_in_flight),
-            };
-            if is_outdated {
+            if (names_it && (is_new || has_evidence)) || (is_new && query.node == *name) {
                 query.reset(&mut self.sandbox);
+            } else if has_evidence {
+                query.distrust_current_run(name, &mut self.sandbox);
             }
         }
     }
@@ -210,9 +208,25 @@ impl LeaderQuery {
     /// Discards the answer and starts the command anew. A command that keeps running prints only changes, and after a power
     /// loss it might wait forever.
     fn reset(&mut self, sandbox: &mut Sandbox) {
-        (self.reported, self.next_at) = (None, Duration::ZERO);
+        self.reported = None;
+        self.restart(sandbox);
+    }
+
+    fn restart(&mut self, sandbox: &mut Sandbox) {
+        self.next_at = Duration::ZERO;
         if let Some(exec) = self.exec.take() {
             exec.kill(sandbox);
+        }
+    }
+
+    /// Keeps a slow run from voting for `server` with a view that it read earlier. Votes for other servers stay valid, because
+    /// discarding them would delay the faults on a healthy leader.
+    fn distrust_current_run(&mut self, server: &str, sandbox: &mut Sandbox) {
+        if self.exec.is_some() && self.has_printed {
+            // The command may keep running, and name this server rightly much later.
+            self.restart(sandbox);
+        } else {
+            self.outdated_for.insert(server.to_owned());
         }
     }
 
@@ -228,6 +242,7 @@ impl LeaderQuery {
             if monotonic() >= self.next_at {
                 self.next_at = monotonic() + pause;
                 self.has_printed = false;
+                self.outdated_for.clear();
                 match start(command, &self.node, sandbox, map) {
                     Ok(exec) => self.exec = Some(exec),
                     Err(error) => return Some(error),
@@ -248,13 +263,11 @@ impl LeaderQuery {
         let mut status = None;
         if !line.is_empty() {
             self.has_printed = true;
-
             self.reported = map.resolve_server(&answer);
             status = Some(format!("the leader probe printed `{line}`"));
         }
         if let Some(done) = done {
             self.exec = None;
-
             self.next_at = monotonic() + pause;
             if !done.is_well() {
                 self.reported = None;
@@ -262,6 +275,18 @@ impl LeaderQuery {
             } else if !self.has_printed {
                 self.reported = None;
                 status = Some("the leader probe printed nothing".into());
+            }
+        }
+        if status.is_some() {
+            let outdated = std::mem::take(&mut self.outdated_for);
+            if self
+                .reported
+                .as_ref()
+                .is_some_and(|it| outdated.contains(it))
+            {
+                self.reset(sandbox);
+            } else if !outdated.is_empty() && self.exec.is_some() {
+                self.restart(sandbox);
             }
         }
         status
