@@ -6,7 +6,7 @@ use paxosctl_judge::workloads::{self, Amount, Verdict};
 
 use super::CheckBase;
 use super::extent::{Extent, faults_between};
-use super::{probe_delays, starvation};
+use super::{ProbeDelays, starvation};
 use crate::check_spec::{CheckSpec, Timing};
 use crate::result::{CheckResult, InconclusiveCause, Outcome, Violation};
 
@@ -114,7 +114,7 @@ impl<'c> Findings<'c> {
         }
         let problem = format!("the limit of {} was missed", paxosctl_text::time(limit_us));
         let is_outage = CheckSpec::timed_by(Timing::Outage).any(|it| it == self.inner.property);
-        if is_outage && let Some(cause) = probe_delays::disturbance(self.base, period_us) {
+        if is_outage && let Some(cause) = ProbeDelays::new(self.base).disturbance(period_us) {
             self.inner.undecided(format!("{problem}, but {cause}"));
             return true;
         }

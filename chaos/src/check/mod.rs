@@ -13,7 +13,7 @@ mod fault_impact;
 mod findings;
 pub(crate) mod nodes_alive;
 pub(crate) mod other_ports;
-pub(crate) mod probe_delays;
+mod probe_delays;
 pub(crate) mod recovery;
 mod simulation;
 #[cfg(test)]
@@ -28,6 +28,7 @@ mod verdict;
 pub(crate) use ack_gaps::{AckGaps, Attempts, Gap, OpenRequest};
 pub(crate) use fault_impact::{FaultImpact, packets_hit, rows as fault_rows};
 pub(crate) use findings::Findings;
+pub(crate) use probe_delays::ProbeDelays;
 pub(crate) use unavailability_windows::windows;
 pub(crate) use verdict::{STORAGE, decide_verdict, empty_result};
 

@@ -58,8 +58,6 @@ pub struct ProbeDelay {
     pub firing: u32,
     pub from_us: u64,
     pub to_us: u64,
-    /// The time that the probes took, without the actions between them.
-    pub delay_us: u64,
 }
 
 impl ProbeDelay {

@@ -61,7 +61,7 @@ pub fn judge_context(context: &Context) -> RunResult {
         let keys = KeyAvailability::new(context);
         checks.extend(liveness_checks(context, &keys));
         sidecar_exits::withdraw_violations(context, &mut checks);
-        check::probe_delays::withdraw_violations(context, &mut checks);
+        check::ProbeDelays::new(context).withdraw_violations(&mut checks);
         digests::mention_divergence(context, &mut checks);
         if checks.iter().all(|it| it.outcome != Outcome::Violated) {
             client_outages::qualify(context, &mut checks);
@@ -79,7 +79,7 @@ pub fn judge_context(context: &Context) -> RunResult {
     let mut faults = check::fault_rows(context, context);
     storage::annotate(context, &mut faults);
     clock_skew::annotate(context, &mut faults);
-    check::probe_delays::annotate(context, &mut faults);
+    check::ProbeDelays::new(context).annotate(&mut faults);
     rows::mark_presumed_leaders(context, &mut faults);
     let mut result = RunResult {
         replicas: rows::servers(context),

@@ -8,7 +8,7 @@ use super::recoveries::adds;
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::fault::tests::parse_spec;
 use crate::history::{FaultStep, Line};
-use crate::plan::{Fault, Traffic, TrafficAction, Trigger, TriggerEvent};
+use crate::plan::{Arming, Fault, Traffic, TrafficAction, Trigger, TriggerEvent};
 use crate::record::ProbeDelay;
 use crate::result::Outcome;
 use crate::system::Claim;
@@ -57,7 +57,6 @@ fn probed_pause(run: &mut SyntheticRun, due_ms: u64) -> &mut Fault {
         firing: 1,
         from_us: due_ms * 1000,
         to_us: (due_ms + 200) * 1000,
-        delay_us: 200_000,
     });
     pause(run, due_ms, 300, due_ms + 200..due_ms + 500)
 }
@@ -85,7 +84,10 @@ fn a_fault_that_another_probe_moves_across_traffic_is_in_doubt() {
     for (due_ms, lasts_ms, actual_ms, traffic_ms, expected) in [
         (1_050, 10, 1_201..1_211, 1_100, Outcome::Inconclusive),
         (1_100, 10, 1_201..1_211, 1_100, Outcome::Holds),
-        (1_050, 10, 1_201..1_211, 1_200, Outcome::Holds),
+        // The heal moves with its fault.
+        (1_050, 500, 1_201..1_701, 1_600, Outcome::Inconclusive),
+        (1_050, 500, 1_201..1_701, 1_550, Outcome::Holds),
+        (1_050, 10, 1_201..1_211, 1_211, Outcome::Holds),
         (1_200, 10, 1_201..1_211, 1_100, Outcome::Holds),
         // Only the heal waits.
         (900, 150, 900..1_201, 1_100, Outcome::Inconclusive),
@@ -100,22 +102,43 @@ fn a_fault_that_another_probe_moves_across_traffic_is_in_doubt() {
 }
 
 #[test]
-fn a_trigger_that_is_seen_just_after_a_probe_may_have_waited() {
-    for (after_ms, begun_ms, expected) in [
-        (0, 900, Outcome::Holds),
-        (0, 1_201, Outcome::Inconclusive),
-        (0, 1_450, Outcome::Holds),
-        (500, 1_201, Outcome::Inconclusive),
-        (500, 1_701, Outcome::Inconclusive),
-        (500, 1_950, Outcome::Holds),
+fn a_triggered_fault_is_in_doubt_if_it_may_have_moved_across_traffic() {
+    let acked = || TriggerEvent::Acked(1);
+    let after = || TriggerEvent::After("f1".into());
+    let elected = || TriggerEvent::LeaderChanged(1);
+    let from_time = |ms| Some(Arming::Time(Duration::from_millis(ms)));
+    let from_fault = || Some(Arming::Fault("f1".into()));
+    for (event, from, and_ms, begun_ms, traffic_ms, is_in_doubt) in [
+        (acked(), None, 0, 900, 1_100, false),
+        // The fault or its event may have been due during the probe.
+        (acked(), None, 0, 1_201, 1_100, true),
+        (acked(), None, 0, 1_450, 1_100, false),
+        (acked(), None, 500, 1_201, 1_100, true),
+        (acked(), None, 500, 1_701, 1_600, true),
+        (acked(), None, 500, 1_701, 1_100, false),
+        (acked(), from_time(1_100), 0, 1_201, 1_100, false),
+        (acked(), from_time(1_300), 0, 1_301, 1_100, false),
+        // The event may depend on the delayed fault.
+        (acked(), None, 0, 2_000, 1_900, false),
+        (acked(), from_fault(), 0, 2_000, 1_900, true),
+        (after(), None, 500, 2_001, 1_900, true),
+        (after(), None, 500, 2_001, 1_800, false),
+        (elected(), None, 0, 2_000, 1_900, true),
+        (elected(), from_time(1_900), 0, 2_000, 1_900, false),
     ] {
-        let mut run = random_probe(1_100);
-        pause(&mut run, after_ms, 10, begun_ms..begun_ms + 10).when = Some(Trigger {
-            event: TriggerEvent::Acked(1),
-            from: None,
-        });
-        let outcome = outcome(&run.check(), "faults-bit");
-        assert_eq!(outcome, Some(expected), "{after_ms} {begun_ms}");
+        let case = format!("{event:?} {from:?} {and_ms} {begun_ms} {traffic_ms}");
+        let mut run = random_probe(traffic_ms);
+        pause(&mut run, and_ms, 10, begun_ms..begun_ms + 10).when = Some(Trigger { event, from });
+        let expected = if is_in_doubt {
+            Outcome::Inconclusive
+        } else {
+            Outcome::Holds
+        };
+        assert_eq!(
+            outcome(&run.check(), "faults-bit"),
+            Some(expected),
+            "{case}"
+        );
     }
 }
 
@@ -126,7 +149,7 @@ fn the_row_of_a_fault_shows_its_own_wait() {
     let effects = Vec::from_iter(run.check().faults.into_iter().map(|row| row.effect));
     let expected = [
         "s1 paused; delayed by probes for 200 ms",
-        "s1 paused; delayed by probes for 150 ms",
+        "s1 paused; delayed by probes for 151 ms",
         "s1 paused",
     ];
     assert_eq!(effects, expected);
@@ -139,11 +162,10 @@ fn a_probe_excuses_only_an_outage_near_a_step_that_it_meets() {
         (1_400, 0, Outcome::Violated),
         (1_400, 1_400, Outcome::Violated),
         (1_400, 1_500, Outcome::Inconclusive),
-        (1_400, 1_650, Outcome::Violated),
-        (1_400, 1_700, Outcome::Inconclusive),
+        (1_400, 1_650, Outcome::Inconclusive),
         (1_400, 2_090, Outcome::Inconclusive),
-        (1_400, 2_100, Outcome::Violated),
-        (1_100, 1_200, Outcome::Inconclusive),
+        (1_400, 2_110, Outcome::Violated),
+        (1_110, 1_200, Outcome::Inconclusive),
         (1_000, 1_100, Outcome::Violated),
         (4_100, 4_200, Outcome::Violated),
     ] {
@@ -163,6 +185,20 @@ fn a_probe_excuses_an_outage_until_the_faults_that_it_held_up_are_over() {
         run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
         probed_pause(&mut run, 100);
         pause(&mut run, 200, lasts_ms, 301..301 + lasts_ms);
+        assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
+    }
+}
+
+#[test]
+fn a_fault_that_follows_the_delayed_fault_excuses_no_outage() {
+    for (event, expected) in [
+        (TriggerEvent::After("f1".into()), Outcome::Violated),
+        (TriggerEvent::Acked(1), Outcome::Inconclusive),
+    ] {
+        let mut run = adds(2_000..4_000, 5_000);
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
+        probed_pause(&mut run, 1_400);
+        pause(&mut run, 0, 10, 1_950..1_960).when = Some(Trigger { event, from: None });
         assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
     }
 }

@@ -47,7 +47,6 @@ impl Run<'_> {
                 firing: injection.number,
                 from_us: micros(chain.begun),
                 to_us: micros(chain.ended),
-                delay_us: micros(chain.delay),
             });
         }
     }
