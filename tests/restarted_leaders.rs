@@ -153,6 +153,13 @@ fn a_followers_restart_does_not_delay_a_fault_on_the_leader() {
 }
 
 #[apply(slow!)]
+fn a_restart_hides_no_change_from_a_probe_that_keeps_running() {
+    let probe = "sleep 1; echo s2; sleep 1.2; echo -; sleep 99";
+    let [result, ..] = pause_after_restart(probe, "", "sleep 0.4", "0s", "1500ms");
+    assert_eq!(result["faults"][1]["resolved"], json!([]));
+}
+
+#[apply(slow!)]
 fn a_probe_that_delays_its_fault_is_reported() {
     // The probe delays the fault past the beginning of the writes, or past their end.
     for at in ["1s", "2s"] {

@@ -54,7 +54,7 @@ struct LeaderQuery {
     next_at: Duration,
     /// Whether the current run has printed anything yet.
     has_printed: bool,
-    /// The restarted servers that the current run may name only from an outdated view.
+    /// The restarted servers that the current run's next vote may name from an outdated view.
     outdated_for: BTreeSet<String>,
     /// The leader according to this query.
     reported: Option<String>,
@@ -147,7 +147,8 @@ impl LeaderTracker {
             if (names_it && (is_new || has_evidence)) || (is_new && query.node == *name) {
                 query.reset(&mut self.sandbox);
             } else if has_evidence {
-                query.distrust_current_run(name, &mut self.sandbox);
+                // A slow run may have read its view before the evidence. Restarting it would hide changes of leader meanwhile.
+                query.outdated_for.insert(name.clone());
             }
         }
     }
@@ -208,25 +209,9 @@ impl LeaderQuery {
     /// Discards the answer and starts the command anew. A command that keeps running prints only changes, and after a power
     /// loss it might wait forever.
     fn reset(&mut self, sandbox: &mut Sandbox) {
-        self.reported = None;
-        self.restart(sandbox);
-    }
-
-    fn restart(&mut self, sandbox: &mut Sandbox) {
-        self.next_at = Duration::ZERO;
+        (self.reported, self.next_at) = (None, Duration::ZERO);
         if let Some(exec) = self.exec.take() {
             exec.kill(sandbox);
-        }
-    }
-
-    /// Keeps a slow run from voting for `server` with a view that it read earlier. Votes for other servers stay valid, because
-    /// discarding them would delay the faults on a healthy leader.
-    fn distrust_current_run(&mut self, server: &str, sandbox: &mut Sandbox) {
-        if self.exec.is_some() && self.has_printed {
-            // The command may keep running, and name this server rightly much later.
-            self.restart(sandbox);
-        } else {
-            self.outdated_for.insert(server.to_owned());
         }
     }
 
@@ -277,17 +262,11 @@ impl LeaderQuery {
                 status = Some("the leader probe printed nothing".into());
             }
         }
-        if status.is_some() {
-            let outdated = std::mem::take(&mut self.outdated_for);
-            if self
-                .reported
-                .as_ref()
-                .is_some_and(|it| outdated.contains(it))
-            {
-                self.reset(sandbox);
-            } else if !outdated.is_empty() && self.exec.is_some() {
-                self.restart(sandbox);
-            }
+        if status.is_some()
+            && let Some(server) = &self.reported
+            && std::mem::take(&mut self.outdated_for).contains(server)
+        {
+            self.reset(sandbox);
         }
         status
     }
