@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use paxosctl_text::{sanitize, timestamp};
 use serde::{Deserialize, Serialize};
@@ -61,6 +62,9 @@ pub struct ProbeDelay {
 }
 
 impl ProbeDelay {
+    /// Any probe takes some time, so shorter delays count as part of the schedule.
+    pub(crate) const MIN: Duration = Duration::from_millis(100);
+
     pub(crate) fn is_for(&self, fault: &str, firing: u32) -> bool {
         self.fault == fault && self.firing == firing
     }

@@ -13,6 +13,7 @@ use super::CheckBase;
 use super::starvation::{missed_limit, withdraw};
 use crate::check_spec::Timing;
 use crate::history::{Injection, micros};
+use crate::record::ProbeDelay;
 use crate::result::{CheckResult, FaultRow, Outcome};
 use shifts::{Shift, shifts};
 
@@ -38,11 +39,15 @@ impl<'a> ProbeDelays<'a> {
         shifts.find(|it| it.injection.fault == fault && it.injection.number == firing)
     }
 
-    /// Whether an injection or its heal has moved past the beginning or the end of some traffic.
+    /// Whether an injection or its heal has moved past the beginning or the end of some traffic. So has an injection that was
+    /// to follow an end at once, such as a crash after the last write.
     fn crosses_traffic(&self, shift: &Shift) -> bool {
-        let traffic = self.base.plan.traffic.iter();
-        let mut changes = traffic.flat_map(|it| [it.at, it.ends()]).map(micros);
-        changes.any(|at_us| shift.moved_steps().any(|step| is_inside(step, at_us)))
+        let crosses = |at_us| shift.moved_steps().any(|step| is_inside(step, at_us));
+        self.base.plan.traffic.iter().any(|traffic| {
+            let end_us = micros(traffic.ends());
+            let soon_after_us = micros(traffic.ends() + ProbeDelay::MIN);
+            crosses(micros(traffic.at)) || crosses(end_us) || is_inside(&shift.start, soon_after_us)
+        })
     }
 
     /// The problem of an injection that has moved across traffic.

@@ -1,14 +1,14 @@
 //! Bounds how far slow probes have shifted each injection and its heal.
 //!
 //! The history has only the intervals of the probes. A step is shifted if it was due during one, or if it depends on a shifted
-//! step: a heal on its injection, and a triggered fault on the faults that may have caused its event. The history lacks the
-//! times of events, so the shift of a triggered fault is an upper bound.
+//! step: a heal on its injection, a triggered fault on the faults that may have caused its event, and any step on a long action
+//! that it waited for. The history lacks the times of events, so the shift of a triggered fault is an upper bound.
 
 use std::ops::Range;
 
 use crate::check::CheckBase;
 use crate::history::{Injection, micros};
-use crate::plan::{Arming, Fault, TriggerEvent};
+use crate::plan::{Arming, Fault, Trigger, TriggerEvent};
 use crate::record::ProbeDelay;
 
 /// The shift of one injection. Each range runs from the earliest time of a step without the probes to its actual time.
@@ -40,32 +40,86 @@ impl Shift<'_> {
     }
 }
 
+/// An interval in which the schedule stood still, and would not have without the probes.
+#[derive(PartialEq)]
+struct Blockage<'a> {
+    period: Range<u64>,
+    /// The time at which other steps could run again.
+    resumed_us: u64,
+    /// `None` for the end of a shifted action.
+    probe: Option<&'a ProbeDelay>,
+}
+
+impl<'a> Blockage<'a> {
+    fn of_probe(base: &CheckBase, probe: &'a ProbeDelay) -> Self {
+        let own = (base.injections.iter()).find(|it| probe.is_for(it.fault, it.number));
+        Blockage {
+            period: probe.from_us..probe.to_us,
+            resumed_us: own.map_or(0, Injection::in_force_us).max(probe.to_us),
+            probe: Some(probe),
+        }
+    }
+
+    /// The late end of an injection that takes long, such as an operator action or a graceful stop.
+    fn of_action(shift: &Shift) -> Option<Self> {
+        let (done_us, start) = (shift.injection.in_force_us(), &shift.start);
+        let is_long = done_us.saturating_sub(start.end) >= micros(ProbeDelay::MIN);
+        (is_long && !start.is_empty()).then(|| Blockage {
+            period: done_us - (start.end - start.start)..done_us,
+            resumed_us: done_us,
+            probe: None,
+        })
+    }
+
+    /// Whether a step at this time follows so closely that it may have waited.
+    fn just_precedes(&self, at_us: u64) -> bool {
+        let margin_us = self.period.end.saturating_sub(self.period.start);
+        (self.period.end..=self.resumed_us.saturating_add(margin_us)).contains(&at_us)
+    }
+}
+
 /// The shift of every injection, in order of their start. Empty if no probe was slow.
 pub(super) fn shifts<'a>(base: &'a CheckBase) -> Vec<Shift<'a>> {
-    let mut shifts = Vec::new();
     let probes = &base.circumstances.probe_delays;
-    if probes.is_empty() {
-        return shifts;
+    let mut blockages = Vec::new();
+    let mut shifts = Vec::new();
+    // A shifted action may shift further steps, so each pass follows one more link of such a chain.
+    for _ in 0..=base.injections.len() {
+        let of_probes = probes.iter().map(|it| Blockage::of_probe(base, it));
+        let found = Vec::from_iter(of_probes.chain(shifts.iter().filter_map(Blockage::of_action)));
+        if found == blockages {
+            break;
+        }
+        blockages = found;
+        shifts = shifts_by(base, &blockages);
     }
+    shifts
+}
+
+fn shifts_by<'a>(base: &'a CheckBase, blockages: &[Blockage]) -> Vec<Shift<'a>> {
+    let mut shifts = Vec::new();
     for injection in &base.injections {
         let Some(fault) = base.fault_of(injection) else {
             continue;
         };
         let begun_us = injection.begun_us();
-        let earliest_us = match fault.when {
+        let earliest_us = match &fault.when {
             None => {
                 let due_us = micros(fault.injection_time(injection.number));
-                wait_start(probes, due_us, begun_us)
+                wait_start(blockages, due_us, begun_us)
             }
-            Some(_) => earliest_triggered(base, injection, fault, &shifts),
+            Some(trigger) => earliest_triggered(injection, fault, trigger, blockages, &shifts),
         };
-        let healed_us = (injection.heal_started_us()).filter(|_| injection.heals_itself());
+        let healed_us = match injection.is_operator_action() {
+            true => injection.healed_us(),
+            false => (injection.heal_started_us()).filter(|_| injection.heals_itself()),
+        };
         let heal = healed_us.map(|healed_us| match fault.lasts.map(micros) {
             Some(lasts_us) if earliest_us < begun_us => {
                 earliest_us.saturating_add(lasts_us)..healed_us
             }
             Some(lasts_us) => {
-                wait_start(probes, begun_us.saturating_add(lasts_us), healed_us)..healed_us
+                wait_start(blockages, begun_us.saturating_add(lasts_us), healed_us)..healed_us
             }
             None => healed_us.saturating_sub(begun_us - earliest_us)..healed_us,
         });
@@ -79,29 +133,32 @@ pub(super) fn shifts<'a>(base: &'a CheckBase) -> Vec<Shift<'a>> {
     shifts
 }
 
-/// The time from which a step waited for these probes; `started_us` if it did not.
+/// The time from which a step waited for these blockages; `started_us` if it did not.
 fn wait_start<'a>(
-    probes: impl IntoIterator<Item = &'a ProbeDelay>,
+    blockages: impl IntoIterator<Item = &'a Blockage<'a>>,
     due_us: u64,
     started_us: u64,
 ) -> u64 {
-    let probes = probes.into_iter().filter(|it| due_us < it.to_us);
-    probes.fold(started_us, |start_us, it| {
-        start_us.min(due_us.max(it.from_us))
-    })
+    // A step that ran beside an action did not wait for it.
+    let has_waited = |it: &&Blockage| {
+        due_us < it.period.end && (it.probe.is_some() || it.period.end <= started_us)
+    };
+    let starts = blockages
+        .into_iter()
+        .filter(has_waited)
+        .map(|it| due_us.max(it.period.start));
+    starts.fold(started_us, u64::min)
 }
 
 /// The earliest time at which a triggered fault would have been injected without the probes.
 fn earliest_triggered(
-    base: &CheckBase,
     injection: &Injection,
     fault: &Fault,
+    trigger: &Trigger,
+    blockages: &[Blockage],
     earlier: &[Shift],
 ) -> u64 {
     let begun_us = injection.begun_us();
-    let Some(trigger) = &fault.when else {
-        return begun_us;
-    };
     let offset_us = micros(fault.injection_time(injection.number));
     // The time before which the trigger could not fire because of an earlier injection, if it waits for that injection.
     let awaited_us = |shift: &Shift| {
@@ -124,12 +181,12 @@ fn earliest_triggered(
         .filter_map(awaited_us)
         .fold(from_us, u64::max);
 
-    let probes = &base.circumstances.probe_delays;
     let is_own = |probe: &ProbeDelay| probe.is_for(injection.fault, injection.number);
-    let before_start = (probes.iter()).filter(|it| is_own(it) || just_precedes(base, it, begun_us));
+    let before_start =
+        (blockages.iter()).filter(|it| it.probe.is_some_and(is_own) || it.just_precedes(begun_us));
     let due_us = wait_start(before_start, armed_us.saturating_add(offset_us), begun_us);
     let seen_us = due_us.saturating_sub(offset_us);
-    let before_seen = probes.iter().filter(|it| just_precedes(base, it, seen_us));
+    let before_seen = blockages.iter().filter(|it| it.just_precedes(seen_us));
     let fired_us = wait_start(before_seen, armed_us, seen_us);
 
     // Any fault may cause an event of a server.
@@ -143,12 +200,4 @@ fn earliest_triggered(
     let inherited_us = causes.map(Shift::max_us).max().unwrap_or(0);
     let earliest_us = fired_us.saturating_sub(inherited_us).max(from_us);
     earliest_us.saturating_add(offset_us).min(due_us)
-}
-
-/// Whether a step at this time follows a probe and its injection so closely that it may have waited for them.
-fn just_precedes(base: &CheckBase, probe: &ProbeDelay, at_us: u64) -> bool {
-    let own = (base.injections.iter()).find(|it| probe.is_for(it.fault, it.number));
-    let resumed_us = own.map_or(0, Injection::in_force_us).max(probe.to_us);
-    let margin_us = probe.to_us.saturating_sub(probe.from_us);
-    (probe.to_us..=resumed_us.saturating_add(margin_us)).contains(&at_us)
 }

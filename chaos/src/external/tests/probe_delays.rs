@@ -8,7 +8,7 @@ use super::recoveries::adds;
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::fault::tests::parse_spec;
 use crate::history::{FaultStep, Line};
-use crate::plan::{Arming, Fault, Traffic, TrafficAction, Trigger, TriggerEvent};
+use crate::plan::{Arming, Fault, Trigger, TriggerEvent};
 use crate::record::ProbeDelay;
 use crate::result::Outcome;
 use crate::system::Claim;
@@ -61,13 +61,21 @@ fn probed_pause(run: &mut SyntheticRun, due_ms: u64) -> &mut Fault {
     pause(run, due_ms, 300, due_ms + 200..due_ms + 500)
 }
 
+/// Plans a load that outlasts the faults.
 fn begin_traffic(run: &mut SyntheticRun, at_ms: u64) {
-    let client = "bob".to_owned();
-    run.plan.traffic.push(Traffic {
-        at: Duration::from_millis(at_ms),
-        line: 3,
-        what: TrafficAction::Join { client },
-    });
+    plan_load(run, at_ms..9_000);
+}
+
+fn plan_load(run: &mut SyntheticRun, ms: Range<u64>) {
+    let text = format!(
+        "version: 1\ncluster: {{servers: 3}}\ntraffic: [{{at: {}ms, for: {}ms, load: {{clients: 1}}}}]",
+        ms.start,
+        ms.end - ms.start
+    );
+    let plan = crate::plan::parse("test.yaml".as_ref(), &text);
+    run.plan
+        .traffic
+        .extend(plan.unwrap_or_else(|errors| panic!("{errors}")).traffic);
 }
 
 /// A run whose random block has one slow probe, from 1 s to 1.2 s, and tolerates the doubt about that fault.
@@ -139,6 +147,48 @@ fn a_triggered_fault_is_in_doubt_if_it_may_have_moved_across_traffic() {
             Some(expected),
             "{case}"
         );
+    }
+}
+
+#[test]
+fn a_fault_that_was_to_follow_a_load_at_once_is_in_doubt() {
+    // The pause is due at 1 s, and its heal at 1.3 s.
+    for (end_ms, expected) in [
+        (900, Outcome::Holds),
+        (901, Outcome::Inconclusive),
+        (1_000, Outcome::Inconclusive),
+        (1_300, Outcome::Holds),
+    ] {
+        let mut run = adds(0..0, 4_000);
+        probed_pause(&mut run, 1_000);
+        plan_load(&mut run, 0..end_ms);
+        assert_eq!(
+            outcome(&run.check(), "faults-bit"),
+            Some(expected),
+            "{end_ms}"
+        );
+    }
+}
+
+#[test]
+fn a_delayed_long_action_shifts_the_fault_that_waits_for_it() {
+    for (begun_ms, traffic_ms, expected) in [
+        (1_401, 1_350, Outcome::Inconclusive),
+        (1_401, 1_300, Outcome::Holds),
+        // This fault runs beside the action.
+        (1_360, 1_350, Outcome::Holds),
+    ] {
+        let mut run = random_probe(traffic_ms);
+        for line in &mut run.lines {
+            if let Line::Action(action) = line
+                && action.at_us == 1_200_000
+            {
+                action.done_us = 1_400_000;
+            }
+        }
+        pause(&mut run, 1_300, 10, begun_ms..begun_ms + 10);
+        let outcome = outcome(&run.check(), "faults-bit");
+        assert_eq!(outcome, Some(expected), "{begun_ms} {traffic_ms}");
     }
 }
 

@@ -9,8 +9,6 @@ use crate::run::{Run, TaskQueue};
 
 /// A target that resolves faster has needed no probe.
 const MIN_PROBE_TIME: Duration = Duration::from_millis(1);
-/// Any probe takes some time, so shorter delays count as part of the schedule.
-const MIN_DELAY: Duration = Duration::from_millis(100);
 
 /// Consecutive probes, each of which has held up the next. Their delays add up.
 #[derive(Debug, Clone, Copy)]
@@ -41,7 +39,7 @@ impl Run<'_> {
         };
         let has_held_up = queue.keys().next().is_some_and(|(at, _)| *at < chain.ended);
         self.faults.probe_chain = has_held_up.then_some(chain);
-        if chain.delay >= MIN_DELAY {
+        if chain.delay >= ProbeDelay::MIN {
             self.faults.probe_delays.push(ProbeDelay {
                 fault: self.plan.faults[injection.fault].id.clone(),
                 firing: injection.number,
