@@ -154,9 +154,25 @@ fn a_followers_restart_does_not_delay_a_fault_on_the_leader() {
 
 #[apply(slow!)]
 fn a_restart_hides_no_change_from_a_probe_that_keeps_running() {
-    let probe = "sleep 1; echo s2; sleep 1.2; echo -; sleep 99";
+    // Each run takes a second to start. s2 stops leading at 1.2 s, before a second run can answer.
+    let probe = "sleep 1; [ -e asked ] || { touch asked; echo s2; sleep 1.2; }; echo -; sleep 99";
     let [result, ..] = pause_after_restart(probe, "", "sleep 0.4", "0s", "1500ms");
     assert_eq!(result["faults"][1]["resolved"], json!([]));
+}
+
+#[apply(slow!)]
+fn a_later_vote_for_the_restarted_server_counts_at_once() {
+    // Each run of the probe takes a second to start, and s1 is elected 1.7 s after its restart.
+    let probe = "ask() { redis-cli -h $1 get leader | grep .; }\n\
+        sleep 1; ask $1 || { echo s2; until ask $1; do sleep 0.1; done; }; sleep 99";
+    let election = "(sleep 1.7; redis-cli set leader s1) &";
+    let [result, ..] = pause_after_restart(probe, "{s1.ip}", election, "0s", "2400ms");
+    let fault = &result["faults"][1];
+    assert_eq!(fault["resolved"], json!(["s1"]));
+    assert!(
+        fault["fired_at_us"].as_u64().unwrap() < 2_500_000,
+        "{fault}"
+    );
 }
 
 #[apply(slow!)]

@@ -54,10 +54,16 @@ struct LeaderQuery {
     next_at: Duration,
     /// Whether the current run has printed anything yet.
     has_printed: bool,
-    /// The restarted servers that the current run's next vote may name from an outdated view.
-    outdated_for: BTreeSet<String>,
+    superseded: Option<SupersededRun>,
     /// The leader according to this query.
     reported: Option<String>,
+}
+
+/// A run that may have read its view before some servers restarted. It votes on the other servers until a new run answers.
+#[derive(Debug)]
+struct SupersededRun {
+    exec: Exec,
+    restarted: BTreeSet<String>,
 }
 
 impl ExternalBackend {
@@ -108,7 +114,7 @@ impl LeaderTracker {
             exec: None,
             next_at: Duration::ZERO,
             has_printed: false,
-            outdated_for: BTreeSet::new(),
+            superseded: None,
             reported: None,
         });
         Ok(LeaderTracker {
@@ -147,8 +153,7 @@ impl LeaderTracker {
             if (names_it && (is_new || has_evidence)) || (is_new && query.node == *name) {
                 query.reset(&mut self.sandbox);
             } else if has_evidence {
-                // A slow run may have read its view before the evidence. Restarting it would hide changes of leader meanwhile.
-                query.outdated_for.insert(name.clone());
+                query.supersede(name, &mut self.sandbox);
             }
         }
     }
@@ -157,6 +162,7 @@ impl LeaderTracker {
         let pause = QUERY_INTERVAL * self.queries.len() as u32;
         let mut changed = false;
         for query in &mut self.queries {
+            query.poll_superseded(&mut self.sandbox, map);
             let before = query.reported.clone();
             let Some(last) = query.poll(&self.command, &mut self.sandbox, map, pause) else {
                 continue;
@@ -213,6 +219,48 @@ impl LeaderQuery {
         if let Some(exec) = self.exec.take() {
             exec.kill(sandbox);
         }
+        self.end_superseded(sandbox);
+    }
+
+    /// Starts a new run, which alone may vote for `server`. The current run goes on, so that no other change of leader is
+    /// missed while a slow command starts.
+    fn supersede(&mut self, server: &str, sandbox: &mut Sandbox) {
+        match (self.exec.take(), &self.superseded) {
+            (Some(exec), Some(_)) => exec.kill(sandbox),
+            (Some(exec), None) => {
+                let restarted = BTreeSet::new();
+                self.superseded = Some(SupersededRun { exec, restarted });
+            }
+            (None, _) => {}
+        }
+        if let Some(run) = &mut self.superseded {
+            run.restarted.insert(server.to_owned());
+            self.next_at = Duration::ZERO;
+        }
+    }
+
+    fn end_superseded(&mut self, sandbox: &mut Sandbox) {
+        if let Some(run) = self.superseded.take() {
+            run.exec.kill(sandbox);
+        }
+    }
+
+    fn poll_superseded(&mut self, sandbox: &mut Sandbox, map: &NodeMap) {
+        let Some(run) = &mut self.superseded else {
+            return;
+        };
+        let done = run.exec.try_wait(sandbox);
+        let answer = match &done {
+            Some(done) if done.is_well() => Some(done.answer.clone()).filter(|it| !it.is_empty()),
+            Some(_) => Some(String::new()),
+            None => last_line(&mut run.exec),
+        };
+        if let Some(answer) = answer {
+            self.reported = (map.resolve_server(&answer)).filter(|it| !run.restarted.contains(it));
+        }
+        if done.is_some() {
+            self.superseded = None;
+        }
     }
 
     /// Starts the command when it is due and parses its output. Returns a description of any new result.
@@ -227,7 +275,6 @@ impl LeaderQuery {
             if monotonic() >= self.next_at {
                 self.next_at = monotonic() + pause;
                 self.has_printed = false;
-                self.outdated_for.clear();
                 match start(command, &self.node, sandbox, map) {
                     Ok(exec) => self.exec = Some(exec),
                     Err(error) => return Some(error),
@@ -238,11 +285,7 @@ impl LeaderQuery {
         let done = exec.try_wait(sandbox);
         let answer = match &done {
             Some(done) => done.answer.clone(),
-            None => exec
-                .take_lines()
-                .into_iter()
-                .rfind(|it| !it.is_empty())
-                .unwrap_or_default(),
+            None => last_line(exec).unwrap_or_default(),
         };
         let line = mask_output(&answer);
         let mut status = None;
@@ -262,14 +305,16 @@ impl LeaderQuery {
                 status = Some("the leader probe printed nothing".into());
             }
         }
-        if status.is_some()
-            && let Some(server) = &self.reported
-            && std::mem::take(&mut self.outdated_for).contains(server)
-        {
-            self.reset(sandbox);
+        if status.is_some() {
+            self.end_superseded(sandbox);
         }
         status
     }
+}
+
+/// The last line that a running command has printed since the previous call.
+fn last_line(exec: &mut Exec) -> Option<String> {
+    exec.take_lines().into_iter().rfind(|it| !it.is_empty())
 }
 
 fn probe<'a>(command: &'a Command, map: &NodeMap) -> LeaderProbe<'a> {
