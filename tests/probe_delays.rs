@@ -20,7 +20,7 @@ fn check(probe_seconds: f64, plan: &str, name: &str) -> Json {
     workdir.write_file(
         "kv.yaml",
         "version: 1\nservers: {start: ./server, ready: {tcp: 6379}}\nclients: {speaks: redis, own: '{s1.ip}:6379'}\n\
-        workloads: [set]\nroles: {data: {count: 1, leader: {run: ./probe}}}\n",
+        workloads: [set]\ndo: {compact: {run: 'sleep 1', retry: true}}\nroles: {data: {count: 1, leader: {run: ./probe}}}\n",
     );
     workdir.write_file("plan.yaml", &format!("version: 1\nsystem: kv.yaml\n{plan}"));
     let result = workdir.simulate("plan.yaml --seed=1").json();
@@ -77,6 +77,20 @@ fn a_random_faults_probe_puts_the_planned_fault_that_it_holds_up_in_doubt() {
     assert_eq!(check["outcome"], "inconclusive", "{check}");
     assert!(
         check.to_string().contains("f2 (pause s5): it may have met"),
+        "{check}"
+    );
+}
+
+#[apply(slow!)]
+fn an_action_that_is_queued_behind_a_delayed_action_inherits_the_delay() {
+    // The second action ends at 3 s instead of 2.5 s, after the short load.
+    let plan = "traffic: [{at: 0s, for: 4s, load: {clients: 1, rate: 10/s}}, {at: 2300ms, for: 400ms, load: {clients: 1, rate: 10/s}}]\n\
+        faults: [{at: 500ms, do: {compact: leader of data}}, {at: 1200ms, do: {compact: s1}}]";
+    let check = check(0.5, plan, "faults-bit");
+    assert!(
+        check
+            .to_string()
+            .contains("f2 (compact s1): it may have met"),
         "{check}"
     );
 }

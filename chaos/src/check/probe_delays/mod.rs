@@ -17,8 +17,10 @@ use crate::record::ProbeDelay;
 use crate::result::{CheckResult, FaultRow, Outcome};
 use shifts::{Shift, shifts};
 
-/// The assumed upper bound of a failover, for a fault that is never healed.
+/// The assumed upper bound of a failover.
 const FAILOVER_US: u64 = 10_000_000;
+/// A system that acknowledges this fast has recovered.
+const PROMPT_ACK_US: u64 = 10_000;
 
 /// The schedule of a run, as far as slow probes have changed it.
 pub(crate) struct ProbeDelays<'a> {
@@ -39,14 +41,18 @@ impl<'a> ProbeDelays<'a> {
         shifts.find(|it| it.injection.fault == fault && it.injection.number == firing)
     }
 
-    /// Whether an injection or its heal has moved past the beginning or the end of some traffic. So has an injection that was
-    /// to follow an end at once, such as a crash after the last write.
+    /// Whether an injection or its heal has moved past the beginning or the end of some traffic. So has an injection whose
+    /// distance from an end has more than doubled, such as a crash just after the last write.
     fn crosses_traffic(&self, shift: &Shift) -> bool {
         let crosses = |at_us| shift.moved_steps().any(|step| is_inside(step, at_us));
+        let Range { start, end } = shift.start;
+        let just_before = start.saturating_sub(end - start)..end;
+        let is_far = end - start >= micros(ProbeDelay::MIN);
         self.base.plan.traffic.iter().any(|traffic| {
             let end_us = micros(traffic.ends());
-            let soon_after_us = micros(traffic.ends() + ProbeDelay::MIN);
-            crosses(micros(traffic.at)) || crosses(end_us) || is_inside(&shift.start, soon_after_us)
+            crosses(micros(traffic.at))
+                || crosses(end_us)
+                || (is_far && is_inside(&just_before, end_us))
         })
     }
 
@@ -61,18 +67,33 @@ impl<'a> ProbeDelays<'a> {
         })
     }
 
-    /// The time from the first step that has moved until the fault's servers were ready, with the shift as a margin.
+    /// The time from the first step that has moved until the system had recovered, with the shift as a margin.
     fn span(&self, shift: &Shift) -> Option<Range<u64>> {
-        let from_us = shift.moved_steps().next()?.start;
-        let healed_us = (shift.injection.healed_us()).filter(|_| shift.heal.is_some());
+        let (from_us, injection) = (shift.moved_steps().next()?.start, shift.injection);
+        let healed_us = injection.healed_us().filter(|_| shift.heal.is_some());
         let over_us = match healed_us {
-            Some(healed_us) => {
-                let readiness = self.base.restart_readiness(shift.injection);
-                healed_us.saturating_add(readiness.ready_us.unwrap_or(0))
+            Some(healed_us) if !injection.is_operator_action() => {
+                let ready_us = self.base.restart_readiness(injection).ready_us;
+                self.recovered_us(healed_us.saturating_add(ready_us.unwrap_or(0)))
             }
-            None => shift.start.end.saturating_add(FAILOVER_US),
+            // The history does not show when the effect ends.
+            _ => healed_us
+                .unwrap_or(shift.start.end)
+                .saturating_add(FAILOVER_US),
         };
         Some(from_us..over_us.saturating_add(shift.max_us()))
+    }
+
+    /// A failover may outlast the fault. It then reaches at least the next request, which is not acknowledged promptly.
+    fn recovered_us(&self, ready_us: u64) -> u64 {
+        let gaps = &self.base.gaps;
+        let failed_over_us = ready_us.saturating_add(FAILOVER_US);
+        let served_us = gaps.next_ack_us(ready_us).unwrap_or(u64::MAX);
+        let mut starts = gaps.ack_required.iter().map(|(from_us, _)| *from_us);
+        let asked_us = starts.find(|it| (ready_us..failed_over_us).contains(it));
+        asked_us
+            .filter(|it| it.saturating_add(PROMPT_ACK_US) < served_us)
+            .unwrap_or(ready_us)
     }
 
     /// Whether a traffic item began within an injection's span, or another fault began or healed. That step met the
@@ -145,7 +166,7 @@ fn amount(shift: &Shift, delay_us: u64) -> String {
 
 fn describe(shift: &Shift) -> String {
     let step = if shift.start.is_empty() {
-        "the heal of "
+        "the end of "
     } else {
         ""
     };

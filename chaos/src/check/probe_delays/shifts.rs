@@ -1,7 +1,7 @@
 //! Bounds how far slow probes have shifted each injection and its heal.
 //!
 //! The history has only the intervals of the probes. A step is shifted if it was due during one, or if it depends on a shifted
-//! step: a heal on its injection, a triggered fault on the faults that may have caused its event, and any step on a long action
+//! step: a heal on its injection, a triggered fault on the faults that may have caused its event, and any step on the actions
 //! that it waited for. The history lacks the times of events, so the shift of a triggered fault is an upper bound.
 
 use std::ops::Range;
@@ -16,7 +16,7 @@ pub(super) struct Shift<'a> {
     pub injection: &'a Injection<'a>,
     pub fault: &'a Fault,
     pub start: Range<u64>,
-    /// `None` if only the end of the run healed the fault.
+    /// The start of the heal, or the end of an operator action. `None` if only the end of the run healed the fault.
     pub heal: Option<Range<u64>>,
 }
 
@@ -31,6 +31,15 @@ impl Shift<'_> {
     pub fn max_us(&self) -> u64 {
         let lengths = self.moved_steps().map(|it| it.end - it.start);
         lengths.max().unwrap_or(0)
+    }
+
+    /// Whether another injection may have waited for its turn behind this one, as operator actions do.
+    fn may_have_queued(&self, other: &Injection) -> bool {
+        let is_recent =
+            |end: &Range<u64>| other.begun_us() < end.end.saturating_add(micros(ProbeDelay::MIN));
+        self.injection.is_operator_action()
+            && other.is_operator_action()
+            && self.heal.as_ref().is_some_and(is_recent)
     }
 
     /// Whether the trigger waits for the end of this fault, so that the two keep their distance.
@@ -106,31 +115,54 @@ fn shifts_by<'a>(base: &'a CheckBase, blockages: &[Blockage]) -> Vec<Shift<'a>> 
         let earliest_us = match &fault.when {
             None => {
                 let due_us = micros(fault.injection_time(injection.number));
-                wait_start(blockages, due_us, begun_us)
+                let inherited_us = inherited_lateness(begun_us.saturating_sub(due_us), &shifts);
+                wait_start(blockages, due_us, begun_us).min(begun_us - inherited_us)
             }
             Some(trigger) => earliest_triggered(injection, fault, trigger, blockages, &shifts),
         };
-        let healed_us = match injection.is_operator_action() {
-            true => injection.healed_us(),
-            false => (injection.heal_started_us()).filter(|_| injection.heals_itself()),
-        };
-        let heal = healed_us.map(|healed_us| match fault.lasts.map(micros) {
-            Some(lasts_us) if earliest_us < begun_us => {
-                earliest_us.saturating_add(lasts_us)..healed_us
-            }
-            Some(lasts_us) => {
-                wait_start(blockages, begun_us.saturating_add(lasts_us), healed_us)..healed_us
-            }
-            None => healed_us.saturating_sub(begun_us - earliest_us)..healed_us,
-        });
+        let start = earliest_us..begun_us;
+        let heal = heal_shift(injection, fault, &start, blockages, &shifts);
         shifts.push(Shift {
             injection,
             fault,
-            start: earliest_us..begun_us,
+            start,
             heal,
         });
     }
     shifts
+}
+
+/// The part of a planned fault's lateness that earlier shifts explain. The fault may have waited for its turn, or for the
+/// election after a shifted fault.
+fn inherited_lateness(late_us: u64, earlier: &[Shift]) -> u64 {
+    if late_us < micros(ProbeDelay::MIN) {
+        return 0;
+    }
+    late_us.min(earlier.iter().map(Shift::max_us).max().unwrap_or(0))
+}
+
+fn heal_shift(
+    injection: &Injection,
+    fault: &Fault,
+    start: &Range<u64>,
+    blockages: &[Blockage],
+    earlier: &[Shift],
+) -> Option<Range<u64>> {
+    let started_us = injection.heal_started_us().or(injection.healed_us())?;
+    let shift_us = start.end - start.start;
+    let earliest_us = match fault.lasts.map(micros) {
+        Some(lasts_us) if shift_us > 0 => start.start.saturating_add(lasts_us),
+        Some(lasts_us) => wait_start(blockages, start.end.saturating_add(lasts_us), started_us),
+        None => started_us.saturating_sub(shift_us),
+    };
+    if !injection.is_operator_action() {
+        return injection.heals_itself().then_some(earliest_us..started_us);
+    }
+    let ended_us = injection.healed_us()?;
+    let ahead = earlier.iter().filter(|it| it.may_have_queued(injection));
+    let own_us = started_us.saturating_sub(earliest_us).max(shift_us);
+    let late_us = ahead.map(Shift::max_us).fold(own_us, u64::max);
+    Some(ended_us.saturating_sub(late_us)..ended_us)
 }
 
 /// The time from which a step waited for these blockages; `started_us` if it did not.
@@ -195,7 +227,9 @@ fn earliest_triggered(
         TriggerEvent::Acked(_) | TriggerEvent::After(_)
     );
     let causes = earlier.iter().filter(|shift| {
-        awaited_us(shift).is_some() || (is_server_event && shift.start.end <= seen_us)
+        awaited_us(shift).is_some()
+            || shift.may_have_queued(injection)
+            || (is_server_event && shift.start.end <= seen_us)
     });
     let inherited_us = causes.map(Shift::max_us).max().unwrap_or(0);
     let earliest_us = fired_us.saturating_sub(inherited_us).max(from_us);

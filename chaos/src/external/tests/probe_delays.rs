@@ -154,8 +154,8 @@ fn a_triggered_fault_is_in_doubt_if_it_may_have_moved_across_traffic() {
 fn a_fault_that_was_to_follow_a_load_at_once_is_in_doubt() {
     // The pause is due at 1 s, and its heal at 1.3 s.
     for (end_ms, expected) in [
-        (900, Outcome::Holds),
-        (901, Outcome::Inconclusive),
+        (800, Outcome::Holds),
+        (801, Outcome::Inconclusive),
         (1_000, Outcome::Inconclusive),
         (1_300, Outcome::Holds),
     ] {
@@ -189,6 +189,39 @@ fn a_delayed_long_action_shifts_the_fault_that_waits_for_it() {
         pause(&mut run, 1_300, 10, begun_ms..begun_ms + 10);
         let outcome = outcome(&run.check(), "faults-bit");
         assert_eq!(outcome, Some(expected), "{begun_ms} {traffic_ms}");
+    }
+}
+
+#[test]
+fn a_late_fault_inherits_at_most_an_earlier_shift() {
+    // The fault is due at 2 s, and waits for something else, such as an election.
+    for (begun_ms, traffic_ms, expected) in [
+        (2_050, 2_020, Outcome::Holds),
+        (2_500, 2_400, Outcome::Inconclusive),
+        (2_500, 2_200, Outcome::Holds),
+    ] {
+        let mut run = random_probe(traffic_ms);
+        pause(&mut run, 2_000, 10, begun_ms..begun_ms + 10);
+        let outcome = outcome(&run.check(), "faults-bit");
+        assert_eq!(outcome, Some(expected), "{begun_ms} {traffic_ms}");
+    }
+}
+
+#[test]
+fn a_load_that_meets_the_failover_of_a_delayed_fault_is_excused() {
+    // The delayed pause ends at 1.5 s, and the load begins at 3 s.
+    for (first_ack, expected) in [
+        ("", Outcome::Inconclusive),
+        ("ann 3000..3001 add 9", Outcome::Violated),
+    ] {
+        let script = format!(
+            "{first_ack}\nann 3002..3003! add 1\nann 3100..3101 add 2\nfinal 9000\nbob 9010..9020 read [2]"
+        );
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        run.plan.expect.acked = Some(1.0);
+        probed_pause(&mut run, 1_000);
+        begin_traffic(&mut run, 3_000);
+        assert_eq!(outcome(&run.check(), "acked"), Some(expected));
     }
 }
 
