@@ -22,14 +22,20 @@ const SCOPES: [(&str, &str); 3] = [
     ),
 ];
 
-/// Restarts s1, which then runs `on_restart`, and pauses the leader `at` a later time. Returns the result for each scope.
-fn pause_after_restart(
+const THREE_SERVERS: (&str, &str) = (
+    "roles: {data: {count: 3}}\nleader: {run: './probe ARGS'}",
+    "leader",
+);
+
+/// Restarts s1, which then runs `on_restart`, and pauses the leader `at` a later time.
+fn pause_in(
+    (leader, target): (&str, &str),
     probe: &str,
     arguments: &str,
     on_restart: &str,
     writes_at: &str,
     at: &str,
-) -> [Json; 3] {
+) -> Json {
     require(&[Need::Disks, Need::Program("redis-server")]);
     let workdir = Workdir::new();
     workdir.write_script("probe", &format!("#!/bin/sh\n{probe}\n"));
@@ -40,16 +46,15 @@ fn pause_after_restart(
         exec redis-server --protected-mode no --hz 1\n"
         ),
     );
-    SCOPES.map(|(leader, target)| {
-        let leader = leader.replace("ARGS", arguments);
-        workdir.write_file(
-            "kv.yaml",
-            &format!(
-                "version: 1\nservers: {{start: ./server, ready: {{tcp: 6379}}}}\n\
+    let leader = leader.replace("ARGS", arguments);
+    workdir.write_file(
+        "kv.yaml",
+        &format!(
+            "version: 1\nservers: {{start: ./server, ready: {{tcp: 6379}}}}\n\
             clients: {{speaks: redis}}\nworkloads: [register]\n{leader}\n"
-            ),
-        );
-        workdir.write_file(
+        ),
+    );
+    workdir.write_file(
             "plan.yaml",
             &format!(
                 "version: 1\nsystem: kv.yaml\nsettle: 1s\n\
@@ -61,8 +66,18 @@ fn pause_after_restart(
             - {{at: {at}, for: 100ms, pause: '{target}'}}\n"
             ),
         );
-        workdir.simulate("plan.yaml --seed=1").json()
-    })
+    workdir.simulate("plan.yaml --seed=1").json()
+}
+
+/// The result of [`pause_in`] for each scope.
+fn pause_after_restart(
+    probe: &str,
+    arguments: &str,
+    on_restart: &str,
+    writes_at: &str,
+    at: &str,
+) -> [Json; 3] {
+    SCOPES.map(|scope| pause_in(scope, probe, arguments, on_restart, writes_at, at))
 }
 
 fn has_caveat(result: &Json) -> bool {
@@ -145,7 +160,7 @@ fn an_answer_from_before_the_restart_is_discarded() {
 
 #[apply(slow!)]
 fn a_followers_restart_does_not_delay_a_fault_on_the_leader() {
-    let [result, ..] = pause_after_restart("sleep 1; echo s2", "", "sleep 0.4", "0s", "1s");
+    let result = pause_in(SCOPES[0], "sleep 1; echo s2", "", "sleep 0.4", "0s", "1s");
     let fired_us = result["faults"][1]["fired_at_us"]
         .as_u64()
         .expect("it fired");
@@ -156,8 +171,19 @@ fn a_followers_restart_does_not_delay_a_fault_on_the_leader() {
 fn a_restart_hides_no_change_from_a_probe_that_keeps_running() {
     // Each run takes a second to start. s2 stops leading at 1.2 s, before a second run can answer.
     let probe = "sleep 1; [ -e asked ] || { touch asked; echo s2; sleep 1.2; }; echo -; sleep 99";
-    let [result, ..] = pause_after_restart(probe, "", "sleep 0.4", "0s", "1500ms");
+    let result = pause_in(SCOPES[0], probe, "", "sleep 0.4", "0s", "1500ms");
     assert_eq!(result["faults"][1]["resolved"], json!([]));
+}
+
+#[apply(slow!)]
+fn the_start_of_a_new_run_does_not_override_a_newer_vote() {
+    // The second run begins at 0.8 s. It prints a banner, and at 1.8 s its outdated view. The first run is ahead of it.
+    let probe = "[ -e asked ] && { echo connecting; sleep 1; echo s2; sleep 99; }\n\
+        touch asked; echo s2; sleep 1.2; echo s3; sleep 99";
+    for at in ["1500ms", "2s"] {
+        let result = pause_in(THREE_SERVERS, probe, "", "sleep 0.4", "0s", at);
+        assert_eq!(result["faults"][1]["resolved"], json!(["s3"]), "{at}");
+    }
 }
 
 #[apply(slow!)]
@@ -166,7 +192,7 @@ fn a_later_vote_for_the_restarted_server_counts_at_once() {
     let probe = "ask() { redis-cli -h $1 get leader | grep .; }\n\
         sleep 1; ask $1 || { echo s2; until ask $1; do sleep 0.1; done; }; sleep 99";
     let election = "(sleep 1.7; redis-cli set leader s1) &";
-    let [result, ..] = pause_after_restart(probe, "{s1.ip}", election, "0s", "2400ms");
+    let result = pause_in(SCOPES[0], probe, "{s1.ip}", election, "0s", "2400ms");
     let fault = &result["faults"][1];
     assert_eq!(fault["resolved"], json!(["s1"]));
     assert!(

@@ -64,6 +64,8 @@ struct LeaderQuery {
 struct SupersededRun {
     exec: Exec,
     restarted: BTreeSet<String>,
+    /// Whether its last line, printed since it was superseded, was a valid vote.
+    has_voted: bool,
 }
 
 impl ExternalBackend {
@@ -219,7 +221,9 @@ impl LeaderQuery {
         if let Some(exec) = self.exec.take() {
             exec.kill(sandbox);
         }
-        self.end_superseded(sandbox);
+        if let Some(run) = self.superseded.take() {
+            run.exec.kill(sandbox);
+        }
     }
 
     /// Starts a new run, which alone may vote for `server`. The current run goes on, so that no other change of leader is
@@ -229,19 +233,17 @@ impl LeaderQuery {
             (Some(exec), Some(_)) => exec.kill(sandbox),
             (Some(exec), None) => {
                 let restarted = BTreeSet::new();
-                self.superseded = Some(SupersededRun { exec, restarted });
+                self.superseded = Some(SupersededRun {
+                    exec,
+                    restarted,
+                    has_voted: false,
+                });
             }
             (None, _) => {}
         }
         if let Some(run) = &mut self.superseded {
             run.restarted.insert(server.to_owned());
             self.next_at = Duration::ZERO;
-        }
-    }
-
-    fn end_superseded(&mut self, sandbox: &mut Sandbox) {
-        if let Some(run) = self.superseded.take() {
-            run.exec.kill(sandbox);
         }
     }
 
@@ -257,6 +259,7 @@ impl LeaderQuery {
         };
         if let Some(answer) = answer {
             self.reported = (map.resolve_server(&answer)).filter(|it| !run.restarted.contains(it));
+            run.has_voted = self.reported.is_some();
         }
         if done.is_some() {
             self.superseded = None;
@@ -288,6 +291,25 @@ impl LeaderQuery {
             None => last_line(exec).unwrap_or_default(),
         };
         let line = mask_output(&answer);
+        if let Some(run) = self.superseded.take() {
+            match map.resolve_server(&answer) {
+                // A banner is no reason to give up the old run's vote.
+                None if done.is_none() => {
+                    self.superseded = Some(run);
+                    return None;
+                }
+                // The old run has caught up by now, and its vote may be newer than this first answer.
+                Some(vote) if run.has_voted && !run.restarted.contains(&vote) => {
+                    let new = std::mem::replace(exec, run.exec);
+                    if done.is_none() {
+                        new.kill(sandbox);
+                    }
+                    self.has_printed = true;
+                    return None;
+                }
+                _ => run.exec.kill(sandbox),
+            }
+        }
         let mut status = None;
         if !line.is_empty() {
             self.has_printed = true;
@@ -304,9 +326,6 @@ impl LeaderQuery {
                 self.reported = None;
                 status = Some("the leader probe printed nothing".into());
             }
-        }
-        if status.is_some() {
-            self.end_superseded(sandbox);
         }
         status
     }
