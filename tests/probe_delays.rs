@@ -47,12 +47,13 @@ fn the_delays_of_consecutive_probes_add_up() {
 
 #[apply(slow!)]
 fn a_delayed_restart_excuses_only_the_load_that_it_meets() {
-    // The server is ready at 1.8 s instead of 1.6 s. In the second plan, only the last kill fails operations.
+    // The server is ready at 1.8 s instead of 1.6 s. In the second plan, any failover is over before the load, and only the last kill
+    // fails operations.
     for (load_at, more, expected) in [
         ("1700ms", "", "inconclusive"),
         (
-            "3s",
-            "- {at: 3200ms, kill: s1, restart_after: 10ms}",
+            "12s",
+            "- {at: 12200ms, kill: s1, restart_after: 10ms}",
             "violated",
         ),
     ] {

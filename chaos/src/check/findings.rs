@@ -113,8 +113,16 @@ impl<'c> Findings<'c> {
             return false;
         }
         let problem = format!("the limit of {} was missed", paxosctl_text::time(limit_us));
-        let is_outage = CheckSpec::timed_by(Timing::Outage).any(|it| it == self.inner.property);
-        if is_outage && let Some(cause) = ProbeDelays::new(self.base).disturbance(period_us) {
+        let allowed = period_us.0..period_us.0.saturating_add(limit_us);
+        let is_timed_by = |timing| CheckSpec::timed_by(timing).any(|it| it == self.inner.property);
+        let cause = if is_timed_by(Timing::Outage) {
+            ProbeDelays::new(self.base).disturbance(allowed)
+        } else if is_timed_by(Timing::Recovery) {
+            ProbeDelays::new(self.base).interruption(allowed)
+        } else {
+            None
+        };
+        if let Some(cause) = cause {
             self.inner.undecided(format!("{problem}, but {cause}"));
             return true;
         }

@@ -1,7 +1,8 @@
 //! Keeps a verdict from resting on a schedule that a slow probe has changed.
 //!
 //! Nothing is injected or healed while a probe looks for a fault's target. A late heal prolongs an outage, and a late fault may meet
-//! other traffic than planned. Safety must hold under any schedule, and recovery is measured from the actual heal.
+//! other traffic than planned. Safety must hold under any schedule, and recovery is measured from the actual heal, so only another
+//! fault can disturb it.
 
 mod shifts;
 
@@ -13,14 +14,13 @@ use super::CheckBase;
 use super::starvation::{missed_limit, withdraw};
 use crate::check_spec::Timing;
 use crate::history::{Injection, micros};
+use crate::plan::{Traffic, TrafficAction};
 use crate::record::ProbeDelay;
 use crate::result::{CheckResult, FaultRow, Outcome};
 use shifts::{Shift, shifts};
 
-/// The assumed upper bound of a failover.
+/// The assumed upper bound of a failover. Acknowledgements do not show its end, because other shards or roles keep serving.
 const FAILOVER_US: u64 = 10_000_000;
-/// A system that acknowledges this fast has recovered.
-const PROMPT_ACK_US: u64 = 10_000;
 
 /// The schedule of a run, as far as slow probes have changed it.
 pub(crate) struct ProbeDelays<'a> {
@@ -50,8 +50,11 @@ impl<'a> ProbeDelays<'a> {
         let is_far = end - start >= micros(ProbeDelay::MIN);
         self.base.plan.traffic.iter().any(|traffic| {
             let end_us = micros(traffic.ends());
+            // A fault cannot be aimed at bursts that are more frequent than its delay.
+            let mut bursts = bursts(traffic, shift.max_us());
             crosses(micros(traffic.at))
                 || crosses(end_us)
+                || bursts.any(|at_us| crosses(at_us) || (is_far && is_inside(&just_before, at_us)))
                 || (is_far && is_inside(&just_before, end_us))
         })
     }
@@ -67,62 +70,60 @@ impl<'a> ProbeDelays<'a> {
         })
     }
 
-    /// The time from the first step that has moved until the system had recovered, with the shift as a margin.
+    /// The time from the first step that has moved until the end of the failover. Another step within this span met the
+    /// injection at another stage than planned.
     fn span(&self, shift: &Shift) -> Option<Range<u64>> {
         let (from_us, injection) = (shift.moved_steps().next()?.start, shift.injection);
         let healed_us = injection.healed_us().filter(|_| shift.heal.is_some());
-        let over_us = match healed_us {
-            Some(healed_us) if !injection.is_operator_action() => {
-                let ready_us = self.base.restart_readiness(injection).ready_us;
-                self.recovered_us(healed_us.saturating_add(ready_us.unwrap_or(0)))
-            }
-            // The history does not show when the effect ends.
-            _ => healed_us
-                .unwrap_or(shift.start.end)
-                .saturating_add(FAILOVER_US),
-        };
-        Some(from_us..over_us.saturating_add(shift.max_us()))
+        let ready_us = self.base.restart_readiness(injection).ready_us.unwrap_or(0);
+        let over_us = healed_us.map_or(shift.start.end, |it| it.saturating_add(ready_us));
+        Some(from_us..over_us.saturating_add(FAILOVER_US))
     }
 
-    /// A failover may outlast the fault. It then reaches at least the next request, which is not acknowledged promptly.
-    fn recovered_us(&self, ready_us: u64) -> u64 {
-        let gaps = &self.base.gaps;
-        let failed_over_us = ready_us.saturating_add(FAILOVER_US);
-        let served_us = gaps.next_ack_us(ready_us).unwrap_or(u64::MAX);
-        let mut starts = gaps.ack_required.iter().map(|(from_us, _)| *from_us);
-        let asked_us = starts.find(|it| (ready_us..failed_over_us).contains(it));
-        asked_us
-            .filter(|it| it.saturating_add(PROMPT_ACK_US) < served_us)
-            .unwrap_or(ready_us)
-    }
-
-    /// Whether a traffic item began within an injection's span, or another fault began or healed. That step met the
-    /// injection at another stage than planned.
-    fn meets_other_steps(&self, shift: &Shift, span: &Range<u64>) -> bool {
-        let traffic = self.base.plan.traffic.iter().map(|it| micros(it.at));
-        let others = (self.shifts.iter()).filter(|it| {
+    /// The starts and heals of the injections whose distance from this one may have changed.
+    fn other_fault_steps(&self, shift: &Shift) -> impl Iterator<Item = u64> {
+        let others = (self.shifts.iter()).filter(move |it| {
             !std::ptr::eq(*it, shift) && !it.follows(shift.fault) && !shift.follows(it.fault)
         });
         let steps = others.flat_map(|it| [&it.start].into_iter().chain(&it.heal));
-        let mut times = traffic.chain(steps.map(|it| it.end));
-        times.any(|at_us| is_inside(span, at_us))
+        steps.map(|it| it.end)
     }
 
-    /// Describes the first change of the schedule that may have affected this period.
-    pub(super) fn disturbance(&self, (from_us, to_us): (u64, u64)) -> Option<String> {
+    /// Describes the first delay that may have caused an outage in this period, which ends when the limit was exceeded.
+    pub(super) fn disturbance(&self, period: Range<u64>) -> Option<String> {
         let disturbs = |shift: &&Shift| {
-            self.span(shift).is_some_and(|span| {
-                span.start < to_us
-                    && from_us <= span.end.saturating_add(shift.max_us())
-                    && (self.crosses_traffic(shift) || self.meets_other_steps(shift, &span))
-            })
+            let Some(span) = self.span(shift) else {
+                return false;
+            };
+            let traffic = self.base.plan.traffic.iter();
+            let traffic = traffic.flat_map(|it| bursts(it, 0).chain([micros(it.at)]));
+            let mut steps = traffic.chain(self.other_fault_steps(shift));
+            let meets = |at_us| is_inside(&span, at_us) && at_us < period.end;
+            span.start < period.end
+                && period.start < span.end
+                && (self.crosses_traffic(shift) || steps.any(meets))
         };
         self.shifts.iter().find(disturbs).map(describe)
     }
 
+    /// Describes the first delay that may have moved another fault into this period of recovery.
+    pub(super) fn interruption(&self, period: Range<u64>) -> Option<String> {
+        let interrupts = |shift: &&Shift| {
+            let is_moved_in =
+                is_inside(&period, shift.start.end) && shift.start.start <= period.start;
+            let meets = |span: Range<u64>| {
+                let mut steps = self.other_fault_steps(shift);
+                span.start <= period.start
+                    && steps.any(|it| is_inside(&span, it) && is_inside(&period, it))
+            };
+            is_moved_in || self.span(shift).is_some_and(meets)
+        };
+        self.shifts.iter().find(interrupts).map(describe)
+    }
+
     /// Withdraws the violations of limits on the whole run. Outages are excused one by one, where they are found.
     pub fn withdraw_violations(&self, checks: &mut [CheckResult]) {
-        let Some(cause) = self.disturbance((0, u64::MAX)) else {
+        let Some(cause) = self.disturbance(0..u64::MAX) else {
             return;
         };
         for check in checks {
@@ -151,6 +152,17 @@ impl<'a> ProbeDelays<'a> {
             }
         }
     }
+}
+
+/// The times of a load's bursts, if they are more than `min_interval_us` apart.
+fn bursts(traffic: &Traffic, min_interval_us: u64) -> impl Iterator<Item = u64> {
+    let interval_us = match &traffic.what {
+        TrafficAction::Load { load, .. } => load.burst.map(|it| it.every_ms.saturating_mul(1000)),
+        _ => None,
+    };
+    let (from_us, to_us) = (micros(traffic.at), micros(traffic.ends()));
+    let interval_us = interval_us.filter(|it| *it > min_interval_us);
+    (interval_us.into_iter()).flat_map(move |it| (from_us..to_us).step_by(it as usize).skip(1))
 }
 
 fn is_inside(period: &Range<u64>, at_us: u64) -> bool {

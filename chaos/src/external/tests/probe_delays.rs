@@ -8,7 +8,7 @@ use super::recoveries::adds;
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::fault::tests::parse_spec;
 use crate::history::{FaultStep, Line};
-use crate::plan::{Arming, Fault, Trigger, TriggerEvent};
+use crate::plan::{Arming, Burst, Fault, TrafficAction, Trigger, TriggerEvent};
 use crate::record::ProbeDelay;
 use crate::result::Outcome;
 use crate::system::Claim;
@@ -209,19 +209,52 @@ fn a_late_fault_inherits_at_most_an_earlier_shift() {
 
 #[test]
 fn a_load_that_meets_the_failover_of_a_delayed_fault_is_excused() {
-    // The delayed pause ends at 1.5 s, and the load begins at 3 s.
-    for (first_ack, expected) in [
-        ("", Outcome::Inconclusive),
-        ("ann 3000..3001 add 9", Outcome::Violated),
-    ] {
-        let script = format!(
-            "{first_ack}\nann 3002..3003! add 1\nann 3100..3101 add 2\nfinal 9000\nbob 9010..9020 read [2]"
-        );
-        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+    // The delayed pause ends at 1.5 s.
+    for (traffic_ms, expected) in [(11_500, Outcome::Inconclusive), (11_501, Outcome::Violated)] {
+        let mut run = adds(2_000..4_000, 5_000);
         run.plan.expect.acked = Some(1.0);
         probed_pause(&mut run, 1_000);
-        begin_traffic(&mut run, 3_000);
+        plan_load(&mut run, traffic_ms..12_000);
         assert_eq!(outcome(&run.check(), "acked"), Some(expected));
+    }
+}
+
+#[test]
+fn a_burst_counts_as_traffic_of_its_own() {
+    // The pause moves from 1 s to 1.2 s, and its heal from 1.3 s to 1.5 s.
+    for (every_ms, fault, acked) in [
+        (1_000, Outcome::Inconclusive, Outcome::Inconclusive),
+        (1_400, Outcome::Inconclusive, Outcome::Inconclusive),
+        (2_000, Outcome::Holds, Outcome::Inconclusive),
+        (100, Outcome::Holds, Outcome::Inconclusive),
+        (12_000, Outcome::Holds, Outcome::Violated),
+    ] {
+        let mut run = adds(2_000..4_000, 5_000);
+        run.plan.expect.acked = Some(1.0);
+        probed_pause(&mut run, 1_000);
+        plan_load(&mut run, 0..20_000);
+        if let TrafficAction::Load { load, .. } = &mut run.plan.traffic[0].what {
+            load.burst = Some(Burst { of: 5, every_ms });
+        }
+        let result = run.check();
+        let outcomes = ["faults-bit", "acked"].map(|it| outcome(&result, it));
+        assert_eq!(outcomes, [Some(fault), Some(acked)], "{every_ms}");
+    }
+}
+
+#[test]
+fn a_probe_excuses_a_recovery_only_if_another_fault_interrupts_it() {
+    // The delayed pause ends at 1.5 s, and the system recovers at 4 s.
+    for (other_ms, expected) in [(500, Outcome::Violated), (3_000, Outcome::Inconclusive)] {
+        let mut run = adds(1_200..4_000, 5_000);
+        run.plan.expect.recovered_within = Some(Duration::from_secs(2));
+        probed_pause(&mut run, 1_000);
+        pause(&mut run, other_ms, 10, other_ms..other_ms + 10);
+        assert_eq!(
+            outcome(&run.check(), "recovered"),
+            Some(expected),
+            "{other_ms}"
+        );
     }
 }
 
@@ -239,18 +272,16 @@ fn the_row_of_a_fault_shows_its_own_wait() {
 }
 
 #[test]
-fn a_probe_excuses_only_an_outage_near_a_step_that_it_meets() {
-    // The outage lasts from 2 s to 4 s. The probed pause heals 500 ms after it was due, instead of 300 ms.
+fn a_probe_excuses_an_outage_only_if_it_met_a_step_within_the_limit() {
+    // The outage lasts from 2 s to 4 s, and exceeds its limit at 3 s.
     for (due_ms, traffic_ms, expected) in [
         (1_400, 0, Outcome::Violated),
         (1_400, 1_400, Outcome::Violated),
         (1_400, 1_500, Outcome::Inconclusive),
         (1_400, 1_650, Outcome::Inconclusive),
-        (1_400, 2_090, Outcome::Inconclusive),
-        (1_400, 2_110, Outcome::Violated),
-        (1_110, 1_200, Outcome::Inconclusive),
-        (1_000, 1_100, Outcome::Violated),
-        (4_100, 4_200, Outcome::Violated),
+        (1_400, 2_900, Outcome::Inconclusive),
+        (1_400, 3_100, Outcome::Violated),
+        (3_100, 3_200, Outcome::Violated),
     ] {
         let mut run = adds(2_000..4_000, 5_000);
         run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
@@ -262,9 +293,9 @@ fn a_probe_excuses_only_an_outage_near_a_step_that_it_meets() {
 }
 
 #[test]
-fn a_probe_excuses_an_outage_until_the_faults_that_it_held_up_are_over() {
+fn a_probe_excuses_an_outage_until_the_faults_that_it_held_up_have_failed_over() {
     for (lasts_ms, expected) in [(10, Outcome::Violated), (1_500, Outcome::Inconclusive)] {
-        let mut run = adds(2_000..4_000, 5_000);
+        let mut run = adds(11_000..13_000, 14_000);
         run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
         probed_pause(&mut run, 100);
         pause(&mut run, 200, lasts_ms, 301..301 + lasts_ms);

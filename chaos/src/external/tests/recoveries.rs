@@ -25,7 +25,13 @@ pub(super) fn adds(outage: Range<u64>, end: u64) -> SyntheticRun {
         script += &format!("ann {at}..{}{mark} add {at}\n", at + 1);
     }
     let acked: Vec<u64> = times.filter(|at| !outage.contains(at)).collect();
-    script += &format!("final 9000\nbob 9010..9020 read {}", json!(acked));
+    let at = end.max(9_000);
+    script += &format!(
+        "final {at}\nbob {}..{} read {}",
+        at + 10,
+        at + 20,
+        json!(acked)
+    );
     synthetic_run(Model::Set, Claim::Durable, &script)
 }
 
