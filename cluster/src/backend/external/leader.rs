@@ -64,8 +64,16 @@ struct LeaderQuery {
 struct SupersededRun {
     exec: Exec,
     restarted: BTreeSet<String>,
-    /// Whether its last line, printed since it was superseded, was a valid vote.
-    has_voted: bool,
+    /// The server that it named last, if it has done so since it was superseded.
+    vote: Option<String>,
+}
+
+impl SupersededRun {
+    fn valid_vote(&self) -> Option<&String> {
+        self.vote
+            .as_ref()
+            .filter(|it| !self.restarted.contains(*it))
+    }
 }
 
 impl ExternalBackend {
@@ -236,7 +244,7 @@ impl LeaderQuery {
                 self.superseded = Some(SupersededRun {
                     exec,
                     restarted,
-                    has_voted: false,
+                    vote: None,
                 });
             }
             (None, _) => {}
@@ -258,8 +266,14 @@ impl LeaderQuery {
             None => last_line(&mut run.exec),
         };
         if let Some(answer) = answer {
-            self.reported = (map.resolve_server(&answer)).filter(|it| !run.restarted.contains(it));
-            run.has_voted = self.reported.is_some();
+            let previous = std::mem::replace(&mut run.vote, map.resolve_server(&answer));
+            self.reported = run.valid_vote().cloned();
+            // Only a run that starts after this change can tell whether it is outdated.
+            let needs_confirmation = run.vote != previous && run.vote != self.reported;
+            if let Some(exec) = self.exec.take_if(|_| needs_confirmation && done.is_none()) {
+                exec.kill(sandbox);
+                self.next_at = Duration::ZERO;
+            }
         }
         if done.is_some() {
             self.superseded = None;
@@ -294,12 +308,12 @@ impl LeaderQuery {
         if let Some(run) = self.superseded.take() {
             match map.resolve_server(&answer) {
                 // A banner is no reason to give up the old run's vote.
-                None if done.is_none() => {
+                None if done.is_none() && answer.trim() != "-" => {
                     self.superseded = Some(run);
                     return None;
                 }
                 // The old run has caught up by now, and its vote may be newer than this first answer.
-                Some(vote) if run.has_voted && !run.restarted.contains(&vote) => {
+                Some(vote) if run.valid_vote().is_some() && !run.restarted.contains(&vote) => {
                     let new = std::mem::replace(exec, run.exec);
                     if done.is_none() {
                         new.kill(sandbox);
