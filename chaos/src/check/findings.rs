@@ -114,15 +114,11 @@ impl<'c> Findings<'c> {
         }
         let problem = format!("the limit of {} was missed", paxosctl_text::time(limit_us));
         let allowed = period_us.0..period_us.0.saturating_add(limit_us);
-        let is_timed_by = |timing| CheckSpec::timed_by(timing).any(|it| it == self.inner.property);
-        let cause = if is_timed_by(Timing::Outage) {
-            ProbeDelays::new(self.base).disturbance(allowed)
-        } else if is_timed_by(Timing::Recovery) {
-            ProbeDelays::new(self.base).interruption(allowed)
-        } else {
-            None
-        };
-        if let Some(cause) = cause {
+        let is_own =
+            |timing: &Timing| CheckSpec::timed_by(*timing).any(|it| it == self.inner.property);
+        if let Some(timing) = [Timing::Outage, Timing::Recovery].into_iter().find(is_own)
+            && let Some(cause) = ProbeDelays::new(self.base).excuse(timing, allowed)
+        {
             self.inner.undecided(format!("{problem}, but {cause}"));
             return true;
         }

@@ -50,8 +50,8 @@ impl<'a> ProbeDelays<'a> {
         let is_far = end - start >= micros(ProbeDelay::MIN);
         self.base.plan.traffic.iter().any(|traffic| {
             let end_us = micros(traffic.ends());
-            // A fault cannot be aimed at bursts that are more frequent than its delay.
-            let mut bursts = bursts(traffic, shift.max_us());
+            // More frequent bursts are a steady load.
+            let mut bursts = bursts(traffic, micros(ProbeDelay::MIN));
             crosses(micros(traffic.at))
                 || crosses(end_us)
                 || bursts.any(|at_us| crosses(at_us) || (is_far && is_inside(&just_before, at_us)))
@@ -80,61 +80,52 @@ impl<'a> ProbeDelays<'a> {
         Some(from_us..over_us.saturating_add(FAILOVER_US))
     }
 
-    /// The starts and heals of the injections whose distance from this one may have changed.
-    fn other_fault_steps(&self, shift: &Shift) -> impl Iterator<Item = u64> {
-        let others = (self.shifts.iter()).filter(move |it| {
+    /// Whether another fault began or healed in this period, or was planned to.
+    fn meets_other_fault(&self, shift: &Shift, period: &Range<u64>) -> bool {
+        let others = (self.shifts.iter()).filter(|it| {
             !std::ptr::eq(*it, shift) && !it.follows(shift.fault) && !shift.follows(it.fault)
         });
-        let steps = others.flat_map(|it| [&it.start].into_iter().chain(&it.heal));
-        steps.map(|it| it.end)
+        let mut steps = others.flat_map(|it| [&it.start].into_iter().chain(&it.heal));
+        steps.any(|it| period.contains(&it.start) || period.contains(&it.end))
     }
 
-    /// Describes the first delay that may have caused an outage in this period, which ends when the limit was exceeded.
-    pub(super) fn disturbance(&self, period: Range<u64>) -> Option<String> {
-        let disturbs = |shift: &&Shift| {
-            let Some(span) = self.span(shift) else {
+    fn meets_traffic(&self, shift: &Shift, period: &Range<u64>) -> bool {
+        let traffic = self.base.plan.traffic.iter();
+        let mut starts = traffic.flat_map(|it| bursts(it, 0).chain([micros(it.at)]));
+        self.crosses_traffic(shift) || starts.any(|at_us| is_inside(period, at_us))
+    }
+
+    /// Describes the first delay that may explain a missed limit. The limit ran out at the end of `period`.
+    pub(super) fn excuse(&self, timing: Timing, period: Range<u64>) -> Option<String> {
+        let depends_on_traffic = match timing {
+            Timing::Outage | Timing::Service | Timing::AckLatency | Timing::StableLatency => true,
+            Timing::Recovery => false,
+            _ => return None,
+        };
+        let explains = |shift: &&Shift| {
+            let overlaps = |span: &Range<u64>| span.start < period.end && period.start < span.end;
+            let Some(span) = self.span(shift).filter(overlaps) else {
                 return false;
             };
-            let traffic = self.base.plan.traffic.iter();
-            let traffic = traffic.flat_map(|it| bursts(it, 0).chain([micros(it.at)]));
-            let mut steps = traffic.chain(self.other_fault_steps(shift));
-            let meets = |at_us| is_inside(&span, at_us) && at_us < period.end;
-            span.start < period.end
-                && period.start < span.end
-                && (self.crosses_traffic(shift) || steps.any(meets))
+            let span = span.start..span.end.min(period.end);
+            self.meets_other_fault(shift, &span)
+                || (depends_on_traffic && self.meets_traffic(shift, &span))
         };
-        self.shifts.iter().find(disturbs).map(describe)
-    }
-
-    /// Describes the first delay that may have moved another fault into this period of recovery.
-    pub(super) fn interruption(&self, period: Range<u64>) -> Option<String> {
-        let interrupts = |shift: &&Shift| {
-            let is_moved_in =
-                is_inside(&period, shift.start.end) && shift.start.start <= period.start;
-            let meets = |span: Range<u64>| {
-                let mut steps = self.other_fault_steps(shift);
-                span.start <= period.start
-                    && steps.any(|it| is_inside(&span, it) && is_inside(&period, it))
-            };
-            is_moved_in || self.span(shift).is_some_and(meets)
-        };
-        self.shifts.iter().find(interrupts).map(describe)
+        self.shifts.iter().find(explains).map(describe)
     }
 
     /// Withdraws the violations of limits on the whole run. Outages are excused one by one, where they are found.
     pub fn withdraw_violations(&self, checks: &mut [CheckResult]) {
-        let Some(cause) = self.disturbance(0..u64::MAX) else {
-            return;
-        };
         for check in checks {
             let spec = check.spec();
-            let needs_schedule = matches!(
+            let limits_whole_run = matches!(
                 spec.timing,
                 Timing::Service | Timing::AckLatency | Timing::StableLatency
             );
-            if needs_schedule
+            if limits_whole_run
                 && check.outcome == Outcome::Violated
                 && !self.base.plan.expect.accepts(spec.name)
+                && let Some(cause) = self.excuse(spec.timing, 0..u64::MAX)
             {
                 let reason = format!("{}, but {cause}", missed_limit(check));
                 withdraw(check, Outcome::Inconclusive, reason);

@@ -226,6 +226,7 @@ fn a_burst_counts_as_traffic_of_its_own() {
         (1_000, Outcome::Inconclusive, Outcome::Inconclusive),
         (1_400, Outcome::Inconclusive, Outcome::Inconclusive),
         (2_000, Outcome::Holds, Outcome::Inconclusive),
+        (150, Outcome::Inconclusive, Outcome::Inconclusive),
         (100, Outcome::Holds, Outcome::Inconclusive),
         (12_000, Outcome::Holds, Outcome::Violated),
     ] {
@@ -243,7 +244,7 @@ fn a_burst_counts_as_traffic_of_its_own() {
 }
 
 #[test]
-fn a_probe_excuses_a_recovery_only_if_another_fault_interrupts_it() {
+fn a_probe_excuses_a_recovery_only_near_another_fault() {
     // The delayed pause ends at 1.5 s, and the system recovers at 4 s.
     for (other_ms, expected) in [(500, Outcome::Violated), (3_000, Outcome::Inconclusive)] {
         let mut run = adds(1_200..4_000, 5_000);
@@ -256,6 +257,23 @@ fn a_probe_excuses_a_recovery_only_if_another_fault_interrupts_it() {
             "{other_ms}"
         );
     }
+}
+
+#[test]
+fn an_outage_that_a_late_heal_prolongs_is_excused() {
+    // The first pause was to end at 1.05 s, and the limit runs out before the probe ends.
+    let mut run = adds(600..1_210, 4_000);
+    run.plan.expect.unavailable_max = Some(Duration::from_millis(500));
+    pause(&mut run, 600, 450, 600..1_201);
+    assert_eq!(
+        outcome(&run.check(), "unavailable"),
+        Some(Outcome::Violated)
+    );
+    probed_pause(&mut run, 1_000);
+    assert_eq!(
+        outcome(&run.check(), "unavailable"),
+        Some(Outcome::Inconclusive)
+    );
 }
 
 #[test]
