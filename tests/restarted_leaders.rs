@@ -188,11 +188,19 @@ fn the_start_of_a_new_run_does_not_override_a_newer_vote() {
 
 #[apply(slow!)]
 fn a_change_to_the_restarted_server_is_confirmed_by_a_later_run() {
-    // The first run names s1 at 1.2 s. The second began at 0.8 s, and would still name s2 at 1.8 s.
+    // The first run names s1 from 1.3 s on, between log lines. The second began at 0.8 s, and would still name s2 at 1.8 s.
     let probe = "[ -e elected ] && { sleep 1; echo s1; sleep 99; }; [ -e asked ] && { sleep 1; echo s2; sleep 99; }\n\
-        touch asked; echo s2; sleep 1.2; touch elected; echo s1; sleep 99";
+        touch asked; echo s2; sleep 1.2; touch elected; while :; do echo asking; sleep 0.1; echo s1; sleep 0.3; done";
     let result = pause_in(SCOPES[0], probe, "", "sleep 0.4", "0s", "1900ms");
     assert_eq!(result["faults"][1]["resolved"], json!(["s1"]));
+}
+
+#[apply(slow!)]
+fn the_start_of_a_new_run_does_not_restore_a_deposed_leader() {
+    // The first run reports an election at 1.2 s. The second began at 0.8 s, and still names s2 at 1.8 s.
+    let probe = "[ -e asked ] && { sleep 1; echo s2; sleep 99; }; touch asked; echo s2; sleep 1.2; echo -; sleep 99";
+    let result = pause_in(SCOPES[0], probe, "", "sleep 0.4", "0s", "1900ms");
+    assert_eq!(result["faults"][1]["resolved"], json!([]));
 }
 
 #[apply(slow!)]

@@ -64,15 +64,29 @@ struct LeaderQuery {
 struct SupersededRun {
     exec: Exec,
     restarted: BTreeSet<String>,
-    /// The server that it named last, if it has done so since it was superseded.
-    vote: Option<String>,
+    /// Its last vote since it was superseded.
+    vote: Option<Vote>,
 }
 
 impl SupersededRun {
-    fn valid_vote(&self) -> Option<&String> {
-        self.vote
-            .as_ref()
-            .filter(|it| !self.restarted.contains(*it))
+    fn names_restarted(&self) -> bool {
+        matches!(&self.vote, Some(Vote::Server(server)) if self.restarted.contains(server))
+    }
+}
+
+#[derive(Debug, PartialEq)]
+enum Vote {
+    NoLeader,
+    Server(String),
+}
+
+impl Vote {
+    /// `None` for other output, such as a log line.
+    fn parse(line: &str, map: &NodeMap) -> Option<Vote> {
+        match line.trim() {
+            "-" => Some(Vote::NoLeader),
+            _ => map.resolve_server(line).map(Vote::Server),
+        }
     }
 }
 
@@ -260,17 +274,22 @@ impl LeaderQuery {
             return;
         };
         let done = run.exec.try_wait(sandbox);
-        let answer = match &done {
-            Some(done) if done.is_well() => Some(done.answer.clone()).filter(|it| !it.is_empty()),
-            Some(_) => Some(String::new()),
-            None => last_line(&mut run.exec),
+        let vote = match &done {
+            Some(done) if done.is_well() => Vote::parse(&done.answer, map),
+            Some(_) => Some(Vote::NoLeader),
+            None => (run.exec.take_lines().iter().rev()).find_map(|line| Vote::parse(line, map)),
         };
-        if let Some(answer) = answer {
-            let previous = std::mem::replace(&mut run.vote, map.resolve_server(&answer));
-            self.reported = run.valid_vote().cloned();
+        if vote.is_some() && vote != run.vote {
+            run.vote = vote;
+            self.reported = match &run.vote {
+                Some(Vote::Server(server)) if !run.names_restarted() => Some(server.clone()),
+                _ => None,
+            };
             // Only a run that starts after this change can tell whether it is outdated.
-            let needs_confirmation = run.vote != previous && run.vote != self.reported;
-            if let Some(exec) = self.exec.take_if(|_| needs_confirmation && done.is_none()) {
+            if let Some(exec) = self
+                .exec
+                .take_if(|_| run.names_restarted() && done.is_none())
+            {
                 exec.kill(sandbox);
                 self.next_at = Duration::ZERO;
             }
@@ -302,27 +321,26 @@ impl LeaderQuery {
         let done = exec.try_wait(sandbox);
         let answer = match &done {
             Some(done) => done.answer.clone(),
-            None => last_line(exec).unwrap_or_default(),
+            None => (exec.take_lines().into_iter())
+                .rfind(|it| !it.is_empty())
+                .unwrap_or_default(),
         };
         let line = mask_output(&answer);
-        if let Some(run) = self.superseded.take() {
-            match map.resolve_server(&answer) {
-                // A banner is no reason to give up the old run's vote.
-                None if done.is_none() && answer.trim() != "-" => {
-                    self.superseded = Some(run);
-                    return None;
-                }
+        // A banner is no reason to give up the old run.
+        let has_answered = done.is_some() || Vote::parse(&answer, map).is_some();
+        if let Some(run) = self.superseded.take_if(|_| has_answered) {
+            if run.vote.is_some() && !run.names_restarted() {
                 // The old run has caught up by now, and its vote may be newer than this first answer.
-                Some(vote) if run.valid_vote().is_some() && !run.restarted.contains(&vote) => {
-                    let new = std::mem::replace(exec, run.exec);
-                    if done.is_none() {
-                        new.kill(sandbox);
-                    }
-                    self.has_printed = true;
-                    return None;
+                let new = std::mem::replace(exec, run.exec);
+                if done.is_none() {
+                    new.kill(sandbox);
                 }
-                _ => run.exec.kill(sandbox),
+                self.has_printed = true;
+                return None;
             }
+            run.exec.kill(sandbox);
+        } else if self.superseded.is_some() {
+            return None;
         }
         let mut status = None;
         if !line.is_empty() {
@@ -343,11 +361,6 @@ impl LeaderQuery {
         }
         status
     }
-}
-
-/// The last line that a running command has printed since the previous call.
-fn last_line(exec: &mut Exec) -> Option<String> {
-    exec.take_lines().into_iter().rfind(|it| !it.is_empty())
 }
 
 fn probe<'a>(command: &'a Command, map: &NodeMap) -> LeaderProbe<'a> {
