@@ -80,11 +80,15 @@ impl<'a> ProbeDelays<'a> {
         Some(from_us..over_us.saturating_add(FAILOVER_US))
     }
 
-    /// Whether another fault began or healed in this period, or was planned to.
+    /// Whether another fault began or healed in this period or a failover earlier, or was planned to.
     fn meets_other_fault(&self, shift: &Shift, period: &Range<u64>) -> bool {
-        let others = (self.shifts.iter()).filter(|it| {
-            !std::ptr::eq(*it, shift) && !it.follows(shift.fault) && !shift.follows(it.fault)
-        });
+        let period = period.start.saturating_sub(FAILOVER_US)..period.end;
+        let keeps_distance = |other: &Shift| {
+            (other.follows(shift.fault) || shift.follows(other.fault))
+                && other.max_us().abs_diff(shift.max_us()) < micros(ProbeDelay::MIN)
+        };
+        let others =
+            (self.shifts.iter()).filter(|it| !std::ptr::eq(*it, shift) && !keeps_distance(it));
         let mut steps = others.flat_map(|it| [&it.start].into_iter().chain(&it.heal));
         steps.any(|it| period.contains(&it.start) || period.contains(&it.end))
     }

@@ -42,7 +42,7 @@ impl Shift<'_> {
             && self.heal.as_ref().is_some_and(is_recent)
     }
 
-    /// Whether the trigger waits for the end of this fault, so that the two keep their distance.
+    /// Whether the trigger waits for the end of this fault.
     pub fn follows(&self, fault: &Fault) -> bool {
         let event = self.fault.when.as_ref().map(|it| &it.event);
         matches!(event, Some(TriggerEvent::After(id)) if *id == fault.id)

@@ -246,7 +246,11 @@ fn a_burst_counts_as_traffic_of_its_own() {
 #[test]
 fn a_probe_excuses_a_recovery_only_near_another_fault() {
     // The delayed pause ends at 1.5 s, and the system recovers at 4 s.
-    for (other_ms, expected) in [(500, Outcome::Violated), (3_000, Outcome::Inconclusive)] {
+    for (other_ms, expected) in [
+        (500, Outcome::Inconclusive),
+        (3_000, Outcome::Inconclusive),
+        (4_500, Outcome::Violated),
+    ] {
         let mut run = adds(1_200..4_000, 5_000);
         run.plan.expect.recovered_within = Some(Duration::from_secs(2));
         probed_pause(&mut run, 1_000);
