@@ -20,6 +20,8 @@ use crate::program::clock::monotonic;
 
 /// Effectively no timeout: the command may keep running and print each change.
 const NO_TIMEOUT: Duration = Duration::from_secs(1 << 30);
+/// The answer of a command that keeps running, while no server leads.
+const NO_LEADER: &str = "-";
 /// Interval between two queries, across all servers.
 const QUERY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -64,13 +66,20 @@ struct LeaderQuery {
 struct SupersededRun {
     exec: Exec,
     restarted: BTreeSet<String>,
-    /// Its last vote since it was superseded.
+    /// Its last vote, without any other output that has followed.
     vote: Option<Vote>,
+    /// Whether it has printed anything since it was superseded.
+    is_alive: bool,
 }
 
 impl SupersededRun {
     fn names_restarted(&self) -> bool {
         matches!(&self.vote, Some(Vote::Server(server)) if self.restarted.contains(server))
+    }
+
+    /// Whether it keeps voting, so that its view may be newer than the first answer of a new run.
+    fn is_current(&self) -> bool {
+        self.is_alive && self.vote.is_some() && !self.names_restarted()
     }
 }
 
@@ -84,7 +93,7 @@ impl Vote {
     /// `None` for other output, such as a log line.
     fn parse(line: &str, map: &NodeMap) -> Option<Vote> {
         match line.trim() {
-            "-" => Some(Vote::NoLeader),
+            NO_LEADER => Some(Vote::NoLeader),
             _ => map.resolve_server(line).map(Vote::Server),
         }
     }
@@ -258,7 +267,12 @@ impl LeaderQuery {
                 self.superseded = Some(SupersededRun {
                     exec,
                     restarted,
-                    vote: None,
+                    vote: self
+                        .reported
+                        .clone()
+                        .filter(|_| self.has_printed)
+                        .map(Vote::Server),
+                    is_alive: false,
                 });
             }
             (None, _) => {}
@@ -274,17 +288,20 @@ impl LeaderQuery {
             return;
         };
         let done = run.exec.try_wait(sandbox);
-        let vote = match &done {
-            Some(done) if done.is_well() => Vote::parse(&done.answer, map),
-            Some(_) => Some(Vote::NoLeader),
-            None => (run.exec.take_lines().iter().rev()).find_map(|line| Vote::parse(line, map)),
+        let mut lines = match &done {
+            Some(done) if done.is_well() => vec![done.answer.clone()],
+            Some(_) => vec![NO_LEADER.to_owned()],
+            None => run.exec.take_lines(),
         };
+        lines.retain(|it| !it.is_empty());
+        // As in any run, a line that names no server withdraws the vote.
+        if let Some(line) = lines.last() {
+            run.is_alive = true;
+            self.reported = (map.resolve_server(line)).filter(|it| !run.restarted.contains(it));
+        }
+        let vote = lines.iter().rev().find_map(|line| Vote::parse(line, map));
         if vote.is_some() && vote != run.vote {
             run.vote = vote;
-            self.reported = match &run.vote {
-                Some(Vote::Server(server)) if !run.names_restarted() => Some(server.clone()),
-                _ => None,
-            };
             // Only a run that starts after this change can tell whether it is outdated.
             if let Some(exec) = self
                 .exec
@@ -329,8 +346,8 @@ impl LeaderQuery {
         // A banner is no reason to give up the old run.
         let has_answered = done.is_some() || Vote::parse(&answer, map).is_some();
         if let Some(run) = self.superseded.take_if(|_| has_answered) {
-            if run.vote.is_some() && !run.names_restarted() {
-                // The old run has caught up by now, and its vote may be newer than this first answer.
+            if run.is_current() {
+                // The old run has caught up by now, so it may name the restarted servers again.
                 let new = std::mem::replace(exec, run.exec);
                 if done.is_none() {
                     new.kill(sandbox);
