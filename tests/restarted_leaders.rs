@@ -200,7 +200,7 @@ fn the_start_of_a_new_run_does_not_restore_a_deposed_leader() {
     // The first run reports an election at 1.2 s. The second began at 0.8 s, and still names s2 at 1.8 s.
     for no_leader in ["-", "null"] {
         let probe = format!(
-            "[ -e asked ] && {{ sleep 1; echo s2; sleep 99; }}; touch asked; echo s2; sleep 1.2; echo {no_leader}; sleep 99"
+            "[ -e asked ] && {{ sleep 1; echo s2; sleep 99; }}; touch asked; echo s2; sleep 0.5; echo refused >&2; sleep 0.7; echo {no_leader}; sleep 99"
         );
         let result = pause_in(SCOPES[0], &probe, "", "sleep 0.4", "0s", "1900ms");
         assert_eq!(result["faults"][1]["resolved"], json!([]), "{no_leader}");

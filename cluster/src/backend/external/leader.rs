@@ -56,6 +56,8 @@ struct LeaderQuery {
     next_at: Duration,
     /// Whether the current run has printed anything yet.
     has_printed: bool,
+    /// The last vote of the current run, without any other output that has followed.
+    last_vote: Option<Vote>,
     superseded: Option<SupersededRun>,
     /// The leader according to this query.
     reported: Option<String>,
@@ -68,18 +70,13 @@ struct SupersededRun {
     restarted: BTreeSet<String>,
     /// Its last vote, without any other output that has followed.
     vote: Option<Vote>,
-    /// Whether it has printed anything since it was superseded.
-    is_alive: bool,
+    /// Whether it is a command that keeps running, and its view may be newer than the first answer of a new run.
+    is_current: bool,
 }
 
 impl SupersededRun {
     fn names_restarted(&self) -> bool {
         matches!(&self.vote, Some(Vote::Server(server)) if self.restarted.contains(server))
-    }
-
-    /// Whether it keeps voting, so that its view may be newer than the first answer of a new run.
-    fn is_current(&self) -> bool {
-        self.is_alive && self.vote.is_some() && !self.names_restarted()
     }
 }
 
@@ -147,6 +144,7 @@ impl LeaderTracker {
             exec: None,
             next_at: Duration::ZERO,
             has_printed: false,
+            last_vote: None,
             superseded: None,
             reported: None,
         });
@@ -267,12 +265,8 @@ impl LeaderQuery {
                 self.superseded = Some(SupersededRun {
                     exec,
                     restarted,
-                    vote: self
-                        .reported
-                        .clone()
-                        .filter(|_| self.has_printed)
-                        .map(Vote::Server),
-                    is_alive: false,
+                    vote: self.last_vote.take(),
+                    is_current: false,
                 });
             }
             (None, _) => {}
@@ -294,11 +288,6 @@ impl LeaderQuery {
             None => run.exec.take_lines(),
         };
         lines.retain(|it| !it.is_empty());
-        // As in any run, a line that names no server withdraws the vote.
-        if let Some(line) = lines.last() {
-            run.is_alive = true;
-            self.reported = (map.resolve_server(line)).filter(|it| !run.restarted.contains(it));
-        }
         let vote = lines.iter().rev().find_map(|line| Vote::parse(line, map));
         if vote.is_some() && vote != run.vote {
             run.vote = vote;
@@ -310,6 +299,12 @@ impl LeaderQuery {
                 exec.kill(sandbox);
                 self.next_at = Duration::ZERO;
             }
+        }
+        // As in any run, a line that names no server withdraws the vote.
+        if let Some(line) = lines.last() {
+            let named = map.resolve_server(line);
+            self.reported = named.clone().filter(|it| !run.restarted.contains(it));
+            run.is_current = run.vote.is_some() && named == self.reported;
         }
         if done.is_some() {
             self.superseded = None;
@@ -327,7 +322,7 @@ impl LeaderQuery {
         let Some(exec) = &mut self.exec else {
             if monotonic() >= self.next_at {
                 self.next_at = monotonic() + pause;
-                self.has_printed = false;
+                (self.has_printed, self.last_vote) = (false, None);
                 match start(command, &self.node, sandbox, map) {
                     Ok(exec) => self.exec = Some(exec),
                     Err(error) => return Some(error),
@@ -344,15 +339,17 @@ impl LeaderQuery {
         };
         let line = mask_output(&answer);
         // A banner is no reason to give up the old run.
-        let has_answered = done.is_some() || Vote::parse(&answer, map).is_some();
+        let vote = Vote::parse(&answer, map);
+        let has_answered = done.is_some() || vote.is_some();
+        self.last_vote = vote.or(self.last_vote.take());
         if let Some(run) = self.superseded.take_if(|_| has_answered) {
-            if run.is_current() {
+            if run.is_current {
                 // The old run has caught up by now, so it may name the restarted servers again.
                 let new = std::mem::replace(exec, run.exec);
                 if done.is_none() {
                     new.kill(sandbox);
                 }
-                self.has_printed = true;
+                (self.has_printed, self.last_vote) = (true, run.vote);
                 return None;
             }
             run.exec.kill(sandbox);
