@@ -200,11 +200,37 @@ fn the_start_of_a_new_run_does_not_restore_a_deposed_leader() {
     // The first run reports an election at 1.2 s. The second began at 0.8 s, and still names s2 at 1.8 s.
     for no_leader in ["-", "null"] {
         let probe = format!(
-            "[ -e asked ] && {{ sleep 1; echo s2; sleep 99; }}; touch asked; echo s2; sleep 0.5; echo refused >&2; sleep 0.7; echo {no_leader}; sleep 99"
+            "[ -e deposed ] && {{ sleep 1; echo {no_leader}; sleep 99; }}; [ -e asked ] && {{ sleep 1; echo s2; sleep 99; }}\n\
+            touch asked; echo s2; sleep 0.5; echo refused >&2; sleep 0.7; touch deposed; echo {no_leader}; sleep 99"
         );
         let result = pause_in(SCOPES[0], &probe, "", "sleep 0.4", "0s", "1900ms");
         assert_eq!(result["faults"][1]["resolved"], json!([]), "{no_leader}");
     }
+}
+
+fn is_disputed(result: &Json) -> bool {
+    result["checks"].to_string().contains("probe disagreed")
+}
+
+#[apply(slow!)]
+fn a_fault_is_in_doubt_while_the_runs_of_a_probe_disagree() {
+    // The first run hangs after its vote. The second begins at 0.8 s, and names s3 from 1.8 s on.
+    let probe = "[ -e asked ] && { echo none; sleep 1; echo s3; sleep 99; }; touch asked; echo s2; sleep 99";
+    for (at, target, expected) in [("1500ms", "s2", true), ("2s", "s3", false)] {
+        let result = pause_in(THREE_SERVERS, probe, "", "sleep 0.4", "0s", at);
+        assert_eq!(result["faults"][1]["resolved"], json!([target]), "{at}");
+        assert_eq!(is_disputed(&result), expected, "{at}");
+    }
+}
+
+#[apply(slow!)]
+fn a_run_that_hangs_after_an_error_is_replaced() {
+    // The second run begins at 0.8 s, and answers after the first has printed its error.
+    let probe = "[ -e asked ] && { sleep 0.5; echo s3; sleep 99; }\n\
+        touch asked; echo s2; sleep 1; echo connection lost >&2; sleep 99";
+    let result = pause_in(THREE_SERVERS, probe, "", "sleep 0.4", "0s", "2500ms");
+    assert_eq!(result["faults"][1]["resolved"], json!(["s3"]));
+    assert!(!is_disputed(&result));
 }
 
 #[apply(slow!)]

@@ -143,6 +143,11 @@ pub trait Backend {
         None
     }
 
+    /// The latest time at which two runs of the leader probe disagreed. It lies in the future while they still do.
+    fn leader_disputed_until(&self) -> Option<Duration> {
+        None
+    }
+
     /// Advances the final polls of the `watch` workload, and returns whether some stream still needs one. `is_late` says
     /// whether their time limit has passed.
     fn poll_watches(&mut self, _acks: &LastAcks, _is_late: bool) -> bool {

@@ -44,9 +44,13 @@ impl Shift<'_> {
 
     /// Whether the trigger waits for the end of this fault.
     pub fn follows(&self, fault: &Fault) -> bool {
-        let event = self.fault.when.as_ref().map(|it| &it.event);
-        matches!(event, Some(TriggerEvent::After(id)) if *id == fault.id)
+        follows(self.fault, fault)
     }
+}
+
+fn follows(later: &Fault, earlier: &Fault) -> bool {
+    let event = later.when.as_ref().map(|it| &it.event);
+    matches!(event, Some(TriggerEvent::After(id)) if *id == earlier.id)
 }
 
 /// An interval in which the schedule stood still, and would not have without the probes.
@@ -194,8 +198,8 @@ fn earliest_triggered(
     let offset_us = micros(fault.injection_time(injection.number));
     // The time before which the trigger could not fire because of an earlier injection, if it waits for that injection.
     let awaited_us = |shift: &Shift| {
-        let is_awaited = (fault.rearms() && shift.fault.id == fault.id)
-            || matches!(&trigger.event, TriggerEvent::After(id) if *id == shift.fault.id);
+        let is_awaited =
+            (fault.rearms() && shift.fault.id == fault.id) || follows(fault, shift.fault);
         let is_arming = shift.injection.number == 1
             && matches!(&trigger.from, Some(Arming::Fault(id)) if *id == shift.fault.id);
         match (is_awaited, is_arming) {

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use super::InjectionId;
 use crate::fault::NodeSelector;
-use crate::record::PresumedLeader;
+use crate::record::{LeaderDispute, PresumedLeader};
 use crate::run::Run;
 use crate::schedule::{ResolveError, ResolvedTarget, injection_rng, resolve_in};
 use crate::under_test::ServerQuery;
 
 impl Run<'_> {
-    /// Resolves a target that was `due` at this time. Also records the presumed leaders on which the target or the trigger rests.
+    /// Resolves a target that was `due` at this time. Also records any doubt about the leaders on which the target or the trigger
+    /// rests.
     pub(super) fn resolve_target(
         &mut self,
         injection: InjectionId,
@@ -45,7 +46,8 @@ impl Run<'_> {
             let doubt = self.backend.why_no_leader().filter(|_| needs_leader);
             doubt.map_or(error, ResolveError)
         })?;
-        if needs_leader || fault.watches_by_leadership() {
+        let rests_on_leader = needs_leader || fault.watches_by_leadership();
+        if rests_on_leader {
             leaders.extend(view.leader);
         }
         leaders.retain(|it| self.backend.presumed_leader_since(it).is_some());
@@ -63,6 +65,16 @@ impl Run<'_> {
             server,
         });
         self.faults.presumed_leaders.extend(presumed);
+        let needed_at = match fault.watches_by_leadership() {
+            true => due.saturating_sub(fault.injection_time(injection.number)),
+            false => due,
+        };
+        if rests_on_leader && self.backend.leader_disputed_until() >= Some(needed_at) {
+            self.faults.leader_disputes.push(LeaderDispute {
+                fault: fault.id.clone(),
+                firing: injection.number,
+            });
+        }
         Ok(resolved)
     }
 }

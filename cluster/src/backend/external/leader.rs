@@ -1,27 +1,21 @@
 //! Tracks the leader by running the description's leader command.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use paxosctl_engine::system::{Command, tracked_key};
 use paxosctl_engine::under_test::Observation;
-use paxosctl_hosts::{Network, Program};
+use paxosctl_hosts::Network;
 
 use super::ExternalBackend;
-use super::exec::Exec;
 use super::leader_evidence::{LeaderEvidence, LeaderProbe, Trust, is_per_server};
+use super::leader_query::LeaderQuery;
 use super::node_map::{NodeMap, OBSERVER};
 use super::sandbox::Sandbox;
 use super::server::Server;
 use super::start::StartError;
-use crate::program::clients::jsonl::LEADER_KEY_ENV;
-use crate::program::clients::login::mask_output;
 use crate::program::clock::monotonic;
 
-/// Effectively no timeout: the command may keep running and print each change.
-const NO_TIMEOUT: Duration = Duration::from_secs(1 << 30);
-/// The answer of a command that keeps running, while no server leads.
-const NO_LEADER: &str = "-";
 /// Interval between two queries, across all servers.
 const QUERY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -37,6 +31,8 @@ pub struct LeaderTracker {
     pub leader: Option<String>,
     /// The reason that the server with the most votes is not the leader.
     pub doubt: Option<String>,
+    /// The monotonic time until which a vote was disputed; [`Duration::MAX`] while one is.
+    pub disputed_until: Option<Duration>,
     /// Description of the last result, for messages.
     pub last: String,
 }
@@ -46,54 +42,6 @@ pub struct LeaderTracker {
 struct Incarnation {
     restarts: u64,
     trust: Trust,
-}
-
-/// The leader command for one node.
-#[derive(Debug)]
-struct LeaderQuery {
-    node: String,
-    exec: Option<Exec>,
-    next_at: Duration,
-    /// Whether the current run has printed anything yet.
-    has_printed: bool,
-    /// The last vote of the current run, without any other output that has followed.
-    last_vote: Option<Vote>,
-    superseded: Option<SupersededRun>,
-    /// The leader according to this query.
-    reported: Option<String>,
-}
-
-/// A run that may have read its view before some servers restarted. It votes on the other servers until a new run answers.
-#[derive(Debug)]
-struct SupersededRun {
-    exec: Exec,
-    restarted: BTreeSet<String>,
-    /// Its last vote, without any other output that has followed.
-    vote: Option<Vote>,
-    /// Whether it is a command that keeps running, and its view may be newer than the first answer of a new run.
-    is_current: bool,
-}
-
-impl SupersededRun {
-    fn names_restarted(&self) -> bool {
-        matches!(&self.vote, Some(Vote::Server(server)) if self.restarted.contains(server))
-    }
-}
-
-#[derive(Debug, PartialEq)]
-enum Vote {
-    NoLeader,
-    Server(String),
-}
-
-impl Vote {
-    /// `None` for other output, such as a log line.
-    fn parse(line: &str, map: &NodeMap) -> Option<Vote> {
-        match line.trim() {
-            NO_LEADER => Some(Vote::NoLeader),
-            _ => map.resolve_server(line).map(Vote::Server),
-        }
-    }
 }
 
 impl ExternalBackend {
@@ -139,22 +87,14 @@ impl LeaderTracker {
             true => map.layout.client_servers().into_iter().cloned().collect(),
             false => vec![OBSERVER.to_owned()],
         };
-        let queries = nodes.into_iter().map(|node| LeaderQuery {
-            node,
-            exec: None,
-            next_at: Duration::ZERO,
-            has_printed: false,
-            last_vote: None,
-            superseded: None,
-            reported: None,
-        });
         Ok(LeaderTracker {
             sandbox: Sandbox::start(OBSERVER, map, network)?,
             command: command.clone(),
-            queries: queries.collect(),
+            queries: nodes.into_iter().map(LeaderQuery::new).collect(),
             restarted: BTreeMap::new(),
             leader: None,
             doubt: None,
+            disputed_until: None,
             last: "the leader probe has printed nothing yet".into(),
         })
     }
@@ -180,7 +120,7 @@ impl LeaderTracker {
         );
         let has_evidence = trust == Trust::Presumed || (!is_new && trust.counts_votes());
         for query in &mut self.queries {
-            let names_it = query.reported.as_ref() == Some(name);
+            let names_it = query.vote().server() == Some(name);
             if (names_it && (is_new || has_evidence)) || (is_new && query.node == *name) {
                 query.reset(&mut self.sandbox);
             } else if has_evidence {
@@ -193,14 +133,13 @@ impl LeaderTracker {
         let pause = QUERY_INTERVAL * self.queries.len() as u32;
         let mut changed = false;
         for query in &mut self.queries {
-            query.poll_superseded(&mut self.sandbox, map);
-            let before = query.reported.clone();
+            let before = query.vote().server().map(str::to_owned);
             let Some(last) = query.poll(&self.command, &mut self.sandbox, map, pause) else {
                 continue;
             };
             self.last = last;
-            changed |= query.reported != before;
-            if query.reported.as_ref() == Some(&query.node) {
+            changed |= query.vote().server() != before.as_deref();
+            if query.vote().server() == Some(&query.node) {
                 evidence.record_self_vote(probe(&self.command, map));
                 if let Some(incarnation) = self.restarted.get_mut(&query.node) {
                     incarnation.trust = Trust::Full;
@@ -210,6 +149,10 @@ impl LeaderTracker {
         if changed {
             self.query_soon();
         }
+        self.disputed_until = match self.queries.iter().any(|it| it.vote().is_disputed()) {
+            true => Some(Duration::MAX),
+            false => self.disputed_until.map(|until| until.min(monotonic())),
+        };
     }
 
     /// After a change, the other servers' answers are probably outdated too.
@@ -222,7 +165,7 @@ impl LeaderTracker {
     fn count_votes(&mut self, servers: &[Server], evidence: &mut LeaderEvidence) {
         let is_up = |name: &&str| servers.iter().any(|it| it.name == *name && it.is_up(None));
         let trust = |name: &str| self.restarted.get(name).map_or(Trust::Full, |it| it.trust);
-        let votes = self.queries.iter().filter_map(|it| it.reported.as_deref());
+        let votes = self.queries.iter().filter_map(|it| it.vote().server());
         let named = most_voted(votes.filter(is_up), self.leader.as_deref());
         let answer = named.map(|it| evidence.accept(it.clone(), trust(&it)));
         self.doubt = answer.clone().and_then(Result::err);
@@ -242,173 +185,12 @@ impl LeaderTracker {
     }
 }
 
-impl LeaderQuery {
-    /// Discards the answer and starts the command anew. A command that keeps running prints only changes, and after a power
-    /// loss it might wait forever.
-    fn reset(&mut self, sandbox: &mut Sandbox) {
-        (self.reported, self.next_at) = (None, Duration::ZERO);
-        if let Some(exec) = self.exec.take() {
-            exec.kill(sandbox);
-        }
-        if let Some(run) = self.superseded.take() {
-            run.exec.kill(sandbox);
-        }
-    }
-
-    /// Starts a new run, which alone may vote for `server`. The current run goes on, so that no other change of leader is
-    /// missed while a slow command starts.
-    fn supersede(&mut self, server: &str, sandbox: &mut Sandbox) {
-        match (self.exec.take(), &self.superseded) {
-            (Some(exec), Some(_)) => exec.kill(sandbox),
-            (Some(exec), None) => {
-                let restarted = BTreeSet::new();
-                self.superseded = Some(SupersededRun {
-                    exec,
-                    restarted,
-                    vote: self.last_vote.take(),
-                    is_current: false,
-                });
-            }
-            (None, _) => {}
-        }
-        if let Some(run) = &mut self.superseded {
-            run.restarted.insert(server.to_owned());
-            self.next_at = Duration::ZERO;
-        }
-    }
-
-    fn poll_superseded(&mut self, sandbox: &mut Sandbox, map: &NodeMap) {
-        let Some(run) = &mut self.superseded else {
-            return;
-        };
-        let done = run.exec.try_wait(sandbox);
-        let mut lines = match &done {
-            Some(done) if done.is_well() => vec![done.answer.clone()],
-            Some(_) => vec![NO_LEADER.to_owned()],
-            None => run.exec.take_lines(),
-        };
-        lines.retain(|it| !it.is_empty());
-        let vote = lines.iter().rev().find_map(|line| Vote::parse(line, map));
-        if vote.is_some() && vote != run.vote {
-            run.vote = vote;
-            // Only a run that starts after this change can tell whether it is outdated.
-            if let Some(exec) = self
-                .exec
-                .take_if(|_| run.names_restarted() && done.is_none())
-            {
-                exec.kill(sandbox);
-                self.next_at = Duration::ZERO;
-            }
-        }
-        // As in any run, a line that names no server withdraws the vote.
-        if let Some(line) = lines.last() {
-            let named = map.resolve_server(line);
-            self.reported = named.clone().filter(|it| !run.restarted.contains(it));
-            run.is_current = run.vote.is_some() && named == self.reported;
-        }
-        if done.is_some() {
-            self.superseded = None;
-        }
-    }
-
-    /// Starts the command when it is due and parses its output. Returns a description of any new result.
-    fn poll(
-        &mut self,
-        command: &Command,
-        sandbox: &mut Sandbox,
-        map: &NodeMap,
-        pause: Duration,
-    ) -> Option<String> {
-        let Some(exec) = &mut self.exec else {
-            if monotonic() >= self.next_at {
-                self.next_at = monotonic() + pause;
-                (self.has_printed, self.last_vote) = (false, None);
-                match start(command, &self.node, sandbox, map) {
-                    Ok(exec) => self.exec = Some(exec),
-                    Err(error) => return Some(error),
-                }
-            }
-            return None;
-        };
-        let done = exec.try_wait(sandbox);
-        let answer = match &done {
-            Some(done) => done.answer.clone(),
-            None => (exec.take_lines().into_iter())
-                .rfind(|it| !it.is_empty())
-                .unwrap_or_default(),
-        };
-        let line = mask_output(&answer);
-        // A banner is no reason to give up the old run.
-        let vote = Vote::parse(&answer, map);
-        let has_answered = done.is_some() || vote.is_some();
-        self.last_vote = vote.or(self.last_vote.take());
-        if let Some(run) = self.superseded.take_if(|_| has_answered) {
-            if run.is_current {
-                // The old run has caught up by now, so it may name the restarted servers again.
-                let new = std::mem::replace(exec, run.exec);
-                if done.is_none() {
-                    new.kill(sandbox);
-                }
-                (self.has_printed, self.last_vote) = (true, run.vote);
-                return None;
-            }
-            run.exec.kill(sandbox);
-        } else if self.superseded.is_some() {
-            return None;
-        }
-        let mut status = None;
-        if !line.is_empty() {
-            self.has_printed = true;
-            self.reported = map.resolve_server(&answer);
-            status = Some(format!("the leader probe printed `{line}`"));
-        }
-        if let Some(done) = done {
-            self.exec = None;
-            self.next_at = monotonic() + pause;
-            if !done.is_well() {
-                self.reported = None;
-                status = Some(format!("the leader probe failed ({}): {line}", done.status));
-            } else if !self.has_printed {
-                self.reported = None;
-                status = Some("the leader probe printed nothing".into());
-            }
-        }
-        status
-    }
-}
-
 fn probe<'a>(command: &'a Command, map: &NodeMap) -> LeaderProbe<'a> {
     LeaderProbe {
         command,
         role: None,
         key: tracked_key(&map.description, map.workload),
     }
-}
-
-/// Tells a leader probe which key it is asked about.
-pub(super) fn with_key(mut program: Program, key: Option<&str>) -> Program {
-    program
-        .env
-        .extend(key.map(|key| (LEADER_KEY_ENV.into(), key.into())));
-    program
-}
-
-fn start(
-    command: &Command,
-    node: &str,
-    sandbox: &mut Sandbox,
-    map: &NodeMap,
-) -> Result<Exec, String> {
-    let program = map.program(command, node)?;
-    // The command runs in the observer's host.
-    let program = |stdout, stderr| Program {
-        dir: map.data(OBSERVER),
-        ..with_key(
-            program(stdout, stderr),
-            tracked_key(&map.description, map.workload),
-        )
-    };
-    Exec::start(sandbox, NO_TIMEOUT, false, program).map_err(|error| error.to_string())
 }
 
 /// The server that most responses name. Ties go to the previous leader, so that the result does not flap between two

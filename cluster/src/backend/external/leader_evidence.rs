@@ -44,7 +44,7 @@ fn is_authoritative(command: &Command) -> bool {
     matches!(program, Some("echo" | "printf")) || ProtocolSpec::from_command(command).is_some()
 }
 
-/// How far the votes for a server can be trusted.
+/// The trust level of the votes for a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Trust {
     Full,

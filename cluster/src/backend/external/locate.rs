@@ -10,8 +10,9 @@ use paxosctl_hosts::Program;
 
 use super::ExternalBackend;
 use super::exec::Exec;
-use super::leader::{most_voted, with_key};
+use super::leader::most_voted;
 use super::leader_evidence::{LeaderProbe, Trust, is_per_server};
+use super::leader_query::with_key;
 use super::node_map::{NodeMap, PROBER};
 use super::sandbox::Sandbox;
 use crate::program::clock::monotonic;

@@ -24,6 +24,8 @@ mod http_probe;
 mod image;
 mod leader;
 mod leader_evidence;
+mod leader_query;
+mod leader_votes;
 mod link_hits;
 mod locate;
 pub(crate) mod malformed_log;

@@ -189,6 +189,11 @@ impl Backend for ExternalBackend {
         Some(since.saturating_sub(self.ready?))
     }
 
+    fn leader_disputed_until(&self) -> Option<Duration> {
+        let until = self.leader_tracker.as_ref()?.disputed_until?;
+        until.checked_sub(self.ready?)
+    }
+
     fn client_startup(&self) -> Duration {
         self.client_startup
     }

@@ -1,0 +1,187 @@
+//! Runs the leader probe for one node, again and again or as one process that keeps running.
+
+use std::time::Duration;
+
+use paxosctl_engine::system::{Command, tracked_key};
+use paxosctl_hosts::Program;
+
+use super::exec::{Exec, ExecResult};
+use super::leader_votes::{Answer, Effect, ProbeVote, RunState};
+use super::node_map::{NodeMap, OBSERVER};
+use super::sandbox::Sandbox;
+use crate::program::clients::jsonl::LEADER_KEY_ENV;
+use crate::program::clients::login::mask_output;
+use crate::program::clock::monotonic;
+
+/// Effectively no timeout: the command may keep running and print each change.
+const NO_TIMEOUT: Duration = Duration::from_secs(1 << 30);
+/// The answer of a command that keeps running, while no server leads.
+const NO_LEADER: &str = "-";
+
+#[derive(Debug)]
+pub(super) struct LeaderQuery {
+    pub node: String,
+    /// The monotonic time at which the next run is due.
+    pub next_at: Duration,
+    vote: ProbeVote,
+    current: Option<Exec>,
+    superseded: Option<Exec>,
+    /// Whether the current run has printed anything yet.
+    has_printed: bool,
+}
+
+impl LeaderQuery {
+    pub fn new(node: String) -> LeaderQuery {
+        LeaderQuery {
+            node,
+            next_at: Duration::ZERO,
+            vote: ProbeVote::default(),
+            current: None,
+            superseded: None,
+            has_printed: false,
+        }
+    }
+
+    pub fn vote(&self) -> &ProbeVote {
+        &self.vote
+    }
+
+    /// Discards the answer and starts the command anew. A command that keeps running prints only changes, and after a power
+    /// loss it might wait forever.
+    pub fn reset(&mut self, sandbox: &mut Sandbox) {
+        self.vote.reset();
+        self.restart(sandbox);
+        kill(&mut self.superseded, sandbox);
+    }
+
+    /// Starts a new run, which alone may vote for the server that has `restarted`.
+    pub fn supersede(&mut self, restarted: &str, sandbox: &mut Sandbox) {
+        self.superseded = self.superseded.take().or_else(|| self.current.take());
+        if self.superseded.is_some() {
+            self.vote.supersede(restarted);
+            self.restart(sandbox);
+        }
+    }
+
+    fn restart(&mut self, sandbox: &mut Sandbox) {
+        kill(&mut self.current, sandbox);
+        self.next_at = Duration::ZERO;
+    }
+
+    /// Starts the command when it is due and parses its output. Returns a description of any new result.
+    pub fn poll(
+        &mut self,
+        command: &Command,
+        sandbox: &mut Sandbox,
+        map: &NodeMap,
+        pause: Duration,
+    ) -> Option<String> {
+        if let Some(batch) = Batch::read(&mut self.superseded, sandbox)
+            && self.vote.read_superseded(batch.answers(map), batch.state()) == Effect::Restart
+        {
+            self.restart(sandbox);
+        }
+        let Some(batch) = Batch::read(&mut self.current, sandbox) else {
+            if monotonic() < self.next_at {
+                return None;
+            }
+            (self.next_at, self.has_printed) = (monotonic() + pause, false);
+            self.vote.start_run();
+            let exec = start(command, &self.node, sandbox, map);
+            return exec.map(|exec| self.current = Some(exec)).err();
+        };
+        if batch.done.is_some() {
+            self.next_at = monotonic() + pause;
+        }
+        if self.vote.read_current(batch.answers(map), batch.state()) == Effect::Restart {
+            self.restart(sandbox);
+        }
+        if !self.vote.has_superseded() {
+            kill(&mut self.superseded, sandbox);
+        }
+        self.has_printed |= !batch.lines.is_empty();
+        let line = batch.lines.last().map(|it| mask_output(it));
+        match batch.done {
+            Some(done) if !done.is_well() => Some(format!(
+                "the leader probe failed ({}): {}",
+                done.status,
+                line.unwrap_or_default()
+            )),
+            Some(_) if !self.has_printed => Some("the leader probe printed nothing".into()),
+            _ => line.map(|line| format!("the leader probe printed `{line}`")),
+        }
+    }
+}
+
+/// The output of a run since the last poll.
+struct Batch {
+    /// Not masked, and not empty.
+    lines: Vec<String>,
+    done: Option<ExecResult>,
+}
+
+impl Batch {
+    /// Also clears `run` if it has exited.
+    fn read(run: &mut Option<Exec>, sandbox: &mut Sandbox) -> Option<Batch> {
+        let exec = run.as_mut()?;
+        let done = exec.try_wait(sandbox);
+        let mut lines = match &done {
+            Some(done) => vec![done.answer.clone()],
+            None => exec.take_lines(),
+        };
+        lines.retain(|it| !it.is_empty());
+        if done.is_some() {
+            *run = None;
+        }
+        Some(Batch { lines, done })
+    }
+
+    fn answers(&self, map: &NodeMap) -> Vec<Answer> {
+        let parse = |line: &String| match map.resolve_server(line) {
+            Some(server) => Answer::Server(server),
+            None if line == NO_LEADER => Answer::NoLeader,
+            None => Answer::Other,
+        };
+        self.lines.iter().map(parse).collect()
+    }
+
+    fn state(&self) -> RunState {
+        match &self.done {
+            None => RunState::Running,
+            Some(done) if done.is_well() => RunState::Succeeded,
+            Some(_) => RunState::Failed,
+        }
+    }
+}
+
+fn kill(run: &mut Option<Exec>, sandbox: &mut Sandbox) {
+    if let Some(exec) = run.take() {
+        exec.kill(sandbox);
+    }
+}
+
+/// Tells a leader probe which key it is asked about.
+pub(super) fn with_key(mut program: Program, key: Option<&str>) -> Program {
+    program
+        .env
+        .extend(key.map(|key| (LEADER_KEY_ENV.into(), key.into())));
+    program
+}
+
+fn start(
+    command: &Command,
+    node: &str,
+    sandbox: &mut Sandbox,
+    map: &NodeMap,
+) -> Result<Exec, String> {
+    let program = map.program(command, node)?;
+    // The command runs in the observer's host.
+    let program = |stdout, stderr| Program {
+        dir: map.data(OBSERVER),
+        ..with_key(
+            program(stdout, stderr),
+            tracked_key(&map.description, map.workload),
+        )
+    };
+    Exec::start(sandbox, NO_TIMEOUT, false, program).map_err(|error| error.to_string())
+}
