@@ -177,9 +177,9 @@ fn a_restart_hides_no_change_from_a_probe_that_keeps_running() {
 
 #[apply(slow!)]
 fn the_start_of_a_new_run_does_not_override_a_newer_vote() {
-    // The second run begins at 0.8 s. It prints a banner, and at 1.8 s its outdated view. The first run is ahead of it.
-    let probe = "[ -e asked ] && { echo connecting; sleep 1; echo s2; sleep 99; }\n\
-        touch asked; echo s2; sleep 1.2; echo s3; sleep 99";
+    // The second run begins at 0.8 s, and would print its outdated view at 1.8 s. The first run is ahead of it.
+    let probe = "[ -e elected ] && { sleep 1; echo s3; sleep 99; }; [ -e asked ] && { sleep 1; echo s2; sleep 99; }\n\
+        touch asked; sleep 1; echo s2; sleep 1.2; touch elected; echo s3; sleep 99";
     for at in ["1500ms", "2s"] {
         let result = pause_in(THREE_SERVERS, probe, "", "sleep 0.4", "0s", at);
         assert_eq!(result["faults"][1]["resolved"], json!(["s3"]), "{at}");
@@ -190,7 +190,7 @@ fn the_start_of_a_new_run_does_not_override_a_newer_vote() {
 fn a_change_to_the_restarted_server_is_confirmed_by_a_later_run() {
     // The first run names s1 from 1.3 s on, between log lines. The second began at 0.8 s, and would still name s2 at 1.8 s.
     let probe = "[ -e elected ] && { sleep 1; echo s1; sleep 99; }; [ -e asked ] && { sleep 1; echo s2; sleep 99; }\n\
-        touch asked; echo s2; sleep 1.2; touch elected; while :; do echo asking; sleep 0.1; echo s1; sleep 0.3; done";
+        touch asked; sleep 1; echo s2; sleep 1.2; touch elected; while :; do echo asking; sleep 0.1; echo s1; sleep 0.3; done";
     let result = pause_in(SCOPES[0], probe, "", "sleep 0.4", "0s", "1900ms");
     assert_eq!(result["faults"][1]["resolved"], json!(["s1"]));
 }
@@ -201,7 +201,7 @@ fn the_start_of_a_new_run_does_not_restore_a_deposed_leader() {
     for no_leader in ["-", "null"] {
         let probe = format!(
             "[ -e deposed ] && {{ sleep 1; echo {no_leader}; sleep 99; }}; [ -e asked ] && {{ sleep 1; echo s2; sleep 99; }}\n\
-            touch asked; echo s2; sleep 0.5; echo refused >&2; sleep 0.7; touch deposed; echo {no_leader}; sleep 99"
+            touch asked; sleep 1; echo s2; sleep 0.5; echo refused >&2; sleep 0.7; touch deposed; echo {no_leader}; sleep 99"
         );
         let result = pause_in(SCOPES[0], &probe, "", "sleep 0.4", "0s", "1900ms");
         assert_eq!(result["faults"][1]["resolved"], json!([]), "{no_leader}");
@@ -213,13 +213,23 @@ fn is_disputed(result: &Json) -> bool {
 }
 
 #[apply(slow!)]
-fn a_fault_is_in_doubt_while_the_runs_of_a_probe_disagree() {
+fn no_fault_is_injected_while_the_runs_of_a_probe_disagree() {
     // The first run hangs after its vote. The second begins at 0.8 s, and names s3 from 1.8 s on.
-    let probe = "[ -e asked ] && { echo none; sleep 1; echo s3; sleep 99; }; touch asked; echo s2; sleep 99";
-    for (at, target, expected) in [("1500ms", "s2", true), ("2s", "s3", false)] {
-        let result = pause_in(THREE_SERVERS, probe, "", "sleep 0.4", "0s", at);
-        assert_eq!(result["faults"][1]["resolved"], json!([target]), "{at}");
-        assert_eq!(is_disputed(&result), expected, "{at}");
+    for (target, election, writes_at, at, expected) in [
+        ("leader", "echo none", "0s", "1500ms", json!([])),
+        ("leader", "echo none", "0s", "2s", json!(["s3"])),
+        ("leader", "echo none", "2s", "1500ms", json!([])),
+        ("leader", ":", "0s", "1500ms", json!([])),
+        ("leader of data", "echo none", "0s", "1500ms", json!([])),
+    ] {
+        let probe = format!(
+            "[ -e asked ] && {{ {election}; sleep 1; echo s3; sleep 99; }}; touch asked; echo s2; sleep 99"
+        );
+        let scope = (THREE_SERVERS.0, target);
+        let result = pause_in(scope, &probe, "", "sleep 0.4", writes_at, at);
+        let case = format!("{target}, {election}, {writes_at}, {at}");
+        assert_eq!(result["faults"][1]["resolved"], expected, "{case}");
+        assert_eq!(is_disputed(&result), expected == json!([]), "{case}");
     }
 }
 

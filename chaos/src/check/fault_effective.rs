@@ -13,7 +13,7 @@ use paxosctl_text::count;
 use super::fault_impact::{
     hit_only_idle_links, is_port_fault, killed_only_starting, why_ineffective,
 };
-use super::{CheckBase, FaultImpact, Findings, ProbeDelays, leader_disputes};
+use super::{CheckBase, FaultImpact, Findings, ProbeDelays};
 use crate::history::Injection;
 use crate::result::CheckResult;
 
@@ -65,7 +65,6 @@ pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
             let problem = match injected {
                 None => Some("it never fired".to_string()),
                 Some(injection) => why_ineffective(base, injection, impact)
-                    .or_else(|| leader_disputes::problem(base, injection))
                     .or_else(|| probe_delays.reordering(injection)),
             };
             let problem = problem.map(|problem| {

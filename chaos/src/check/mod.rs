@@ -11,7 +11,6 @@ mod extent;
 pub(crate) mod fault_effective;
 mod fault_impact;
 mod findings;
-pub(crate) mod leader_disputes;
 pub(crate) mod nodes_alive;
 pub(crate) mod other_ports;
 mod probe_delays;
@@ -53,9 +52,6 @@ pub struct CheckBase<'a> {
     pub(crate) request_noun: &'static str,
     pub(crate) request_verb: &'static str,
 }
-
-/// The assumed upper bound of a failover. Acknowledgements do not show its end, because other shards or roles keep serving.
-const FAILOVER_US: u64 = 10_000_000;
 
 impl<'a> CheckBase<'a> {
     /// The plan's fault that an injection belongs to.

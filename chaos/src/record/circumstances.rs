@@ -29,8 +29,6 @@ pub struct Circumstances {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub presumed_leaders: Vec<PresumedLeader>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub leader_disputes: Vec<LeaderDispute>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub probe_delays: Vec<ProbeDelay>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<Removal>,
@@ -78,13 +76,6 @@ pub struct PresumedLeader {
     pub fault: String,
     pub firing: u32,
     pub server: String,
-}
-
-/// An injection whose target or trigger rested on the leader while two runs of the leader probe disagreed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeaderDispute {
-    pub fault: String,
-    pub firing: u32,
 }
 
 /// The time in which a server may not have been a member: from the first attempt to remove it until it had rejoined.

@@ -242,7 +242,6 @@ impl Run<'_> {
         circumstances.digests = self.digests.take().map(Box::new);
         let is_measured = !circumstances.cpu_waits.is_empty();
         (circumstances.cpu_waits).retain(|sample| sample.share() >= MIN_STORED_SHARE);
-        circumstances.leader_disputes = std::mem::take(&mut self.faults.leader_disputes);
         circumstances.presumed_leaders = std::mem::take(&mut self.faults.presumed_leaders);
         circumstances.probe_delays = std::mem::take(&mut self.faults.probe_delays);
         circumstances.fault_delay_us =

@@ -143,8 +143,9 @@ pub trait Backend {
         None
     }
 
-    /// The latest time at which two runs of the leader probe disagreed. It lies in the future while they still do.
-    fn leader_disputed_until(&self) -> Option<Duration> {
+    /// The latest time at which two runs of the leader probe disagreed, if that probe answers `query`. Without a query, it is
+    /// about the plain `leader`. The time lies in the future while they still disagree.
+    fn leader_disputed_until(&self, _query: Option<&ServerQuery>) -> Option<Duration> {
         None
     }
 

@@ -10,14 +10,17 @@ use std::ops::Range;
 
 use paxosctl_text::{sanitize, time};
 
+use super::CheckBase;
 use super::starvation::{missed_limit, withdraw};
-use super::{CheckBase, FAILOVER_US, leader_disputes};
 use crate::check_spec::Timing;
 use crate::history::{Injection, micros};
 use crate::plan::{Traffic, TrafficAction};
 use crate::record::ProbeDelay;
 use crate::result::{CheckResult, FaultRow, Outcome};
 use shifts::{Shift, shifts};
+
+/// The assumed upper bound of a failover. Acknowledgements do not show its end, because other shards or roles keep serving.
+const FAILOVER_US: u64 = 10_000_000;
 
 /// The schedule of a run, as far as slow probes have changed it.
 pub(crate) struct ProbeDelays<'a> {
@@ -96,7 +99,7 @@ impl<'a> ProbeDelays<'a> {
         self.crosses_traffic(shift) || starts.any(|at_us| is_inside(period, at_us))
     }
 
-    /// Describes the first delay, or else the first dispute, that may explain a missed limit. The limit ran out at the end of `period`.
+    /// Describes the first delay that may explain a missed limit. The limit ran out at the end of `period`.
     pub(super) fn excuse(&self, timing: Timing, period: Range<u64>) -> Option<String> {
         let depends_on_traffic = match timing {
             Timing::Outage | Timing::Service | Timing::AckLatency | Timing::StableLatency => true,
@@ -112,8 +115,7 @@ impl<'a> ProbeDelays<'a> {
             self.meets_other_fault(shift, &span)
                 || (depends_on_traffic && self.meets_traffic(shift, &span))
         };
-        let delay = self.shifts.iter().find(explains).map(describe);
-        delay.or_else(|| leader_disputes::excuse(self.base, &period))
+        self.shifts.iter().find(explains).map(describe)
     }
 
     /// Withdraws the violations of limits on the whole run. Outages are excused one by one, where they are found.

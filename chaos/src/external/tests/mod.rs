@@ -12,7 +12,6 @@ mod imported;
 mod invariance;
 mod key_outages;
 mod keys;
-mod leader_disputes;
 mod limits;
 mod probe_delays;
 mod reading;

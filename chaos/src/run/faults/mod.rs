@@ -28,7 +28,7 @@ use rules::target_names;
 use super::{Progress, RESOLVE_TIMEOUT, Run, RunAbort};
 use crate::fault::{FaultEffect, FaultSpec};
 use crate::history::{ActionLine, FaultStep, HEAL, Line, Phase, micros};
-use crate::record::{LeaderDispute, PresumedLeader, ProbeDelay};
+use crate::record::{PresumedLeader, ProbeDelay};
 use crate::schedule::{ResolveError, ResolvedTarget};
 use crate::under_test::{Action, NodeChange};
 
@@ -56,7 +56,6 @@ pub(super) struct ActiveFaults {
     /// The latest probes, if they have held up a step.
     probe_chain: Option<probe_delays::ProbeChain>,
     pub presumed_leaders: Vec<PresumedLeader>,
-    pub leader_disputes: Vec<LeaderDispute>,
     pub probe_delays: Vec<ProbeDelay>,
 }
 

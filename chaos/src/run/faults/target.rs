@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use super::InjectionId;
 use crate::fault::NodeSelector;
-use crate::record::{LeaderDispute, PresumedLeader};
+use crate::record::PresumedLeader;
 use crate::run::Run;
 use crate::schedule::{ResolveError, ResolvedTarget, injection_rng, resolve_in};
 use crate::under_test::ServerQuery;
 
 impl Run<'_> {
-    /// Resolves a target that was `due` at this time. Also records any doubt about the leaders on which the target or the trigger
-    /// rests.
+    /// Resolves a target that was `due` at this time. Also records the presumed leaders on which the target or the trigger rests.
     pub(super) fn resolve_target(
         &mut self,
         injection: InjectionId,
@@ -27,8 +26,10 @@ impl Run<'_> {
             view.ahead = self.backend.ahead();
         }
         let mut leaders = BTreeSet::new();
+        let mut queries = Vec::new();
         let mut locate = |query: &ServerQuery| {
             let server = self.backend.locate(query)?;
+            queries.push(query.clone());
             if matches!(query, ServerQuery::Leader(_) | ServerQuery::KeyLeader(_)) {
                 leaders.insert(server.clone());
             }
@@ -50,6 +51,16 @@ impl Run<'_> {
         if rests_on_leader {
             leaders.extend(view.leader);
         }
+        let needed_at = match fault.watches_by_leadership() {
+            true => due.saturating_sub(fault.injection_time(injection.number)),
+            false => due,
+        };
+        let is_disputed = |query| self.backend.leader_disputed_until(query) >= Some(needed_at);
+        if (rests_on_leader && is_disputed(None)) || queries.iter().map(Some).any(is_disputed) {
+            return Err(ResolveError(
+                "two runs of the leader probe disagreed when the fault was due; see \"Restarted leaders\" in topologies.md".into(),
+            ));
+        }
         leaders.retain(|it| self.backend.presumed_leader_since(it).is_some());
         // The server may have led all along, and then only our doubt has moved the fault.
         let was_in_doubt =
@@ -65,16 +76,6 @@ impl Run<'_> {
             server,
         });
         self.faults.presumed_leaders.extend(presumed);
-        let needed_at = match fault.watches_by_leadership() {
-            true => due.saturating_sub(fault.injection_time(injection.number)),
-            false => due,
-        };
-        if rests_on_leader && self.backend.leader_disputed_until() >= Some(needed_at) {
-            self.faults.leader_disputes.push(LeaderDispute {
-                fault: fault.id.clone(),
-                firing: injection.number,
-            });
-        }
         Ok(resolved)
     }
 }

@@ -124,7 +124,10 @@ impl LeaderTracker {
             if (names_it && (is_new || has_evidence)) || (is_new && query.node == *name) {
                 query.reset(&mut self.sandbox);
             } else if has_evidence {
-                query.supersede(name, &mut self.sandbox);
+                query.supersede(Some(name), &mut self.sandbox);
+            } else if is_new && trust == Trust::Pending {
+                // The restart may have left the run with a dead connection.
+                query.supersede(None, &mut self.sandbox);
             }
         }
     }

@@ -17,6 +17,9 @@ use crate::program::clock::monotonic;
 const NO_TIMEOUT: Duration = Duration::from_secs(1 << 30);
 /// The answer of a command that keeps running, while no server leads.
 const NO_LEADER: &str = "-";
+/// The range of the time that a new run has for its first line. Within it, the run has twice the probe's startup time.
+const MIN_STARTUP_LIMIT: Duration = Duration::from_millis(200);
+const MAX_STARTUP_LIMIT: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct LeaderQuery {
@@ -26,8 +29,10 @@ pub(super) struct LeaderQuery {
     vote: ProbeVote,
     current: Option<Exec>,
     superseded: Option<Exec>,
-    /// Whether the current run has printed anything yet.
-    has_printed: bool,
+    /// The monotonic time at which the current run began, until it has printed something.
+    silent_since: Option<Duration>,
+    /// The shortest time from the beginning of a run to its first line.
+    startup: Option<Duration>,
 }
 
 impl LeaderQuery {
@@ -38,7 +43,8 @@ impl LeaderQuery {
             vote: ProbeVote::default(),
             current: None,
             superseded: None,
-            has_printed: false,
+            silent_since: None,
+            startup: None,
         }
     }
 
@@ -54,8 +60,8 @@ impl LeaderQuery {
         kill(&mut self.superseded, sandbox);
     }
 
-    /// Starts a new run, which alone may vote for the server that has `restarted`.
-    pub fn supersede(&mut self, restarted: &str, sandbox: &mut Sandbox) {
+    /// Starts a new run beside the current one. Only the new run may vote for the server that has `restarted`.
+    pub fn supersede(&mut self, restarted: Option<&str>, sandbox: &mut Sandbox) {
         self.superseded = self.superseded.take().or_else(|| self.current.take());
         if self.superseded.is_some() {
             self.vote.supersede(restarted);
@@ -66,6 +72,12 @@ impl LeaderQuery {
     fn restart(&mut self, sandbox: &mut Sandbox) {
         kill(&mut self.current, sandbox);
         self.next_at = Duration::ZERO;
+    }
+
+    fn is_overdue(&self) -> bool {
+        let limit = self.startup.unwrap_or_default() * 2;
+        let limit = limit.clamp(MIN_STARTUP_LIMIT, MAX_STARTUP_LIMIT);
+        self.silent_since.is_some_and(|it| monotonic() > it + limit)
     }
 
     /// Starts the command when it is due and parses its output. Returns a description of any new result.
@@ -85,7 +97,7 @@ impl LeaderQuery {
             if monotonic() < self.next_at {
                 return None;
             }
-            (self.next_at, self.has_printed) = (monotonic() + pause, false);
+            (self.next_at, self.silent_since) = (monotonic() + pause, Some(monotonic()));
             self.vote.start_run();
             let exec = start(command, &self.node, sandbox, map);
             return exec.map(|exec| self.current = Some(exec)).err();
@@ -93,13 +105,19 @@ impl LeaderQuery {
         if batch.done.is_some() {
             self.next_at = monotonic() + pause;
         }
-        if self.vote.read_current(batch.answers(map), batch.state()) == Effect::Restart {
+        if let Some(since) = self.silent_since.take_if(|_| !batch.lines.is_empty()) {
+            let startup = monotonic().saturating_sub(since);
+            self.startup = Some(self.startup.map_or(startup, |it| it.min(startup)));
+        }
+        let mut answers = batch.answers(map);
+        // Silence, too, may be the probe's way to say "no leader".
+        answers.extend((self.superseded.is_some() && self.is_overdue()).then_some(Answer::Other));
+        if self.vote.read_current(answers, batch.state()) == Effect::Restart {
             self.restart(sandbox);
         }
         if !self.vote.has_superseded() {
             kill(&mut self.superseded, sandbox);
         }
-        self.has_printed |= !batch.lines.is_empty();
         let line = batch.lines.last().map(|it| mask_output(it));
         match batch.done {
             Some(done) if !done.is_well() => Some(format!(
@@ -107,7 +125,9 @@ impl LeaderQuery {
                 done.status,
                 line.unwrap_or_default()
             )),
-            Some(_) if !self.has_printed => Some("the leader probe printed nothing".into()),
+            Some(_) if self.silent_since.is_some() => {
+                Some("the leader probe printed nothing".into())
+            }
             _ => line.map(|line| format!("the leader probe printed `{line}`")),
         }
     }

@@ -2,11 +2,11 @@
 //!
 //! Normally there is one run at a time, and its last line is the vote. After a server has restarted, that run may hold an outdated
 //! view or a dead connection, so a second run supersedes it. A probe may take seconds to start, so the superseded run keeps voting
-//! until the new run has a vote, but never for a restarted server.
+//! until the new run has a vote. That vote may date from the new run's start, so it counts only if nothing newer contradicts it.
 //!
 //! Meanwhile the runs may contradict each other, and their output does not show which one is right: `none` may be a banner or a
 //! report of an election, and a silent run may be idle or hung. Waiting would move a fault, and guessing may hit the wrong server.
-//! So the vote stands but is *disputed*, and a run whose planned fault rests on it cannot pass.
+//! So the vote is *disputed*, and a fault that rests on it is not injected.
 
 use std::collections::BTreeSet;
 
@@ -73,6 +73,7 @@ impl Output {
 #[derive(Debug)]
 struct Superseded {
     output: Output,
+    /// The servers for which it may not vote.
     restarted: BTreeSet<String>,
     /// Whether it has printed more than a banner since the current run began. That may be newer than the current run's first vote.
     has_answered: bool,
@@ -121,8 +122,8 @@ impl ProbeVote {
         }
     }
 
-    /// Supersedes the current run because `restarted` has restarted. If there is a superseded run already, that one goes on.
-    pub fn supersede(&mut self, restarted: &str) {
+    /// Supersedes the current run. If there is a superseded run already, that one goes on instead.
+    pub fn supersede(&mut self, restarted: Option<&str>) {
         let output = std::mem::take(&mut self.current);
         let old = self.superseded.get_or_insert_with(|| Superseded {
             is_one_shot: self.has_succeeded && output.vote.is_none(),
@@ -131,7 +132,7 @@ impl ProbeVote {
             has_answered: false,
             rejections: 0,
         });
-        old.restarted.insert(restarted.to_owned());
+        old.restarted.extend(restarted.map(str::to_owned));
     }
 
     pub fn read_superseded(&mut self, answers: Vec<Answer>, state: RunState) -> Effect {
@@ -139,23 +140,23 @@ impl ProbeVote {
             return Effect::Keep;
         };
         let before = old.output.vote.clone();
-        let mut effect = Effect::Keep;
         if old.output.read(answers, state) {
             old.has_answered |= old.output.vote.is_some();
             let named = old.output.server();
             self.server = named.filter(|it| !old.restarted.contains(*it)).cloned();
             let names_restarted = named.is_some() && self.server.is_none();
-            self.is_disputed |= names_restarted && !old.is_one_shot;
-            // Only a run that starts after this change can confirm it.
-            if names_restarted && old.output.vote != before && state == RunState::Running {
-                effect = Effect::Restart;
+            let is_news = old.output.vote != before && (before.is_some() || names_restarted);
+            // The run is alive, and only a run that starts after this change can confirm it.
+            if is_news && state == RunState::Running {
+                (self.current, self.is_disputed) = (Output::default(), false);
+                return Effect::Restart;
             }
         }
         self.dispute_other_output();
         if state != RunState::Running {
             self.superseded = None;
         }
-        effect
+        Effect::Keep
     }
 
     pub fn read_current(&mut self, answers: Vec<Answer>, state: RunState) -> Effect {
@@ -165,7 +166,6 @@ impl ProbeVote {
         if !self.current.read(answers, state) {
             return Effect::Keep;
         }
-        let mut may_be_outdated = false;
         if let Some(old) = &mut self.superseded {
             if self.current.vote.is_none() {
                 if old.output.server().is_none() {
@@ -174,7 +174,7 @@ impl ProbeVote {
                 self.dispute_other_output();
                 return Effect::Keep;
             }
-            may_be_outdated = old.has_answered && old.output.server() != self.current.server();
+            let may_be_outdated = old.has_answered && old.output.server() != self.current.server();
             if may_be_outdated && old.rejections < MAX_REJECTIONS {
                 old.rejections += 1;
                 self.is_disputed = true;
@@ -183,7 +183,7 @@ impl ProbeVote {
         }
         self.superseded = None;
         self.server = self.current.server().cloned();
-        self.is_disputed = may_be_outdated;
+        self.is_disputed = false;
         Effect::Keep
     }
 
@@ -222,7 +222,7 @@ mod tests {
                 "new" => vote.read_current(answers.collect(), state),
                 "old" => vote.read_superseded(answers.collect(), state),
                 _ => {
-                    words[1..].iter().for_each(|it| vote.supersede(it));
+                    words[1..].iter().for_each(|it| vote.supersede(Some(it)));
                     vote.start_run();
                     Effect::Keep
                 }
@@ -246,7 +246,7 @@ mod tests {
 
     #[test]
     fn a_superseded_run_votes_until_the_new_run_does() {
-        check("new s2 = s2; restart s1 = s2; old s3 = s3; old - = -; new - = -; old s2 = -");
+        check("new s2 = s2; restart s1 = s2; old s3 = s3!; old - = -!; new - = -; old s2 = -");
         check("new s2 = s2; restart s1 = s2; new s3 = s3; old s2 = s3");
         check("new s2 = s2; restart s1 = s2; new fail = -");
         check("new s2 = s2; restart s1 = s2; old s3 ok = s3; new s2 = s2");
@@ -254,9 +254,15 @@ mod tests {
 
     #[test]
     fn other_output_of_the_new_run_disputes_the_vote() {
-        check("new s2 = s2; restart s1 = s2; new none = s2?; old s3 = s3?; new s3 = s3");
-        check("new s2 = s2; restart s1 = s2; new none = s2?; old ok = s2?; new s1 = s1");
-        check("new s2 = s2; restart s1 = s2; new none = s2?; restart s3 = s2?; new - = -");
+        let disputed = "new s2 = s2; restart s1 = s2; new none = s2?";
+        for rest in [
+            "old s2 = s2?; new s2 = s2",
+            "old s3 = s3!; old = s3",
+            "old ok = s2?; new s1 = s1",
+            "restart s3 = s2?; new - = -",
+        ] {
+            check(&format!("{disputed}; {rest}"));
+        }
         check("restart s1 = -; new none = -; old s2 = s2?");
         check("new - = -; restart s1 = -; new none = -");
     }
@@ -264,33 +270,36 @@ mod tests {
     #[test]
     fn the_banner_of_a_one_shot_probe_is_no_dispute() {
         let superseded = "new s2 ok = s2; start = s2; restart s1 = s2";
-        check(&format!(
-            "{superseded}; new log = -; old s2 = s2; old ok = s2; new = s2"
-        ));
-        check(&format!("{superseded}; old s1 ok = -; new s2 = s2"));
+        for rest in [
+            "new log = -; old s2 = s2; old ok = s2; new = s2",
+            "old s1 ok = -; new s2 = s2",
+        ] {
+            check(&format!("{superseded}; {rest}"));
+        }
         check("new s2 ok = s2; start = s2; new s2 = s2; restart s1 = s2; new log = s2?");
     }
 
     #[test]
     fn a_vote_for_a_restarted_server_needs_a_later_run() {
-        check("new s2 = s2; restart s1 = s2; old s1 = -?!; old log s1 = -?; new s1 = s1");
-        check("new s2 = s2; restart s1 = s2; restart s3 = s2; old s3 = -?!; new s2 = s2");
+        check("new s2 = s2; restart s1 = s2; old s1 = -!; old log s1 = -; new s1 = s1");
+        check("new s2 = s2; restart s1 = s2; restart s3 = s2; old s3 = -!; new s2 = s2");
+        check("restart s1 = -; old s1 = -!; new s1 = s1");
     }
 
     #[test]
-    fn a_first_vote_does_not_override_a_later_change() {
-        check("new s2 = s2; restart s1 = s2; old s3 = s3; new s2 = s3?!; new s2 = s2");
+    fn a_first_vote_does_not_override_later_output() {
+        check("new s2 = s2; restart s1 = s2; old s2 = s2; new s3 = s2?!; new s3 = s3");
         check("new s2 = s2; restart s1 = s2; old none = -; new s2 = -?!; new s3 = s3");
-        check("new s2 = s2; restart s1 = s2; old s3 = s3; new s2 s3 = s3");
         check("new s2 log = -; restart s1 = -; old none = -; new s2 = -?!");
+        check("restart s1 = -; old s3 = s3; new s2 s3 = s3");
         check("restart s1 = -; old log = -; new s2 = s2");
     }
 
     #[test]
-    fn a_run_that_keeps_changing_is_replaced_in_the_end() {
-        let rejection = "old s2 = s2?; old log = -?; new s2 = -?!";
+    fn a_run_that_keeps_logging_is_replaced_in_the_end() {
+        let rejections = "old log = -; new s2 = -?!; old log = -?; new s2 = -?!";
         check(&format!(
-            "new s2 = s2; restart s1 = s2; old log = -; new s2 = -?!; {rejection}; old s3 = s3?; new s2 = s2?; new s3 = s3"
+            "new s2 = s2; restart s1 = s2; {rejections}; old log = -?; new s2 = s2"
         ));
     }
 }

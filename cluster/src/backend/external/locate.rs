@@ -63,9 +63,21 @@ impl ExternalBackend {
         found.map_err(|reason| format!("{}: {reason}", query.unknown()))
     }
 
+    /// Whether the answer is the tracked leader, because the role has no probe of its own.
+    pub(super) fn is_answered_by_tracker(&self, query: &ServerQuery) -> bool {
+        let ServerQuery::Leader(name) = query else {
+            return false;
+        };
+        let group = self.map.layout.find(name);
+        group.is_some_and(|it| self.role_probe(it).is_none())
+    }
+
+    fn role_probe(&self, group: &Group) -> Option<Command> {
+        self.map.description.role(&group.role)?.leader
+    }
+
     pub(super) fn group_leader(&mut self, group: &Group) -> Result<String, String> {
-        let role = self.map.description.role(&group.role);
-        let Some(command) = role.and_then(|role| role.leader) else {
+        let Some(command) = self.role_probe(group) else {
             return match self.leader() {
                 Some(leader) if group.contains(&leader) => Ok(leader),
                 Some(leader) => Err(format!("the leader is {leader}")),

@@ -189,7 +189,10 @@ impl Backend for ExternalBackend {
         Some(since.saturating_sub(self.ready?))
     }
 
-    fn leader_disputed_until(&self) -> Option<Duration> {
+    fn leader_disputed_until(&self, query: Option<&ServerQuery>) -> Option<Duration> {
+        if query.is_some_and(|it| !self.is_answered_by_tracker(it)) {
+            return None;
+        }
         let until = self.leader_tracker.as_ref()?.disputed_until?;
         until.checked_sub(self.ready?)
     }
