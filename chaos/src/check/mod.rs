@@ -55,7 +55,7 @@ pub struct CheckBase<'a> {
 
 impl<'a> CheckBase<'a> {
     /// The plan's fault that an injection belongs to.
-    fn fault_of(&self, injection: &Injection) -> Option<&'a Fault> {
+    pub(crate) fn fault_of(&self, injection: &Injection) -> Option<&'a Fault> {
         self.plan.faults.iter().find(|it| it.id == injection.fault)
     }
 }

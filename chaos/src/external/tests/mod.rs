@@ -13,6 +13,7 @@ mod invariance;
 mod key_outages;
 mod keys;
 mod limits;
+mod omitted_steps;
 mod probe_delays;
 mod reading;
 mod recoveries;

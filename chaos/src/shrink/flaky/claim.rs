@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use paxosctl_tables::link::LinkFault;
 
-use super::expectations::unsafe_action;
 use super::trace::{Firing, Trace};
 use super::{Runner, Trial};
 use crate::fault::step::STEP;
@@ -175,7 +174,7 @@ fn is_safe(plan: &Plan, trace: &Trace, fault: &Fault, name: &str) -> bool {
     let mut servers = trace.firings_of(&fault.id).flat_map(|it| &it.resolved);
     has_target
         && role.is_none_or(|role| servers.all(|server| role.contains(server)))
-        && unsafe_action(plan, fault).is_none()
+        && plan.unsafe_action(fault).is_none()
 }
 
 /// The failures that a group tolerates. A stated number holds for the original size; a smaller group needs its majority.

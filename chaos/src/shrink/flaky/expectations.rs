@@ -82,25 +82,11 @@ pub fn fault_dependency(plan: &Plan) -> Option<String> {
     if is_presupposed && !plan.faults.is_empty() {
         return Some("the expectation may depend on them".to_owned());
     }
-    let name = plan.faults.iter().find_map(|it| unsafe_action(plan, it))?;
+    let name = plan.faults.iter().find_map(|it| plan.unsafe_action(it))?;
     Some(format!(
         "the action `{}` is not declared `safe`",
         sanitize(&name)
     ))
-}
-
-/// The fault's operator action, if it may be one step of a procedure, as a promotion is after the primary's death.
-pub(super) fn unsafe_action(plan: &Plan, fault: &Fault) -> Option<String> {
-    let FaultEffect::Step(name) = fault.spec.effect() else {
-        return None;
-    };
-    let operator = &plan.system.description()?.operator;
-    let is_safe = operator
-        .actions
-        .get(&name)
-        .is_some_and(|it| it.safe.is_some())
-        && (fault.lasts.is_some() || !operator.removes(&name));
-    (!is_safe).then_some(name)
 }
 
 /// Whether one fault may end another, as `restart` ends a `kill` without `restart_after`.

@@ -1,0 +1,85 @@
+//! Tests of the violations that a partly executed procedure puts in doubt, and of those that stand.
+
+use super::faults::add_action;
+use super::{SyntheticRun, outcome, synthetic_run};
+use crate::history::{FaultStep, Line};
+use crate::plan::{Fault, Trigger, TriggerEvent, parse_fault};
+use crate::result::Outcome;
+use crate::system::{Claim, Command, OperatorAction, SafeTarget, System};
+use crate::under_test::Action;
+use crate::workload::Model;
+
+/// A run that reads a stale value at 200 ms. The kill that was due at 100 ms is given up at `recorded_ms`, and a promotion is
+/// planned for 500 ms.
+fn omitted_kill(recorded_ms: u64) -> SyntheticRun {
+    let script = "ann 10..20 write x 1\nann 30..40 write x 2\nbob 190..200 read x 1\nfinal 1000\nbob 1010..1020 read x 2";
+    let mut run = synthetic_run(Model::Register, Claim::Linearizable, script);
+    let kill = Action::Kill { nodes: Vec::new() };
+    add_action(&mut run, FaultStep::Break, recorded_ms, kill, Vec::new());
+    if let Some(Line::Action(line)) = run.lines.last_mut() {
+        (line.resolved, line.error) = (Vec::new(), Some("no target".into()));
+    }
+    let System::Described(description) = &mut run.plan.system else {
+        unreachable!("the run has a description");
+    };
+    let command = Command(vec!["promote".into()]);
+    description.steps.insert("promote".into(), command);
+    let planned = |id: &str, text| Fault {
+        id: id.into(),
+        ..parse_fault(text, &run.plan.system, 3, &[]).unwrap_or_else(|errors| panic!("{errors}"))
+    };
+    run.plan.faults = vec![
+        planned("f1", "{at: 100ms, kill: s1}"),
+        planned("f2", "{at: 500ms, do: {promote: s2}}"),
+    ];
+    run
+}
+
+fn trigger(run: &mut SyntheticRun) {
+    let (event, from) = (TriggerEvent::Acked(1), None);
+    run.plan.faults[0].when = Some(Trigger { event, from });
+}
+
+fn declare_safe(run: &mut SyntheticRun) {
+    let System::Described(description) = &mut run.plan.system else {
+        unreachable!("the run has a description");
+    };
+    let action = OperatorAction {
+        safe: Some(SafeTarget::Any),
+        ..OperatorAction::default()
+    };
+    let actions = &mut description.operator.actions;
+    actions.insert("promote".into(), action);
+}
+
+#[test]
+fn only_an_omitted_step_of_a_procedure_withdraws_a_later_violation() {
+    use Outcome::{Inconclusive, Violated};
+    type Change = fn(&mut SyntheticRun);
+    let cases: [(&str, u64, Change, Outcome); 8] = [
+        ("omitted", 300, |_| {}, Inconclusive),
+        ("given up late", 900, |_| {}, Inconclusive),
+        ("triggered", 300, trigger, Inconclusive),
+        ("never triggered", 900, trigger, Violated),
+        ("safe action", 300, declare_safe, Violated),
+        ("no action", 300, |it| it.plan.faults.truncate(1), Violated),
+        (
+            "random",
+            300,
+            |it| it.plan.faults[0].drawn_by = Some("r".into()),
+            Violated,
+        ),
+        (
+            "due afterwards",
+            300,
+            |it| it.plan.faults[0].at *= 3,
+            Violated,
+        ),
+    ];
+    for (name, recorded_ms, change, expected) in cases {
+        let mut run = omitted_kill(recorded_ms);
+        change(&mut run);
+        let outcome = outcome(&run.check(), "linearizable");
+        assert_eq!(outcome, Some(expected), "{name}");
+    }
+}
