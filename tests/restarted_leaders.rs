@@ -234,6 +234,25 @@ fn no_fault_is_injected_while_the_runs_of_a_probe_disagree() {
 }
 
 #[apply(slow!)]
+fn quick_restarts_do_not_keep_a_hung_runs_vote() {
+    require(&[Need::Disks, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    // The first run hangs after its vote. Each further restart ends the second run before it can answer.
+    let probe =
+        "#!/bin/sh\nsleep 0.5; [ -e asked ] && echo s3 || { touch asked; echo s2; }; sleep 99\n";
+    workdir.write_script("probe", probe);
+    workdir.write_file(
+        "plan.yaml",
+        "version: 1\nsettle: 1s\n\
+        system: {servers: {start: redis-server --protected-mode no --hz 1, count: 3, ready: {tcp: 6379}}, clients: {speaks: redis}, workloads: [register], leader: {run: ./probe}}\n\
+        traffic: [{at: 0s, for: 3s, load: {clients: 1, rate: 5/s, mix: {read: 1}}}]\n\
+        faults: [{at: 400ms, every: 400ms, times: 5, kill: s1, restart_after: 10ms}, {at: 1900ms, for: 100ms, pause: leader}]\n",
+    );
+    let result = workdir.simulate("plan.yaml --seed=1").json();
+    assert!(is_disputed(&result), "{}", result["faults"]);
+}
+
+#[apply(slow!)]
 fn a_run_that_hangs_after_an_error_is_replaced() {
     // The second run begins at 0.8 s, and answers after the first has printed its error.
     let probe = "[ -e asked ] && { sleep 0.5; echo s3; sleep 99; }\n\

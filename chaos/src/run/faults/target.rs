@@ -28,8 +28,8 @@ impl Run<'_> {
         let mut leaders = BTreeSet::new();
         let mut queries = Vec::new();
         let mut locate = |query: &ServerQuery| {
-            let server = self.backend.locate(query)?;
             queries.push(query.clone());
+            let server = self.backend.locate(query)?;
             if matches!(query, ServerQuery::Leader(_) | ServerQuery::KeyLeader(_)) {
                 leaders.insert(server.clone());
             }
@@ -43,14 +43,7 @@ impl Run<'_> {
             &mut rng,
         );
         let needs_leader = fault.spec.needs_tracked_leader();
-        let resolved = resolved.map_err(|error| {
-            let doubt = self.backend.why_no_leader().filter(|_| needs_leader);
-            doubt.map_or(error, ResolveError)
-        })?;
         let rests_on_leader = needs_leader || fault.watches_by_leadership();
-        if rests_on_leader {
-            leaders.extend(view.leader);
-        }
         let needed_at = match fault.watches_by_leadership() {
             true => due.saturating_sub(fault.injection_time(injection.number)),
             false => due,
@@ -60,6 +53,13 @@ impl Run<'_> {
             return Err(ResolveError(
                 "two runs of the leader probe disagreed when the fault was due; see \"Restarted leaders\" in topologies.md".into(),
             ));
+        }
+        let resolved = resolved.map_err(|error| {
+            let doubt = self.backend.why_no_leader().filter(|_| needs_leader);
+            doubt.map_or(error, ResolveError)
+        })?;
+        if rests_on_leader {
+            leaders.extend(view.leader);
         }
         leaders.retain(|it| self.backend.presumed_leader_since(it).is_some());
         // The server may have led all along, and then only our doubt has moved the fault.

@@ -31,7 +31,7 @@ pub struct LeaderTracker {
     pub leader: Option<String>,
     /// The reason that the server with the most votes is not the leader.
     pub doubt: Option<String>,
-    /// The monotonic time until which a vote was disputed; [`Duration::MAX`] while one is.
+    /// The monotonic time until which the leader depended on disputed votes; [`Duration::MAX`] while it does.
     pub disputed_until: Option<Duration>,
     /// Description of the last result, for messages.
     pub last: String,
@@ -152,10 +152,6 @@ impl LeaderTracker {
         if changed {
             self.query_soon();
         }
-        self.disputed_until = match self.queries.iter().any(|it| it.vote().is_disputed()) {
-            true => Some(Duration::MAX),
-            false => self.disputed_until.map(|until| until.min(monotonic())),
-        };
     }
 
     /// After a change, the other servers' answers are probably outdated too.
@@ -170,6 +166,12 @@ impl LeaderTracker {
         let trust = |name: &str| self.restarted.get(name).map_or(Trust::Full, |it| it.trust);
         let votes = self.queries.iter().filter_map(|it| it.vote().server());
         let named = most_voted(votes.filter(is_up), self.leader.as_deref());
+        let votes = self.queries.iter().map(LeaderQuery::vote);
+        let votes = votes.map(|it| (it.server().filter(is_up), it.is_disputed()));
+        self.disputed_until = match is_outcome_disputed(votes) {
+            true => Some(Duration::MAX),
+            false => self.disputed_until.map(|until| until.min(monotonic())),
+        };
         let answer = named.map(|it| evidence.accept(it.clone(), trust(&it)));
         self.doubt = answer.clone().and_then(Result::err);
         let leader = answer.and_then(Result::ok);
@@ -212,9 +214,38 @@ pub(super) fn most_voted<'a>(
     winner.map(|(server, _)| (*server).to_owned())
 }
 
+/// Whether the disputed votes could decide the outcome. Each vote is a server and whether it is disputed.
+fn is_outcome_disputed<'a>(votes: impl Iterator<Item = (Option<&'a str>, bool)> + Clone) -> bool {
+    let disputed = votes.clone().filter(|it| it.1).count();
+    let certain = votes.filter_map(|(server, is_disputed)| server.filter(|_| !is_disputed));
+    let count = |server| certain.clone().filter(|it| *it == server).count();
+    let is_decided = |server| {
+        let rivals = certain.clone().filter(|it| *it != server);
+        count(server) > rivals.map(count).max().unwrap_or(0) + disputed
+    };
+    disputed > 0 && !certain.clone().any(is_decided)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_dispute_matters_only_if_it_could_decide_the_outcome() {
+        for (votes, expected) in [
+            ("s1 s2", false),
+            ("s1?", true),
+            ("s1 s1?", true),
+            ("s1 s1 s2?", false),
+            ("s1 s1 s2 s1?", true),
+            ("s1 s1 s1 s2 s3 s2?", false),
+        ] {
+            let parsed = votes
+                .split(' ')
+                .map(|it| (Some(&it[..2]), it.ends_with('?')));
+            assert_eq!(is_outcome_disputed(parsed), expected, "{votes}");
+        }
+    }
 
     #[test]
     fn leader_is_chosen_by_plurality() {

@@ -17,9 +17,8 @@ use crate::program::clock::monotonic;
 const NO_TIMEOUT: Duration = Duration::from_secs(1 << 30);
 /// The answer of a command that keeps running, while no server leads.
 const NO_LEADER: &str = "-";
-/// The range of the time that a new run has for its first line. Within it, the run has twice the probe's startup time.
+/// The least time that a new run has for its first line. Otherwise it has twice the probe's startup time.
 const MIN_STARTUP_LIMIT: Duration = Duration::from_millis(200);
-const MAX_STARTUP_LIMIT: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct LeaderQuery {
@@ -31,6 +30,8 @@ pub(super) struct LeaderQuery {
     superseded: Option<Exec>,
     /// The monotonic time at which the current run began, until it has printed something.
     silent_since: Option<Duration>,
+    /// The monotonic time from which a new run has been awaited. Further restarts of servers do not extend the wait.
+    awaited_since: Duration,
     /// The shortest time from the beginning of a run to its first line.
     startup: Option<Duration>,
 }
@@ -44,6 +45,7 @@ impl LeaderQuery {
             current: None,
             superseded: None,
             silent_since: None,
+            awaited_since: Duration::ZERO,
             startup: None,
         }
     }
@@ -62,7 +64,9 @@ impl LeaderQuery {
 
     /// Starts a new run beside the current one. Only the new run may vote for the server that has `restarted`.
     pub fn supersede(&mut self, restarted: Option<&str>, sandbox: &mut Sandbox) {
-        self.superseded = self.superseded.take().or_else(|| self.current.take());
+        if self.superseded.is_none() {
+            (self.superseded, self.awaited_since) = (self.current.take(), monotonic());
+        }
         if self.superseded.is_some() {
             self.vote.supersede(restarted);
             self.restart(sandbox);
@@ -75,9 +79,8 @@ impl LeaderQuery {
     }
 
     fn is_overdue(&self) -> bool {
-        let limit = self.startup.unwrap_or_default() * 2;
-        let limit = limit.clamp(MIN_STARTUP_LIMIT, MAX_STARTUP_LIMIT);
-        self.silent_since.is_some_and(|it| monotonic() > it + limit)
+        let limit = MIN_STARTUP_LIMIT.max(self.startup.unwrap_or_default() * 2);
+        self.silent_since.is_some() && monotonic() > self.awaited_since + limit
     }
 
     /// Starts the command when it is due and parses its output. Returns a description of any new result.
@@ -91,6 +94,7 @@ impl LeaderQuery {
         if let Some(batch) = Batch::read(&mut self.superseded, sandbox)
             && self.vote.read_superseded(batch.answers(map), batch.state()) == Effect::Restart
         {
+            self.awaited_since = monotonic();
             self.restart(sandbox);
         }
         let Some(batch) = Batch::read(&mut self.current, sandbox) else {
