@@ -253,6 +253,14 @@ fn quick_restarts_do_not_keep_a_hung_runs_vote() {
 }
 
 #[apply(slow!)]
+fn a_hung_run_is_replaced_even_if_leaders_name_themselves() {
+    // The first run for each server hangs after its vote.
+    let probe = "[ -e asked-$1 ] && echo s3 || { touch asked-$1; echo s2; }; sleep 99";
+    let result = pause_in(THREE_SERVERS, probe, "{name}", ":", "0s", "2s");
+    assert_eq!(result["faults"][1]["resolved"], json!(["s3"]));
+}
+
+#[apply(slow!)]
 fn a_run_that_hangs_after_an_error_is_replaced() {
     // The second run begins at 0.8 s, and answers after the first has printed its error.
     let probe = "[ -e asked ] && { sleep 0.5; echo s3; sleep 99; }\n\

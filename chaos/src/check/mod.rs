@@ -13,6 +13,7 @@ mod fault_impact;
 mod findings;
 pub(crate) mod nodes_alive;
 pub(crate) mod other_ports;
+pub(crate) mod presuppositions;
 mod probe_delays;
 pub(crate) mod recovery;
 mod simulation;

@@ -9,7 +9,6 @@
 //! are documented in the modules that parse them, and the letters of a mode in [`paxosctl_node::link::Mode`]'s module.
 //! The fault kinds are declared in [`crate::fault`].
 
-mod actions;
 mod capabilities;
 
 mod compose;

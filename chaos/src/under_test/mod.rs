@@ -41,6 +41,10 @@ use paxosctl_text::{count, sanitize};
 pub use preconditions::{NodeAction, NodeState};
 pub use query::ServerQuery;
 
+/// A new leader is known only when the description's `leader` command next runs. Its output from this long before
+/// counts as the leader's, so that the line which announces its election does.
+pub const DETECTION_LAG: Duration = Duration::from_secs(1);
+
 /// A running cluster. Implemented by real processes and by the simulation.
 ///
 /// All times are relative to the moment when the cluster became ready.

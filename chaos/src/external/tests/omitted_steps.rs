@@ -1,6 +1,7 @@
 //! Tests of the violations that a partly executed procedure puts in doubt, and of those that stand.
 
 use super::faults::add_action;
+use super::probe_delays::pause;
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::history::{FaultStep, Line};
 use crate::plan::{Fault, Trigger, TriggerEvent, parse_fault};
@@ -12,7 +13,7 @@ use crate::workload::Model;
 /// A run that reads a stale value at 200 ms. The kill that was due at 100 ms is given up at `recorded_ms`, and a promotion is
 /// planned for 500 ms.
 fn omitted_kill(recorded_ms: u64) -> SyntheticRun {
-    let script = "ann 10..20 write x 1\nann 30..40 write x 2\nbob 190..200 read x 1\nfinal 1000\nbob 1010..1020 read x 2";
+    let script = "ann 10..20 write x 1\nann 30..40 write x 2\nbob 190..200 read x 1\nann 210..220 write x 2\nfinal 1000\nbob 1010..1020 read x 2";
     let mut run = synthetic_run(Model::Register, Claim::Linearizable, script);
     let kill = Action::Kill { nodes: Vec::new() };
     add_action(&mut run, FaultStep::Break, recorded_ms, kill, Vec::new());
@@ -60,7 +61,7 @@ fn only_an_omitted_step_of_a_procedure_withdraws_a_later_violation() {
         ("omitted", 300, |_| {}, Inconclusive),
         ("given up late", 900, |_| {}, Inconclusive),
         ("triggered", 300, trigger, Inconclusive),
-        ("never triggered", 900, trigger, Violated),
+        ("triggered late or never", 900, trigger, Inconclusive),
         ("safe action", 300, declare_safe, Violated),
         ("no action", 300, |it| it.plan.faults.truncate(1), Violated),
         (
@@ -82,4 +83,18 @@ fn only_an_omitted_step_of_a_procedure_withdraws_a_later_violation() {
         let outcome = outcome(&run.check(), "linearizable");
         assert_eq!(outcome, Some(expected), "{name}");
     }
+}
+
+#[test]
+fn an_omitted_fault_withdraws_only_the_expectation_that_presupposes_it() {
+    let mut run = omitted_kill(300);
+    run.plan.faults.truncate(1);
+    pause(&mut run, 150, 100, 150..250);
+    run.plan.expect.no_ack_during = vec!["f2".into()];
+    let result = run.check();
+    let mut checks = result.checks.iter();
+    let check = checks.find(|it| it.property == "no-ack-during").unwrap();
+    assert_eq!(check.outcome, Outcome::Inconclusive);
+    assert!(check.evidence.contains("without f1"), "{}", check.evidence);
+    assert_eq!(outcome(&result, "linearizable"), Some(Outcome::Violated));
 }

@@ -16,7 +16,12 @@ use crate::under_test::{Action, NodeChange};
 use crate::workload::Model;
 
 /// Adds a pause of s1 that was planned for `due_ms` and this duration, and was in force during `actual_ms`.
-fn pause(run: &mut SyntheticRun, due_ms: u64, lasts_ms: u64, actual_ms: Range<u64>) -> &mut Fault {
+pub(super) fn pause(
+    run: &mut SyntheticRun,
+    due_ms: u64,
+    lasts_ms: u64,
+    actual_ms: Range<u64>,
+) -> &mut Fault {
     let id = format!("f{}", run.plan.faults.len() + 1);
     let (node, nodes) = (|| "s1".to_owned(), || vec!["s1".to_owned()]);
     let paused = vec![NodeChange::Paused { node: node() }];

@@ -8,7 +8,7 @@ use crate::fault::NodeSelector;
 use crate::record::PresumedLeader;
 use crate::run::Run;
 use crate::schedule::{ResolveError, ResolvedTarget, injection_rng, resolve_in};
-use crate::under_test::ServerQuery;
+use crate::under_test::{DETECTION_LAG, ServerQuery};
 
 impl Run<'_> {
     /// Resolves a target that was `due` at this time. Also records the presumed leaders on which the target or the trigger rests.
@@ -44,9 +44,13 @@ impl Run<'_> {
         );
         let needs_leader = fault.spec.needs_tracked_leader();
         let rests_on_leader = needs_leader || fault.watches_by_leadership();
-        let needed_at = match fault.watches_by_leadership() {
-            true => due.saturating_sub(fault.injection_time(injection.number)),
-            false => due,
+        // A trigger needs the leader at the time of its event, which may precede the leader's detection.
+        let (needed_at, lag) = match fault.watches_by_leadership() {
+            true => (
+                due.saturating_sub(fault.injection_time(injection.number)),
+                DETECTION_LAG,
+            ),
+            false => (due, Duration::ZERO),
         };
         let is_disputed = |query| self.backend.leader_disputed_until(query) >= Some(needed_at);
         if (rests_on_leader && is_disputed(None)) || queries.iter().map(Some).any(is_disputed) {
@@ -63,8 +67,9 @@ impl Run<'_> {
         }
         leaders.retain(|it| self.backend.presumed_leader_since(it).is_some());
         // The server may have led all along, and then only our doubt has moved the fault.
-        let was_in_doubt =
-            |server: &&String| self.backend.presumed_leader_since(server) > Some(due);
+        let was_in_doubt = |server: &&String| {
+            self.backend.presumed_leader_since(server) > Some(needed_at.saturating_sub(lag))
+        };
         if let Some(server) = leaders.iter().find(was_in_doubt) {
             return Err(ResolveError(format!(
                 "{server} had restarted, and the leader probe cannot tell whether it led when the fault was due; see \"Restarted leaders\" in topologies.md"

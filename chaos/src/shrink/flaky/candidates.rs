@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use paxosctl_text::count;
 
-use super::expectations::fault_dependency;
 use super::repeat::{is_repeatable, recovery_gap, repeated, span, traffic_end};
 use super::rewrite::{
     Naming, as_happened, by_events, by_name, pruned, pruned_after_prefix, retargeted, round_up,
@@ -21,6 +20,7 @@ use super::rewrite::{
 };
 use super::trace::{Firing, Trace};
 use super::{failovers, failpoints, milder};
+use crate::check::presuppositions::fault_dependency;
 use crate::fault::pause::PAUSE;
 use crate::fault::{NodeSelector, Partition, PartitionShape, Selector};
 use crate::plan::{Fault, Plan, TriggerEvent};

@@ -11,6 +11,7 @@ use paxosctl_tables::link::LinkFault;
 
 use super::trace::{Firing, Trace};
 use super::{Runner, Trial};
+use crate::check::presuppositions::unsafe_action;
 use crate::fault::step::STEP;
 use crate::fault::{FaultEffect, NodeSelector, Pick, RoleSelector};
 use crate::plan::{Fault, Plan};
@@ -174,7 +175,7 @@ fn is_safe(plan: &Plan, trace: &Trace, fault: &Fault, name: &str) -> bool {
     let mut servers = trace.firings_of(&fault.id).flat_map(|it| &it.resolved);
     has_target
         && role.is_none_or(|role| servers.all(|server| role.contains(server)))
-        && plan.unsafe_action(fault).is_none()
+        && unsafe_action(plan, fault).is_none()
 }
 
 /// The failures that a group tolerates. A stated number holds for the original size; a smaller group needs its majority.

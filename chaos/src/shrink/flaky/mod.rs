@@ -14,7 +14,6 @@
 
 mod candidates;
 mod claim;
-mod expectations;
 mod failovers;
 mod failpoints;
 mod milder;
@@ -29,9 +28,9 @@ mod trace;
 
 use std::time::Duration;
 
+pub use crate::check::presuppositions::fault_dependency;
 pub use candidates::SMALL;
 pub use claim::ClaimGuard;
-pub use expectations::fault_dependency;
 pub(crate) use milder::Crash;
 pub use reliable::reduce_reliable;
 pub(crate) use repeat::traffic_end;
@@ -131,7 +130,7 @@ pub fn minimize(
         seed: Some(seed),
         ..crate::schedule::expand_random(plan, seed)
     };
-    expectations::retain_only(&mut original, &trace.check);
+    crate::check::presuppositions::retain_only(&mut original, &trace.check);
     search::run(original, trace, limits, runner, progress)
 }
 

@@ -6,8 +6,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::expectations::{fault_dependency, presupposes_traffic};
 use super::{Limits, Minimization, Runner, Trial, reseeded, run_all};
+use crate::check::presuppositions::{fault_dependency, presupposes_traffic};
 use crate::plan::Plan;
 use crate::shrink::{Budget, FailureRate, StopReason, shrink};
 

@@ -8,11 +8,11 @@ use std::time::Duration;
 use paxosctl_text::count;
 
 use super::candidates::{SMALL, candidates, setup_size};
-use super::expectations::fault_dependency;
 use super::milder::harshness;
 use super::repeat::traffic_end;
 use super::rewrite::{pruned, pruned_after_prefix, round_up, with_faults};
 use super::{Limits, Minimization, Runner, Trace, Trial, reseeded};
+use crate::check::presuppositions::fault_dependency;
 use crate::plan::{self, Plan, emit};
 use crate::shrink::StopReason;
 

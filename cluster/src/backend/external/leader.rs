@@ -125,7 +125,7 @@ impl LeaderTracker {
                 query.reset(&mut self.sandbox);
             } else if has_evidence {
                 query.supersede(Some(name), &mut self.sandbox);
-            } else if is_new && trust == Trust::Pending {
+            } else if is_new && !trust.counts_votes() {
                 // The restart may have left the run with a dead connection.
                 query.supersede(None, &mut self.sandbox);
             }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use memchr::memmem;
+use paxosctl_engine::under_test::DETECTION_LAG;
 use paxosctl_text::message;
 
 use super::ExternalBackend;
@@ -15,9 +16,6 @@ use super::server::Server;
 use crate::program::backend::common::output_capture::without_escapes;
 use crate::program::clock::monotonic;
 
-/// A new leader is known only when the description's `leader` command next runs. Its output from this long before
-/// counts as the leader's, so that the line which announces its election does.
-pub(super) const DETECTION_LAG: Duration = Duration::from_secs(1);
 /// Bytes searched at the end of a file, for a hint.
 const SEARCHED_BYTES: u64 = 1 << 20;
 /// Directory entries visited in a server's data directory, for a hint.

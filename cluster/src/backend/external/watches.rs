@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use paxosctl_engine::plan::{Activity, Plan, Watch};
-use paxosctl_engine::under_test::Observation;
+use paxosctl_engine::under_test::{DETECTION_LAG, Observation};
 use paxosctl_hosts::{FileEvent, FileOperation, HeldOperation};
 use paxosctl_sim::guest;
 use paxosctl_text::{count, message};
@@ -19,7 +19,6 @@ use paxosctl_text::{count, message};
 use super::ExternalBackend;
 use super::events::EventCounter;
 use super::file_operations::{OperationCounts, event_name};
-use super::triggers::DETECTION_LAG;
 use crate::program::clock::monotonic;
 use crate::program::sync_util::lock;
 

@@ -1,5 +1,5 @@
-//! Keeps a minimized plan satisfiable. A correct system meets an expectation under the plan's own faults and traffic, but perhaps
-//! under no others. So only the violated expectation stays, and what it presupposes does not change.
+//! What an expectation presupposes. A correct system meets it under the plan's own faults and traffic, but perhaps under no others.
+//! So a minimized plan keeps only the violated expectation, and what that presupposes does not change.
 
 use paxosctl_text::sanitize;
 
@@ -8,7 +8,7 @@ use crate::fault::FaultEffect;
 use crate::plan::{AckLatency, Expect, Fault, Plan, TrafficAction};
 
 /// Removes the expectations of all checks but this one, and their entries in `expect.violated`.
-pub(super) fn retain_only(plan: &mut Plan, check: &str) {
+pub(crate) fn retain_only(plan: &mut Plan, check: &str) {
     let old = std::mem::take(&mut plan.expect);
     let is_kept =
         |name: &&str| *name == check || CheckSpec::named(name).subject != Subject::Expectation;
@@ -65,7 +65,7 @@ fn one_limit(limits: AckLatency, name: Option<&str>) -> AckLatency {
     }
 }
 
-/// The reason for which a correct system might fail with only some of the plan's faults, which then all stay.
+/// The reason for which a correct system might fail with only some of the plan's faults.
 pub fn fault_dependency(plan: &Plan) -> Option<String> {
     let expect = &plan.expect;
     let effects = [
@@ -82,11 +82,25 @@ pub fn fault_dependency(plan: &Plan) -> Option<String> {
     if is_presupposed && !plan.faults.is_empty() {
         return Some("the expectation may depend on them".to_owned());
     }
-    let name = plan.faults.iter().find_map(|it| plan.unsafe_action(it))?;
+    let name = plan.faults.iter().find_map(|it| unsafe_action(plan, it))?;
     Some(format!(
         "the action `{}` is not declared `safe`",
         sanitize(&name)
     ))
+}
+
+/// The fault's operator action, if it may be one step of a procedure, as a promotion is after the primary's death.
+pub(crate) fn unsafe_action(plan: &Plan, fault: &Fault) -> Option<String> {
+    let FaultEffect::Step(name) = fault.spec.effect() else {
+        return None;
+    };
+    let operator = &plan.system.description()?.operator;
+    let is_safe = operator
+        .actions
+        .get(&name)
+        .is_some_and(|it| it.safe.is_some())
+        && (fault.lasts.is_some() || !operator.removes(&name));
+    (!is_safe).then_some(name)
 }
 
 /// Whether one fault may end another, as `restart` ends a `kill` without `restart_after`.
@@ -109,7 +123,7 @@ fn has_expected_read(plan: &Plan) -> bool {
 }
 
 /// Whether the plan expects the value of a read, or a statistic of its operations. Fewer or retimed operations would change those.
-pub(super) fn presupposes_traffic(plan: &Plan) -> bool {
+pub(crate) fn presupposes_traffic(plan: &Plan) -> bool {
     let expect = &plan.expect;
     expect.acked.or(expect.messages_per_op).is_some()
         || [expect.ack_latency, expect.stable_latency] != [AckLatency::default(); 2]
