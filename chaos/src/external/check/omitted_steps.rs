@@ -8,41 +8,76 @@ use paxosctl_text::sanitize;
 use super::context::Context;
 use crate::check::presuppositions::{fault_dependency, retain_only};
 use crate::check::starvation::withdraw;
+use crate::check_spec::Timing;
+use crate::fault::FaultEffect;
 use crate::history::micros;
+use crate::plan::{Arming, Fault, Plan};
 use crate::result::{CheckResult, Outcome};
 
 /// Makes inconclusive the violated `checks` that may follow from a planned fault without a target, or whose trigger never fired.
 pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult]) {
-    let Some((due_us, omitted)) = first_omission(context) else {
-        return;
-    };
+    let omissions = omissions(context);
     let is_suspect =
         |it: &&mut CheckResult| it.outcome == Outcome::Violated && it.property != "nodes-alive";
     for check in checks.iter_mut().filter(is_suspect) {
         let damage = check.damage.as_ref();
-        if damage.is_some_and(|it| it.observed_us.is_some_and(|it| it < due_us)) {
-            continue;
-        }
-        let mut plan = context.plan.clone();
-        retain_only(&mut plan, &check.property);
-        if let Some(dependency) = fault_dependency(&plan) {
-            let reason = format!(
+        let observed_us = damage.and_then(|it| it.observed_us).unwrap_or(u64::MAX);
+        let mut earlier = omissions
+            .iter()
+            .filter(|(due_us, _)| *due_us <= observed_us);
+        let reason = earlier.find_map(|(_, omitted)| {
+            let dependency = dependency(context.plan, check, omitted)?;
+            Some(format!(
                 "{}, but the faults ran without {}, and {dependency}",
                 damage.map_or("the check failed", |it| &it.summary),
-                sanitize(omitted)
-            );
+                sanitize(&omitted.id)
+            ))
+        });
+        if let Some(reason) = reason {
             withdraw(check, Outcome::Inconclusive, reason);
         }
     }
 }
 
-/// The earliest time at which a planned fault was due in vain, with its id. For a triggered fault, the time is a lower bound.
-fn first_omission<'a>(context: &Context<'a>) -> Option<(u64, &'a str)> {
+/// The planned faults that were not injected, each with the time at which it was due. For a triggered fault, that is a lower bound.
+fn omissions<'a>(context: &Context<'a>) -> Vec<(u64, &'a Fault)> {
     let omitted = context.injections.iter().filter(|it| !it.was_attempted());
     let omissions = omitted.filter_map(|injection| {
         let fault = context.fault_of(injection)?;
-        let due_us = micros(fault.injection_time(injection.number));
-        (fault.drawn_by.is_none()).then_some((due_us, injection.fault))
+        let armed_us = match fault.when.as_ref().and_then(|it| it.from.as_ref()) {
+            Some(Arming::Time(time)) => micros(*time),
+            _ => 0,
+        };
+        let due_us = armed_us + micros(fault.injection_time(injection.number));
+        fault.drawn_by.is_none().then_some((due_us, fault))
     });
-    omissions.min()
+    omissions.collect()
+}
+
+/// The reason for which a correct system might fail the check without this fault.
+fn dependency(plan: &Plan, check: &CheckResult, omitted: &Fault) -> Option<String> {
+    let limits_outages = matches!(
+        check.spec().timing,
+        Timing::Outage
+            | Timing::Recovery
+            | Timing::Service
+            | Timing::AckLatency
+            | Timing::StableLatency
+    );
+    if limits_outages && may_end_outage(plan, omitted) {
+        return Some("that fault might have ended an outage".to_owned());
+    }
+    let mut plan = plan.clone();
+    retain_only(&mut plan, &check.property);
+    fault_dependency(&plan)
+}
+
+fn may_end_outage(plan: &Plan, fault: &Fault) -> bool {
+    let is_pause = |it: &Fault| matches!(it.spec.effect(), FaultEffect::Pause);
+    match fault.spec.effect() {
+        FaultEffect::Restart | FaultEffect::Upgrade(_) | FaultEffect::Step(_) => true,
+        // A watchdog restarts a server that hangs.
+        FaultEffect::Kill | FaultEffect::Stop => plan.faults.iter().any(is_pause),
+        _ => false,
+    }
 }

@@ -1,7 +1,10 @@
 //! Tests of the violations that a partly executed procedure puts in doubt, and of those that stand.
 
+use std::time::Duration;
+
 use super::faults::add_action;
 use super::probe_delays::pause;
+use super::recoveries::adds;
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::history::{FaultStep, Line};
 use crate::plan::{Fault, Trigger, TriggerEvent, parse_fault};
@@ -10,16 +13,21 @@ use crate::system::{Claim, Command, OperatorAction, SafeTarget, System};
 use crate::under_test::Action;
 use crate::workload::Model;
 
+/// Records that f1 was given up.
+fn omit(run: &mut SyntheticRun, at_ms: u64) {
+    let kill = Action::Kill { nodes: Vec::new() };
+    add_action(run, FaultStep::Break, at_ms, kill, Vec::new());
+    if let Some(Line::Action(line)) = run.lines.last_mut() {
+        (line.resolved, line.error) = (Vec::new(), Some("no target".into()));
+    }
+}
+
 /// A run that reads a stale value at 200 ms. The kill that was due at 100 ms is given up at `recorded_ms`, and a promotion is
 /// planned for 500 ms.
 fn omitted_kill(recorded_ms: u64) -> SyntheticRun {
     let script = "ann 10..20 write x 1\nann 30..40 write x 2\nbob 190..200 read x 1\nann 210..220 write x 2\nfinal 1000\nbob 1010..1020 read x 2";
     let mut run = synthetic_run(Model::Register, Claim::Linearizable, script);
-    let kill = Action::Kill { nodes: Vec::new() };
-    add_action(&mut run, FaultStep::Break, recorded_ms, kill, Vec::new());
-    if let Some(Line::Action(line)) = run.lines.last_mut() {
-        (line.resolved, line.error) = (Vec::new(), Some("no target".into()));
-    }
+    omit(&mut run, recorded_ms);
     let System::Described(description) = &mut run.plan.system else {
         unreachable!("the run has a description");
     };
@@ -97,4 +105,30 @@ fn an_omitted_fault_withdraws_only_the_expectation_that_presupposes_it() {
     assert_eq!(check.outcome, Outcome::Inconclusive);
     assert!(check.evidence.contains("without f1"), "{}", check.evidence);
     assert_eq!(outcome(&result, "linearizable"), Some(Outcome::Violated));
+}
+
+#[test]
+fn an_outage_is_excused_only_by_an_omitted_fault_that_might_have_ended_it() {
+    for (omitted, expected) in [
+        ("{at: 1500ms, restart: s1}", Outcome::Inconclusive),
+        (
+            "{at: 1500ms, kill: s1, restart_after: 1s}",
+            Outcome::Inconclusive,
+        ),
+        ("{at: 1500ms, pause: s2, for: 1s}", Outcome::Violated),
+    ] {
+        let mut run = adds(1_000..3_000, 5_000);
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
+        omit(&mut run, 3_500);
+        run.plan.faults = vec![Fault {
+            id: "f1".into(),
+            ..parse_fault(omitted, &run.plan.system, 3, &[]).unwrap_or_else(|it| panic!("{it}"))
+        }];
+        pause(&mut run, 1_000, 2_000, 1_000..3_000);
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{omitted}"
+        );
+    }
 }

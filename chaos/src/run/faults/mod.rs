@@ -25,6 +25,7 @@ pub(super) use operator::OperatorState;
 pub use rules::rules;
 use rules::target_names;
 
+use self::target::NoTarget;
 use super::{Progress, RESOLVE_TIMEOUT, Run, RunAbort};
 use crate::fault::{FaultEffect, FaultSpec};
 use crate::history::{ActionLine, FaultStep, HEAL, Line, Phase, micros};
@@ -96,8 +97,8 @@ impl Run<'_> {
         let cause = self.cause(injection, FaultStep::Break);
         let resolved = match resolved {
             Ok(resolved) => resolved,
-            Err(_) if late < RESOLVE_TIMEOUT => return None,
-            Err(reason) => {
+            Err(NoTarget { is_final, .. }) if !is_final && late < RESOLVE_TIMEOUT => return None,
+            Err(NoTarget { reason, .. }) => {
                 self.record_unresolved(&cause, &fault.spec, &reason);
                 return Some(false);
             }

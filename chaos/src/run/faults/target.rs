@@ -10,13 +10,27 @@ use crate::run::Run;
 use crate::schedule::{ResolveError, ResolvedTarget, injection_rng, resolve_in};
 use crate::under_test::{DETECTION_LAG, ServerQuery};
 
+/// The reason that an injection has no target.
+pub(super) struct NoTarget {
+    pub reason: ResolveError,
+    /// Whether a later attempt must not inject the fault either.
+    pub is_final: bool,
+}
+
+impl From<ResolveError> for NoTarget {
+    fn from(reason: ResolveError) -> Self {
+        let is_final = false;
+        NoTarget { reason, is_final }
+    }
+}
+
 impl Run<'_> {
     /// Resolves a target that was `due` at this time. Also records the presumed leaders on which the target or the trigger rests.
     pub(super) fn resolve_target(
         &mut self,
         injection: InjectionId,
         due: Duration,
-    ) -> Result<ResolvedTarget, ResolveError> {
+    ) -> Result<ResolvedTarget, NoTarget> {
         let fault = &self.plan.faults[injection.fault];
         let mut rng = injection_rng(self.seed, &fault.id, injection.number);
         let mut view = self.tracker.view();
@@ -56,7 +70,7 @@ impl Run<'_> {
         if (rests_on_leader && is_disputed(None)) || queries.iter().map(Some).any(is_disputed) {
             return Err(ResolveError(
                 "two runs of the leader probe disagreed when the fault was due; see \"Restarted leaders\" in topologies.md".into(),
-            ));
+            ).into());
         }
         let resolved = resolved.map_err(|error| {
             let doubt = self.backend.why_no_leader().filter(|_| needs_leader);
@@ -70,10 +84,18 @@ impl Run<'_> {
         let was_in_doubt = |server: &&String| {
             self.backend.presumed_leader_since(server) > Some(needed_at.saturating_sub(lag))
         };
-        if let Some(server) = leaders.iter().find(was_in_doubt) {
-            return Err(ResolveError(format!(
-                "{server} had restarted, and the leader probe cannot tell whether it led when the fault was due; see \"Restarted leaders\" in topologies.md"
-            )));
+        let matched = view
+            .trigger
+            .iter()
+            .filter(|_| fault.watches_by_leadership());
+        if let Some(server) = leaders.iter().chain(matched).find(was_in_doubt) {
+            return Err(NoTarget {
+                reason: ResolveError(format!(
+                    "{server} had restarted, and the leader probe cannot tell whether it led when the fault was due; see \"Restarted leaders\" in topologies.md"
+                )),
+                // Another leader would not make up for the trigger's delay.
+                is_final: fault.watches_by_leadership(),
+            });
         }
         let presumed = leaders.into_iter().map(|server| PresumedLeader {
             fault: fault.id.clone(),
