@@ -261,6 +261,35 @@ fn a_hung_run_is_replaced_even_if_leaders_name_themselves() {
 }
 
 #[apply(slow!)]
+fn a_trigger_that_doubt_has_delayed_injects_nothing() {
+    require(&[Need::Disks, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    // s1 is in doubt from its restart until the writes begin at 1.5 s. s1 and s2 print at about 1 s, and s3 leads from 2 s on.
+    let probe = "#!/bin/sh\nredis-cli -h $1 get leader | grep . || echo s1\n";
+    workdir.write_script("probe", probe);
+    for (role, delay) in [("leader", "0s"), ("leader", "1s"), ("follower", "1s")] {
+        workdir.write_file(
+            "plan.yaml",
+            &format!(
+                "version: 1\nsettle: 1s\n\
+                system: {{servers: {{start: redis-server --protected-mode no --hz 1, count: 3, ready: {{tcp: 6379}}}}, clients: {{speaks: redis}}, workloads: [register], \
+                leader: {{run: './probe {{s3.ip}}'}}, do: {{save: 'redis-cli -h {{ip}} save', lead: 'redis-cli -h {{ip}} set leader s3'}}}}\n\
+                traffic: [{{at: 1500ms, for: 2s, load: {{clients: 1, rate: 20/s, mix: {{write: 1}}}}}}]\n\
+                faults:\n\
+                - {{when: {{prints: {{{role}: DB saved}}, from: 900ms, and: {delay}}}, pause: s2, for: 100ms}}\n\
+                - {{at: 100ms, kill: s1, restart_after: 10ms}}\n\
+                - {{at: 1s, do: {{save: s1}}}}\n\
+                - {{at: 1100ms, do: {{save: s2}}}}\n\
+                - {{at: 2s, do: {{lead: s3}}}}\n"
+            ),
+        );
+        let faults = workdir.simulate("plan.yaml --seed=1").json()["faults"].to_string();
+        let is_refused = faults.contains("cannot tell whether it led");
+        assert!(is_refused, "{role}, {delay}: {faults}");
+    }
+}
+
+#[apply(slow!)]
 fn a_run_that_hangs_after_an_error_is_replaced() {
     // The second run begins at 0.8 s, and answers after the first has printed its error.
     let probe = "[ -e asked ] && { sleep 0.5; echo s3; sleep 99; }\n\

@@ -75,9 +75,16 @@ fn dependency(plan: &Plan, check: &CheckResult, omitted: &Fault) -> Option<Strin
 fn may_end_outage(plan: &Plan, fault: &Fault) -> bool {
     let is_pause = |it: &Fault| matches!(it.spec.effect(), FaultEffect::Pause);
     match fault.spec.effect() {
-        FaultEffect::Restart | FaultEffect::Upgrade(_) | FaultEffect::Step(_) => true,
+        FaultEffect::Pause | FaultEffect::Links(_) => false,
+        FaultEffect::Restart
+        | FaultEffect::Upgrade(_)
+        | FaultEffect::Step(_)
+        | FaultEffect::Members(_)
+        | FaultEffect::Modes => true,
         // A watchdog restarts a server that hangs.
-        FaultEffect::Kill | FaultEffect::Stop => plan.faults.iter().any(is_pause),
-        _ => false,
+        FaultEffect::Kill
+        | FaultEffect::Stop
+        | FaultEffect::Machine(_)
+        | FaultEffect::Damage(_) => plan.faults.iter().any(is_pause),
     }
 }

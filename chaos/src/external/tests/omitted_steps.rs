@@ -115,6 +115,10 @@ fn an_outage_is_excused_only_by_an_omitted_fault_that_might_have_ended_it() {
             "{at: 1500ms, kill: s1, restart_after: 1s}",
             Outcome::Inconclusive,
         ),
+        (
+            "{at: 1500ms, power_off: s1, restart_after: 1s}",
+            Outcome::Inconclusive,
+        ),
         ("{at: 1500ms, pause: s2, for: 1s}", Outcome::Violated),
     ] {
         let mut run = adds(1_000..3_000, 5_000);

@@ -84,11 +84,12 @@ impl Run<'_> {
         let was_in_doubt = |server: &&String| {
             self.backend.presumed_leader_since(server) > Some(needed_at.saturating_sub(lag))
         };
-        let matched = view
-            .trigger
+        // Any server may have led when the trigger matched.
+        let earlier = view
+            .servers
             .iter()
             .filter(|_| fault.watches_by_leadership());
-        if let Some(server) = leaders.iter().chain(matched).find(was_in_doubt) {
+        if let Some(server) = leaders.iter().chain(earlier).find(was_in_doubt) {
             return Err(NoTarget {
                 reason: ResolveError(format!(
                     "{server} had restarted, and the leader probe cannot tell whether it led when the fault was due; see \"Restarted leaders\" in topologies.md"
