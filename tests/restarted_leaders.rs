@@ -264,10 +264,15 @@ fn a_hung_run_is_replaced_even_if_leaders_name_themselves() {
 fn a_trigger_that_doubt_has_delayed_injects_nothing() {
     require(&[Need::Disks, Need::Program("redis-server")]);
     let workdir = Workdir::new();
-    // s1 is in doubt from its restart until the writes begin at 1.5 s. s1 and s2 print at about 1 s, and s3 leads from 2 s on.
+    // s1 is in doubt from its restart until s3 is elected or the writes begin at 1.5 s. s1 and s2 print at about 1 s.
     let probe = "#!/bin/sh\nredis-cli -h $1 get leader | grep . || echo s1\n";
     workdir.write_script("probe", probe);
-    for (role, delay) in [("leader", "0s"), ("leader", "1s"), ("follower", "1s")] {
+    for (role, delay, elected) in [
+        ("leader", "0s", "2s"),
+        ("leader", "1s", "2s"),
+        ("follower", "1s", "2s"),
+        ("follower", "0s", "1200ms"),
+    ] {
         workdir.write_file(
             "plan.yaml",
             &format!(
@@ -280,7 +285,7 @@ fn a_trigger_that_doubt_has_delayed_injects_nothing() {
                 - {{at: 100ms, kill: s1, restart_after: 10ms}}\n\
                 - {{at: 1s, do: {{save: s1}}}}\n\
                 - {{at: 1100ms, do: {{save: s2}}}}\n\
-                - {{at: 2s, do: {{lead: s3}}}}\n"
+                - {{at: {elected}, do: {{lead: s3}}}}\n"
             ),
         );
         let faults = workdir.simulate("plan.yaml --seed=1").json()["faults"].to_string();

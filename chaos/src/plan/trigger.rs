@@ -197,6 +197,11 @@ impl Fault {
         )
     }
 
+    pub(crate) fn watches_followers(&self) -> bool {
+        let event = self.when.as_ref().map(|it| &it.event);
+        matches!(event, Some(TriggerEvent::Match(it)) if matches!(it.server, WatchedServer::Follower))
+    }
+
     /// Whether each injection waits for the trigger anew, so that `times` is only an upper bound.
     pub(crate) fn rearms(&self) -> bool {
         self.when.is_some() && self.every.is_none() && self.times > 1

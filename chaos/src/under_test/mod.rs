@@ -147,6 +147,11 @@ pub trait Backend {
         None
     }
 
+    /// The latest time at which the votes for this restarted server were rejected.
+    fn leader_rejected_at(&self, _server: &str) -> Option<Duration> {
+        None
+    }
+
     /// The latest time at which two runs of the leader probe disagreed, if that probe answers `query`. Without a query, it is
     /// about the plain `leader`. The time lies in the future while they still disagree.
     fn leader_disputed_until(&self, _query: Option<&ServerQuery>) -> Option<Duration> {

@@ -72,19 +72,14 @@ fn dependency(plan: &Plan, check: &CheckResult, omitted: &Fault) -> Option<Strin
     fault_dependency(&plan)
 }
 
+/// Whether the fault is a repair, or may act as one: a watchdog restarts or fences a server that another fault has impaired.
 fn may_end_outage(plan: &Plan, fault: &Fault) -> bool {
-    let is_pause = |it: &Fault| matches!(it.spec.effect(), FaultEffect::Pause);
-    match fault.spec.effect() {
-        FaultEffect::Pause | FaultEffect::Links(_) => false,
-        FaultEffect::Restart
-        | FaultEffect::Upgrade(_)
-        | FaultEffect::Step(_)
-        | FaultEffect::Members(_)
-        | FaultEffect::Modes => true,
-        // A watchdog restarts a server that hangs.
-        FaultEffect::Kill
-        | FaultEffect::Stop
-        | FaultEffect::Machine(_)
-        | FaultEffect::Damage(_) => plan.faults.iter().any(is_pause),
-    }
+    let impairs_server = |it: &Fault| {
+        it.id != fault.id
+            && matches!(
+                it.spec.effect(),
+                FaultEffect::Pause | FaultEffect::Machine(_)
+            )
+    };
+    fault.spec.effect().is_instantaneous() || plan.faults.iter().any(impairs_server)
 }

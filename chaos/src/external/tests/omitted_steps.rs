@@ -109,30 +109,30 @@ fn an_omitted_fault_withdraws_only_the_expectation_that_presupposes_it() {
 
 #[test]
 fn an_outage_is_excused_only_by_an_omitted_fault_that_might_have_ended_it() {
-    for (omitted, expected) in [
-        ("{at: 1500ms, restart: s1}", Outcome::Inconclusive),
-        (
-            "{at: 1500ms, kill: s1, restart_after: 1s}",
-            Outcome::Inconclusive,
-        ),
-        (
-            "{at: 1500ms, power_off: s1, restart_after: 1s}",
-            Outcome::Inconclusive,
-        ),
-        ("{at: 1500ms, pause: s2, for: 1s}", Outcome::Violated),
+    use Outcome::{Inconclusive, Violated};
+    for (omitted, other, expected) in [
+        ("restart: s1", "kill: s1", Inconclusive),
+        ("kill: s1", "pause: s1", Inconclusive),
+        ("power_off: s1", "disk_full: s1", Inconclusive),
+        ("pause: s2", "kill: s1", Violated),
+        ("kill: s2", "power_off: s1", Violated),
     ] {
         let mut run = adds(1_000..3_000, 5_000);
         run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
         omit(&mut run, 3_500);
-        run.plan.faults = vec![Fault {
-            id: "f1".into(),
-            ..parse_fault(omitted, &run.plan.system, 3, &[]).unwrap_or_else(|it| panic!("{it}"))
-        }];
-        pause(&mut run, 1_000, 2_000, 1_000..3_000);
-        assert_eq!(
-            outcome(&run.check(), "unavailable"),
-            Some(expected),
-            "{omitted}"
-        );
+        let planned = |id: &str, text| {
+            let fault = parse_fault(&format!("{{at: 1500ms, {text}}}"), &run.plan.system, 3, &[]);
+            Fault {
+                id: id.into(),
+                ..fault.unwrap_or_else(|errors| panic!("{errors}"))
+            }
+        };
+        let other = Fault {
+            lasts: Some(Duration::from_secs(2)),
+            ..planned("f2", other)
+        };
+        run.plan.faults = vec![planned("f1", omitted), other];
+        let outcome = outcome(&run.check(), "unavailable");
+        assert_eq!(outcome, Some(expected), "{omitted}");
     }
 }

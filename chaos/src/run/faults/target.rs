@@ -82,7 +82,12 @@ impl Run<'_> {
         leaders.retain(|it| self.backend.presumed_leader_since(it).is_some());
         // The server may have led all along, and then only our doubt has moved the fault.
         let was_in_doubt = |server: &&String| {
-            self.backend.presumed_leader_since(server) > Some(needed_at.saturating_sub(lag))
+            // Output from a time of doubt counts as a follower's as soon as any other server leads.
+            let until = match fault.watches_followers() {
+                true => self.backend.leader_rejected_at(server),
+                false => self.backend.presumed_leader_since(server),
+            };
+            until > Some(needed_at.saturating_sub(lag))
         };
         // Any server may have led when the trigger matched.
         let earlier = view

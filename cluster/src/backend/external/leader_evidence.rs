@@ -203,9 +203,13 @@ impl LeaderEvidence {
         Ok(server)
     }
 
+    pub fn rejected_at(&self, server: &str) -> Option<Duration> {
+        self.rejected_at.get(server).copied()
+    }
+
     /// For a presumed leader, the monotonic time until which it was rejected; zero if it never was.
     pub fn presumed_since(&self, server: &str) -> Option<Duration> {
-        let rejected_at = self.rejected_at.get(server).copied().unwrap_or_default();
+        let rejected_at = self.rejected_at(server).unwrap_or_default();
         self.presumed.contains(server).then_some(rejected_at)
     }
 }

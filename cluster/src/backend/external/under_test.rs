@@ -189,6 +189,11 @@ impl Backend for ExternalBackend {
         Some(since.saturating_sub(self.ready?))
     }
 
+    fn leader_rejected_at(&self, server: &str) -> Option<Duration> {
+        let at = self.leader_evidence.rejected_at(server)?;
+        at.checked_sub(self.ready?)
+    }
+
     fn leader_disputed_until(&self, query: Option<&ServerQuery>) -> Option<Duration> {
         if query.is_some_and(|it| !self.is_answered_by_tracker(it)) {
             return None;
