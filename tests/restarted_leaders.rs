@@ -264,14 +264,18 @@ fn a_hung_run_is_replaced_even_if_leaders_name_themselves() {
 fn a_trigger_that_doubt_has_delayed_injects_nothing() {
     require(&[Need::Disks, Need::Program("redis-server")]);
     let workdir = Workdir::new();
-    // s1 is in doubt from its restart until s3 is elected or the writes begin at 1.5 s. s1 and s2 print at about 1 s.
+    // s1 is in doubt from its restart until s3 is elected or the writes begin at 1.5 s. s1 and s2 print meanwhile.
     let probe = "#!/bin/sh\nredis-cli -h $1 get leader | grep . || echo s1\n";
     workdir.write_script("probe", probe);
-    for (role, delay, elected) in [
-        ("leader", "0s", "2s"),
-        ("leader", "1s", "2s"),
-        ("follower", "1s", "2s"),
-        ("follower", "0s", "1200ms"),
+    for (trigger, elected) in [
+        ("{leader: DB saved}, from: 900ms", "2s"),
+        ("{leader: DB saved}, from: 900ms, and: 1s", "2s"),
+        ("{leader: DB saved}", "2s"),
+        ("{follower: DB saved}, from: 900ms, and: 1s", "2s"),
+        ("{follower: DB saved}, from: 900ms", "1200ms"),
+        ("{follower: DB saved}", "1200ms"),
+        // The output from 0.3 s goes unnoticed, so the last save would pass for the second.
+        ("{leader: DB saved}, nth: 2", "3300ms"),
     ] {
         workdir.write_file(
             "plan.yaml",
@@ -281,16 +285,65 @@ fn a_trigger_that_doubt_has_delayed_injects_nothing() {
                 leader: {{run: './probe {{s3.ip}}'}}, do: {{save: 'redis-cli -h {{ip}} save', lead: 'redis-cli -h {{ip}} set leader s3'}}}}\n\
                 traffic: [{{at: 1500ms, for: 2s, load: {{clients: 1, rate: 20/s, mix: {{write: 1}}}}}}]\n\
                 faults:\n\
-                - {{when: {{prints: {{{role}: DB saved}}, from: 900ms, and: {delay}}}, pause: s2, for: 100ms}}\n\
+                - {{when: {{prints: {trigger}}}, pause: s2, for: 100ms}}\n\
                 - {{at: 100ms, kill: s1, restart_after: 10ms}}\n\
+                - {{at: 300ms, do: {{save: s1}}}}\n\
                 - {{at: 1s, do: {{save: s1}}}}\n\
+                - {{at: 3s, do: {{save: s1}}}}\n\
                 - {{at: 1100ms, do: {{save: s2}}}}\n\
                 - {{at: {elected}, do: {{lead: s3}}}}\n"
             ),
         );
         let faults = workdir.simulate("plan.yaml --seed=1").json()["faults"].to_string();
         let is_refused = faults.contains("cannot tell whether it led");
-        assert!(is_refused, "{role}, {delay}: {faults}");
+        assert!(is_refused, "{trigger}: {faults}");
+    }
+}
+
+#[apply(slow!)]
+fn a_doubt_after_the_match_does_not_withhold_the_fault() {
+    require(&[Need::Disks, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    // After each restart, s1 is in doubt until the next write, and the banner disputes the probe's vote.
+    workdir.write_script(
+        "probe",
+        "#!/bin/sh\necho asking; sleep 0.1; echo s1; sleep 99\n",
+    );
+    for (printer, fault, injections) in [
+        (
+            "s1",
+            "{prints: {leader: DB saved}, from: 100ms, and: 2s}, pause: s3, for: 100ms",
+            1,
+        ),
+        (
+            "s2",
+            "{prints: {follower: DB saved}, from: 100ms, and: 2s}, pause: s3, for: 100ms",
+            1,
+        ),
+        (
+            "s1",
+            "{prints: {leader: DB saved}, from: 100ms}, every: 2s, times: 2, pause: trigger(), for: 100ms",
+            2,
+        ),
+    ] {
+        workdir.write_file(
+            "plan.yaml",
+            &format!(
+                "version: 1\nsettle: 1s\n\
+                system: {{servers: {{start: redis-server --protected-mode no --hz 1, count: 3, ready: {{tcp: 6379}}}}, clients: {{speaks: redis}}, workloads: [register], \
+                leader: {{run: ./probe}}, do: {{save: 'redis-cli -h {{ip}} save'}}}}\n\
+                traffic: [{{at: 0s, for: 3s, load: {{clients: 1, rate: 10/s, mix: {{write: 1}}}}}}]\n\
+                faults:\n\
+                - {{name: triggered, when: {fault}}}\n\
+                - {{at: 300ms, do: {{save: {printer}}}}}\n\
+                - {{at: 1s, kill: s1, restart_after: 10ms}}\n"
+            ),
+        );
+        let result = workdir.simulate("plan.yaml --seed=1").json();
+        let faults = result["faults"].as_array().expect("a list").iter();
+        let injected =
+            faults.filter(|it| it["fault"] == "triggered" && it["resolved"] != json!([]));
+        assert_eq!(injected.count(), injections, "{}", result["faults"]);
     }
 }
 

@@ -163,6 +163,24 @@ impl Trigger {
         }
     }
 
+    /// The servers whose activity the trigger waits for.
+    pub(crate) fn watched(&self) -> Option<WatchedServer> {
+        match &self.event {
+            TriggerEvent::Prints { server, .. } | TriggerEvent::Match(Match { server, .. }) => {
+                Some(*server)
+            }
+            _ => None,
+        }
+    }
+
+    /// The time before which the trigger is certainly not armed.
+    pub(crate) fn earliest_arming(&self) -> Duration {
+        match self.from {
+            Some(Arming::Time(time)) => time,
+            _ => Duration::ZERO,
+        }
+    }
+
     /// The id of the fault that the trigger refers to.
     pub(crate) fn awaited_fault(&self) -> Option<&String> {
         match (&self.event, &self.from) {
@@ -186,22 +204,6 @@ impl Trigger {
 }
 
 impl Fault {
-    /// Whether the fault's trigger watches the leader or the followers.
-    pub(crate) fn watches_by_leadership(&self) -> bool {
-        let Some(TriggerEvent::Match(wanted)) = self.when.as_ref().map(|it| &it.event) else {
-            return false;
-        };
-        matches!(
-            wanted.server,
-            WatchedServer::Leader | WatchedServer::Follower
-        )
-    }
-
-    pub(crate) fn watches_followers(&self) -> bool {
-        let event = self.when.as_ref().map(|it| &it.event);
-        matches!(event, Some(TriggerEvent::Match(it)) if matches!(it.server, WatchedServer::Follower))
-    }
-
     /// Whether each injection waits for the trigger anew, so that `times` is only an upper bound.
     pub(crate) fn rearms(&self) -> bool {
         self.when.is_some() && self.every.is_none() && self.times > 1

@@ -13,6 +13,7 @@ mod digests;
 mod faults;
 mod final_polls;
 mod final_reads;
+mod leader_doubt;
 mod progress;
 mod record;
 mod state_tracker;

@@ -8,6 +8,7 @@ use paxosctl_tables::host::HostFault;
 use rand::RngExt;
 
 use super::faults::InjectionId;
+use super::leader_doubt::LeaderDoubt;
 use super::{Run, TICK, Task, TaskQueue};
 use crate::fault::FaultEffect;
 use crate::history::ActionLine;
@@ -43,11 +44,14 @@ struct TriggerState {
     baseline: Option<Baseline>,
     /// The server that last fired it.
     server: Option<String>,
+    /// The presumed leader on which its last match rests, if any, or the doubt that invalidates that match.
+    leader: Result<Option<String>, LeaderDoubt>,
 }
 
 /// The counts when a trigger was armed, and the servers that were not ready at some time since.
 #[derive(Debug, Default)]
 struct Baseline {
+    armed_at: Duration,
     acked: u64,
     leader_changes: u64,
     ever_unready: BTreeSet<String>,
@@ -143,6 +147,7 @@ impl Run<'_> {
                 number: 1,
                 baseline: is_armed.then(Baseline::default),
                 server: None,
+                leader: Ok(None),
             };
             self.triggers.states.insert(index, state);
             self.waiting.push(index);
@@ -168,6 +173,7 @@ impl Run<'_> {
                 self.waiting.push(index);
                 continue;
             }
+            self.record_match(index);
             let last = if fault.rearms() { first } else { fault.times };
             for number in first..=last {
                 let injection = InjectionId {
@@ -177,6 +183,14 @@ impl Run<'_> {
                 let at = now + fault.at + fault.every.unwrap_or_default() * (number - 1);
                 queue.insert((at, Task::Inject(injection)), at);
             }
+        }
+    }
+
+    fn record_match(&mut self, index: usize) {
+        let state = &self.triggers.states[&index];
+        if let (Some(watched), Some(since)) = (state.trigger.watched(), &state.baseline) {
+            let leader = self.judge_match(watched, since.armed_at);
+            (self.triggers.states.entry(index)).and_modify(|state| state.leader = leader);
         }
     }
 
@@ -194,6 +208,7 @@ impl Run<'_> {
             return;
         }
         state.baseline = Some(Baseline {
+            armed_at: now,
             acked: self.tracker.counts().1,
             leader_changes: triggers.leader_changes,
             ever_unready: triggers.unready.clone(),
@@ -257,6 +272,17 @@ impl Run<'_> {
     /// The server that fired the fault's trigger, which `trigger()` selects.
     pub(super) fn trigger_target(&self, injection: InjectionId) -> Option<String> {
         self.triggers.states.get(&injection.fault)?.server.clone()
+    }
+
+    /// The doubt that invalidates the match of the fault's trigger.
+    pub(super) fn trigger_doubt(&self, injection: InjectionId) -> Option<&LeaderDoubt> {
+        let state = self.triggers.states.get(&injection.fault)?;
+        state.leader.as_ref().err()
+    }
+
+    pub(super) fn leader_presumed_by_trigger(&self, injection: InjectionId) -> Option<String> {
+        let state = self.triggers.states.get(&injection.fault)?;
+        state.leader.as_ref().ok()?.clone()
     }
 
     /// Releases a held file operation if the fault needs the server to run.

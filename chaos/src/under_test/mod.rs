@@ -142,8 +142,13 @@ pub trait Backend {
         None
     }
 
-    /// For a leader that has restarted and is only presumed to lead again, the time until which the votes for it were rejected.
-    fn presumed_leader_since(&self, _server: &str) -> Option<Duration> {
+    /// Whether this server has restarted and is only presumed to lead again.
+    fn is_presumed_leader(&self, _server: &str) -> bool {
+        false
+    }
+
+    /// The end of the latest wait for evidence after which this server was presumed to lead, even if it no longer leads.
+    fn presumed_leader_awaited_until(&self, _server: &str) -> Option<Duration> {
         None
     }
 
@@ -152,8 +157,8 @@ pub trait Backend {
         None
     }
 
-    /// The latest time at which two runs of the leader probe disagreed, if that probe answers `query`. Without a query, it is
-    /// about the plain `leader`. The time lies in the future while they still disagree.
+    /// The end of the latest disagreement between two runs of the leader probe, which lies in the future while it lasts. With a
+    /// `query`, returns `None` unless that probe answers the query.
     fn leader_disputed_until(&self, _query: Option<&ServerQuery>) -> Option<Duration> {
         None
     }

@@ -208,10 +208,7 @@ fn earliest_triggered(
             _ => None,
         }
     };
-    let from_us = match trigger.from {
-        Some(Arming::Time(time)) => micros(time),
-        _ => 0,
-    };
+    let from_us = micros(trigger.earliest_arming());
     let armed_us = earlier
         .iter()
         .filter_map(awaited_us)

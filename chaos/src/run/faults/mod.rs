@@ -25,7 +25,6 @@ pub(super) use operator::OperatorState;
 pub use rules::rules;
 use rules::target_names;
 
-use self::target::NoTarget;
 use super::{Progress, RESOLVE_TIMEOUT, Run, RunAbort};
 use crate::fault::{FaultEffect, FaultSpec};
 use crate::history::{ActionLine, FaultStep, HEAL, Line, Phase, micros};
@@ -85,6 +84,12 @@ impl Run<'_> {
         if self.abandon_if_thread_lost(injection) {
             return Some(false);
         }
+        let cause = self.cause(injection, FaultStep::Break);
+        if let Some(doubt) = self.trigger_doubt(injection) {
+            let reason = doubt.explain("while the trigger was armed");
+            self.record_unresolved(&cause, &fault.spec, &reason);
+            return Some(false);
+        }
         if self.waits_for_turn(fault, late) {
             return None;
         }
@@ -94,11 +99,10 @@ impl Run<'_> {
         if self.abandon_if_thread_lost(injection) {
             return Some(false);
         }
-        let cause = self.cause(injection, FaultStep::Break);
         let resolved = match resolved {
             Ok(resolved) => resolved,
-            Err(NoTarget { is_final, .. }) if !is_final && late < RESOLVE_TIMEOUT => return None,
-            Err(NoTarget { reason, .. }) => {
+            Err(_) if late < RESOLVE_TIMEOUT => return None,
+            Err(reason) => {
                 self.record_unresolved(&cause, &fault.spec, &reason);
                 return Some(false);
             }

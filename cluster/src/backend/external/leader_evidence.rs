@@ -99,6 +99,8 @@ pub(super) struct LeaderEvidence {
     presumed: BTreeSet<String>,
     /// The monotonic time at which each server was last named in vain.
     rejected_at: BTreeMap<String, Duration>,
+    /// Each server's `rejected_at` when it was last presumed to lead.
+    awaited_until: BTreeMap<String, Duration>,
 }
 
 impl LeaderEvidence {
@@ -196,10 +198,13 @@ impl LeaderEvidence {
                 "the leader probe names {server}, which has restarted and has not named itself since; see \"Restarted leaders\" in topologies.md"
             ));
         }
-        match trust {
-            Trust::Presumed => self.presumed.insert(server.clone()),
-            _ => self.presumed.remove(&server),
-        };
+        if trust == Trust::Presumed {
+            self.presumed.insert(server.clone());
+            let wait = self.rejected_at(&server).map(|at| (server.clone(), at));
+            self.awaited_until.extend(wait);
+        } else {
+            self.presumed.remove(&server);
+        }
         Ok(server)
     }
 
@@ -207,16 +212,39 @@ impl LeaderEvidence {
         self.rejected_at.get(server).copied()
     }
 
-    /// For a presumed leader, the monotonic time until which it was rejected; zero if it never was.
-    pub fn presumed_since(&self, server: &str) -> Option<Duration> {
-        let rejected_at = self.rejected_at(server).unwrap_or_default();
-        self.presumed.contains(server).then_some(rejected_at)
+    pub fn awaited_until(&self, server: &str) -> Option<Duration> {
+        self.awaited_until.get(server).copied()
+    }
+
+    pub fn is_presumed(&self, server: &str) -> bool {
+        self.presumed.contains(server)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_wait_for_a_presumed_leader_outlasts_its_term() {
+        let mut evidence = LeaderEvidence::default();
+        for (trust, expected) in [
+            (Trust::Pending, (false, false)),
+            (Trust::Presumed, (true, true)),
+            (Trust::Full, (false, true)),
+        ] {
+            assert_eq!(
+                evidence.accept("s1".into(), trust).is_ok(),
+                trust.counts_votes()
+            );
+            let was_awaited = evidence.awaited_until("s1").is_some();
+            assert_eq!(
+                (evidence.is_presumed("s1"), was_awaited),
+                expected,
+                "{trust:?}"
+            );
+        }
+    }
 
     #[test]
     fn only_constant_and_built_in_probes_are_authoritative() {

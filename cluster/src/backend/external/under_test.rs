@@ -184,9 +184,13 @@ impl Backend for ExternalBackend {
         self.leader_tracker.as_ref()?.doubt.clone()
     }
 
-    fn presumed_leader_since(&self, server: &str) -> Option<Duration> {
-        let since = self.leader_evidence.presumed_since(server)?;
-        Some(since.saturating_sub(self.ready?))
+    fn is_presumed_leader(&self, server: &str) -> bool {
+        self.leader_evidence.is_presumed(server)
+    }
+
+    fn presumed_leader_awaited_until(&self, server: &str) -> Option<Duration> {
+        let until = self.leader_evidence.awaited_until(server)?;
+        until.checked_sub(self.ready?)
     }
 
     fn leader_rejected_at(&self, server: &str) -> Option<Duration> {
