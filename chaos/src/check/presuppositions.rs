@@ -1,5 +1,7 @@
-//! What an expectation presupposes. A correct system meets it under the plan's own faults and traffic, but perhaps under no others.
-//! So a minimized plan keeps only the violated expectation, and what that presupposes does not change.
+//! Finds the faults and traffic on which an expectation depends.
+//!
+//! A correct system meets an expectation under the plan as written, but may miss it if a fault is left out. Minimization must
+//! therefore keep those parts of the plan, and a run that omitted one of them proves no violation.
 
 use paxosctl_text::sanitize;
 

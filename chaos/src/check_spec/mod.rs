@@ -73,6 +73,20 @@ pub(crate) enum Timing {
     Watchdog,
 }
 
+impl Timing {
+    /// Whether a longer outage can violate the check.
+    pub(crate) fn limits_outages(self) -> bool {
+        matches!(
+            self,
+            Timing::Outage
+                | Timing::Recovery
+                | Timing::Service
+                | Timing::AckLatency
+                | Timing::StableLatency
+        )
+    }
+}
+
 /// A property that few checks have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tag {

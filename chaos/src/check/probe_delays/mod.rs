@@ -101,11 +101,10 @@ impl<'a> ProbeDelays<'a> {
 
     /// Describes the first delay that may explain a missed limit. The limit ran out at the end of `period`.
     pub(super) fn excuse(&self, timing: Timing, period: Range<u64>) -> Option<String> {
-        let depends_on_traffic = match timing {
-            Timing::Outage | Timing::Service | Timing::AckLatency | Timing::StableLatency => true,
-            Timing::Recovery => false,
-            _ => return None,
-        };
+        if !timing.limits_outages() {
+            return None;
+        }
+        let depends_on_traffic = timing != Timing::Recovery;
         let explains = |shift: &&Shift| {
             let overlaps = |span: &Range<u64>| span.start < period.end && period.start < span.end;
             let Some(span) = self.span(shift).filter(overlaps) else {

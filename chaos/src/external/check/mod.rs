@@ -18,7 +18,7 @@ mod fault_impact;
 mod ignored_keys;
 mod key_outages;
 mod loss;
-mod omitted_steps;
+mod omitted_faults;
 mod reads_observed;
 mod rows;
 mod sidecar_exits;
@@ -75,7 +75,7 @@ pub fn judge_context(context: &Context) -> RunResult {
             ..CheckResult::new("settled", Outcome::Inconclusive, reason.to_owned())
         });
     }
-    omitted_steps::withdraw_violations(context, &mut checks);
+    omitted_faults::withdraw_violations(context, &mut checks);
     checks.extend(storage::check(context, &checks));
     checks.extend(clock_skew::check(context, &checks));
     let mut faults = check::fault_rows(context, context);

@@ -13,7 +13,7 @@ mod invariance;
 mod key_outages;
 mod keys;
 mod limits;
-mod omitted_steps;
+mod omitted_faults;
 mod probe_delays;
 mod reading;
 mod recoveries;

@@ -3,13 +3,11 @@
 use std::time::Duration;
 
 use paxosctl_engine::system::{Command, tracked_key};
-use paxosctl_hosts::Program;
 
 use super::exec::{Exec, ExecResult};
 use super::leader_votes::{Answer, Effect, ProbeVote, RunState};
 use super::node_map::{NodeMap, OBSERVER};
 use super::sandbox::Sandbox;
-use crate::program::clients::jsonl::LEADER_KEY_ENV;
 use crate::program::clients::login::mask_output;
 use crate::program::clock::monotonic;
 
@@ -184,28 +182,13 @@ fn kill(run: &mut Option<Exec>, sandbox: &mut Sandbox) {
     }
 }
 
-/// Tells a leader probe which key it is asked about.
-pub(super) fn with_key(mut program: Program, key: Option<&str>) -> Program {
-    program
-        .env
-        .extend(key.map(|key| (LEADER_KEY_ENV.into(), key.into())));
-    program
-}
-
 fn start(
     command: &Command,
     node: &str,
     sandbox: &mut Sandbox,
     map: &NodeMap,
 ) -> Result<Exec, String> {
-    let program = map.program(command, node)?;
-    // The command runs in the observer's host.
-    let program = |stdout, stderr| Program {
-        dir: map.data(OBSERVER),
-        ..with_key(
-            program(stdout, stderr),
-            tracked_key(&map.description, map.workload),
-        )
-    };
+    let key = tracked_key(&map.description, map.workload);
+    let program = map.leader_probe(command, node, OBSERVER, key)?;
     Exec::start(sandbox, NO_TIMEOUT, false, program).map_err(|error| error.to_string())
 }

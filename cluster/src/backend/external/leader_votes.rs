@@ -10,7 +10,8 @@
 
 use std::collections::BTreeSet;
 
-/// How often a new run's first vote may be rejected as outdated. Unbounded, a probe that logs would never be replaced.
+/// How often a new run's first vote may be rejected as outdated. Without a limit, a superseded run that keeps logging would
+/// never be replaced.
 const MAX_REJECTIONS: u32 = 2;
 
 /// One line of a probe's output.
@@ -29,7 +30,7 @@ pub(super) enum RunState {
     Failed,
 }
 
-/// What the caller must do with the current run.
+/// Whether the caller must kill the current run and start another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
 pub(super) enum Effect {

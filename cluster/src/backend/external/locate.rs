@@ -6,13 +6,11 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use paxosctl_engine::system::{Command, Group};
 use paxosctl_engine::under_test::ServerQuery;
-use paxosctl_hosts::Program;
 
 use super::ExternalBackend;
 use super::exec::Exec;
 use super::leader::most_voted;
 use super::leader_evidence::{LeaderProbe, Trust, is_per_server};
-use super::leader_query::with_key;
 use super::node_map::{NodeMap, PROBER};
 use super::sandbox::Sandbox;
 use crate::program::clock::monotonic;
@@ -239,11 +237,7 @@ pub(super) fn start(
     sandbox: &mut Sandbox,
     map: &NodeMap,
 ) -> Result<Exec, String> {
-    let program = map.program(command, server)?;
-    let program = |stdout, stderr| Program {
-        dir: map.data(PROBER),
-        ..with_key(program(stdout, stderr), key)
-    };
+    let program = map.leader_probe(command, server, PROBER, key)?;
     Exec::start(sandbox, PROBE_TIMEOUT, false, program).map_err(|error| error.to_string())
 }
 

@@ -21,6 +21,7 @@ use paxosctl_tables::ServerId;
 use super::client_access::tls_files;
 use super::image::Images;
 use crate::program::backend::common::programs::{program_paths, search_path, unhosted_command};
+use crate::program::clients::jsonl::LEADER_KEY_ENV;
 use crate::program::process::nth_address;
 use crate::program::process::trial::is_trial;
 use crate::program::{private_fs, redact};
@@ -486,6 +487,24 @@ impl NodeMap {
             stdin: None,
             stdout,
             stderr,
+        })
+    }
+
+    /// Like [`NodeMap::program`], for a leader probe that runs in `host` and asks `node` about `key`.
+    pub fn leader_probe(
+        &self,
+        command: &Command,
+        node: &str,
+        host: &str,
+        key: Option<&str>,
+    ) -> Result<impl FnOnce(OwnedFd, OwnedFd) -> Program + use<>, ExpandError> {
+        let program = self.program(command, node)?;
+        let dir = self.data(host);
+        let key = key.map(|key| (LEADER_KEY_ENV.into(), key.into()));
+        Ok(move |stdout, stderr| {
+            let mut program = program(stdout, stderr);
+            program.env.extend(key);
+            Program { dir, ..program }
         })
     }
 }

@@ -8,10 +8,9 @@ use paxosctl_text::sanitize;
 use super::context::Context;
 use crate::check::presuppositions::{fault_dependency, retain_only};
 use crate::check::starvation::withdraw;
-use crate::check_spec::Timing;
 use crate::fault::FaultEffect;
 use crate::history::micros;
-use crate::plan::{Arming, Fault, Plan};
+use crate::plan::{Fault, Plan, Trigger};
 use crate::result::{CheckResult, Outcome};
 
 /// Makes inconclusive the violated `checks` that may follow from a planned fault without a target, or whose trigger never fired.
@@ -22,18 +21,16 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
     for check in checks.iter_mut().filter(is_suspect) {
         let damage = check.damage.as_ref();
         let observed_us = damage.and_then(|it| it.observed_us).unwrap_or(u64::MAX);
-        let mut earlier = omissions
+        let earlier = omissions
             .iter()
             .filter(|(due_us, _)| *due_us <= observed_us);
-        let reason = earlier.find_map(|(_, omitted)| {
-            let dependency = dependency(context.plan, check, omitted)?;
-            Some(format!(
+        let earlier: Vec<&Fault> = earlier.map(|(_, fault)| *fault).collect();
+        if let Some((omitted, dependency)) = dependency(context.plan, check, &earlier) {
+            let reason = format!(
                 "{}, but the faults ran without {}, and {dependency}",
                 damage.map_or("the check failed", |it| &it.summary),
                 sanitize(&omitted.id)
-            ))
-        });
-        if let Some(reason) = reason {
+            );
             withdraw(check, Outcome::Inconclusive, reason);
         }
     }
@@ -44,32 +41,29 @@ fn omissions<'a>(context: &Context<'a>) -> Vec<(u64, &'a Fault)> {
     let omitted = context.injections.iter().filter(|it| !it.was_attempted());
     let omissions = omitted.filter_map(|injection| {
         let fault = context.fault_of(injection)?;
-        let armed_us = match fault.when.as_ref().and_then(|it| it.from.as_ref()) {
-            Some(Arming::Time(time)) => micros(*time),
-            _ => 0,
-        };
-        let due_us = armed_us + micros(fault.injection_time(injection.number));
+        let armed = fault.when.as_ref().map(Trigger::earliest_arming);
+        let due_us =
+            micros(armed.unwrap_or_default()) + micros(fault.injection_time(injection.number));
         fault.drawn_by.is_none().then_some((due_us, fault))
     });
     omissions.collect()
 }
 
-/// The reason for which a correct system might fail the check without this fault.
-fn dependency(plan: &Plan, check: &CheckResult, omitted: &Fault) -> Option<String> {
-    let limits_outages = matches!(
-        check.spec().timing,
-        Timing::Outage
-            | Timing::Recovery
-            | Timing::Service
-            | Timing::AckLatency
-            | Timing::StableLatency
-    );
-    if limits_outages && may_end_outage(plan, omitted) {
-        return Some("that fault might have ended an outage".to_owned());
+/// One of the `omitted` faults without which a correct system might fail the check, and the reason.
+fn dependency<'a>(
+    plan: &Plan,
+    check: &CheckResult,
+    omitted: &[&'a Fault],
+) -> Option<(&'a Fault, String)> {
+    let first = *omitted.first()?;
+    if check.spec().timing.limits_outages()
+        && let Some(repair) = omitted.iter().find(|it| may_end_outage(plan, it))
+    {
+        return Some((repair, "that fault might have ended an outage".to_owned()));
     }
     let mut plan = plan.clone();
     retain_only(&mut plan, &check.property);
-    fault_dependency(&plan)
+    Some((first, fault_dependency(&plan)?))
 }
 
 /// Whether the fault is a repair, or may act as one: a watchdog restarts or fences a server that another fault has impaired.

@@ -1,4 +1,4 @@
-//! Tests of the violations that a partly executed procedure puts in doubt, and of those that stand.
+//! Tests of the violations that an omitted fault puts in doubt, and of those that stand.
 
 use std::time::Duration;
 
@@ -12,6 +12,13 @@ use crate::result::Outcome;
 use crate::system::{Claim, Command, OperatorAction, SafeTarget, System};
 use crate::under_test::Action;
 use crate::workload::Model;
+
+fn planned(run: &SyntheticRun, id: &str, text: &str) -> Fault {
+    Fault {
+        id: id.into(),
+        ..parse_fault(text, &run.plan.system, 3, &[]).unwrap_or_else(|errors| panic!("{errors}"))
+    }
+}
 
 /// Records that f1 was given up.
 fn omit(run: &mut SyntheticRun, at_ms: u64) {
@@ -33,13 +40,9 @@ fn omitted_kill(recorded_ms: u64) -> SyntheticRun {
     };
     let command = Command(vec!["promote".into()]);
     description.steps.insert("promote".into(), command);
-    let planned = |id: &str, text| Fault {
-        id: id.into(),
-        ..parse_fault(text, &run.plan.system, 3, &[]).unwrap_or_else(|errors| panic!("{errors}"))
-    };
     run.plan.faults = vec![
-        planned("f1", "{at: 100ms, kill: s1}"),
-        planned("f2", "{at: 500ms, do: {promote: s2}}"),
+        planned(&run, "f1", "{at: 100ms, kill: s1}"),
+        planned(&run, "f2", "{at: 500ms, do: {promote: s2}}"),
     ];
     run
 }
@@ -120,13 +123,7 @@ fn an_outage_is_excused_only_by_an_omitted_fault_that_might_have_ended_it() {
         let mut run = adds(1_000..3_000, 5_000);
         run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
         omit(&mut run, 3_500);
-        let planned = |id: &str, text| {
-            let fault = parse_fault(&format!("{{at: 1500ms, {text}}}"), &run.plan.system, 3, &[]);
-            Fault {
-                id: id.into(),
-                ..fault.unwrap_or_else(|errors| panic!("{errors}"))
-            }
-        };
+        let planned = |id, text| planned(&run, id, &format!("{{at: 1500ms, {text}}}"));
         let other = Fault {
             lasts: Some(Duration::from_secs(2)),
             ..planned("f2", other)
