@@ -49,6 +49,7 @@ mod isolation;
 mod kafka_workload;
 mod kept_plans;
 mod late_corruption;
+mod leader_triggers;
 mod lints;
 mod lock_models;
 mod log_rollback;

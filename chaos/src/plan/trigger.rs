@@ -163,14 +163,14 @@ impl Trigger {
         }
     }
 
-    /// The servers whose activity the trigger waits for.
-    pub(crate) fn watched(&self) -> Option<WatchedServer> {
-        match &self.event {
-            TriggerEvent::Prints { server, .. } | TriggerEvent::Match(Match { server, .. }) => {
-                Some(*server)
-            }
-            _ => None,
-        }
+    /// The watched servers, if they are the leader or the followers.
+    pub(crate) fn watched_role(&self) -> Option<WatchedServer> {
+        let (TriggerEvent::Prints { server, .. } | TriggerEvent::Match(Match { server, .. })) =
+            self.event
+        else {
+            return None;
+        };
+        matches!(server, WatchedServer::Leader | WatchedServer::Follower).then_some(server)
     }
 
     /// The time before which the trigger is certainly not armed.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Run;
-use crate::plan::WatchedServer;
+use crate::plan::{Activity, Trigger, WatchedServer};
 use crate::schedule::ResolveError;
 use crate::under_test::DETECTION_LAG;
 
@@ -30,37 +30,48 @@ impl LeaderDoubt {
     }
 }
 
+/// The state of an armed trigger.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TriggerStatus {
+    Waiting,
+    Matched,
+    /// The traffic is over, so it may not fire again.
+    Expired,
+}
+
 impl Run<'_> {
-    /// Judges a trigger on `watched` servers that has just matched. Returns the leader on which the match rests, if that server is
-    /// only presumed to lead.
-    ///
-    /// # Errors
-    /// A doubt may have delayed the match, hidden an earlier one, or attributed it to the wrong server.
-    pub(super) fn judge_match(
+    /// A doubt that may have hidden the trigger's event, delayed its match, or attributed it to the wrong server.
+    pub(super) fn trigger_doubt(
         &self,
-        watched: WatchedServer,
+        trigger: &Trigger,
         armed_at: Duration,
-    ) -> Result<Option<String>, LeaderDoubt> {
-        let watches_followers = match watched {
-            WatchedServer::Server(_) | WatchedServer::Any => return Ok(None),
-            WatchedServer::Leader => false,
-            WatchedServer::Follower => true,
-        };
+        status: TriggerStatus,
+    ) -> Option<LeaderDoubt> {
+        let role = trigger.watched_role()?;
+        let now = self.backend.now();
         // The event may precede the leader's detection.
-        let recently = Some(armed_at.max(self.backend.now().saturating_sub(DETECTION_LAG)));
-        if self.backend.leader_disputed_until(None) >= recently {
-            return Err(LeaderDoubt::Disputed);
+        let recently = Some(armed_at.max(now.saturating_sub(DETECTION_LAG)));
+        if status == TriggerStatus::Matched && self.backend.leader_disputed_until(None) >= recently
+        {
+            return Some(LeaderDoubt::Disputed);
         }
-        let casts_doubt = |server: &&String| {
+        // Output and assertions count as a follower's once any other server leads. Other events match at once or never.
+        let may_match_late = role == WatchedServer::Follower
+            && matches!(
+                trigger.activity(),
+                None | Some(Activity::Prints(_) | Activity::Reaches(_))
+            );
+        let casts_doubt = |server: &String| {
+            let doubted_until = self.backend.leader_doubted_until(server);
             // A presumed leader may have led all along, while the trigger matched nothing.
             self.backend.presumed_leader_awaited_until(server) > Some(armed_at)
-                // Output from a time of doubt counts as a follower's as soon as any other server leads.
-                || (watches_followers && self.backend.leader_rejected_at(server) > recently)
+                || match status {
+                    TriggerStatus::Waiting => false,
+                    TriggerStatus::Matched => may_match_late && doubted_until > recently,
+                    TriggerStatus::Expired => doubted_until > Some(now),
+                }
         };
-        let view = self.tracker.view();
-        match view.servers.iter().find(casts_doubt) {
-            Some(server) => Err(LeaderDoubt::Restarted(server.clone())),
-            None => Ok(view.leader.filter(|it| self.backend.is_presumed_leader(it))),
-        }
+        let mut servers = self.tracker.view().servers.into_iter();
+        servers.find(casts_doubt).map(LeaderDoubt::Restarted)
     }
 }

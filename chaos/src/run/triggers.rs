@@ -8,7 +8,7 @@ use paxosctl_tables::host::HostFault;
 use rand::RngExt;
 
 use super::faults::InjectionId;
-use super::leader_doubt::LeaderDoubt;
+use super::leader_doubt::TriggerStatus;
 use super::{Run, TICK, Task, TaskQueue};
 use crate::fault::FaultEffect;
 use crate::history::ActionLine;
@@ -16,7 +16,7 @@ use crate::name::server_of;
 use crate::plan::{Activity, Arming, Match, Trigger, TriggerEvent, Watch, WatchedServer};
 use crate::record::{Fact, Record};
 use crate::schedule::injection_rng;
-use crate::under_test::{NodeChange, Observation};
+use crate::under_test::{DETECTION_LAG, NodeChange, Observation};
 
 /// The trigger events observed so far.
 #[derive(Debug, Default)]
@@ -44,8 +44,8 @@ struct TriggerState {
     baseline: Option<Baseline>,
     /// The server that last fired it.
     server: Option<String>,
-    /// The presumed leader on which its last match rests, if any, or the doubt that invalidates that match.
-    leader: Result<Option<String>, LeaderDoubt>,
+    /// The presumed leader on which its last match rests.
+    presumed_leader: Option<String>,
 }
 
 /// The counts when a trigger was armed, and the servers that were not ready at some time since.
@@ -55,8 +55,8 @@ struct Baseline {
     acked: u64,
     leader_changes: u64,
     ever_unready: BTreeSet<String>,
-    /// The nodes that have since satisfied the awaited assertion.
-    reached_by: Vec<String>,
+    /// The nodes that have since satisfied the awaited assertion, and may yet turn out to have had the watched role.
+    reached_by: Vec<(String, Duration)>,
 }
 
 impl Triggers {
@@ -81,14 +81,16 @@ impl Triggers {
             }
             Observation::Record(Record {
                 fact: Fact::Assertion(assertion),
-                ..
+                at_us,
             }) if assertion.is_satisfied() => {
                 for state in self.states.values_mut() {
                     if let (Some(Activity::Reaches(id)), Some(since)) =
                         (state.trigger.activity(), &mut state.baseline)
                         && *id == assertion.id
                     {
-                        since.reached_by.push(assertion.node.clone());
+                        since
+                            .reached_by
+                            .push((assertion.node.clone(), Duration::from_micros(*at_us)));
                     }
                 }
             }
@@ -147,7 +149,7 @@ impl Run<'_> {
                 number: 1,
                 baseline: is_armed.then(Baseline::default),
                 server: None,
-                leader: Ok(None),
+                presumed_leader: None,
             };
             self.triggers.states.insert(index, state);
             self.waiting.push(index);
@@ -165,15 +167,22 @@ impl Run<'_> {
             let first = self.triggers.states[&index].number;
             self.arm_if_due(index, now);
             // Faults that rearm could otherwise keep each other going long after the traffic.
-            if first > 1 && now >= end {
+            let status = if first > 1 && now >= end {
+                TriggerStatus::Expired
+            } else if self.is_triggered(index) {
+                TriggerStatus::Matched
+            } else {
+                TriggerStatus::Waiting
+            };
+            if self.omit_if_in_doubt(index, status) || status == TriggerStatus::Expired {
                 self.backend.end_watch(index);
                 continue;
             }
-            if !self.is_triggered(index) {
+            if status == TriggerStatus::Waiting {
                 self.waiting.push(index);
                 continue;
             }
-            self.record_match(index);
+            self.note_presumed_leader(index);
             let last = if fault.rearms() { first } else { fault.times };
             for number in first..=last {
                 let injection = InjectionId {
@@ -186,11 +195,28 @@ impl Run<'_> {
         }
     }
 
-    fn record_match(&mut self, index: usize) {
-        let state = &self.triggers.states[&index];
-        if let (Some(watched), Some(since)) = (state.trigger.watched(), &state.baseline) {
-            let leader = self.judge_match(watched, since.armed_at);
-            (self.triggers.states.entry(index)).and_modify(|state| state.leader = leader);
+    /// Gives up a fault whose trigger depends on a leader that is in doubt. Returns whether it did.
+    fn omit_if_in_doubt(&mut self, fault: usize, status: TriggerStatus) -> bool {
+        let state = &self.triggers.states[&fault];
+        let since = state.baseline.as_ref();
+        let Some(doubt) =
+            since.and_then(|it| self.trigger_doubt(&state.trigger, it.armed_at, status))
+        else {
+            return false;
+        };
+        let number = state.number;
+        let reason = doubt.explain("while the trigger was armed");
+        self.omit(InjectionId { fault, number }, &reason);
+        true
+    }
+
+    fn note_presumed_leader(&mut self, index: usize) {
+        let leader = self.tracker.leader();
+        if let Some(state) = self.triggers.states.get_mut(&index)
+            && state.trigger.watched_role().is_some()
+        {
+            let presumed = leader.filter(|it| self.backend.is_presumed_leader(it));
+            state.presumed_leader = presumed.map(str::to_owned);
         }
     }
 
@@ -236,11 +262,7 @@ impl Run<'_> {
         match &state.trigger.event {
             TriggerEvent::Match(wanted) => {
                 let server = match wanted.activity {
-                    Activity::Reaches(_) => since
-                        .reached_by
-                        .iter()
-                        .find(|node| self.is_watched(wanted.server, node))
-                        .cloned(),
+                    Activity::Reaches(_) => self.reached_on(index, wanted.server),
                     _ => self.backend.watch_fired_on(index),
                 };
                 let has_fired = server.is_some();
@@ -259,6 +281,21 @@ impl Run<'_> {
         }
     }
 
+    /// The watched server that has satisfied the awaited assertion.
+    fn reached_on(&mut self, index: usize, watched: WatchedServer) -> Option<String> {
+        let since = self.triggers.states.get_mut(&index)?.baseline.as_mut()?;
+        let mut reached = std::mem::take(&mut since.reached_by);
+        if let Some((node, _)) = reached.iter().find(|it| self.is_watched(watched, &it.0)) {
+            return Some(node.clone());
+        }
+        // A role that the server takes on later does not count, except that a new leader is detected late.
+        let (now, leader) = (self.backend.now(), self.tracker.leader());
+        reached.retain(|(node, at)| leader != Some(node) && now < *at + DETECTION_LAG);
+        let since = self.triggers.states.get_mut(&index)?.baseline.as_mut()?;
+        since.reached_by = reached;
+        None
+    }
+
     fn is_watched(&self, watched: WatchedServer, node: &str) -> bool {
         self.plan.servers().iter().any(|it| it == node)
             && match watched {
@@ -274,15 +311,9 @@ impl Run<'_> {
         self.triggers.states.get(&injection.fault)?.server.clone()
     }
 
-    /// The doubt that invalidates the match of the fault's trigger.
-    pub(super) fn trigger_doubt(&self, injection: InjectionId) -> Option<&LeaderDoubt> {
-        let state = self.triggers.states.get(&injection.fault)?;
-        state.leader.as_ref().err()
-    }
-
     pub(super) fn leader_presumed_by_trigger(&self, injection: InjectionId) -> Option<String> {
         let state = self.triggers.states.get(&injection.fault)?;
-        state.leader.as_ref().ok()?.clone()
+        state.presumed_leader.clone()
     }
 
     /// Releases a held file operation if the fault needs the server to run.

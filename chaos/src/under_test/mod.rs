@@ -152,8 +152,9 @@ pub trait Backend {
         None
     }
 
-    /// The latest time at which the votes for this restarted server were rejected.
-    fn leader_rejected_at(&self, _server: &str) -> Option<Duration> {
+    /// The time at which a leader was known again after the latest wait for evidence about this restarted server. It lies in the
+    /// future while none is known.
+    fn leader_doubted_until(&self, _server: &str) -> Option<Duration> {
         None
     }
 

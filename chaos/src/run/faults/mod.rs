@@ -84,12 +84,6 @@ impl Run<'_> {
         if self.abandon_if_thread_lost(injection) {
             return Some(false);
         }
-        let cause = self.cause(injection, FaultStep::Break);
-        if let Some(doubt) = self.trigger_doubt(injection) {
-            let reason = doubt.explain("while the trigger was armed");
-            self.record_unresolved(&cause, &fault.spec, &reason);
-            return Some(false);
-        }
         if self.waits_for_turn(fault, late) {
             return None;
         }
@@ -99,6 +93,7 @@ impl Run<'_> {
         if self.abandon_if_thread_lost(injection) {
             return Some(false);
         }
+        let cause = self.cause(injection, FaultStep::Break);
         let resolved = match resolved {
             Ok(resolved) => resolved,
             Err(_) if late < RESOLVE_TIMEOUT => return None,
@@ -167,11 +162,7 @@ impl Run<'_> {
             "the thread at its failpoint had gone on or ended before the fault could be injected";
         let is_lost = self.backend.has_lost_thread(injection.fault);
         if is_lost {
-            self.record_unresolved(
-                &self.cause(injection, FaultStep::Break),
-                &self.plan.faults[injection.fault].spec,
-                &ResolveError(REASON.to_owned()),
-            );
+            self.omit(injection, &ResolveError(REASON.to_owned()));
         }
         is_lost
     }
@@ -386,11 +377,15 @@ impl Run<'_> {
     /// At the end of the run, records the faults whose trigger never occurred.
     pub(super) fn abandon_untriggered(&mut self) {
         for fault in std::mem::take(&mut self.waiting) {
-            let cause = self.cause(InjectionId { fault, number: 1 }, FaultStep::Break);
-            let planned = &self.plan.faults[fault];
-            let reason = self.missed(fault);
-            self.record_unresolved(&cause, &planned.spec, &ResolveError(reason));
+            let reason = ResolveError(self.missed(fault));
+            self.omit(InjectionId { fault, number: 1 }, &reason);
         }
+    }
+
+    /// Records that a fault is not injected.
+    pub(super) fn omit(&mut self, injection: InjectionId, reason: &ResolveError) {
+        let cause = self.cause(injection, FaultStep::Break);
+        self.record_unresolved(&cause, &self.plan.faults[injection.fault].spec, reason);
     }
 
     /// Records an injection whose selector did not resolve.

@@ -31,6 +31,8 @@ pub struct LeaderTracker {
     pub leader: Option<String>,
     /// The reason that the server with the most votes is not the leader.
     pub doubt: Option<String>,
+    /// The server with the most votes, while it is [`Trust::Pending`].
+    pending: Option<String>,
     /// The monotonic time until which the leader depended on disputed votes; [`Duration::MAX`] while it does.
     pub disputed_until: Option<Duration>,
     /// Description of the last result, for messages.
@@ -56,6 +58,9 @@ impl ExternalBackend {
             }
             tracker.poll_queries(&self.map, &mut self.leader_evidence);
             tracker.count_votes(&self.servers, &mut self.leader_evidence);
+            if let Some(server) = &tracker.pending {
+                self.terms.doubt(server);
+            }
         }
         let server = self.leader();
         if server != self.reported_leader {
@@ -94,6 +99,7 @@ impl LeaderTracker {
             restarted: BTreeMap::new(),
             leader: None,
             doubt: None,
+            pending: None,
             disputed_until: None,
             last: "the leader probe has printed nothing yet".into(),
         })
@@ -172,6 +178,7 @@ impl LeaderTracker {
             true => Some(Duration::MAX),
             false => self.disputed_until.map(|until| until.min(monotonic())),
         };
+        self.pending = named.clone().filter(|it| trust(it) == Trust::Pending);
         let answer = named.map(|it| evidence.accept(it.clone(), trust(&it)));
         self.doubt = answer.clone().and_then(Result::err);
         let leader = answer.and_then(Result::ok);

@@ -200,16 +200,15 @@ impl LeaderEvidence {
         }
         if trust == Trust::Presumed {
             self.presumed.insert(server.clone());
-            let wait = self.rejected_at(&server).map(|at| (server.clone(), at));
+            let wait = self
+                .rejected_at
+                .get(&server)
+                .map(|at| (server.clone(), *at));
             self.awaited_until.extend(wait);
         } else {
             self.presumed.remove(&server);
         }
         Ok(server)
-    }
-
-    pub fn rejected_at(&self, server: &str) -> Option<Duration> {
-        self.rejected_at.get(server).copied()
     }
 
     pub fn awaited_until(&self, server: &str) -> Option<Duration> {

@@ -23,32 +23,53 @@ const SEARCHED_ENTRIES: usize = 200;
 /// Parts of a text that suggest a regular expression or a glob.
 const PATTERN_SIGNS: [&str; 10] = ["*", ".+", "\\", "[0-9", "[a-z", "[A-Z", "^", "$", "|", "(?"];
 
-/// Each server's last term as the known leader, on the monotonic clock. The current term ends at [`Duration::MAX`].
+/// Who has led when, on the monotonic clock. A period that is not over ends at [`Duration::MAX`].
 #[derive(Debug, Default)]
-pub(super) struct Terms(BTreeMap<String, Range<Duration>>);
+pub(super) struct Terms {
+    /// Each server's last term as the known leader.
+    last: BTreeMap<String, Range<Duration>>,
+    /// The end of the last period in which a restarted server may have led, and no leader was known.
+    doubted_until: BTreeMap<String, Duration>,
+}
 
 impl Terms {
     /// Records that this server leads from now on, or that no leader is known.
     pub fn begin(&mut self, leader: Option<&str>) {
         let now = monotonic();
-        for term in self.0.values_mut() {
+        for term in self.last.values_mut() {
             term.end = term.end.min(now);
         }
         if let Some(leader) = leader {
-            self.0.insert(leader.to_owned(), now..Duration::MAX);
+            self.last.insert(leader.to_owned(), now..Duration::MAX);
+            for until in self.doubted_until.values_mut() {
+                *until = now.min(*until);
+            }
         }
+    }
+
+    /// Records that this server may be leading.
+    pub fn doubt(&mut self, server: &str) {
+        self.doubted_until.insert(server.to_owned(), Duration::MAX);
+    }
+
+    pub fn doubted_until(&self, server: &str) -> Option<Duration> {
+        self.doubted_until.get(server).copied()
     }
 
     /// Whether what `server` printed at this time was printed by `who`, a name or a role that it still has.
     pub fn is_by(&self, who: &str, server: &str, at: Duration) -> bool {
-        let term = self.0.get(server);
+        let term = self.last.get(server);
         let is_current = |term: &Range<Duration>| term.end == Duration::MAX;
         match who {
             "any" => true,
             "leader" => {
                 term.is_some_and(|term| is_current(term) && at + DETECTION_LAG > term.start)
             }
-            "follower" => self.0.values().any(is_current) && term.is_none_or(|term| at > term.end),
+            "follower" => {
+                self.last.values().any(is_current)
+                    && term.is_none_or(|term| at > term.end)
+                    && Some(at) > self.doubted_until(server)
+            }
             name => name == server,
         }
     }

@@ -193,9 +193,8 @@ impl Backend for ExternalBackend {
         until.checked_sub(self.ready?)
     }
 
-    fn leader_rejected_at(&self, server: &str) -> Option<Duration> {
-        let at = self.leader_evidence.rejected_at(server)?;
-        at.checked_sub(self.ready?)
+    fn leader_doubted_until(&self, server: &str) -> Option<Duration> {
+        self.terms.doubted_until(server)?.checked_sub(self.ready?)
     }
 
     fn leader_disputed_until(&self, query: Option<&ServerQuery>) -> Option<Duration> {

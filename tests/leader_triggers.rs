@@ -1,0 +1,159 @@
+//! Triggers on the leader or a follower while the leader changes or is in doubt. Each server is a Redis.
+
+use serde_json::{Value as Json, json};
+
+use crate::harness::{Need, require};
+use crate::support::Workdir;
+
+/// Names s1 until the action `elect`. Leaders do not name themselves to it, so a restarted s1 is in doubt until a write.
+const PROBE: &str = "redis-cli -h $1 get leader | grep . || echo s1";
+const DOUBT: &str = "cannot tell whether it led";
+
+/// Runs a triggered fault beside the `others`, with writes from `writes_at_ms` until 3.5 s, and then reads. Returns that fault's injections.
+fn injections(probe: &str, writes_at_ms: u32, trigger: &str, others: &[&str]) -> Vec<Json> {
+    require(&[Need::Disks, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    workdir.write_script("probe", &format!("#!/bin/sh\n{probe}\n"));
+    // Each server satisfies the assertion named after it, about 0.5 s into the run.
+    let assertion = json!({"antithesis_assert": {"id": "NAME", "message": "NAME", "assert_type": "reachability",
+        "display_type": "Reachable", "must_hit": true, "hit": true, "condition": true}});
+    workdir.write_script(
+        "server",
+        &format!(
+            "#!/bin/sh\n(sleep 0.6; echo '{assertion}' | sed s/NAME/$1/g >>$ANTITHESIS_SDK_LOCAL_OUTPUT) &\n\
+            exec redis-server --protected-mode no --hz 1\n"
+        ),
+    );
+    workdir.write_file(
+        "kv.yaml",
+        "version: 1\nservers: {start: './server {name}', count: 3, ready: {tcp: 6379}}\n\
+        clients: {speaks: redis}\nworkloads: [register]\nleader: {run: './probe {s3.ip}'}\n\
+        do: {save: 'redis-cli -h {ip} save', elect: 'redis-cli -h {ip} set leader s3'}\n",
+    );
+    let others: String = others.iter().map(|it| format!("- {{{it}}}\n")).collect();
+    workdir.write_file(
+        "plan.yaml",
+        &format!(
+            "version: 1\nsystem: kv.yaml\nsettle: 1s\n\
+            traffic: [{{at: {writes_at_ms}ms, for: {}ms, load: {{clients: 1, rate: 10/s, mix: {{write: 1}}}}}},\
+            {{at: 3500ms, for: 1s, load: {{clients: 1, rate: 5/s, mix: {{read: 1}}}}}}]\n\
+            faults:\n- {{name: triggered, when: {trigger}}}\n{others}",
+            3500 - writes_at_ms
+        ),
+    );
+    let result = workdir.simulate("plan.yaml --seed=1").json();
+    let faults = result["faults"].as_array().expect("a list").iter();
+    faults
+        .filter(|it| it["fault"] == "triggered")
+        .cloned()
+        .collect()
+}
+
+fn has_problem(injection: &Json, text: &str) -> bool {
+    injection["resolved"] == json!([]) && injection["problem"].to_string().contains(text)
+}
+
+#[apply(slow!)]
+fn a_trigger_that_doubt_has_delayed_injects_nothing() {
+    // s1 is in doubt from its restart until s3 is elected or the writes begin. s1 and s2 print meanwhile.
+    for (trigger, elected) in [
+        ("{leader: DB saved}, from: 900ms", "2s"),
+        ("{leader: DB saved}, from: 900ms, and: 1s", "2s"),
+        ("{leader: DB saved}", "2s"),
+        ("{follower: DB saved}, from: 900ms, and: 1s", "2s"),
+        ("{follower: DB saved}, from: 900ms", "1200ms"),
+        ("{follower: DB saved}", "1200ms"),
+        // The output at 0.3 s goes unnoticed, so the last save would pass for the second.
+        ("{leader: DB saved}, nth: 2", "3300ms"),
+    ] {
+        let others = [
+            "at: 100ms, kill: s1, restart_after: 10ms",
+            "at: 300ms, do: {save: s1}",
+            "at: 1s, do: {save: s1}",
+            "at: 1100ms, do: {save: s2}",
+            "at: 3s, do: {save: s1}",
+            &format!("at: {elected}, do: {{elect: s3}}"),
+        ];
+        let fault = format!("{{prints: {trigger}}}, pause: s2, for: 100ms");
+        let injection = &injections(PROBE, 1500, &fault, &others)[0];
+        assert!(has_problem(injection, DOUBT), "{trigger}: {injection}");
+    }
+}
+
+#[apply(slow!)]
+fn a_doubt_after_the_match_does_not_withhold_the_fault() {
+    // After the restart, s1 is in doubt until the next write, and the banner disputes the probe's vote.
+    let probe = "echo asking; sleep 0.1; echo s1; sleep 99";
+    for (printer, fault, count) in [
+        ("s1", "{leader: DB saved}, and: 2s}, pause: s3", 1),
+        ("s2", "{follower: DB saved}, and: 2s}, pause: s3", 1),
+        (
+            "s1",
+            "{leader: DB saved}}, every: 2s, times: 2, pause: trigger()",
+            2,
+        ),
+    ] {
+        let others = [
+            &format!("at: 300ms, do: {{save: {printer}}}"),
+            "at: 1s, kill: s1, restart_after: 10ms",
+        ];
+        let all = injections(probe, 0, &format!("{{prints: {fault}, for: 100ms"), &others);
+        let injected = all.iter().filter(|it| it["resolved"] != json!([]));
+        assert_eq!(injected.count(), count, "{all:?}");
+    }
+}
+
+#[apply(slow!)]
+fn a_second_firing_that_doubt_may_have_hidden_is_reported() {
+    let fault = "{prints: {leader: DB saved}}, times: 2, kill: trigger(), restart_after: 10ms";
+    // The first doubt ends with the writes. The second begins after the last write, and so outlasts the traffic.
+    for (writes_at_ms, others) in [
+        (
+            2500,
+            ["at: 300ms, do: {save: s1}", "at: 1s, do: {save: s1}"],
+        ),
+        (
+            0,
+            ["at: 3600ms, do: {save: s1}", "at: 4200ms, do: {save: s1}"],
+        ),
+    ] {
+        let all = injections(PROBE, writes_at_ms, fault, &others);
+        assert_eq!(all[0]["resolved"], json!(["s1"]));
+        assert!(
+            all.get(1).is_some_and(|it| has_problem(it, DOUBT)),
+            "{all:?}"
+        );
+    }
+}
+
+#[apply(slow!)]
+fn output_of_a_server_that_may_have_led_is_not_a_followers() {
+    let others = [
+        "at: 100ms, kill: s1, restart_after: 10ms",
+        "at: 700ms, do: {save: s1}",
+        "at: 900ms, do: {elect: s3}",
+        "at: 2500ms, do: {save: s2}",
+        "at: 3s, do: {save: s1}",
+    ];
+    let fault = "{prints: {follower: DB saved}, nth: 2}, pause: trigger(), for: 100ms";
+    assert_eq!(
+        injections(PROBE, 1500, fault, &others)[0]["resolved"],
+        json!(["s1"])
+    );
+}
+
+#[apply(slow!)]
+fn an_assertion_counts_for_the_role_that_its_server_had() {
+    for (watched, elected, expected) in [
+        ("leader: s1", "2s", json!(["s1"])),
+        ("follower: s3", "2s", json!(["s3"])),
+        ("leader: s3", "800ms", json!(["s3"])),
+        ("leader: s3", "2s", json!([])),
+        ("follower: s1", "800ms", json!([])),
+    ] {
+        let fault = format!("{{reaches: {{{watched}}}}}, pause: trigger(), for: 100ms");
+        let election = format!("at: {elected}, do: {{elect: s3}}");
+        let injection = &injections(PROBE, 0, &fault, &[&election])[0];
+        assert_eq!(injection["resolved"], expected, "{watched}, {elected}");
+    }
+}
