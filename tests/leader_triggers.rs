@@ -9,8 +9,8 @@ use crate::support::Workdir;
 const PROBE: &str = "redis-cli -h $1 get leader | grep . || echo s1";
 const DOUBT: &str = "cannot tell whether it led";
 
-/// Runs a triggered fault beside the `others`, with writes from `writes_at_ms` until 3.5 s, and then reads. Returns that fault's injections.
-fn injections(probe: &str, writes_at_ms: u32, trigger: &str, others: &[&str]) -> Vec<Json> {
+/// Runs a triggered fault beside the `others`, with writes from `writes_at_ms` until 3.5 s, and then reads.
+fn run(probe: &str, writes_at_ms: u32, trigger: &str, others: &[&str]) -> Json {
     require(&[Need::Disks, Need::Program("redis-server")]);
     let workdir = Workdir::new();
     workdir.write_script("probe", &format!("#!/bin/sh\n{probe}\n"));
@@ -28,7 +28,9 @@ fn injections(probe: &str, writes_at_ms: u32, trigger: &str, others: &[&str]) ->
         "kv.yaml",
         "version: 1\nservers: {start: './server {name}', count: 3, ready: {tcp: 6379}}\n\
         clients: {speaks: redis}\nworkloads: [register]\nleader: {run: './probe {s3.ip}'}\n\
-        do: {save: 'redis-cli -h {ip} save', elect: 'redis-cli -h {ip} set leader s3'}\n",
+        do: {save: 'redis-cli -h {ip} save', elect: 'redis-cli -h {ip} set leader s3', \
+        slow_save: 'sh -c \"redis-cli -h {ip} save; sleep 0.6\"', late_save: 'sh -c \"sleep 0.6; redis-cli -h {ip} save\"', \
+        slow_elect: 'sh -c \"sleep 1.5; redis-cli -h {ip} set leader s3; sleep 0.5\"'}\n",
     );
     let others: String = others.iter().map(|it| format!("- {{{it}}}\n")).collect();
     workdir.write_file(
@@ -41,7 +43,12 @@ fn injections(probe: &str, writes_at_ms: u32, trigger: &str, others: &[&str]) ->
             3500 - writes_at_ms
         ),
     );
-    let result = workdir.simulate("plan.yaml --seed=1").json();
+    workdir.simulate("plan.yaml --seed=1").json()
+}
+
+/// The injections of the triggered fault in a [`run`].
+fn injections(probe: &str, writes_at_ms: u32, trigger: &str, others: &[&str]) -> Vec<Json> {
+    let result = run(probe, writes_at_ms, trigger, others);
     let faults = result["faults"].as_array().expect("a list").iter();
     faults
         .filter(|it| it["fault"] == "triggered")
@@ -143,17 +150,51 @@ fn output_of_a_server_that_may_have_led_is_not_a_followers() {
 }
 
 #[apply(slow!)]
+fn a_fault_that_an_action_has_held_up_after_its_event_is_in_doubt() {
+    for (trigger, action, is_late) in [
+        ("prints: {s2: DB saved}", "slow_save", true),
+        (
+            "prints: {follower: DB saved}, from: 100ms",
+            "slow_save",
+            true,
+        ),
+        ("reaches: {any: s1}", "slow_elect", true),
+        ("prints: {s2: DB saved}, and: 1s", "slow_save", false),
+        ("prints: {s2: DB saved}", "late_save", false),
+    ] {
+        let fault = format!("{{{trigger}}}, pause: s2, for: 100ms");
+        let action = format!("at: 300ms, do: {{{action}: s2}}");
+        let result = run(PROBE, 0, &fault, &[&action]);
+        assert!(
+            result["faults"].to_string().contains("s2 paused"),
+            "{trigger}"
+        );
+        for part in ["faults", "reasons"] {
+            let text = result[part].to_string();
+            assert_eq!(
+                text.contains("late, because f2"),
+                is_late,
+                "{trigger}: {text}"
+            );
+        }
+    }
+}
+
+#[apply(slow!)]
 fn an_assertion_counts_for_the_role_that_its_server_had() {
-    for (watched, elected, expected) in [
-        ("leader: s1", "2s", json!(["s1"])),
-        ("follower: s3", "2s", json!(["s3"])),
-        ("leader: s3", "800ms", json!(["s3"])),
-        ("leader: s3", "2s", json!([])),
-        ("follower: s1", "800ms", json!([])),
+    for (watched, election, expected) in [
+        ("leader: s1", "2s, do: {elect: s3}", json!(["s1"])),
+        ("follower: s3", "2s, do: {elect: s3}", json!(["s3"])),
+        ("leader: s3", "800ms, do: {elect: s3}", json!(["s3"])),
+        ("leader: s3", "2s, do: {elect: s3}", json!([])),
+        ("follower: s1", "800ms, do: {elect: s3}", json!([])),
+        // The run learns of the assertion and the election together.
+        ("leader: s3", "300ms, do: {slow_elect: s3}", json!([])),
+        ("follower: s1", "300ms, do: {slow_elect: s3}", json!([])),
     ] {
         let fault = format!("{{reaches: {{{watched}}}}}, pause: trigger(), for: 100ms");
-        let election = format!("at: {elected}, do: {{elect: s3}}");
+        let election = format!("at: {election}");
         let injection = &injections(PROBE, 0, &fault, &[&election])[0];
-        assert_eq!(injection["resolved"], expected, "{watched}, {elected}");
+        assert_eq!(injection["resolved"], expected, "{watched}, {election}");
     }
 }

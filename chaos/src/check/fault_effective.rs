@@ -38,6 +38,12 @@ fn missed_ports(base: &CheckBase, impact: &dyn FaultImpact, random: &str) -> Opt
     ))
 }
 
+fn why_late_after_event(base: &CheckBase, injection: &Injection) -> Option<String> {
+    let mut delays = base.circumstances.trigger_delays.iter();
+    let delay = delays.find(|it| it.fault == injection.fault && it.firing == injection.number)?;
+    Some(delay.to_string())
+}
+
 pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
     let mut findings = Findings::new(base, "faults-bit");
     let probe_delays = ProbeDelays::new(base);
@@ -65,7 +71,8 @@ pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
             let problem = match injected {
                 None => Some("it never fired".to_string()),
                 Some(injection) => why_ineffective(base, injection, impact)
-                    .or_else(|| probe_delays.reordering(injection)),
+                    .or_else(|| probe_delays.reordering(injection))
+                    .or_else(|| why_late_after_event(base, injection)),
             };
             let problem = problem.map(|problem| {
                 let label = if fault.times > 1 {

@@ -12,7 +12,7 @@ pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
 pub use circumstances::{
     Circumstances, ClientOutage, CpuWait, CutWrite, PresumedLeader, ProbeDelay, Recreation,
-    Removal, RoleLeader, ShutdownCrash, SidecarState, ThreadHold,
+    Removal, RoleLeader, ShutdownCrash, SidecarState, ThreadHold, TriggerDelay,
 };
 pub use clock_gaps::ClockGaps;
 pub(crate) use digests::NO_REPLICA;

@@ -245,6 +245,7 @@ impl Run<'_> {
         (circumstances.cpu_waits).retain(|sample| sample.share() >= MIN_STORED_SHARE);
         circumstances.presumed_leaders = std::mem::take(&mut self.faults.presumed_leaders);
         circumstances.probe_delays = std::mem::take(&mut self.faults.probe_delays);
+        circumstances.trigger_delays = std::mem::take(&mut self.faults.trigger_delays);
         circumstances.fault_delay_us =
             (is_measured && self.fault_delay >= MIN_STORED_DELAY).then(|| micros(self.fault_delay));
         circumstances

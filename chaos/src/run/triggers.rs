@@ -23,6 +23,8 @@ use crate::under_test::{DETECTION_LAG, NodeChange, Observation};
 pub(super) struct Triggers {
     /// Number of times that leadership moved to another server.
     pub leader_changes: u64,
+    /// The leader according to the latest observation.
+    leader: Option<String>,
     /// Servers that are not ready now.
     unready: BTreeSet<String>,
     /// The servers that each fault affected.
@@ -46,6 +48,8 @@ struct TriggerState {
     server: Option<String>,
     /// The presumed leader on which its last match rests.
     presumed_leader: Option<String>,
+    /// The time of the output or assertion that last fired it.
+    event_at: Option<Duration>,
 }
 
 /// The counts when a trigger was armed, and the servers that were not ready at some time since.
@@ -94,11 +98,25 @@ impl Triggers {
                     }
                 }
             }
+            Observation::Leader { at_us, server } => {
+                let former = std::mem::replace(&mut self.leader, server.clone());
+                self.discard_reached(former.as_ref(), Duration::from_micros(*at_us));
+            }
             Observation::Readiness(readiness) => match readiness.is_ready {
                 true => drop(self.unready.remove(&readiness.server)),
                 false => self.mark_unready(&readiness.server),
             },
             _ => {}
+        }
+    }
+
+    /// Keeps assertions from counting for a role that their server takes on later, except that a new leader is detected late.
+    fn discard_reached(&mut self, former_leader: Option<&String>, now: Duration) {
+        let states = self.states.values_mut();
+        let by_role = states.filter(|it| it.trigger.watched_role().is_some());
+        for since in by_role.flat_map(|it| &mut it.baseline) {
+            (since.reached_by)
+                .retain(|(node, at)| Some(node) != former_leader && now < *at + DETECTION_LAG);
         }
     }
 
@@ -150,6 +168,7 @@ impl Run<'_> {
                 baseline: is_armed.then(Baseline::default),
                 server: None,
                 presumed_leader: None,
+                event_at: None,
             };
             self.triggers.states.insert(index, state);
             self.waiting.push(index);
@@ -182,7 +201,7 @@ impl Run<'_> {
                 self.waiting.push(index);
                 continue;
             }
-            self.note_presumed_leader(index);
+            self.record_match(index);
             let last = if fault.rearms() { first } else { fault.times };
             for number in first..=last {
                 let injection = InjectionId {
@@ -210,14 +229,18 @@ impl Run<'_> {
         true
     }
 
-    fn note_presumed_leader(&mut self, index: usize) {
-        let leader = self.tracker.leader();
-        if let Some(state) = self.triggers.states.get_mut(&index)
-            && state.trigger.watched_role().is_some()
-        {
-            let presumed = leader.filter(|it| self.backend.is_presumed_leader(it));
-            state.presumed_leader = presumed.map(str::to_owned);
-        }
+    fn record_match(&mut self, index: usize) {
+        let state = &self.triggers.states[&index];
+        let leader = state.trigger.watched_role().and(self.tracker.leader());
+        let presumed_leader = leader.filter(|it| self.backend.is_presumed_leader(it));
+        let event_at = match state.trigger.awaited_text() {
+            Some((server, text)) => self.backend.printed_at(index, &server.to_string(), text),
+            None => self.reached(state).map(|(_, at)| *at),
+        };
+        (self.triggers.states.entry(index)).and_modify(|state| {
+            state.presumed_leader = presumed_leader.map(str::to_owned);
+            state.event_at = event_at;
+        });
     }
 
     fn arm_if_due(&mut self, index: usize, now: Duration) {
@@ -262,7 +285,7 @@ impl Run<'_> {
         match &state.trigger.event {
             TriggerEvent::Match(wanted) => {
                 let server = match wanted.activity {
-                    Activity::Reaches(_) => self.reached_on(index, wanted.server),
+                    Activity::Reaches(_) => self.reached(state).map(|(node, _)| node.clone()),
                     _ => self.backend.watch_fired_on(index),
                 };
                 let has_fired = server.is_some();
@@ -281,19 +304,13 @@ impl Run<'_> {
         }
     }
 
-    /// The watched server that has satisfied the awaited assertion.
-    fn reached_on(&mut self, index: usize, watched: WatchedServer) -> Option<String> {
-        let since = self.triggers.states.get_mut(&index)?.baseline.as_mut()?;
-        let mut reached = std::mem::take(&mut since.reached_by);
-        if let Some((node, _)) = reached.iter().find(|it| self.is_watched(watched, &it.0)) {
-            return Some(node.clone());
-        }
-        // A role that the server takes on later does not count, except that a new leader is detected late.
-        let (now, leader) = (self.backend.now(), self.tracker.leader());
-        reached.retain(|(node, at)| leader != Some(node) && now < *at + DETECTION_LAG);
-        let since = self.triggers.states.get_mut(&index)?.baseline.as_mut()?;
-        since.reached_by = reached;
-        None
+    /// The first watched server that has satisfied the awaited assertion, and the time at which it did.
+    fn reached<'s>(&self, state: &'s TriggerState) -> Option<&'s (String, Duration)> {
+        let TriggerEvent::Match(wanted) = &state.trigger.event else {
+            return None;
+        };
+        let mut reached = state.baseline.as_ref()?.reached_by.iter();
+        reached.find(|(node, _)| self.is_watched(wanted.server, node))
     }
 
     fn is_watched(&self, watched: WatchedServer, node: &str) -> bool {
@@ -314,6 +331,12 @@ impl Run<'_> {
     pub(super) fn leader_presumed_by_trigger(&self, injection: InjectionId) -> Option<String> {
         let state = self.triggers.states.get(&injection.fault)?;
         state.presumed_leader.clone()
+    }
+
+    /// The time of the output or assertion that this injection follows. Repetitions with `every` follow none.
+    pub(super) fn unheld_event_time(&self, injection: InjectionId) -> Option<Duration> {
+        let state = self.triggers.states.get(&injection.fault)?;
+        state.event_at.filter(|_| injection.number == state.number)
     }
 
     /// Releases a held file operation if the fault needs the server to run.

@@ -111,6 +111,12 @@ pub trait Backend {
         false
     }
 
+    /// The time of the output that fired the armed trigger `id`. Without such a trigger, the latest time at which the server printed
+    /// the text.
+    fn printed_at(&self, _id: usize, _server: &str, _text: &str) -> Option<Duration> {
+        None
+    }
+
     /// The likely reason why [`Backend::has_printed`] never held.
     fn why_not_printed(&mut self, _server: &str, _text: &str) -> Option<String> {
         None

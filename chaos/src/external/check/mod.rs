@@ -82,7 +82,7 @@ pub fn judge_context(context: &Context) -> RunResult {
     storage::annotate(context, &mut faults);
     clock_skew::annotate(context, &mut faults);
     check::ProbeDelays::new(context).annotate(&mut faults);
-    rows::mark_presumed_leaders(context, &mut faults);
+    rows::add_caveats(context, &mut faults);
     let mut result = RunResult {
         replicas: rows::servers(context),
         faults,

@@ -12,6 +12,7 @@ mod removals;
 mod rules;
 mod stalls;
 mod target;
+mod trigger_delays;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,7 +29,7 @@ use rules::target_names;
 use super::{Progress, RESOLVE_TIMEOUT, Run, RunAbort};
 use crate::fault::{FaultEffect, FaultSpec};
 use crate::history::{ActionLine, FaultStep, HEAL, Line, Phase, micros};
-use crate::record::{PresumedLeader, ProbeDelay};
+use crate::record::{PresumedLeader, ProbeDelay, TriggerDelay};
 use crate::schedule::{ResolveError, ResolvedTarget};
 use crate::under_test::{Action, NodeChange};
 
@@ -57,6 +58,9 @@ pub(super) struct ActiveFaults {
     probe_chain: Option<probe_delays::ProbeChain>,
     pub presumed_leaders: Vec<PresumedLeader>,
     pub probe_delays: Vec<ProbeDelay>,
+    /// In time order.
+    actions: Vec<trigger_delays::ActionPeriod>,
+    pub trigger_delays: Vec<TriggerDelay>,
 }
 
 impl ActiveFaults {
@@ -102,6 +106,7 @@ impl Run<'_> {
                 return Some(false);
             }
         };
+        self.note_trigger_delay(injection, asked_at);
         let nodes = match resolved {
             ResolvedTarget::Nodes(nodes) => nodes,
             resolved => {
@@ -291,13 +296,19 @@ impl Run<'_> {
 
     /// Executes and records any action, including rule updates. `resolved` is what the fault's selector resolved to.
     fn act_on(&mut self, cause: &ActionOrigin, resolved: Vec<String>, action: Action) {
-        let at_us = micros(self.backend.now());
+        let begun = self.backend.now();
+        let at_us = micros(begun);
         let (changes, error) = self.execute(&action);
         if matches!(action, Action::Machine { .. }) && changes.is_empty() && error.is_none() {
             // These rules were already in force: the backend tracks which rules are spent.
             return;
         }
-        self.acted_at = Some(self.backend.now());
+        let ended = self.backend.now();
+        self.acted_at = Some(ended);
+        self.faults.actions.push(trigger_delays::ActionPeriod {
+            fault: cause.fault.clone(),
+            period: begun..ended,
+        });
         self.record(self.line(cause, at_us, resolved, action, (changes, error)));
     }
 

@@ -77,8 +77,14 @@ impl Terms {
 
 impl ExternalBackend {
     pub(super) fn is_triggered(&self, who: &str, text: &str) -> bool {
-        let mut printers = self.printers(text);
-        printers.any(|(server, at)| self.terms.is_by(who, server, at))
+        self.last_printed_at(who, text).is_some()
+    }
+
+    pub(super) fn last_printed_at(&self, who: &str, text: &str) -> Option<Duration> {
+        let by_watched = self
+            .printers(text)
+            .filter(|(server, at)| self.terms.is_by(who, server, *at));
+        by_watched.map(|(_, at)| at).max()
     }
 
     /// The servers that printed the text since the run began, and when each last did.

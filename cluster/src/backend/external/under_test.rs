@@ -156,6 +156,11 @@ impl Backend for ExternalBackend {
         self.is_triggered(server, text)
     }
 
+    fn printed_at(&self, id: usize, server: &str, text: &str) -> Option<Duration> {
+        let at = (self.watches.printed_at(id)).or_else(|| self.last_printed_at(server, text))?;
+        at.checked_sub(self.ready?)
+    }
+
     fn why_not_printed(&mut self, server: &str, text: &str) -> Option<String> {
         Some(self.trigger_hint(server, text))
     }

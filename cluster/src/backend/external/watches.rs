@@ -55,6 +55,8 @@ struct Firing {
     /// The event, for the run's progress output. Empty once it has been shown.
     text: String,
     hold: Option<HeldOperation>,
+    /// For output, its time on the monotonic clock.
+    printed_at: Option<Duration>,
 }
 
 /// Occurrences of a text in one server's output.
@@ -73,6 +75,11 @@ impl Watches {
 
     pub fn set_time(&self, now_us: u64) {
         lock(&self.0).polled_us = now_us;
+    }
+
+    /// The monotonic time of the output that fired a trigger.
+    pub fn printed_at(&self, id: usize) -> Option<Duration> {
+        lock(&self.0).armed.get(&id)?.fired.as_ref()?.printed_at
     }
 
     /// Lets the held file operations of a server proceed.
@@ -123,6 +130,7 @@ impl State {
                     server: server.to_owned(),
                     text: format!("{stage} {server} {name} ./{}", message(&path)),
                     hold: Some(event.hold(armed.watch.delay + HOLD_LIMIT)),
+                    printed_at: None,
                 });
             }
         }
@@ -211,6 +219,7 @@ impl ExternalBackend {
                 text: format!("{server} {}", message(&armed.watch.activity.to_string())),
                 server,
                 hold: None,
+                printed_at: None,
             });
         }
         let firing = armed.fired.as_mut()?;
@@ -249,6 +258,7 @@ impl ExternalBackend {
                     armed.fired = Some(Firing {
                         text: format!("{} prints `{}`", printed.server, message(text)),
                         server: printed.server,
+                        printed_at: Some(printed.at),
                         hold: None,
                     });
                     break;
