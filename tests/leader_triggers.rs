@@ -30,6 +30,7 @@ fn run(probe: &str, writes_at_ms: u32, trigger: &str, others: &[&str]) -> Json {
         clients: {speaks: redis}\nworkloads: [register]\nleader: {run: './probe {s3.ip}'}\n\
         do: {save: 'redis-cli -h {ip} save', elect: 'redis-cli -h {ip} set leader s3', \
         slow_save: 'sh -c \"redis-cli -h {ip} save; sleep 0.6\"', late_save: 'sh -c \"sleep 0.6; redis-cli -h {ip} save\"', \
+        two_saves: 'sh -c \"redis-cli -h {ip} save; sleep 0.6; redis-cli -h {ip} save\"', \
         slow_elect: 'sh -c \"sleep 1.5; redis-cli -h {ip} set leader s3; sleep 0.5\"'}\n",
     );
     let others: String = others.iter().map(|it| format!("- {{{it}}}\n")).collect();
@@ -153,12 +154,15 @@ fn output_of_a_server_that_may_have_led_is_not_a_followers() {
 fn a_fault_that_an_action_has_held_up_after_its_event_is_in_doubt() {
     for (trigger, action, is_late) in [
         ("prints: {s2: DB saved}", "slow_save", true),
+        ("prints: {s2: DB saved}", "two_saves", true),
         (
             "prints: {follower: DB saved}, from: 100ms",
-            "slow_save",
+            "two_saves",
             true,
         ),
         ("reaches: {any: s1}", "slow_elect", true),
+        ("reaches: {leader: s1}, from: 400ms", "slow_elect", true),
+        ("prints: {s2: DB saved}, nth: 2", "two_saves", false),
         ("prints: {s2: DB saved}, and: 1s", "slow_save", false),
         ("prints: {s2: DB saved}", "late_save", false),
     ] {
@@ -176,6 +180,34 @@ fn a_fault_that_an_action_has_held_up_after_its_event_is_in_doubt() {
                 is_late,
                 "{trigger}: {text}"
             );
+        }
+    }
+}
+
+#[apply(slow!)]
+fn a_trigger_that_an_action_has_armed_late_keeps_to_the_planned_time() {
+    for (trigger, action, problem) in [
+        (
+            "prints: {s2: DB saved}, from: 500ms",
+            "late_save",
+            Some("was armed"),
+        ),
+        ("prints: {s2: DB saved}, from: 500ms", "slow_save", None),
+        (
+            "reaches: {any: s1}, from: 1s",
+            "slow_elect",
+            Some("never occurred"),
+        ),
+    ] {
+        let fault = format!("{{{trigger}}}, pause: s2, for: 100ms");
+        let others = [
+            &format!("at: 300ms, do: {{{action}: s2}}"),
+            "at: 2500ms, do: {save: s2}",
+        ];
+        let injection = &injections(PROBE, 0, &fault, &others)[0];
+        match problem {
+            Some(problem) => assert!(has_problem(injection, problem), "{trigger}: {injection}"),
+            None => assert_eq!(injection["resolved"], json!(["s2"]), "{trigger}"),
         }
     }
 }

@@ -7,6 +7,7 @@
 //!
 //! The loop is the same for real processes and for the simulation, and uses only the backend's clock.
 
+mod assertion_matches;
 mod convergence;
 mod crashes;
 mod digests;
@@ -359,7 +360,7 @@ impl Run<'_> {
                 let fire = |run: &mut Self| run.inject(injection, now.saturating_sub(planned));
                 self.before_injection(injection);
                 let fired = self.with_traffic(queue, heals_at, fire);
-                self.after_injection(injection, fired);
+                self.after_injection(injection, fired, now);
                 self.note_probe_delay(injection, planned, now, queue);
                 let Some(fired) = fired else {
                     // The tasks that a probe has held up come first.

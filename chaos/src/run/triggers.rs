@@ -7,22 +7,24 @@ use paxosctl_tables::ServerId;
 use paxosctl_tables::host::HostFault;
 use rand::RngExt;
 
+use super::assertion_matches::{AssertionMatches, Reached};
 use super::faults::InjectionId;
 use super::leader_doubt::TriggerStatus;
 use super::{Run, TICK, Task, TaskQueue};
 use crate::fault::FaultEffect;
 use crate::history::ActionLine;
 use crate::name::server_of;
-use crate::plan::{Activity, Arming, Match, Trigger, TriggerEvent, Watch, WatchedServer};
+use crate::plan::{Activity, Arming, Match, Trigger, TriggerEvent, Watch};
 use crate::record::{Fact, Record};
 use crate::schedule::injection_rng;
-use crate::under_test::{DETECTION_LAG, NodeChange, Observation};
+use crate::under_test::{NodeChange, Observation};
 
 /// The trigger events observed so far.
 #[derive(Debug, Default)]
 pub(super) struct Triggers {
     /// Number of times that leadership moved to another server.
     pub leader_changes: u64,
+    servers: Vec<String>,
     /// The leader according to the latest observation.
     leader: Option<String>,
     /// Servers that are not ready now.
@@ -31,8 +33,8 @@ pub(super) struct Triggers {
     affected: BTreeMap<String, BTreeSet<String>>,
     /// Faults whose last injection has been healed.
     finished: BTreeSet<String>,
-    /// Faults that have been injected.
-    injected: BTreeSet<String>,
+    /// The time at which each fault's first injection began.
+    injected: BTreeMap<String, Duration>,
     /// The triggers, by the index of their fault in the plan.
     states: BTreeMap<usize, TriggerState>,
 }
@@ -52,15 +54,24 @@ struct TriggerState {
     event_at: Option<Duration>,
 }
 
+impl TriggerState {
+    fn armed_match(&mut self) -> Option<(&Match, &mut Baseline)> {
+        match &self.trigger.event {
+            TriggerEvent::Match(wanted) => Some((wanted, self.baseline.as_mut()?)),
+            _ => None,
+        }
+    }
+}
+
 /// The counts when a trigger was armed, and the servers that were not ready at some time since.
 #[derive(Debug, Default)]
 struct Baseline {
+    /// The planned time, which an action may have made the run loop miss.
     armed_at: Duration,
     acked: u64,
     leader_changes: u64,
     ever_unready: BTreeSet<String>,
-    /// The nodes that have since satisfied the awaited assertion, and may yet turn out to have had the watched role.
-    reached_by: Vec<(String, Duration)>,
+    assertions: AssertionMatches,
 }
 
 impl Triggers {
@@ -86,37 +97,46 @@ impl Triggers {
             Observation::Record(Record {
                 fact: Fact::Assertion(assertion),
                 at_us,
-            }) if assertion.is_satisfied() => {
-                for state in self.states.values_mut() {
-                    if let (Some(Activity::Reaches(id)), Some(since)) =
-                        (state.trigger.activity(), &mut state.baseline)
-                        && *id == assertion.id
+            }) if assertion.is_satisfied() && self.servers.contains(&assertion.node) => {
+                let (server, at) = (assertion.node.clone(), Duration::from_micros(*at_us));
+                let reached = Reached { server, at };
+                for (wanted, since) in self
+                    .states
+                    .values_mut()
+                    .filter_map(TriggerState::armed_match)
+                {
+                    if matches!(&wanted.activity, Activity::Reaches(id) if *id == assertion.id)
+                        && at >= since.armed_at
                     {
-                        since
-                            .reached_by
-                            .push((assertion.node.clone(), Duration::from_micros(*at_us)));
+                        since.assertions.record(
+                            reached.clone(),
+                            wanted.server,
+                            self.leader.as_deref(),
+                        );
                     }
                 }
             }
             Observation::Leader { at_us, server } => {
                 let former = std::mem::replace(&mut self.leader, server.clone());
-                self.discard_reached(former.as_ref(), Duration::from_micros(*at_us));
+                let now = Duration::from_micros(*at_us);
+                for (wanted, since) in self
+                    .states
+                    .values_mut()
+                    .filter_map(TriggerState::armed_match)
+                {
+                    since.assertions.change_leader(
+                        wanted.server,
+                        former.as_deref(),
+                        server.as_deref(),
+                        now,
+                    );
+                }
             }
             Observation::Readiness(readiness) => match readiness.is_ready {
                 true => drop(self.unready.remove(&readiness.server)),
                 false => self.mark_unready(&readiness.server),
             },
             _ => {}
-        }
-    }
-
-    /// Keeps assertions from counting for a role that their server takes on later, except that a new leader is detected late.
-    fn discard_reached(&mut self, former_leader: Option<&String>, now: Duration) {
-        let states = self.states.values_mut();
-        let by_role = states.filter(|it| it.trigger.watched_role().is_some());
-        for since in by_role.flat_map(|it| &mut it.baseline) {
-            (since.reached_by)
-                .retain(|(node, at)| Some(node) != former_leader && now < *at + DETECTION_LAG);
         }
     }
 
@@ -156,12 +176,23 @@ fn firing_occurrence(wanted: &Match, uniform: f64) -> u64 {
 impl Run<'_> {
     /// Makes the faults with a trigger wait for it.
     pub(super) fn await_triggers(&mut self) {
+        self.triggers.servers = self.plan.servers();
         for (index, fault) in self.plan.faults.iter().enumerate() {
             let Some(trigger) = fault.when.clone() else {
                 continue;
             };
             // A trigger without an arming or a match counts everything since the start of the run.
             let is_armed = trigger.from.is_none() && trigger.activity().is_none();
+            if let TriggerEvent::Prints { server, text } = &trigger.event {
+                // Only a watch keeps the first match and its time while an action blocks the run loop.
+                let watch = Watch {
+                    server: server.to_string(),
+                    activity: Activity::Prints(text.clone()),
+                    occurrence: 1,
+                    delay: fault.at,
+                };
+                self.backend.watch(index, &watch);
+            }
             let state = TriggerState {
                 trigger,
                 number: 1,
@@ -184,7 +215,12 @@ impl Run<'_> {
         for index in std::mem::take(&mut self.waiting) {
             let fault = &self.plan.faults[index];
             let first = self.triggers.states[&index].number;
-            self.arm_if_due(index, now);
+            if let Some(due) = self.arming_time(index, now) {
+                if self.omit_if_armed_too_late(index, due) {
+                    continue;
+                }
+                self.arm(index, due);
+            }
             // Faults that rearm could otherwise keep each other going long after the traffic.
             let status = if first > 1 && now >= end {
                 TriggerStatus::Expired
@@ -233,35 +269,42 @@ impl Run<'_> {
         let state = &self.triggers.states[&index];
         let leader = state.trigger.watched_role().and(self.tracker.leader());
         let presumed_leader = leader.filter(|it| self.backend.is_presumed_leader(it));
-        let event_at = match state.trigger.awaited_text() {
-            Some((server, text)) => self.backend.printed_at(index, &server.to_string(), text),
-            None => self.reached(state).map(|(_, at)| *at),
-        };
+        let reached = state.baseline.as_ref().and_then(|it| it.assertions.first());
+        let event_at = reached
+            .map(|it| it.at)
+            .or_else(|| self.backend.watch_printed_at(index));
         (self.triggers.states.entry(index)).and_modify(|state| {
             state.presumed_leader = presumed_leader.map(str::to_owned);
             state.event_at = event_at;
         });
     }
 
-    fn arm_if_due(&mut self, index: usize, now: Duration) {
+    /// The time at which a trigger was to be armed, if that is still to do.
+    fn arming_time(&self, index: usize, now: Duration) -> Option<Duration> {
+        let state = self
+            .triggers
+            .states
+            .get(&index)
+            .filter(|it| it.baseline.is_none())?;
+        match &state.trigger.from {
+            _ if state.number > 1 => Some(now),
+            Some(Arming::Time(time)) => Some(*time).filter(|it| *it <= now),
+            Some(Arming::Fault(fault)) => self.triggers.injected.get(fault).copied(),
+            None => Some(now),
+        }
+    }
+
+    fn arm(&mut self, index: usize, armed_at: Duration) {
         let triggers = &mut self.triggers;
         let Some(state) = triggers.states.get_mut(&index) else {
             return;
         };
-        let is_due = match &state.trigger.from {
-            Some(Arming::Time(time)) => now >= *time,
-            Some(Arming::Fault(fault)) => triggers.injected.contains(fault),
-            None => true,
-        };
-        if state.baseline.is_some() || !is_due {
-            return;
-        }
         state.baseline = Some(Baseline {
-            armed_at: now,
+            armed_at,
             acked: self.tracker.counts().1,
             leader_changes: triggers.leader_changes,
             ever_unready: triggers.unready.clone(),
-            reached_by: Vec::new(),
+            assertions: AssertionMatches::default(),
         });
         if let TriggerEvent::Match(wanted) = &state.trigger.event {
             let fault = &self.plan.faults[index];
@@ -285,7 +328,7 @@ impl Run<'_> {
         match &state.trigger.event {
             TriggerEvent::Match(wanted) => {
                 let server = match wanted.activity {
-                    Activity::Reaches(_) => self.reached(state).map(|(node, _)| node.clone()),
+                    Activity::Reaches(_) => since.assertions.first().map(|it| it.server.clone()),
                     _ => self.backend.watch_fired_on(index),
                 };
                 let has_fired = server.is_some();
@@ -300,27 +343,9 @@ impl Run<'_> {
             TriggerEvent::After(fault) => self.triggers.has_recovered_from(fault),
             TriggerEvent::Prints { server, text } => {
                 self.backend.has_printed(&server.to_string(), text)
+                    || self.backend.watch_printed_at(index).is_some()
             }
         }
-    }
-
-    /// The first watched server that has satisfied the awaited assertion, and the time at which it did.
-    fn reached<'s>(&self, state: &'s TriggerState) -> Option<&'s (String, Duration)> {
-        let TriggerEvent::Match(wanted) = &state.trigger.event else {
-            return None;
-        };
-        let mut reached = state.baseline.as_ref()?.reached_by.iter();
-        reached.find(|(node, _)| self.is_watched(wanted.server, node))
-    }
-
-    fn is_watched(&self, watched: WatchedServer, node: &str) -> bool {
-        self.plan.servers().iter().any(|it| it == node)
-            && match watched {
-                WatchedServer::Server(server) => server.to_string() == node,
-                WatchedServer::Any => true,
-                WatchedServer::Leader => self.tracker.leader() == Some(node),
-                WatchedServer::Follower => self.tracker.leader().is_some_and(|it| it != node),
-            }
     }
 
     /// The server that fired the fault's trigger, which `trigger()` selects.
@@ -355,7 +380,12 @@ impl Run<'_> {
     /// Releases a held file operation after an attempt to inject its fault. If the attempt must be repeated, the fault
     /// may be waiting for something that the held server has to do, such as win an election. A failpoint keeps its
     /// thread meanwhile, and throughout a stall.
-    pub(super) fn after_injection(&mut self, injection: InjectionId, has_fired: Option<bool>) {
+    pub(super) fn after_injection(
+        &mut self,
+        injection: InjectionId,
+        has_fired: Option<bool>,
+        begun: Duration,
+    ) {
         let fault = &self.plan.faults[injection.fault];
         let keeps_thread =
             has_fired.map_or(fault.failpoint().is_some(), |it| it && fault.is_stall());
@@ -363,7 +393,10 @@ impl Run<'_> {
             self.backend.end_watch(injection.fault);
         }
         if has_fired == Some(true) {
-            self.triggers.injected.insert(fault.id.clone());
+            self.triggers
+                .injected
+                .entry(fault.id.clone())
+                .or_insert(begun);
         }
     }
 

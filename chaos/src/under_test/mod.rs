@@ -111,9 +111,8 @@ pub trait Backend {
         false
     }
 
-    /// The time of the output that fired the armed trigger `id`. Without such a trigger, the latest time at which the server printed
-    /// the text.
-    fn printed_at(&self, _id: usize, _server: &str, _text: &str) -> Option<Duration> {
+    /// The latest time for which [`Backend::has_printed`] holds.
+    fn last_printed_at(&self, _server: &str, _text: &str) -> Option<Duration> {
         None
     }
 
@@ -127,6 +126,11 @@ pub trait Backend {
 
     /// The server on which an armed trigger has fired, if it has.
     fn watch_fired_on(&mut self, _id: usize) -> Option<String> {
+        None
+    }
+
+    /// The time of the output that has fired an armed trigger.
+    fn watch_printed_at(&self, _id: usize) -> Option<Duration> {
         None
     }
 

@@ -305,6 +305,7 @@ impl ExternalBackend {
         }
         self.poll_restarting();
         self.poll_leader();
+        self.poll_output();
         self.poll_role_leaders();
         self.poll_links();
         self.poll_assertions();

@@ -77,10 +77,11 @@ impl Terms {
 
 impl ExternalBackend {
     pub(super) fn is_triggered(&self, who: &str, text: &str) -> bool {
-        self.last_printed_at(who, text).is_some()
+        self.latest_output(who, text).is_some()
     }
 
-    pub(super) fn last_printed_at(&self, who: &str, text: &str) -> Option<Duration> {
+    /// The monotonic time at which `who` last printed the text.
+    pub(super) fn latest_output(&self, who: &str, text: &str) -> Option<Duration> {
         let by_watched = self
             .printers(text)
             .filter(|(server, at)| self.terms.is_by(who, server, *at));

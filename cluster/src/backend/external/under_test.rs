@@ -156,9 +156,12 @@ impl Backend for ExternalBackend {
         self.is_triggered(server, text)
     }
 
-    fn printed_at(&self, id: usize, server: &str, text: &str) -> Option<Duration> {
-        let at = (self.watches.printed_at(id)).or_else(|| self.last_printed_at(server, text))?;
-        at.checked_sub(self.ready?)
+    fn last_printed_at(&self, server: &str, text: &str) -> Option<Duration> {
+        self.latest_output(server, text)?.checked_sub(self.ready?)
+    }
+
+    fn watch_printed_at(&self, id: usize) -> Option<Duration> {
+        self.watches.printed_at(id)?.checked_sub(self.ready?)
     }
 
     fn why_not_printed(&mut self, server: &str, text: &str) -> Option<String> {

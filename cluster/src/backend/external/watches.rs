@@ -230,6 +230,20 @@ impl ExternalBackend {
         Some(firing.server.clone())
     }
 
+    /// Matches output as it arrives, so that its time and its server's role are right even while an action blocks the run loop.
+    pub(super) fn poll_output(&self) {
+        let text = |armed: &Armed| match &armed.watch.activity {
+            Activity::Prints(text) if armed.fired.is_none() => Some(text.clone()),
+            _ => None,
+        };
+        let texts: BTreeSet<String> = lock(&self.watches.0)
+            .armed
+            .values()
+            .filter_map(text)
+            .collect();
+        texts.iter().for_each(|text| self.match_output(text));
+    }
+
     /// Gives the new occurrences of a text to the triggers that wait for it.
     fn match_output(&self, text: &str) {
         let mut new = Vec::new();
