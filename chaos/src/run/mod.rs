@@ -360,7 +360,7 @@ impl Run<'_> {
                 let fire = |run: &mut Self| run.inject(injection, now.saturating_sub(planned));
                 self.before_injection(injection);
                 let fired = self.with_traffic(queue, heals_at, fire);
-                self.after_injection(injection, fired, now);
+                self.after_injection(injection, fired, now + self.faults.probe_time);
                 self.note_probe_delay(injection, planned, now, queue);
                 let Some(fired) = fired else {
                     // The tasks that a probe has held up come first.

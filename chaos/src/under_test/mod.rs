@@ -111,7 +111,7 @@ pub trait Backend {
         false
     }
 
-    /// The latest time for which [`Backend::has_printed`] holds.
+    /// The latest time at which the server printed this text, in any of its incarnations.
     fn last_printed_at(&self, _server: &str, _text: &str) -> Option<Duration> {
         None
     }

@@ -218,6 +218,7 @@ impl ExternalBackend {
         if self.servers[index].is_up(process) {
             return Ok(None);
         }
+        self.remember_output(index);
         self.before_restart(index);
         self.servers[index].renew_host(&self.map, &self.network)?;
         if process.is_none() {

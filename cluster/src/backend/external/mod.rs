@@ -120,6 +120,8 @@ pub struct ExternalBackend {
     /// The leader that was last reported to the history.
     reported_leader: Option<String>,
     terms: Terms,
+    /// By server and awaited text, the monotonic time at which a process from before a restart last printed it.
+    former_output: BTreeMap<(String, String), Duration>,
     watches: watches::Watches,
     failpoints: failpoints::Failpoints,
     reads: FinalReadOps,

@@ -259,6 +259,7 @@ impl ExternalBackend {
             ready: None,
             links: super::LinkFaults::default(),
             terms: super::Terms::default(),
+            former_output: BTreeMap::new(),
             failpoints: Failpoints::default(),
             watches: super::watches::Watches::default(),
             host_faults: HostFaultTables::default(),

@@ -1,4 +1,4 @@
-//! Triggers on the leader or a follower while the leader changes or is in doubt. Each server is a Redis.
+//! Triggers on output and assertions while the leader is in doubt or another fault blocks the schedule. Each server is a Redis.
 
 use serde_json::{Value as Json, json};
 
@@ -210,6 +210,52 @@ fn a_trigger_that_an_action_has_armed_late_keeps_to_the_planned_time() {
             None => assert_eq!(injection["resolved"], json!(["s2"]), "{trigger}"),
         }
     }
+}
+
+/// Runs the fault `first` on servers that each run `script`, with a role probe that takes 0.8 s. Returns the row of a fault that `f1` arms.
+fn second_fault(script: &str, first: &str) -> Json {
+    require(&[Need::Disks, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    workdir.write_script(
+        "server",
+        &format!("#!/bin/sh\nredis-server --protected-mode no --hz 1 &\n{script}\nwait\n"),
+    );
+    workdir.write_script("probe", "#!/bin/sh\nsleep 0.8; echo s2\n");
+    workdir.write_file(
+        "plan.yaml",
+        &format!(
+            "version: 1\nsettle: 1s\n\
+            system: {{servers: {{start: ./server, ready: {{tcp: 6379}}}}, clients: {{speaks: redis}}, workloads: [register], \
+            roles: {{data: {{count: 2, leader: {{run: ./probe}}}}}}}}\n\
+            traffic: [{{at: 0s, for: 3s, load: {{clients: 1, rate: 5/s, mix: {{read: 1}}}}}}]\n\
+            faults: [{first}, {{when: {{prints: {{s1: mark}}, from: f1}}, pause: s2, for: 100ms}}]\n"
+        ),
+    );
+    let result = workdir.simulate("plan.yaml --seed=1").json();
+    let mut faults = result["faults"].as_array().expect("a list").iter();
+    faults
+        .find(|it| it["fault"] == "f2")
+        .expect("a row")
+        .clone()
+}
+
+#[apply(slow!)]
+fn a_trigger_is_armed_from_the_beginning_of_the_earlier_faults_action() {
+    let during_shutdown = second_fault(
+        "trap 'echo mark; sleep 0.5; exit' TERM",
+        "{at: 300ms, restart: s1}",
+    );
+    assert!(
+        has_problem(&during_shutdown, "was armed"),
+        "{during_shutdown}"
+    );
+    // The run begins after a first probe, so s1 prints at 0.7 s and 2.2 s.
+    let during_probe = second_fault(
+        "sleep 1.5; echo mark; sleep 1.5; echo mark",
+        "{at: 300ms, for: 100ms, pause: leader of data}",
+    );
+    assert_eq!(during_probe["resolved"], json!(["s2"]));
+    assert!(during_probe["fired_at_us"].as_u64() > Some(2_000_000));
 }
 
 #[apply(slow!)]
