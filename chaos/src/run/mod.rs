@@ -532,17 +532,18 @@ impl Run<'_> {
         }
         for observation in observed.drain(..) {
             self.triggers.observe(&observation);
-            let Some(at_us) = leader_hint_time(&observation) else {
-                self.tracker.observe(&observation);
-                self.record_observation(observation);
-                continue;
-            };
-            let before = self.tracker.leader().map(str::to_owned);
+            let acked = self.tracker.counts().1;
+            let hint_us = leader_hint_time(&observation);
+            let before = hint_us.and(self.tracker.leader()).map(str::to_owned);
             self.tracker.observe(&observation);
-            let leader = self.tracker.leader();
-            let new = leader.filter(|leader| before.as_deref() != Some(leader));
-            if let Some(new) = new.map(str::to_owned) {
-                self.record_leader(&new, at_us);
+            self.triggers
+                .discount_early_acks(&observation, self.tracker.counts().1 - acked);
+            let new = self
+                .tracker
+                .leader()
+                .filter(|it| before.as_deref() != Some(it));
+            if let Some((at_us, new)) = hint_us.zip(new) {
+                self.record_leader(new.to_owned(), at_us);
             }
             self.record_observation(observation);
         }
@@ -550,15 +551,15 @@ impl Run<'_> {
     }
 
     /// Records a new leader, or the first leader after a period without any.
-    fn record_leader(&mut self, node: &str, at_us: u64) {
+    fn record_leader(&mut self, node: String, at_us: u64) {
         if self.last_leader.as_deref().is_some_and(|last| last != node) {
-            self.triggers.leader_changes += 1;
+            self.triggers.record_leader_change(at_us);
         }
-        self.last_leader = Some(node.to_owned());
         (self.progress)(Progress::Leader {
             at: Duration::from_micros(at_us),
-            node,
+            node: &node,
         });
+        self.last_leader = Some(node);
     }
 }
 

@@ -23,12 +23,14 @@ use crate::under_test::{NodeChange, Observation};
 #[derive(Debug, Default)]
 pub(super) struct Triggers {
     /// Number of times that leadership moved to another server.
-    pub leader_changes: u64,
+    leader_changes: u64,
     servers: Vec<String>,
     /// The leader according to the latest observation.
     leader: Option<String>,
     /// Servers that are not ready now.
     unready: BTreeSet<String>,
+    /// The beginning of the latest action that took each server down.
+    taken_down_us: BTreeMap<String, u64>,
     /// The servers that each fault affected.
     affected: BTreeMap<String, BTreeSet<String>>,
     /// Faults whose last injection has been healed.
@@ -82,7 +84,11 @@ impl Triggers {
         affected.extend(line.resolved.iter().map(|node| server_of(node).to_owned()));
         for change in &line.changes {
             match change {
-                NodeChange::Exited { node, .. } => self.mark_unready(node),
+                NodeChange::Exited { node, .. } => {
+                    self.taken_down_us
+                        .insert(server_of(node).to_owned(), line.at_us);
+                    self.mark_unready(node);
+                }
                 NodeChange::Started { node, .. } if starts_ready => drop(self.unready.remove(node)),
                 _ => {}
             }
@@ -133,10 +139,44 @@ impl Triggers {
                 }
             }
             Observation::Readiness(readiness) => match readiness.is_ready {
-                true => drop(self.unready.remove(&readiness.server)),
+                true => self.mark_ready(&readiness.server, readiness.at_us),
                 false => self.mark_unready(&readiness.server),
             },
             _ => {}
+        }
+    }
+
+    /// The baselines to which an event at this time belongs. While an action blocks the run loop, observations queue up, so a trigger
+    /// may be armed before earlier events are processed.
+    fn armed_after(&mut self, at_us: u64) -> impl Iterator<Item = &mut Baseline> {
+        let baselines = self.states.values_mut().flat_map(|it| &mut it.baseline);
+        baselines.filter(move |it| it.armed_at > Duration::from_micros(at_us))
+    }
+
+    /// Keeps the `acks` that an observation reports from counting for the triggers that were armed later.
+    pub fn discount_early_acks(&mut self, observation: &Observation, acks: u64) {
+        let at_us = match observation {
+            Observation::Return(response) => response.at_us,
+            Observation::Node { event, .. } => event.at_us,
+            _ => return,
+        };
+        self.armed_after(at_us).for_each(|it| it.acked += acks);
+    }
+
+    pub fn record_leader_change(&mut self, at_us: u64) {
+        self.leader_changes += 1;
+        self.armed_after(at_us)
+            .for_each(|it| it.leader_changes += 1);
+    }
+
+    fn mark_ready(&mut self, server: &str, at_us: u64) {
+        // Actions are recorded ahead of the observations that have queued up.
+        if self.taken_down_us.get(server).is_some_and(|it| at_us < *it) {
+            return;
+        }
+        self.unready.remove(server);
+        for baseline in self.armed_after(at_us) {
+            baseline.ever_unready.remove(server);
         }
     }
 

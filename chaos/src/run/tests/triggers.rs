@@ -1,6 +1,7 @@
 //! Tests of triggers: operations that follow other operations, and faults that wait for events.
 
 use super::*;
+use crate::under_test::Readiness;
 use crate::workload::{Outcome, Return};
 
 fn ok_response(id: u64, ms: u64) -> (Duration, Observation) {
@@ -14,6 +15,23 @@ fn ok_response(id: u64, ms: u64) -> (Duration, Observation) {
         session: None,
     };
     (Duration::from_millis(ms), Observation::Return(response))
+}
+
+fn leader(server: &str, ms: u64) -> (Duration, Observation) {
+    let (at_us, server) = (ms * 1000, Some(server.to_owned()));
+    (
+        Duration::from_millis(ms),
+        Observation::Leader { at_us, server },
+    )
+}
+
+fn readiness(server: &str, is_ready: bool, ms: u64) -> (Duration, Observation) {
+    let readiness = Readiness {
+        at_us: ms * 1000,
+        server: server.to_owned(),
+        is_ready,
+    };
+    (Duration::from_millis(ms), Observation::Readiness(readiness))
 }
 
 #[test]
@@ -99,4 +117,55 @@ fn fault_waits_for_another_fault_and_for_recovered_servers() {
             "10s f6.1 heal resume [s1] s1 resumed",
         ]
     );
+}
+
+#[test]
+fn events_before_the_arming_do_not_count_even_if_they_are_observed_after_it() {
+    // Each action takes a second, so the events from 1 s to 2 s are observed after the arming.
+    for (event, expected) in [
+        ("acked: 1", "6."),
+        ("leader_changed: 1", "5."),
+        ("ready: s3", "7s"),
+    ] {
+        let text = format!(
+            "version: 1\nsystem: etcd\ncluster: {{servers: 3}}\nsettle: 1s\n\
+            traffic: [{{at: 500ms, as: ann, write: {{x: 1}}}}, {{at: 3s, as: ann, read: x}}, {{at: 9s, as: ann, read: x}}]\n\
+            faults: [{{at: 1s, pause: s2}}, {{when: {{{event}, from: 1500ms}}, kill: s2}}]\n"
+        );
+        let plan =
+            plan::parse(Path::new("test.yaml"), &text).unwrap_or_else(|errors| panic!("{errors}"));
+        let mut fake = FakeBackend::new(&plan);
+        fake.apply_latency = Duration::from_secs(1);
+        for (at, observation) in [
+            leader("s1", 100),
+            readiness("s3", false, 200),
+            leader("s3", 1100),
+            readiness("s3", true, 1200),
+            ok_response(0, 1300),
+            readiness("s3", false, 4000),
+            leader("s1", 5100),
+            ok_response(1, 6100),
+            readiness("s3", true, 7000),
+        ] {
+            fake.schedule(at, observation);
+        }
+        let actions = actions(&plan, &mut fake);
+        assert!(actions[1].starts_with(expected), "{event}: {actions:#?}");
+    }
+}
+
+#[test]
+fn readiness_from_before_a_kill_does_not_count_after_it() {
+    let text = "version: 1\nsystem: etcd\ncluster: {servers: 3}\nsettle: 1s\n\
+        traffic: [{at: 9s, as: ann, read: x}]\n\
+        faults: [{at: 1s, pause: s2}, {at: 1500ms, kill: s3}, {when: {ready: s3}, kill: s2}]\n";
+    let plan =
+        plan::parse(Path::new("test.yaml"), text).unwrap_or_else(|errors| panic!("{errors}"));
+    let mut fake = FakeBackend::new(&plan);
+    fake.apply_latency = Duration::from_secs(1);
+    for (at, observation) in [readiness("s3", true, 1200), readiness("s3", true, 7000)] {
+        fake.schedule(at, observation);
+    }
+    let actions = actions(&plan, &mut fake);
+    assert!(actions[2].starts_with("7s f3.1"), "{actions:#?}");
 }
