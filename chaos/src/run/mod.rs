@@ -20,6 +20,7 @@ mod record;
 mod state_tracker;
 mod time_limit;
 mod traffic;
+mod trigger_state;
 mod triggers;
 
 use std::collections::BTreeMap;
@@ -40,7 +41,7 @@ pub use progress::Progress;
 use record::leader_hint_time;
 pub use state_tracker::StateTracker;
 pub use time_limit::TimeLimit;
-use triggers::Triggers;
+use trigger_state::Triggers;
 
 /// Maximum interval between two checks of the stop flag.
 const TICK: Duration = Duration::from_millis(100);

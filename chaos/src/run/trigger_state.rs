@@ -1,0 +1,201 @@
+//! Tracks the observed events that triggers wait for.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use paxosctl_tables::ServerId;
+
+use super::assertion_matches::{AssertionMatches, Reached};
+use crate::history::ActionLine;
+use crate::name::server_of;
+use crate::plan::{Activity, Match, Trigger, TriggerEvent};
+use crate::record::{Fact, Record};
+use crate::under_test::{NodeChange, Observation};
+
+/// The trigger events observed so far.
+#[derive(Debug, Default)]
+pub(super) struct Triggers {
+    /// Number of times that leadership moved to another server.
+    pub leader_changes: u64,
+    pub servers: Vec<String>,
+    /// The leader according to the latest observation.
+    leader: Option<String>,
+    /// Servers that are not ready now.
+    pub unready: BTreeSet<String>,
+    /// The beginning of the latest action that took each server down.
+    taken_down_us: BTreeMap<String, u64>,
+    /// The servers that each fault affected.
+    affected: BTreeMap<String, BTreeSet<String>>,
+    /// Faults whose last injection has been healed.
+    finished: BTreeSet<String>,
+    /// The time at which each fault's first injection began.
+    pub injected: BTreeMap<String, Duration>,
+    /// The triggers, by the index of their fault in the plan.
+    pub states: BTreeMap<usize, TriggerState>,
+}
+
+#[derive(Debug)]
+pub(super) struct TriggerState {
+    pub trigger: Trigger,
+    /// The number of the injection that waits for the trigger.
+    pub number: u32,
+    /// `None` until the trigger is armed.
+    pub baseline: Option<Baseline>,
+    /// The server that last fired it.
+    pub server: Option<String>,
+    /// The presumed leader on which its last match rests.
+    pub presumed_leader: Option<String>,
+    /// The time of the output or assertion that last fired it.
+    pub event_at: Option<Duration>,
+}
+
+impl TriggerState {
+    fn armed_match(&mut self) -> Option<(&Match, &mut Baseline)> {
+        match &self.trigger.event {
+            TriggerEvent::Match(wanted) => Some((wanted, self.baseline.as_mut()?)),
+            _ => None,
+        }
+    }
+}
+
+/// The counts when a trigger was armed, and the servers that were not ready at some time since.
+#[derive(Debug, Default)]
+pub(super) struct Baseline {
+    /// The planned time, which an action may have made the run loop miss.
+    pub armed_at: Duration,
+    pub acked: u64,
+    pub leader_changes: u64,
+    pub ever_unready: BTreeSet<String>,
+    pub assertions: AssertionMatches,
+}
+
+impl Triggers {
+    /// Records a fault action. `starts_ready` is for backends that report no readiness: a server is then ready once it
+    /// starts.
+    pub fn record_action(&mut self, line: &ActionLine, starts_ready: bool) {
+        let affected = self.affected.entry(line.fault.clone()).or_default();
+        affected.extend(line.resolved.iter().map(|node| server_of(node).to_owned()));
+        for change in &line.changes {
+            match change {
+                NodeChange::Exited { node, .. } => {
+                    self.taken_down_us
+                        .insert(server_of(node).to_owned(), line.at_us);
+                    self.mark_unready(node);
+                }
+                NodeChange::Started { node, .. } if starts_ready => drop(self.unready.remove(node)),
+                _ => {}
+            }
+        }
+    }
+
+    pub fn observe(&mut self, observation: &Observation) {
+        match observation {
+            Observation::Died { node, .. } | Observation::Fell { node, .. } => {
+                self.mark_unready(node)
+            }
+            Observation::Record(Record {
+                fact: Fact::Assertion(assertion),
+                at_us,
+            }) if assertion.is_satisfied() && self.servers.contains(&assertion.node) => {
+                let (server, at) = (assertion.node.clone(), Duration::from_micros(*at_us));
+                let reached = Reached { server, at };
+                for (wanted, since) in self
+                    .states
+                    .values_mut()
+                    .filter_map(TriggerState::armed_match)
+                {
+                    if matches!(&wanted.activity, Activity::Reaches(id) if *id == assertion.id)
+                        && at >= since.armed_at
+                    {
+                        since.assertions.record(
+                            reached.clone(),
+                            wanted.server,
+                            self.leader.as_deref(),
+                        );
+                    }
+                }
+            }
+            Observation::Leader { at_us, server } => {
+                let former = std::mem::replace(&mut self.leader, server.clone());
+                let now = Duration::from_micros(*at_us);
+                for (wanted, since) in self
+                    .states
+                    .values_mut()
+                    .filter_map(TriggerState::armed_match)
+                {
+                    since.assertions.change_leader(
+                        wanted.server,
+                        former.as_deref(),
+                        server.as_deref(),
+                        now,
+                    );
+                }
+            }
+            Observation::Readiness(readiness) => match readiness.is_ready {
+                true => self.mark_ready(&readiness.server, readiness.at_us),
+                false => self.mark_unready(&readiness.server),
+            },
+            _ => {}
+        }
+    }
+
+    /// The baselines to which an event at this time belongs. While an action blocks the run loop, observations queue up, so a trigger
+    /// may be armed before earlier events are processed.
+    fn armed_after(&mut self, at_us: u64) -> impl Iterator<Item = &mut Baseline> {
+        let baselines = self.states.values_mut().flat_map(|it| &mut it.baseline);
+        baselines.filter(move |it| it.armed_at > Duration::from_micros(at_us))
+    }
+
+    /// Keeps the `acks` that an observation reports from counting for the triggers that were armed later.
+    pub fn discount_early_acks(&mut self, observation: &Observation, acks: u64) {
+        let at_us = match observation {
+            Observation::Return(response) => response.at_us,
+            Observation::Node { event, .. } => event.at_us,
+            _ => return,
+        };
+        self.armed_after(at_us).for_each(|it| it.acked += acks);
+    }
+
+    pub fn record_leader_change(&mut self, at_us: u64) {
+        self.leader_changes += 1;
+        self.armed_after(at_us)
+            .for_each(|it| it.leader_changes += 1);
+    }
+
+    fn mark_ready(&mut self, server: &str, at_us: u64) {
+        // Actions are recorded ahead of the observations that have queued up.
+        if self.taken_down_us.get(server).is_some_and(|it| at_us < *it) {
+            return;
+        }
+        self.unready.remove(server);
+        for baseline in self.armed_after(at_us) {
+            baseline.ever_unready.remove(server);
+        }
+    }
+
+    fn mark_unready(&mut self, node: &str) {
+        let server = server_of(node).to_owned();
+        for baseline in self.states.values_mut().flat_map(|it| &mut it.baseline) {
+            baseline.ever_unready.insert(server.clone());
+        }
+        self.unready.insert(server);
+    }
+
+    /// Records that a fault's last injection was healed or needs no healing.
+    pub fn mark_finished(&mut self, fault: &str) {
+        self.finished.insert(fault.to_owned());
+    }
+
+    pub fn have_recovered(&self, server: Option<ServerId>, since: &Baseline) -> bool {
+        match server.map(|server| server.to_string()) {
+            Some(server) => since.ever_unready.contains(&server) && !self.unready.contains(&server),
+            None => !since.ever_unready.is_empty() && self.unready.is_empty(),
+        }
+    }
+
+    pub fn has_recovered_from(&self, fault: &str) -> bool {
+        let affected = self.affected.get(fault);
+        let is_ready = || affected.is_none_or(|affected| affected.is_disjoint(&self.unready));
+        self.finished.contains(fault) && is_ready()
+    }
+}
