@@ -22,8 +22,8 @@ pub(super) struct Triggers {
     leader: Option<String>,
     /// Servers that are not ready now.
     pub unready: BTreeSet<String>,
-    /// The beginning of the latest action that took each server down.
-    taken_down_us: BTreeMap<String, u64>,
+    /// For each server that an action took down, the time at which it was started again; [`u64::MAX`] until then.
+    down_until_us: BTreeMap<String, u64>,
     /// The servers that each fault affected.
     affected: BTreeMap<String, BTreeSet<String>>,
     /// Faults whose last injection has been healed.
@@ -78,11 +78,17 @@ impl Triggers {
         for change in &line.changes {
             match change {
                 NodeChange::Exited { node, .. } => {
-                    self.taken_down_us
-                        .insert(server_of(node).to_owned(), line.at_us);
+                    self.down_until_us
+                        .insert(server_of(node).to_owned(), u64::MAX);
                     self.mark_unready(node);
                 }
-                NodeChange::Started { node, .. } if starts_ready => drop(self.unready.remove(node)),
+                NodeChange::Started { node, .. } => {
+                    self.down_until_us
+                        .insert(server_of(node).to_owned(), line.at_us);
+                    if starts_ready {
+                        self.unready.remove(node);
+                    }
+                }
                 _ => {}
             }
         }
@@ -163,8 +169,8 @@ impl Triggers {
     }
 
     fn mark_ready(&mut self, server: &str, at_us: u64) {
-        // Actions are recorded ahead of the observations that have queued up.
-        if self.taken_down_us.get(server).is_some_and(|it| at_us < *it) {
+        // The previous process became ready, perhaps during its shutdown.
+        if self.down_until_us.get(server).is_some_and(|it| at_us < *it) {
             return;
         }
         self.unready.remove(server);

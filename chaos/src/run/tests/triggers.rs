@@ -155,17 +155,17 @@ fn events_before_the_arming_do_not_count_even_if_they_are_observed_after_it() {
 }
 
 #[test]
-fn readiness_from_before_a_kill_does_not_count_after_it() {
+fn a_stopped_server_is_not_ready_before_its_restart() {
     let text = "version: 1\nsystem: etcd\ncluster: {servers: 3}\nsettle: 1s\n\
         traffic: [{at: 9s, as: ann, read: x}]\n\
-        faults: [{at: 1s, pause: s2}, {at: 1500ms, kill: s3}, {when: {ready: s3}, kill: s2}]\n";
+        faults: [{at: 1s, pause: s2}, {at: 1500ms, stop: s3, restart_after: 3s}, {when: {ready: s3}, kill: s2}]\n";
     let plan =
         plan::parse(Path::new("test.yaml"), text).unwrap_or_else(|errors| panic!("{errors}"));
     let mut fake = FakeBackend::new(&plan);
     fake.apply_latency = Duration::from_secs(1);
-    for (at, observation) in [readiness("s3", true, 1200), readiness("s3", true, 7000)] {
+    for (at, observation) in [1200, 2500, 4000, 7000].map(|ms| readiness("s3", true, ms)) {
         fake.schedule(at, observation);
     }
     let actions = actions(&plan, &mut fake);
-    assert!(actions[2].starts_with("7s f3.1"), "{actions:#?}");
+    assert!(actions[3].starts_with("7s f3.1"), "{actions:#?}");
 }
