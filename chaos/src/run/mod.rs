@@ -532,7 +532,10 @@ impl Run<'_> {
             false => self.backend.poll_into(until, &mut observed),
         }
         for observation in observed.drain(..) {
-            self.triggers.observe(&observation);
+            let is_premature = matches!(&observation, Observation::Readiness(it) if it.is_ready && self.has_pending_restart(&it.server));
+            if !is_premature {
+                self.triggers.observe(&observation);
+            }
             let acked = self.tracker.counts().1;
             let hint_us = leader_hint_time(&observation);
             let before = hint_us.and(self.tracker.leader()).map(str::to_owned);

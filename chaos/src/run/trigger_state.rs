@@ -192,6 +192,10 @@ impl Triggers {
         self.finished.insert(fault.to_owned());
     }
 
+    pub fn is_finished(&self, fault: &str) -> bool {
+        self.finished.contains(fault)
+    }
+
     pub fn have_recovered(&self, server: Option<ServerId>, since: &Baseline) -> bool {
         match server.map(|server| server.to_string()) {
             Some(server) => since.ever_unready.contains(&server) && !self.unready.contains(&server),
@@ -202,6 +206,6 @@ impl Triggers {
     pub fn has_recovered_from(&self, fault: &str) -> bool {
         let affected = self.affected.get(fault);
         let is_ready = || affected.is_none_or(|affected| affected.is_disjoint(&self.unready));
-        self.finished.contains(fault) && is_ready()
+        self.is_finished(fault) && is_ready()
     }
 }

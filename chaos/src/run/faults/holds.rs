@@ -54,6 +54,17 @@ impl Holds {
         self.0.keys().any(|node| server_of(node) == server)
     }
 
+    /// The single processes of this server that are down, each with the firings that hold it.
+    pub fn down_processes(
+        &self,
+        server: &str,
+    ) -> impl Iterator<Item = (&String, &BTreeSet<InjectionId>)> {
+        self.0.iter().filter_map(move |(node, (hold, injections))| {
+            let is_process = node != server && server_of(node) == server;
+            (is_process && *hold == Hold::Down).then_some((node, injections))
+        })
+    }
+
     /// Frees all nodes in this state, and returns them.
     pub fn release_all(&mut self, hold: Hold) -> Vec<String> {
         let held = self.0.iter().filter(|(_, (held, _))| *held == hold);

@@ -7,6 +7,7 @@ mod holds;
 mod host;
 mod members;
 mod operator;
+mod pending_restarts;
 mod probe_delays;
 mod removals;
 mod rules;

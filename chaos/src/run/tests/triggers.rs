@@ -169,3 +169,35 @@ fn a_stopped_server_is_not_ready_before_its_restart() {
     let actions = actions(&plan, &mut fake);
     assert!(actions[3].starts_with("7s f3.1"), "{actions:#?}");
 }
+
+#[test]
+fn a_server_is_not_ready_while_one_of_its_processes_is_due_to_restart() {
+    for (outage, expected) in [
+        ("restart_after: 3s}", "4.5s"),
+        ("}, {at: 4s, restart: s2/sentinel}", "4.5s"),
+        ("}", "2.5s"),
+        ("}, {at: 4s, restart: s3}", "2.5s"),
+        ("}, {when: {after: late}, restart: s2/sentinel}", "2.5s"),
+    ] {
+        for event in ["ready: s2", "after: f1"] {
+            let text = format!(
+                "version: 1\nsystem: redis\ncluster: {{servers: 3}}\nsettle: 1s\n\
+                traffic: [{{at: 0s, for: 9s, load: {{clients: 1}}}}]\n\
+                faults: [{{at: 2s, restart: s2/redis}}, {{name: late, when: {{{event}}}, pause: s1, for: 1s}}, \
+                {{at: 1s, kill: s2/sentinel, {outage}]\n"
+            );
+            let plan = plan::parse(Path::new("test.yaml"), &text)
+                .unwrap_or_else(|errors| panic!("{errors}"));
+            let mut fake = FakeBackend::new(&plan);
+            for (at, observation) in [2500, 4500].map(|ms| readiness("s2", true, ms)) {
+                fake.schedule(at, observation);
+            }
+            let actions = actions(&plan, &mut fake);
+            let expected = format!("{expected} late.1 break");
+            assert!(
+                actions.iter().any(|it| it.starts_with(&expected)),
+                "{outage}, {event}: {actions:#?}"
+            );
+        }
+    }
+}
