@@ -10,6 +10,7 @@ mod harness;
 mod support;
 
 mod bench;
+mod blocked_schedule;
 mod chat_window;
 mod client_matrix;
 mod client_names;

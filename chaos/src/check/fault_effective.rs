@@ -13,7 +13,7 @@ use paxosctl_text::count;
 use super::fault_impact::{
     hit_only_idle_links, is_port_fault, killed_only_starting, why_ineffective,
 };
-use super::{CheckBase, FaultImpact, Findings, ProbeDelays};
+use super::{CheckBase, Delays, FaultImpact, Findings};
 use crate::history::Injection;
 use crate::result::CheckResult;
 
@@ -38,15 +38,9 @@ fn missed_ports(base: &CheckBase, impact: &dyn FaultImpact, random: &str) -> Opt
     ))
 }
 
-fn why_late_after_event(base: &CheckBase, injection: &Injection) -> Option<String> {
-    let mut delays = base.circumstances.trigger_delays.iter();
-    let delay = delays.find(|it| it.fault == injection.fault && it.firing == injection.number)?;
-    Some(delay.to_string())
-}
-
 pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
     let mut findings = Findings::new(base, "faults-bit");
-    let probe_delays = ProbeDelays::new(base);
+    let delays = Delays::new(base);
     let (mut planned, mut on_idle_links) = (0, 0);
     // Per `random` block: the number of generated faults, and the reason for each that had no effect.
     let mut generated: BTreeMap<&str, (u64, Vec<String>)> = BTreeMap::new();
@@ -71,8 +65,7 @@ pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
             let problem = match injected {
                 None => Some("it never fired".to_string()),
                 Some(injection) => why_ineffective(base, injection, impact)
-                    .or_else(|| probe_delays.reordering(injection))
-                    .or_else(|| why_late_after_event(base, injection)),
+                    .or_else(|| delays.displacement(injection)),
             };
             let problem = problem.map(|problem| {
                 let label = if fault.times > 1 {

@@ -6,7 +6,7 @@ use paxosctl_judge::workloads::{self, Amount, Verdict};
 
 use super::CheckBase;
 use super::extent::{Extent, faults_between};
-use super::{ProbeDelays, starvation};
+use super::{Delays, starvation};
 use crate::check_spec::{CheckSpec, Timing};
 use crate::result::{CheckResult, InconclusiveCause, Outcome, Violation};
 
@@ -107,7 +107,7 @@ impl<'c> Findings<'c> {
         self.inner.undecided(reason);
     }
 
-    /// Whether starvation or a slow probe explains that this period exceeded its limit. If so, the check can no longer pass.
+    /// Whether starvation or a delayed step explains that this period exceeded its limit. If so, the check can no longer pass.
     pub fn excuse_delay(&mut self, period_us: (u64, u64), limit_us: u64) -> bool {
         if self.base.plan.expect.accepts(self.inner.property) {
             return false;
@@ -117,7 +117,7 @@ impl<'c> Findings<'c> {
         let is_own =
             |timing: &Timing| CheckSpec::timed_by(*timing).any(|it| it == self.inner.property);
         if let Some(timing) = [Timing::Outage, Timing::Recovery].into_iter().find(is_own)
-            && let Some(cause) = ProbeDelays::new(self.base).excuse(timing, allowed)
+            && let Some(cause) = Delays::new(self.base).excuse(timing, allowed)
         {
             self.inner.undecided(format!("{problem}, but {cause}"));
             return true;

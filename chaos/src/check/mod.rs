@@ -6,6 +6,7 @@
 mod ack_gaps;
 pub(crate) mod ack_latency;
 pub(crate) mod acked_share;
+mod delays;
 pub(crate) mod during_fault;
 mod extent;
 pub(crate) mod fault_effective;
@@ -14,7 +15,6 @@ mod findings;
 pub(crate) mod nodes_alive;
 pub(crate) mod other_ports;
 pub(crate) mod presuppositions;
-mod probe_delays;
 pub(crate) mod recovery;
 mod simulation;
 #[cfg(test)]
@@ -27,9 +27,9 @@ pub(crate) mod unavailable;
 mod verdict;
 
 pub(crate) use ack_gaps::{AckGaps, Attempts, Gap, OpenRequest};
+pub(crate) use delays::Delays;
 pub(crate) use fault_impact::{FaultImpact, packets_hit, rows as fault_rows};
 pub(crate) use findings::Findings;
-pub(crate) use probe_delays::ProbeDelays;
 pub(crate) use unavailability_windows::windows;
 pub(crate) use verdict::{STORAGE, decide_verdict, empty_result};
 

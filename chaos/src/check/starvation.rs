@@ -58,7 +58,7 @@ pub(crate) fn withdraw(check: &mut CheckResult, outcome: Outcome, reason: String
 }
 
 /// The summary of a violated limit.
-pub(super) fn missed_limit(check: &CheckResult) -> &str {
+fn missed_limit(check: &CheckResult) -> &str {
     (check.damage.as_ref()).map_or("a limit was missed", |damage| &damage.summary)
 }
 

@@ -204,6 +204,12 @@ impl Trigger {
 }
 
 impl Fault {
+    /// Whether its trigger waits for servers to become ready.
+    pub(crate) fn awaits_recovery(&self) -> bool {
+        let event = self.when.as_ref().map(|it| &it.event);
+        matches!(event, Some(TriggerEvent::Ready(_) | TriggerEvent::After(_)))
+    }
+
     /// Whether each injection waits for the trigger anew, so that `times` is only an upper bound.
     pub(crate) fn rearms(&self) -> bool {
         self.when.is_some() && self.every.is_none() && self.times > 1

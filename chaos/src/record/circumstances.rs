@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use paxosctl_text::{sanitize, time, timestamp};
+use paxosctl_text::{sanitize, timestamp};
 use serde::{Deserialize, Serialize};
 
 /// Measurements and events that qualify a run's results.
@@ -31,7 +31,7 @@ pub struct Circumstances {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub probe_delays: Vec<ProbeDelay>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub trigger_delays: Vec<TriggerDelay>,
+    pub step_delays: Vec<super::StepDelay>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removals: Vec<Removal>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -69,26 +69,6 @@ impl ProbeDelay {
 
     pub(crate) fn is_for(&self, fault: &str, firing: u32) -> bool {
         self.fault == fault && self.firing == firing
-    }
-}
-
-/// The time by which other faults' actions held up a fault that was to follow some output or an assertion.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TriggerDelay {
-    pub fault: String,
-    pub firing: u32,
-    pub delay_us: u64,
-    /// The fault whose action contributed most.
-    pub blocked_by: String,
-}
-
-impl fmt::Display for TriggerDelay {
-    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        let (delay, other) = (time(self.delay_us), sanitize(&self.blocked_by));
-        write!(
-            f,
-            "it followed its event {delay} late, because {other} was still in progress"
-        )
     }
 }
 

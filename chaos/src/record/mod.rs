@@ -7,17 +7,19 @@ mod clock_gaps;
 mod digests;
 mod lenient_json;
 mod outside;
+mod step_delay;
 
 pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
 pub use circumstances::{
     Circumstances, ClientOutage, CpuWait, CutWrite, PresumedLeader, ProbeDelay, Recreation,
-    Removal, RoleLeader, ShutdownCrash, SidecarState, ThreadHold, TriggerDelay,
+    Removal, RoleLeader, ShutdownCrash, SidecarState, ThreadHold,
 };
 pub use clock_gaps::ClockGaps;
 pub(crate) use digests::NO_REPLICA;
 pub use digests::{Digests, ShardDigests};
 pub use outside::{Fate, OutsideData};
+pub use step_delay::{PlanStep, StepDelay};
 
 /// A fact with the time at which it was observed.
 #[derive(Debug, Clone, PartialEq, Eq)]

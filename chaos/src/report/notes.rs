@@ -27,6 +27,7 @@ pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
         error,
         events(result),
         uncompared_replicas(result),
+        changed_timing(result),
     ];
     let simulation = result
         .simulation
@@ -64,6 +65,13 @@ fn uncompared_replicas(result: &RunResult) -> Option<String> {
         "note: the replicas' states were not compared; that needs `digest` in the description"
             .to_owned()
     })
+}
+
+/// An inconclusive run gives a delay that matters as its reason.
+fn changed_timing(result: &RunResult) -> Option<String> {
+    let delay = result.longest_delay.as_ref()?;
+    (result.verdict != Verdict::Inconclusive)
+        .then(|| format!("note: the planned timing was not tested: {delay}"))
 }
 
 /// The named events that a passing run reached, if there are any.

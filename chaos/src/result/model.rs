@@ -117,6 +117,10 @@ pub struct RunResult {
     /// The seed and the reason of each inconclusive run that this one replaced under `--regression`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced_runs: Vec<String>,
+    /// Describes the longest time by which other steps or probes delayed a planned fault, if that is notable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub longest_delay: Option<String>,
 }
 
 /// The servers of one role or shard.
@@ -487,6 +491,7 @@ impl RunResult {
             key_events: Vec::new(),
             explanation: None,
             replaced_runs: Vec::new(),
+            longest_delay: None,
             write_stall: None,
             events: BTreeMap::new(),
         }

@@ -8,38 +8,42 @@
 //! The loop is the same for real processes and for the simulation, and uses only the backend's clock.
 
 mod assertion_matches;
+mod blockages;
 mod convergence;
 mod crashes;
 mod digests;
 mod faults;
 mod final_polls;
 mod final_reads;
+mod late_arming;
 mod leader_doubt;
 mod progress;
 mod record;
 mod state_tracker;
+mod tasks;
 mod time_limit;
 mod traffic;
 mod trigger_state;
 mod triggers;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::history::{self, FaultStep, Line, Phase, RunHeader, micros};
+use crate::history::{self, Line, Phase, RunHeader, micros};
 use crate::plan::Plan;
 pub use crate::plan::shell_quote;
 use crate::record::{Circumstances, Digests};
 use crate::result::RunResult;
 use crate::schedule;
 use crate::under_test::{Backend, BackendError, ExecutionMode, Observation, Op};
+use blockages::Blockages;
 use convergence::Convergence;
 use crashes::Crashes;
 pub use faults::rules;
 use faults::{ActiveFaults, InjectionId, OperatorState};
 pub use progress::Progress;
-use record::leader_hint_time;
+use record::{leader_hint_time, trigger_event_time};
 pub use state_tracker::StateTracker;
+use tasks::{Task, TaskQueue};
 pub use time_limit::TimeLimit;
 use trigger_state::Triggers;
 
@@ -51,9 +55,6 @@ const SHORT_TICK: Duration = Duration::from_millis(5);
 
 /// Maximum time that an injection waits for its selector to resolve, such as for a leader election.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Interval between attempts of a waiting injection.
-const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Time for which replicas must stay caught up to count as converged.
 pub const QUIET_PERIOD: Duration = Duration::from_millis(200);
@@ -106,6 +107,8 @@ pub fn run(
         crashes: Crashes::default(),
         round: Vec::new(),
         acted_at: None,
+        polled_at: Duration::ZERO,
+        blockages: Blockages::default(),
         fault_delay: Duration::ZERO,
         backend,
         sink,
@@ -178,6 +181,9 @@ struct Run<'a> {
     round: Vec<Line>,
     /// Time at which the last fault action completed.
     acted_at: Option<Duration>,
+    /// Time at which the last poll ended.
+    polled_at: Duration,
+    blockages: Blockages,
     /// The longest time by which an injection missed its planned time.
     fault_delay: Duration,
     /// Empty buffer, reused between polls.
@@ -187,18 +193,6 @@ struct Run<'a> {
     progress: &'a mut dyn FnMut(Progress),
     stop: &'a dyn Fn() -> bool,
 }
-
-/// A scheduled task. At equal times traffic runs first, then heals, then injections.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Task {
-    /// Index in the plan's traffic.
-    Traffic(usize),
-    Heal(InjectionId),
-    Inject(InjectionId),
-}
-
-/// Tasks by due time, each with the time for which it was originally planned.
-type TaskQueue = BTreeMap<(Duration, Task), Duration>;
 
 impl Run<'_> {
     fn run_phases(&mut self) -> Result<(), RunAbort> {
@@ -247,7 +241,7 @@ impl Run<'_> {
         (circumstances.cpu_waits).retain(|sample| sample.share() >= MIN_STORED_SHARE);
         circumstances.presumed_leaders = std::mem::take(&mut self.faults.presumed_leaders);
         circumstances.probe_delays = std::mem::take(&mut self.faults.probe_delays);
-        circumstances.trigger_delays = std::mem::take(&mut self.faults.trigger_delays);
+        circumstances.step_delays = std::mem::take(&mut self.blockages.delays);
         circumstances.fault_delay_us =
             (is_measured && self.fault_delay >= MIN_STORED_DELAY).then(|| micros(self.fault_delay));
         circumstances
@@ -272,129 +266,6 @@ impl Run<'_> {
         self.final_reads(limit)?;
         self.digests = self.compare_digests(limit)?;
         self.final_polls(limit)
-    }
-
-    fn traffic_and_faults(&mut self) -> Result<(), RunAbort> {
-        let timeline = schedule::timeline(self.plan);
-        let traffic = self.plan.traffic.iter().enumerate();
-        let mut queue: TaskQueue = traffic
-            .map(|(index, traffic)| ((traffic.at, Task::Traffic(index)), traffic.at))
-            .collect();
-        for step in &timeline.steps {
-            // A heal is scheduled once its fault has been injected.
-            if step.step == FaultStep::Break {
-                let injection = InjectionId {
-                    fault: step.fault,
-                    number: step.firing,
-                };
-                queue.insert((step.at, Task::Inject(injection)), step.at);
-            }
-        }
-        self.await_triggers();
-        self.phase(Phase::Run, timeline.ends_at);
-        // Collect the observations from cluster startup: the leader, and where clients joined.
-        let now = self.backend.now();
-        self.poll(now, false)?;
-        loop {
-            let now = self.backend.now();
-            if self.plan.faults_until.is_some_and(|end| now >= end) {
-                self.cancel_injections(&mut queue);
-            }
-            self.enqueue_triggered(&mut queue, timeline.ends_at);
-            let due = queue.first_key_value().map(|((at, _), _)| *at);
-            match due {
-                Some(at) if at <= now => {
-                    if let Some(((_, task), planned)) = queue.pop_first() {
-                        self.run_task(task, planned, &mut queue)?;
-                    }
-                }
-                None if now >= timeline.ends_at => {
-                    self.abandon_untriggered();
-                    return Ok(());
-                }
-                _ => {
-                    let until = due.unwrap_or(timeline.ends_at);
-                    match self.backend.world() {
-                        // Polling is part of the execution, so it must not depend on the triggers that are yet to fire.
-                        ExecutionMode::Deterministic => {
-                            self.poll(until.min(now + SHORT_TICK), false)?
-                        }
-                        _ => self.poll(until, self.waiting.is_empty())?,
-                    }
-                }
-            }
-            if (self.stop)() {
-                return Err(RunAbort::Stopped);
-            }
-        }
-    }
-
-    fn run_task(
-        &mut self,
-        task: Task,
-        planned: Duration,
-        queue: &mut TaskQueue,
-    ) -> Result<(), RunAbort> {
-        match task {
-            Task::Traffic(index) => {
-                self.submit(index, planned, queue);
-                return Ok(());
-            }
-            Task::Heal(injection) => {
-                self.with_traffic(queue, None, |run| run.heal(injection));
-                self.finish_injection(injection);
-            }
-            Task::Inject(injection) => {
-                let now = self.backend.now();
-                // A fault lasts as long as planned, however late it is injected.
-                let fault = &self.plan.faults[injection.fault];
-                let early_end = self
-                    .plan
-                    .faults_until
-                    .filter(|_| fault.lasts.is_some() || !fault.spec.effect().is_instantaneous());
-                let heals_at = fault
-                    .lasts
-                    .map(|lasts| now + lasts)
-                    .into_iter()
-                    .chain(early_end)
-                    .min();
-                let fire = |run: &mut Self| run.inject(injection, now.saturating_sub(planned));
-                self.before_injection(injection);
-                let fired = self.with_traffic(queue, heals_at, fire);
-                self.after_injection(injection, fired, now + self.faults.probe_time);
-                self.note_probe_delay(injection, planned, now, queue);
-                let Some(fired) = fired else {
-                    // The tasks that a probe has held up come first.
-                    let retry_at = now + self.faults.probe_time + RETRY_INTERVAL;
-                    queue.insert((retry_at, Task::Inject(injection)), planned);
-                    return Ok(());
-                };
-                if fired {
-                    self.fault_delay = self.fault_delay.max(now.saturating_sub(planned));
-                }
-                if let (true, Some(at)) = (fired, heals_at) {
-                    let at = at + self.faults.probe_time;
-                    queue.insert((at, Task::Heal(injection)), at);
-                }
-                if fired && heals_at.is_none() && fault.spec.effect().is_instantaneous() {
-                    self.finish_injection(injection);
-                }
-            }
-        }
-        self.check_target()
-    }
-
-    /// Notes that an injection needs no more healing. The last injection finishes its fault.
-    fn finish_injection(&mut self, injection: InjectionId) {
-        if self.operations.defers_finish(injection) {
-            return;
-        }
-        let fault = &self.plan.faults[injection.fault];
-        if injection.number == fault.times {
-            self.triggers.mark_finished(&fault.id);
-        } else if fault.rearms() {
-            self.rearm(injection);
-        }
     }
 
     /// Waits until all pending requests have completed.
@@ -508,6 +379,7 @@ impl Run<'_> {
         self.advance_actions();
         let (sent, acked, open) = self.tracker.counts();
         let at = self.backend.now();
+        self.polled_at = at;
         (self.progress)(Progress::Counts {
             at,
             said: sent,
@@ -532,22 +404,24 @@ impl Run<'_> {
             false => self.backend.poll_into(until, &mut observed),
         }
         for observation in observed.drain(..) {
-            let is_premature = matches!(&observation, Observation::Readiness(it) if it.is_ready && self.has_pending_restart(&it.server));
-            if !is_premature {
-                self.triggers.observe(&observation);
-            }
+            self.triggers.observe(&observation);
             let acked = self.tracker.counts().1;
             let hint_us = leader_hint_time(&observation);
             let before = hint_us.and(self.tracker.leader()).map(str::to_owned);
             self.tracker.observe(&observation);
-            self.triggers
-                .discount_early_acks(&observation, self.tracker.counts().1 - acked);
+            let acks = self.tracker.counts().1 - acked;
             let new = self
                 .tracker
                 .leader()
                 .filter(|it| before.as_deref() != Some(it));
             if let Some((at_us, new)) = hint_us.zip(new) {
                 self.record_leader(new.to_owned(), at_us);
+            }
+            if let Some(at_us) =
+                trigger_event_time(&observation).filter(|_| !self.waiting.is_empty())
+            {
+                self.triggers.discount_early_acks(at_us, acks);
+                self.date_matches(Duration::from_micros(at_us));
             }
             self.record_observation(observation);
         }

@@ -105,3 +105,14 @@ pub(super) fn leader_hint_time(observation: &Observation) -> Option<u64> {
         _ => None,
     }
 }
+
+/// Time of the observation, if it may be an acknowledgement, a leader change or a recovery.
+pub(super) fn trigger_event_time(observation: &Observation) -> Option<u64> {
+    match observation {
+        Observation::Return(response) => Some(response.at_us),
+        Observation::Node { event, .. } => Some(event.at_us),
+        Observation::Leader { at_us, .. } => Some(*at_us),
+        Observation::Readiness(readiness) => Some(readiness.at_us),
+        _ => None,
+    }
+}

@@ -18,6 +18,7 @@ impl Run<'_> {
             queue.insert((soon, Task::Traffic(index)), planned);
             return;
         }
+        self.note_traffic_delay(index, self.backend.now());
         let op = op(self.plan, self.seed, index);
         self.tracker.submitted(&op);
         self.backend.submit(op);
@@ -42,12 +43,22 @@ impl Run<'_> {
             _ => None,
         });
         self.backend.begin_meanwhile(&mut due);
+        let begun = self.backend.now();
         let done = act(self);
         for due in self.backend.end_meanwhile() {
+            self.note_traffic_delay(due.index, begun);
             self.tracker.submitted(&due.op);
             queue.remove(&(due.at, Task::Traffic(due.index)));
         }
         done
+    }
+
+    fn note_traffic_delay(&mut self, index: usize, begun: Duration) {
+        let traffic = &self.plan.traffic[index];
+        // An operation that follows another has no time of its own.
+        if !matches!(traffic.what, TrafficAction::Do { follows: true, .. }) {
+            self.note_delay(Task::Traffic(index), traffic.at, begun);
+        }
     }
 }
 

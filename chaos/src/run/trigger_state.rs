@@ -45,7 +45,7 @@ pub(super) struct TriggerState {
     pub server: Option<String>,
     /// The presumed leader on which its last match rests.
     pub presumed_leader: Option<String>,
-    /// The time of the output or assertion that last fired it.
+    /// The time of the event that has fired it since its last arming.
     pub event_at: Option<Duration>,
 }
 
@@ -87,6 +87,8 @@ impl Triggers {
                         .insert(server_of(node).to_owned(), line.at_us);
                     if starts_ready {
                         self.unready.remove(node);
+                    } else {
+                        self.mark_unready(node);
                     }
                 }
                 _ => {}
@@ -152,13 +154,8 @@ impl Triggers {
         baselines.filter(move |it| it.armed_at > Duration::from_micros(at_us))
     }
 
-    /// Keeps the `acks` that an observation reports from counting for the triggers that were armed later.
-    pub fn discount_early_acks(&mut self, observation: &Observation, acks: u64) {
-        let at_us = match observation {
-            Observation::Return(response) => response.at_us,
-            Observation::Node { event, .. } => event.at_us,
-            _ => return,
-        };
+    /// Keeps acknowledgements from counting for the triggers that were armed after them.
+    pub fn discount_early_acks(&mut self, at_us: u64, acks: u64) {
         self.armed_after(at_us).for_each(|it| it.acked += acks);
     }
 
@@ -190,6 +187,12 @@ impl Triggers {
     /// Records that a fault's last injection was healed or needs no healing.
     pub fn mark_finished(&mut self, fault: &str) {
         self.finished.insert(fault.to_owned());
+    }
+
+    pub fn has_affected(&self, fault: &str, server: &str) -> bool {
+        self.affected
+            .get(fault)
+            .is_some_and(|it| it.contains(server))
     }
 
     pub fn is_finished(&self, fault: &str) -> bool {

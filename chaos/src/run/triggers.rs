@@ -62,10 +62,15 @@ impl Run<'_> {
         for index in std::mem::take(&mut self.waiting) {
             let fault = &self.plan.faults[index];
             let first = self.triggers.states[&index].number;
+            let next = InjectionId {
+                fault: index,
+                number: first,
+            };
             if let Some(due) = self.arming_time(index, now) {
-                if self.omit_if_armed_too_late(index, due) {
+                if self.omit_if_output_missed(next, due) {
                     continue;
                 }
+                self.note_arming_delay(next, due);
                 self.arm(index, due);
             }
             // Faults that rearm could otherwise keep each other going long after the traffic.
@@ -85,13 +90,18 @@ impl Run<'_> {
                 continue;
             }
             self.record_match(index);
+            // `and` counts from the event, even if a long task kept the run loop from noticing it.
+            let was_blocked = |at: &Duration| {
+                !fault.is_stall() && self.blockages.wait_since(Task::Inject(next), *at).is_some()
+            };
+            let event_at = self.triggers.states[&index].event_at.filter(was_blocked);
             let last = if fault.rearms() { first } else { fault.times };
             for number in first..=last {
                 let injection = InjectionId {
                     fault: index,
                     number,
                 };
-                let at = now + fault.at + fault.every.unwrap_or_default() * (number - 1);
+                let at = event_at.unwrap_or(now) + fault.injection_time(number);
                 queue.insert((at, Task::Inject(injection)), at);
             }
         }
@@ -119,7 +129,8 @@ impl Run<'_> {
         let reached = state.baseline.as_ref().and_then(|it| it.assertions.first());
         let event_at = reached
             .map(|it| it.at)
-            .or_else(|| self.backend.watch_printed_at(index));
+            .or(state.event_at)
+            .or_else(|| self.backend.watch_fired_at(index));
         (self.triggers.states.entry(index)).and_modify(|state| {
             state.presumed_leader = presumed_leader.map(str::to_owned);
             state.event_at = event_at;
@@ -146,6 +157,7 @@ impl Run<'_> {
         let Some(state) = triggers.states.get_mut(&index) else {
             return;
         };
+        state.event_at = None;
         state.baseline = Some(Baseline {
             armed_at,
             acked: self.tracker.counts().1,
@@ -182,15 +194,39 @@ impl Run<'_> {
                 (self.triggers.states.entry(index)).and_modify(|state| state.server = server);
                 has_fired
             }
-            TriggerEvent::Acked(count) => self.tracker.counts().1 >= since.acked + count,
-            TriggerEvent::LeaderChanged(count) => {
-                self.triggers.leader_changes >= since.leader_changes + count
-            }
-            TriggerEvent::Ready(server) => self.triggers.have_recovered(*server, since),
-            TriggerEvent::After(fault) => self.triggers.has_recovered_from(fault),
             TriggerEvent::Prints { server, text } => {
                 self.backend.has_printed(&server.to_string(), text)
-                    || self.backend.watch_printed_at(index).is_some()
+                    || self.backend.watch_fired_at(index).is_some()
+            }
+            _ => self.is_condition_met(index),
+        }
+    }
+
+    /// Whether an armed trigger on the state of the cluster matches.
+    fn is_condition_met(&self, index: usize) -> bool {
+        let state = &self.triggers.states[&index];
+        let has_occurred =
+            state
+                .baseline
+                .as_ref()
+                .is_some_and(|since| match &state.trigger.event {
+                    TriggerEvent::Acked(count) => self.tracker.counts().1 >= since.acked + count,
+                    TriggerEvent::LeaderChanged(count) => {
+                        self.triggers.leader_changes >= since.leader_changes + count
+                    }
+                    TriggerEvent::Ready(server) => self.triggers.have_recovered(*server, since),
+                    TriggerEvent::After(fault) => self.triggers.has_recovered_from(fault),
+                    TriggerEvent::Match(_) | TriggerEvent::Prints { .. } => false,
+                });
+        has_occurred && self.awaited_process(&self.plan.faults[index]).is_none()
+    }
+
+    /// Gives the time of the event that was just processed to the triggers whose condition it has met.
+    pub(super) fn date_matches(&mut self, at: Duration) {
+        for index in &self.waiting {
+            let state = &self.triggers.states[index];
+            if state.event_at.is_none() && self.is_condition_met(*index) {
+                (self.triggers.states.entry(*index)).and_modify(|state| state.event_at = Some(at));
             }
         }
     }
@@ -205,10 +241,13 @@ impl Run<'_> {
         state.presumed_leader.clone()
     }
 
-    /// The time of the output or assertion that this injection follows. Repetitions with `every` follow none.
-    pub(super) fn unheld_event_time(&self, injection: InjectionId) -> Option<Duration> {
-        let state = self.triggers.states.get(&injection.fault)?;
-        state.event_at.filter(|_| injection.number == state.number)
+    /// The time at which an injection was due. It precedes the `planned` time if the run loop noticed the trigger's event late.
+    pub(super) fn due_time(&self, injection: InjectionId, planned: Duration) -> Duration {
+        let state = self.triggers.states.get(&injection.fault);
+        let offset = self.plan.faults[injection.fault].injection_time(injection.number);
+        state
+            .and_then(|it| it.event_at)
+            .map_or(planned, |it| it + offset)
     }
 
     /// Releases a held file operation if the fault needs the server to run.
@@ -300,7 +339,9 @@ impl Run<'_> {
             TriggerEvent::Prints { server, text } => {
                 self.backend.why_not_printed(&server.to_string(), text)
             }
-            TriggerEvent::Ready(_) | TriggerEvent::After(_) => None,
+            TriggerEvent::Ready(_) | TriggerEvent::After(_) => self
+                .awaited_process(&self.plan.faults[index])
+                .map(|it| format!("{it} was down, and due to restart")),
             TriggerEvent::Match(_) => self.backend.why_watch_not_fired(index),
         };
         let hint = hint.map_or_else(String::new, |hint| format!(" ({hint})"));

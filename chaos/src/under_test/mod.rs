@@ -91,6 +91,11 @@ pub trait Backend {
         self.poll_into(until, observed);
     }
 
+    /// Whether such an observation may be waiting for the next poll.
+    fn may_have_observed(&self, _is_wanted: fn(&Observation) -> bool) -> bool {
+        true
+    }
+
     /// The most advanced server by the system's own measure. Queried when a fault with the `ahead()` selector is
     /// injected.
     fn ahead(&mut self) -> Option<String> {
@@ -129,8 +134,8 @@ pub trait Backend {
         None
     }
 
-    /// The time of the output that has fired an armed trigger.
-    fn watch_printed_at(&self, _id: usize) -> Option<Duration> {
+    /// The time of the event that has fired an armed trigger.
+    fn watch_fired_at(&self, _id: usize) -> Option<Duration> {
         None
     }
 
@@ -162,14 +167,14 @@ pub trait Backend {
         None
     }
 
-    /// The time at which a leader was known again after the latest wait for evidence about this restarted server. It lies in the
-    /// future while none is known.
+    /// The end of the latest period without a known leader that began with a rejected vote for this restarted server. While the
+    /// period lasts, the result is a future time.
     fn leader_doubted_until(&self, _server: &str) -> Option<Duration> {
         None
     }
 
-    /// The end of the latest disagreement between two runs of the leader probe, which lies in the future while it lasts. With a
-    /// `query`, returns `None` unless that probe answers the query.
+    /// The end of the latest disagreement between two runs of the leader probe. While the disagreement lasts, the result is a
+    /// future time. Returns `None` if another probe answers the `query`.
     fn leader_disputed_until(&self, _query: Option<&ServerQuery>) -> Option<Duration> {
         None
     }

@@ -1,5 +1,7 @@
 //! The part of a backend that runs a description's commands in the background and changes the membership.
 
+use std::time::Duration;
+
 use crate::system::Rejoin;
 
 /// Identifies one execution of a command.
@@ -25,6 +27,11 @@ pub trait OperatorBackend {
 
     /// Takes the result of a command that has ended. Every command ends, at the latest by a timeout.
     fn take_result(&mut self, command: CommandId) -> Option<CommandResult>;
+
+    /// The time at which a command ended, until its result is taken.
+    fn ended_at(&self, _command: CommandId) -> Option<Duration> {
+        None
+    }
 
     /// Kills a command, and discards its result.
     fn cancel(&mut self, command: CommandId);

@@ -133,6 +133,7 @@ impl Convert for RunResult {
             key_events: Vec::new(),
             explanation: None,
             replaced_runs: Vec::new(),
+            longest_delay: None,
             write_stall: None,
             events: Default::default(),
         };
@@ -173,6 +174,7 @@ impl Convert for RunResult {
             key_events: _,
             explanation: _,
             replaced_runs: _,
+            longest_delay: _,
             write_stall: _,
             events: _,
         } = value;

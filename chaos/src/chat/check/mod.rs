@@ -149,13 +149,17 @@ pub fn check_timed(context: &ChatContext, took: &mut dyn FnMut(&str, Duration)) 
         unreachable!("the rows are the first part");
     };
     let mut result = *rows;
+    let delays = check::Delays::new(context);
+    delays.annotate(&mut result.faults);
+    result.longest_delay = delays.longest();
     for (done, check_took) in parts {
-        let TaskResult::Checks(results) = done else {
+        let TaskResult::Checks(mut results) = done else {
             unreachable!("only the first part makes rows");
         };
         if let Some(first) = results.first() {
             took(&first.property, check_took);
         }
+        delays.withdraw_violations(&mut results);
         result.extend(results);
     }
     took("the report's rows", rows_took);

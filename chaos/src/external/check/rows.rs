@@ -211,25 +211,14 @@ pub(super) fn errors(context: &Context) -> Vec<ErrorRow> {
     .collect()
 }
 
-/// Adds to each injection's effect the presumed leader on which it rests, and its delay after its trigger's event.
-pub(super) fn add_caveats(context: &Context, rows: &mut [FaultRow]) {
-    let mut add = |fault: &str, firing: u32, caveat: String| {
-        if let Some(row) = rows
-            .iter_mut()
-            .find(|it| it.fault == fault && it.firing == firing)
-        {
-            row.effect += &format!("; {caveat}");
+/// Adds to each injection's effect the presumed leader on which it rests.
+pub(super) fn add_presumed_leaders(context: &Context, rows: &mut [FaultRow]) {
+    for presumed in &context.history.circumstances.presumed_leaders {
+        let is_own =
+            |it: &&mut FaultRow| it.fault == presumed.fault && it.firing == presumed.firing;
+        if let Some(row) = rows.iter_mut().find(is_own) {
+            let server = sanitize(&presumed.server);
+            row.effect += &format!("; {server} was presumed to lead after its restart");
         }
-    };
-    let circumstances = &context.history.circumstances;
-    for presumed in &circumstances.presumed_leaders {
-        let caveat = format!(
-            "{} was presumed to lead after its restart",
-            sanitize(&presumed.server)
-        );
-        add(&presumed.fault, presumed.firing, caveat);
-    }
-    for delay in &circumstances.trigger_delays {
-        add(&delay.fault, delay.firing, delay.to_string());
     }
 }

@@ -23,6 +23,7 @@ mod roles;
 mod script;
 mod simulation;
 mod starvation;
+mod step_delays;
 mod store;
 mod transactions;
 mod watch;

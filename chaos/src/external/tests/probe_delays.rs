@@ -71,7 +71,7 @@ fn begin_traffic(run: &mut SyntheticRun, at_ms: u64) {
     plan_load(run, at_ms..9_000);
 }
 
-fn plan_load(run: &mut SyntheticRun, ms: Range<u64>) {
+pub(super) fn plan_load(run: &mut SyntheticRun, ms: Range<u64>) {
     let text = format!(
         "version: 1\ncluster: {{servers: 3}}\ntraffic: [{{at: {}ms, for: {}ms, load: {{clients: 1}}}}]",
         ms.start,
@@ -172,28 +172,6 @@ fn a_fault_that_was_to_follow_a_load_at_once_is_in_doubt() {
             Some(expected),
             "{end_ms}"
         );
-    }
-}
-
-#[test]
-fn a_delayed_long_action_shifts_the_fault_that_waits_for_it() {
-    for (begun_ms, traffic_ms, expected) in [
-        (1_401, 1_350, Outcome::Inconclusive),
-        (1_401, 1_300, Outcome::Holds),
-        // This fault runs beside the action.
-        (1_360, 1_350, Outcome::Holds),
-    ] {
-        let mut run = random_probe(traffic_ms);
-        for line in &mut run.lines {
-            if let Line::Action(action) = line
-                && action.at_us == 1_200_000
-            {
-                action.done_us = 1_400_000;
-            }
-        }
-        pause(&mut run, 1_300, 10, begun_ms..begun_ms + 10);
-        let outcome = outcome(&run.check(), "faults-bit");
-        assert_eq!(outcome, Some(expected), "{begun_ms} {traffic_ms}");
     }
 }
 

@@ -54,14 +54,10 @@ impl Holds {
         self.0.keys().any(|node| server_of(node) == server)
     }
 
-    /// The single processes of this server that are down, each with the firings that hold it.
-    pub fn down_processes(
-        &self,
-        server: &str,
-    ) -> impl Iterator<Item = (&String, &BTreeSet<InjectionId>)> {
-        self.0.iter().filter_map(move |(node, (hold, injections))| {
-            let is_process = node != server && server_of(node) == server;
-            (is_process && *hold == Hold::Down).then_some((node, injections))
+    /// The single processes that are down, each with the firings that hold it.
+    pub fn down_processes(&self) -> impl Iterator<Item = (&String, &BTreeSet<InjectionId>)> {
+        self.0.iter().filter_map(|(node, (hold, injections))| {
+            (server_of(node) != node && *hold == Hold::Down).then_some((node, injections))
         })
     }
 

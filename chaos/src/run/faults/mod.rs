@@ -13,7 +13,6 @@ mod removals;
 mod rules;
 mod stalls;
 mod target;
-mod trigger_delays;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,9 +27,9 @@ pub use rules::rules;
 use rules::target_names;
 
 use super::{Progress, RESOLVE_TIMEOUT, Run, RunAbort};
-use crate::fault::{FaultEffect, FaultSpec};
+use crate::fault::FaultEffect;
 use crate::history::{ActionLine, FaultStep, HEAL, Line, Phase, micros};
-use crate::record::{PresumedLeader, ProbeDelay, TriggerDelay};
+use crate::record::{PresumedLeader, ProbeDelay};
 use crate::schedule::{ResolveError, ResolvedTarget};
 use crate::under_test::{Action, NodeChange};
 
@@ -59,9 +58,6 @@ pub(super) struct ActiveFaults {
     probe_chain: Option<probe_delays::ProbeChain>,
     pub presumed_leaders: Vec<PresumedLeader>,
     pub probe_delays: Vec<ProbeDelay>,
-    /// In time order.
-    actions: Vec<trigger_delays::ActionPeriod>,
-    pub trigger_delays: Vec<TriggerDelay>,
 }
 
 impl ActiveFaults {
@@ -103,11 +99,10 @@ impl Run<'_> {
             Ok(resolved) => resolved,
             Err(_) if late < RESOLVE_TIMEOUT => return None,
             Err(reason) => {
-                self.record_unresolved(&cause, &fault.spec, &reason);
+                self.omit(injection, &reason);
                 return Some(false);
             }
         };
-        self.note_trigger_delay(injection, asked_at);
         let nodes = match resolved {
             ResolvedTarget::Nodes(nodes) => nodes,
             resolved => {
@@ -297,19 +292,13 @@ impl Run<'_> {
 
     /// Executes and records any action, including rule updates. `resolved` is what the fault's selector resolved to.
     fn act_on(&mut self, cause: &ActionOrigin, resolved: Vec<String>, action: Action) {
-        let begun = self.backend.now();
-        let at_us = micros(begun);
+        let at_us = micros(self.backend.now());
         let (changes, error) = self.execute(&action);
         if matches!(action, Action::Machine { .. }) && changes.is_empty() && error.is_none() {
             // These rules were already in force: the backend tracks which rules are spent.
             return;
         }
-        let ended = self.backend.now();
-        self.acted_at = Some(ended);
-        self.faults.actions.push(trigger_delays::ActionPeriod {
-            fault: cause.fault.clone(),
-            period: begun..ended,
-        });
+        self.acted_at = Some(self.backend.now());
         self.record(self.line(cause, at_us, resolved, action, (changes, error)));
     }
 
@@ -397,13 +386,8 @@ impl Run<'_> {
     /// Records that a fault is not injected.
     pub(super) fn omit(&mut self, injection: InjectionId, reason: &ResolveError) {
         let cause = self.cause(injection, FaultStep::Break);
-        self.record_unresolved(&cause, &self.plan.faults[injection.fault].spec, reason);
-    }
-
-    /// Records an injection whose selector did not resolve.
-    fn record_unresolved(&mut self, cause: &ActionOrigin, spec: &FaultSpec, reason: &ResolveError) {
         let nodes = Vec::new();
-        let action = match spec.effect() {
+        let action = match self.plan.faults[injection.fault].spec.effect() {
             FaultEffect::Kill => Action::Kill { nodes },
             FaultEffect::Stop | FaultEffect::Restart => Action::Stop { nodes },
             FaultEffect::Upgrade(program) => Action::Upgrade { nodes, program },
@@ -419,7 +403,7 @@ impl Run<'_> {
             FaultEffect::Step(step) => Action::Step { nodes, step },
         };
         let outcome = (Vec::new(), Some(reason.to_string()));
-        self.record_noop(cause, Vec::new(), action, outcome);
+        self.record_noop(&cause, Vec::new(), action, outcome);
     }
 
     fn record(&mut self, line: ActionLine) {

@@ -9,7 +9,7 @@ use super::removals::Absence;
 use super::{ActionOrigin, InjectionId, Run};
 use crate::history::{FaultStep, Line, micros};
 use crate::record::Removal;
-use crate::run::{Progress, RunAbort, TimeLimit};
+use crate::run::{Progress, RunAbort, Task, TimeLimit};
 use crate::system::{Membership, Operator};
 use crate::under_test::{Action, CommandId, CommandResult, NodeChange, OperatorBackend};
 
@@ -121,14 +121,29 @@ impl<'a> Run<'a> {
         if !self.operations.is_busy() {
             return;
         }
+        let mut ended_at = self.backend.now();
         for mut job in std::mem::take(&mut self.operations.jobs) {
+            let exited_at = match job.attempt {
+                Attempt::Running(command) => self.operator_backend().ended_at(command),
+                Attempt::Due(_) => None,
+            };
             match self.poll_job(&mut job) {
-                Some(result) => self.end_job(&job, result),
+                Some(result) => {
+                    ended_at = exited_at.map_or(ended_at, |it| it.min(ended_at));
+                    self.end_job(&job, result);
+                }
                 None => self.operations.jobs.push(job),
             }
         }
+        let adder = self.operations.absences.iter().find_map(Absence::adder);
+        let begun = self.backend.now();
         self.advance_absences();
+        if let Some(adder) = adder {
+            self.blockages
+                .record(Task::Heal(adder), begun..self.backend.now());
+        }
         self.finish_deferred();
+        self.date_matches(ended_at);
     }
 
     pub(super) fn finish_deferred(&mut self) {

@@ -1,34 +1,67 @@
 //! Finds the processes that are down and due to restart. Their server has not recovered, even if its readiness probe passes.
 //!
-//! A process that the plan leaves down is not awaited, because `after` and `ready` would then never fire.
+//! A trigger does not await a process that the plan leaves down, nor a restart that may itself wait for the trigger.
 
 use super::InjectionId;
 use crate::fault::{FaultEffect, NodeSelector};
 use crate::name::server_of;
-use crate::plan::{Fault, Trigger, TriggerEvent};
+use crate::plan::{Fault, TriggerEvent};
 use crate::run::Run;
 
 impl Run<'_> {
-    pub(in crate::run) fn has_pending_restart(&self, server: &str) -> bool {
-        let faults = &self.plan.faults;
-        let is_timed = |it: &InjectionId| faults[it.fault].lasts.is_some();
-        let mut processes = self.faults.holds.down_processes(server);
-        processes.any(|(process, holders)| {
-            holders.iter().all(is_timed) || faults.iter().any(|it| self.will_restart(it, process))
+    /// A process for whose restart the fault's `ready` or `after` trigger must wait.
+    pub(in crate::run) fn awaited_process(&self, fault: &Fault) -> Option<&String> {
+        let is_watched = |server: &str| match fault.when.as_ref().map(|it| &it.event) {
+            Some(TriggerEvent::Ready(watched)) => watched.is_none_or(|it| it.to_string() == server),
+            Some(TriggerEvent::After(earlier)) => self.triggers.has_affected(earlier, server),
+            _ => false,
+        };
+        let is_timed = |it: &InjectionId| self.plan.faults[it.fault].lasts.is_some();
+        let mut processes = self.faults.holds.down_processes();
+        let awaited = processes.find(|(process, holders)| {
+            is_watched(server_of(process))
+                && (holders.iter().all(is_timed)
+                    || self
+                        .restarts_of(process)
+                        .any(|it| self.may_await(fault, it)))
+        });
+        awaited.map(|(process, _)| process)
+    }
+
+    /// The faults that are yet to restart this process.
+    fn restarts_of(&self, process: &str) -> impl Iterator<Item = &Fault> {
+        self.plan.faults.iter().filter(move |fault| {
+            matches!(
+                fault.spec.effect(),
+                FaultEffect::Restart | FaultEffect::Upgrade(_)
+            ) && fault.spec.nodes().is_some_and(|it| includes(it, process))
+                && !self.triggers.is_finished(&fault.id)
         })
     }
 
-    fn will_restart(&self, fault: &Fault, process: &str) -> bool {
-        // Such a restart may itself wait for the server's recovery.
-        let may_depend = |trigger: &Trigger| {
-            trigger.awaited_fault().is_some() || matches!(trigger.event, TriggerEvent::Ready(_))
-        };
-        matches!(
-            fault.spec.effect(),
-            FaultEffect::Restart | FaultEffect::Upgrade(_)
-        ) && fault.spec.nodes().is_some_and(|it| includes(it, process))
-            && !fault.when.as_ref().is_some_and(may_depend)
-            && !self.triggers.is_finished(&fault.id)
+    /// Whether a fault can wait for a restart without a deadlock. A fault that leads to some pending restart waits only for the
+    /// restarts that wait for no recovery.
+    fn may_await(&self, fault: &Fault, restart: &Fault) -> bool {
+        let pending = self
+            .faults
+            .holds
+            .down_processes()
+            .flat_map(|(it, _)| self.restarts_of(it));
+        let leads_to_restart = pending
+            .flat_map(|it| self.prerequisites(it))
+            .any(|it| it.id == fault.id);
+        !leads_to_restart || !self.prerequisites(restart).any(Fault::awaits_recovery)
+    }
+
+    /// The fault, and the unfinished faults that it waits for. A trigger can refer only to an earlier fault.
+    fn prerequisites<'f>(&'f self, fault: &'f Fault) -> impl Iterator<Item = &'f Fault> {
+        std::iter::successors(Some(fault), |fault| {
+            let id = fault.when.as_ref()?.awaited_fault()?;
+            self.plan
+                .faults
+                .iter()
+                .find(|it| it.id == *id && !self.triggers.is_finished(id))
+        })
     }
 }
 

@@ -1,4 +1,4 @@
-//! Records how the probes for faults' targets have delayed the schedule. `check::probe_delays` draws the consequences.
+//! Records how the probes for faults' targets have delayed the schedule. `check::delays` draws the consequences.
 
 use std::time::Duration;
 

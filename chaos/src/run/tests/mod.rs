@@ -12,7 +12,7 @@ use std::path::Path;
 use super::fake::{FakeBackend, id};
 use super::*;
 use crate::checker;
-use crate::history::ActionLine;
+use crate::history::{ActionLine, FaultStep};
 use crate::plan;
 use crate::under_test::{Action, ExecutionMode, NodeChange};
 use format::action_text;

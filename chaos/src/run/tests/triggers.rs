@@ -175,6 +175,10 @@ fn a_server_is_not_ready_while_one_of_its_processes_is_due_to_restart() {
     for (outage, expected) in [
         ("restart_after: 3s}", "4.5s"),
         ("}, {at: 4s, restart: s2/sentinel}", "4.5s"),
+        (
+            "}, {when: {after: f1, and: 1500ms}, restart: s2/sentinel}",
+            "4.5s",
+        ),
         ("}", "2.5s"),
         ("}, {at: 4s, restart: s3}", "2.5s"),
         ("}, {when: {after: late}, restart: s2/sentinel}", "2.5s"),
@@ -200,4 +204,22 @@ fn a_server_is_not_ready_while_one_of_its_processes_is_due_to_restart() {
             );
         }
     }
+}
+
+#[test]
+fn a_fault_that_has_waited_selects_the_current_leader() {
+    let text = "version: 1\nsystem: etcd\ncluster: {servers: 3}\nsettle: 1s\n\
+        traffic: [{at: 9s, as: ann, read: x}]\nfaults: [{at: 1s, pause: s3}, {at: 1s, kill: leader}]\n";
+    let plan =
+        plan::parse(Path::new("test.yaml"), text).unwrap_or_else(|errors| panic!("{errors}"));
+    let mut fake = FakeBackend::new(&plan);
+    fake.apply_latency = Duration::from_secs(1);
+    for (at, observation) in [leader("s1", 100), leader("s2", 1500)] {
+        fake.schedule(at, observation);
+    }
+    let actions = actions(&plan, &mut fake);
+    assert!(
+        actions[1].starts_with("2s f2.1 break kill [s2]"),
+        "{actions:#?}"
+    );
 }

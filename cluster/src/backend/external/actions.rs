@@ -258,6 +258,9 @@ impl ExternalBackend {
     }
 
     fn pause(&mut self, name: &str, paused: bool) -> NodeChange {
+        if split_name(name).1.is_some() {
+            return NodeChange::noop(name, "only a whole server can be paused");
+        }
         let node = name.to_owned();
         let (is_up, sandbox) = match self.server(name) {
             Some(server) => (server.is_up(None), &mut server.sandbox),

@@ -156,15 +156,15 @@ impl Failpoints {
         }
     }
 
-    /// The server on which a failpoint has fired since the last poll.
-    pub fn poll(&mut self, id: usize) -> Option<String> {
+    /// The server on which a failpoint has fired since the last poll, and the time of that in microseconds.
+    pub fn poll(&mut self, id: usize) -> Option<(String, u64)> {
         let armed = self
             .armed
             .get_mut(&id)
             .filter(|it| it.polled_at != guest::firings())?;
         armed.polled_at = guest::firings();
         match ask(&Request::Poll(id)) {
-            Reply::Fired { server, .. } => Some(server),
+            Reply::Fired { server, held_us } => Some((server, held_us.start)),
             _ => None,
         }
     }

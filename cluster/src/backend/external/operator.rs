@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::{JOIN_PLACEHOLDER, Rejoin};
-use paxosctl_engine::under_test::{CommandId, CommandResult, NodeChange, OperatorBackend};
+use paxosctl_engine::under_test::{Backend, CommandId, CommandResult, NodeChange, OperatorBackend};
 use paxosctl_hosts::{Program, remove_all};
 
 use super::exec::Exec;
@@ -24,7 +24,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) struct Operations {
     last_id: CommandId,
     running: BTreeMap<CommandId, RunningCommand>,
-    results: BTreeMap<CommandId, CommandResult>,
+    /// Each with the time at which the command ended.
+    results: BTreeMap<CommandId, (Duration, CommandResult)>,
     /// The host of the actions that are retried, once one has run.
     host: Option<Sandbox>,
 
@@ -130,7 +131,7 @@ impl ExternalBackend {
                     continue;
                 }
             };
-            self.operations.results.insert(id, result);
+            self.operations.results.insert(id, (self.now(), result));
         }
     }
 
@@ -203,7 +204,11 @@ impl ExternalBackend {
         let id = self.operations.last_id;
         match spawned {
             Ok(command) => drop(self.operations.running.insert(id, command)),
-            Err(error) => drop(self.operations.results.insert(id, Err(error.to_string()))),
+            Err(error) => drop(
+                self.operations
+                    .results
+                    .insert(id, (self.now(), Err(error.to_string()))),
+            ),
         }
         id
     }
@@ -245,7 +250,14 @@ impl OperatorBackend for ExternalBackend {
     }
 
     fn take_result(&mut self, command: CommandId) -> Option<CommandResult> {
-        self.operations.results.remove(&command)
+        self.operations
+            .results
+            .remove(&command)
+            .map(|(_, result)| result)
+    }
+
+    fn ended_at(&self, command: CommandId) -> Option<Duration> {
+        self.operations.results.get(&command).map(|(at, _)| *at)
     }
 
     fn cancel(&mut self, command: CommandId) {

@@ -23,7 +23,7 @@ const SEARCHED_ENTRIES: usize = 200;
 /// Parts of a text that suggest a regular expression or a glob.
 const PATTERN_SIGNS: [&str; 10] = ["*", ".+", "\\", "[0-9", "[a-z", "[A-Z", "^", "$", "|", "(?"];
 
-/// Who has led when, on the monotonic clock. A period that is not over ends at [`Duration::MAX`].
+/// The servers' periods of leadership, on the monotonic clock. An ongoing period ends at [`Duration::MAX`].
 #[derive(Debug, Default)]
 pub(super) struct Terms {
     /// Each server's last term as the known leader.

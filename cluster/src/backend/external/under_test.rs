@@ -133,6 +133,10 @@ impl Backend for ExternalBackend {
         std::mem::take(&mut self.inbox)
     }
 
+    fn may_have_observed(&self, is_wanted: fn(&Observation) -> bool) -> bool {
+        self.inbox.iter().any(is_wanted)
+    }
+
     fn circumstances(&mut self) -> Circumstances {
         self.sample_cpu();
         let since = self.ready.unwrap_or_default();
@@ -160,8 +164,8 @@ impl Backend for ExternalBackend {
         self.latest_output(server, text)?.checked_sub(self.ready?)
     }
 
-    fn watch_printed_at(&self, id: usize) -> Option<Duration> {
-        self.watches.printed_at(id)?.checked_sub(self.ready?)
+    fn watch_fired_at(&self, id: usize) -> Option<Duration> {
+        self.watches.fired_at(id)
     }
 
     fn why_not_printed(&mut self, server: &str, text: &str) -> Option<String> {

@@ -55,8 +55,8 @@ struct Firing {
     /// The event, for the run's progress output. Empty once it has been shown.
     text: String,
     hold: Option<HeldOperation>,
-    /// For output, its time on the monotonic clock.
-    printed_at: Option<Duration>,
+    /// The run's time of the event. `None` for output from before the run.
+    at: Option<Duration>,
 }
 
 /// Occurrences of a text in one server's output.
@@ -77,9 +77,9 @@ impl Watches {
         lock(&self.0).polled_us = now_us;
     }
 
-    /// The monotonic time of the output that fired a trigger.
-    pub fn printed_at(&self, id: usize) -> Option<Duration> {
-        lock(&self.0).armed.get(&id)?.fired.as_ref()?.printed_at
+    /// The time of the event that fired a trigger.
+    pub fn fired_at(&self, id: usize) -> Option<Duration> {
+        lock(&self.0).armed.get(&id)?.fired.as_ref()?.at
     }
 
     /// Lets the held file operations of a server proceed.
@@ -130,7 +130,7 @@ impl State {
                     server: server.to_owned(),
                     text: format!("{stage} {server} {name} ./{}", message(&path)),
                     hold: Some(event.hold(armed.watch.delay + HOLD_LIMIT)),
-                    printed_at: None,
+                    at: Some(Duration::from_micros(self.polled_us)),
                 });
             }
         }
@@ -214,12 +214,12 @@ impl ExternalBackend {
         let held = self.failpoints.poll(id);
         let mut state = lock(&self.watches.0);
         let armed = state.armed.get_mut(&id)?;
-        if let Some(server) = held {
+        if let Some((server, held_us)) = held {
             armed.fired = Some(Firing {
                 text: format!("{server} {}", message(&armed.watch.activity.to_string())),
                 server,
                 hold: None,
-                printed_at: None,
+                at: Some(Duration::from_micros(held_us)),
             });
         }
         let firing = armed.fired.as_mut()?;
@@ -272,7 +272,7 @@ impl ExternalBackend {
                     armed.fired = Some(Firing {
                         text: format!("{} prints `{}`", printed.server, message(text)),
                         server: printed.server,
-                        printed_at: Some(printed.at),
+                        at: self.ready.and_then(|it| printed.at.checked_sub(it)),
                         hold: None,
                     });
                     break;

@@ -1,30 +1,39 @@
-//! Bounds how far slow probes have shifted each injection and its heal.
+//! Bounds how far delays have shifted each injection and its heal.
 //!
-//! The history has only the intervals of the probes. A step is shifted if it was due during one, or if it depends on a shifted
-//! step: a heal on its injection, a triggered fault on the faults that may have caused its event, and any step on the actions
-//! that it waited for. The history lacks the times of events, so the shift of a triggered fault is an upper bound.
+//! The history has the long waits of steps, and the intervals of the probes. A step is shifted if it waited, if it was due during a
+//! probe, or if it depends on a shifted step: a heal on its injection, a triggered fault on the faults that may have caused its event,
+//! and a queued action on the actions ahead of it. The causes of events are unknown, so the shift of a triggered fault is an upper bound.
 
 use std::ops::Range;
 
 use crate::check::CheckBase;
 use crate::history::{Injection, micros};
 use crate::plan::{Arming, Fault, Trigger, TriggerEvent};
-use crate::record::ProbeDelay;
+use crate::record::{Circumstances, PlanStep, ProbeDelay, StepDelay};
 
-/// The shift of one injection. Each range runs from the earliest time of a step without the probes to its actual time.
+/// The shift of one injection. Each range runs from the earliest time of a step without the delays to its actual time.
 pub(super) struct Shift<'a> {
     pub injection: &'a Injection<'a>,
     pub fault: &'a Fault,
     pub start: Range<u64>,
     /// The start of the heal, or the end of an operator action. `None` if only the end of the run healed the fault.
     pub heal: Option<Range<u64>>,
+    /// The waits of its own steps.
+    pub waits: Vec<&'a StepDelay>,
 }
 
 impl Shift<'_> {
+    pub fn steps(&self) -> impl Iterator<Item = &Range<u64>> {
+        [&self.start].into_iter().chain(&self.heal)
+    }
+
     /// The steps that were shifted.
     pub fn moved_steps(&self) -> impl Iterator<Item = &Range<u64>> {
-        let steps = [&self.start].into_iter().chain(&self.heal);
-        steps.filter(|it| !it.is_empty())
+        self.steps().filter(|it| !it.is_empty())
+    }
+
+    pub fn longest_wait(&self) -> Option<&StepDelay> {
+        self.waits.iter().copied().max_by_key(|it| it.delay_us)
     }
 
     /// The largest shift of a step.
@@ -53,14 +62,12 @@ fn follows(later: &Fault, earlier: &Fault) -> bool {
     matches!(event, Some(TriggerEvent::After(id)) if *id == earlier.id)
 }
 
-/// An interval in which the schedule stood still, and would not have without the probes.
-#[derive(PartialEq)]
+/// An interval in which the schedule waited for probes.
 struct Blockage<'a> {
     period: Range<u64>,
     /// The time at which other steps could run again.
     resumed_us: u64,
-    /// `None` for the end of a shifted action.
-    probe: Option<&'a ProbeDelay>,
+    probe: &'a ProbeDelay,
 }
 
 impl<'a> Blockage<'a> {
@@ -69,19 +76,8 @@ impl<'a> Blockage<'a> {
         Blockage {
             period: probe.from_us..probe.to_us,
             resumed_us: own.map_or(0, Injection::in_force_us).max(probe.to_us),
-            probe: Some(probe),
+            probe,
         }
-    }
-
-    /// The late end of an injection that takes long, such as an operator action or a graceful stop.
-    fn of_action(shift: &Shift) -> Option<Self> {
-        let (done_us, start) = (shift.injection.in_force_us(), &shift.start);
-        let is_long = done_us.saturating_sub(start.end) >= micros(ProbeDelay::MIN);
-        (is_long && !start.is_empty()).then(|| Blockage {
-            period: done_us - (start.end - start.start)..done_us,
-            resumed_us: done_us,
-            probe: None,
-        })
     }
 
     /// Whether a step at this time follows so closely that it may have waited.
@@ -91,25 +87,17 @@ impl<'a> Blockage<'a> {
     }
 }
 
-/// The shift of every injection, in order of their start. Empty if no probe was slow.
+/// The shift of every injection, in order of their start. Empty if nothing was delayed.
 pub(super) fn shifts<'a>(base: &'a CheckBase) -> Vec<Shift<'a>> {
-    let probes = &base.circumstances.probe_delays;
-    let mut blockages = Vec::new();
-    let mut shifts = Vec::new();
-    // A shifted action may shift further steps, so each pass follows one more link of such a chain.
-    for _ in 0..=base.injections.len() {
-        let of_probes = probes.iter().map(|it| Blockage::of_probe(base, it));
-        let found = Vec::from_iter(of_probes.chain(shifts.iter().filter_map(Blockage::of_action)));
-        if found == blockages {
-            break;
-        }
-        blockages = found;
-        shifts = shifts_by(base, &blockages);
+    let Circumstances {
+        probe_delays,
+        step_delays,
+        ..
+    } = base.circumstances;
+    if probe_delays.is_empty() && step_delays.is_empty() {
+        return Vec::new();
     }
-    shifts
-}
-
-fn shifts_by<'a>(base: &'a CheckBase, blockages: &[Blockage]) -> Vec<Shift<'a>> {
+    let blockages = &Vec::from_iter(probe_delays.iter().map(|it| Blockage::of_probe(base, it)));
     let mut shifts = Vec::new();
     for injection in &base.injections {
         let Some(fault) = base.fault_of(injection) else {
@@ -124,13 +112,25 @@ fn shifts_by<'a>(base: &'a CheckBase, blockages: &[Blockage]) -> Vec<Shift<'a>> 
             }
             Some(trigger) => earliest_triggered(injection, fault, trigger, blockages, &shifts),
         };
-        let start = earliest_us..begun_us;
-        let heal = heal_shift(injection, fault, &start, blockages, &shifts);
+        let own = Some((injection.fault, injection.number));
+        let waits = Vec::from_iter(step_delays.iter().filter(|it| it.step.injection() == own));
+        let wait = waits
+            .iter()
+            .find(|it| matches!(it.step, PlanStep::Injection { .. }));
+        let start = wait.map_or(earliest_us, |it| it.due_us.min(earliest_us))..begun_us;
+        let mut heal = heal_shift(injection, fault, &start, blockages, &shifts);
+        let wait = waits
+            .iter()
+            .find(|it| matches!(it.step, PlanStep::Heal { .. }));
+        if let Some((heal, wait)) = heal.as_mut().zip(wait) {
+            heal.start = heal.start.min(heal.end.saturating_sub(wait.delay_us));
+        }
         shifts.push(Shift {
             injection,
             fault,
             start,
             heal,
+            waits,
         });
     }
     shifts
@@ -175,18 +175,14 @@ fn wait_start<'a>(
     due_us: u64,
     started_us: u64,
 ) -> u64 {
-    // A step that ran beside an action did not wait for it.
-    let has_waited = |it: &&Blockage| {
-        due_us < it.period.end && (it.probe.is_some() || it.period.end <= started_us)
-    };
     let starts = blockages
         .into_iter()
-        .filter(has_waited)
+        .filter(|it| due_us < it.period.end)
         .map(|it| due_us.max(it.period.start));
     starts.fold(started_us, u64::min)
 }
 
-/// The earliest time at which a triggered fault would have been injected without the probes.
+/// The earliest time at which a triggered fault would have been injected without the delays.
 fn earliest_triggered(
     injection: &Injection,
     fault: &Fault,
@@ -216,7 +212,7 @@ fn earliest_triggered(
 
     let is_own = |probe: &ProbeDelay| probe.is_for(injection.fault, injection.number);
     let before_start =
-        (blockages.iter()).filter(|it| it.probe.is_some_and(is_own) || it.just_precedes(begun_us));
+        (blockages.iter()).filter(|it| is_own(it.probe) || it.just_precedes(begun_us));
     let due_us = wait_start(before_start, armed_us.saturating_add(offset_us), begun_us);
     let seen_us = due_us.saturating_sub(offset_us);
     let before_seen = blockages.iter().filter(|it| it.just_precedes(seen_us));

@@ -1,0 +1,152 @@
+//! Finds the delays that have made faults harsher than planned, so that a correct system may not survive them.
+//!
+//! A system may tolerate only a short outage, or the loss of one server at a time. One step of a procedure may have to take effect
+//! before the next.
+
+use paxosctl_text::sanitize;
+
+use super::shifts::Shift;
+use super::{Delays, FAILOVER_US, observed_us};
+use crate::check::presuppositions::unsafe_action;
+use crate::fault::FaultEffect;
+use crate::history::micros;
+use crate::record::{PlanStep, StepDelay};
+use crate::result::CheckResult;
+use crate::under_test::ExitStatus;
+
+impl Delays<'_> {
+    /// Describes the first such delay that may explain a violation.
+    pub(super) fn aggravation(&self, check: &CheckResult) -> Option<String> {
+        if check.property == "nodes-alive" {
+            return self.excuse_exits();
+        }
+        let observed_us = observed_us(check);
+        // An outage cannot destroy a write that was acknowledged long after it.
+        let last_write_us = check
+            .damage
+            .as_ref()
+            .filter(|it| it.acknowledged)
+            .and_then(|it| it.to_us)
+            .unwrap_or(0);
+        if let Some(wait) = self.prolongation(observed_us, last_write_us) {
+            return Some(wait.to_string());
+        }
+        let shifts = || self.shifts.iter().filter(|it| it.injection.was_attempted());
+        shifts().filter(|it| it.max_us() > 0).find_map(|shift| {
+            let other = shifts().find(|other| {
+                [shift, *other]
+                    .iter()
+                    .any(|it| self.has_effect_at(it, last_write_us))
+                    && self.collides(shift, other, observed_us)
+            })?;
+            let other = sanitize(other.injection.fault);
+            Some(format!(
+                "{}, which left less time before {other}",
+                self.describe(shift)
+            ))
+        })
+    }
+
+    /// A server may exit by design after a long outage, as when its lease has expired. A crash is a bug under any schedule.
+    fn excuse_exits(&self) -> Option<String> {
+        let waits = self.base.record.deaths.iter().map(|death| {
+            let status = ExitStatus::parse(&death.status);
+            let is_deliberate =
+                matches!(status, ExitStatus::Code(_)) && status.crash(&death.last_lines).is_none();
+            self.prolongation(death.at_us, death.at_us)
+                .filter(|_| is_deliberate)
+        });
+        let wait = *waits.collect::<Option<Vec<_>>>()?.first()?;
+        self.base
+            .circumstances
+            .shutdown_crashes
+            .is_empty()
+            .then(|| wait.to_string())
+    }
+
+    /// The wait of a heal that was due by `due_us`, and has made a planned fault much longer. The fault's effect must last until `until_us`.
+    fn prolongation(&self, due_us: u64, until_us: u64) -> Option<&StepDelay> {
+        let mut shifts = self
+            .shifts
+            .iter()
+            .filter(|it| it.fault.drawn_by.is_none() && self.has_effect_at(it, until_us));
+        shifts.find_map(|shift| {
+            shift.waits.iter().copied().find(|wait| {
+                matches!(wait.step, PlanStep::Heal { .. })
+                    && wait.due_us <= due_us
+                    && self.misses_moment(shift, wait)
+            })
+        })
+    }
+
+    /// Whether the system may not have recovered from a fault by this time. An unsafe action can change it for good.
+    fn has_effect_at(&self, shift: &Shift, at_us: u64) -> bool {
+        unsafe_action(self.base.plan, shift.fault).is_some()
+            || shift
+                .injection
+                .healed_us()
+                .is_none_or(|it| at_us < it.saturating_add(FAILOVER_US))
+    }
+
+    /// Whether a delay has taken too much of the time between one fault and a later step of another.
+    fn collides(&self, shift: &Shift, other: &Shift, observed_us: u64) -> bool {
+        if std::ptr::eq(shift, other) {
+            return false;
+        }
+        let is_hazardous = self.is_hazardous(shift) || self.is_hazardous(other);
+        // Only the system's own shutdowns slow a rolling restart down.
+        let is_rolling = is_graceful(shift)
+            && is_graceful(other)
+            && shift
+                .waits
+                .iter()
+                .all(|it| self.blocker(it).is_some_and(is_graceful));
+        let are_outages = ends_processes(shift) && ends_processes(other) && !is_rolling;
+        // A plan does not time the end of an action or a restart.
+        let planned_steps = if other.fault.lasts.is_some() { 2 } else { 1 };
+        let later_steps = || {
+            other
+                .steps()
+                .take(planned_steps)
+                .filter(|it| it.end <= observed_us)
+        };
+        shift.moved_steps().any(|step| {
+            later_steps().any(|later| {
+                let planned_us = later.start.saturating_sub(step.start);
+                let actual_us = later.end.saturating_sub(step.end);
+                let lost_us = planned_us.saturating_sub(actual_us);
+                let is_closer = lost_us >= micros(StepDelay::MIN) && actual_us < FAILOVER_US;
+                let is_overtaken = planned_us > 0 && later.end < step.end;
+                let is_too_close = (is_hazardous && lost_us >= planned_us / 4)
+                    || (are_outages && *later == other.start && lost_us >= planned_us / 2);
+                (is_closer || is_overtaken) && is_too_close
+            })
+        })
+    }
+
+    /// Whether a correct system may lose data if the fault comes at the wrong time.
+    fn is_hazardous(&self, shift: &Shift) -> bool {
+        let is_destructive =
+            matches!(shift.fault.spec.effect(), FaultEffect::Damage(it) if it.is_permanent());
+        // Random faults destroy the data of at most a minority.
+        shift.fault.drawn_by.is_none()
+            && (is_destructive || unsafe_action(self.base.plan, shift.fault).is_some())
+    }
+}
+
+/// Whether the fault takes a server's volatile state. Among random faults, which keep no distance anyway, only a loss of data counts.
+fn ends_processes(shift: &Shift) -> bool {
+    match shift.fault.spec.effect() {
+        FaultEffect::Damage(_) => true,
+        _ if shift.fault.drawn_by.is_some() => false,
+        FaultEffect::Machine(fault) => fault.is_fatal(),
+        effect => effect.terminates_processes(),
+    }
+}
+
+fn is_graceful(shift: &Shift) -> bool {
+    matches!(
+        shift.fault.spec.effect(),
+        FaultEffect::Stop | FaultEffect::Restart | FaultEffect::Upgrade(_)
+    )
+}

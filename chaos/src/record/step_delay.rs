@@ -1,0 +1,92 @@
+//! Steps of a plan that ran late, because the run loop executes one step at a time.
+
+use std::fmt;
+use std::time::Duration;
+
+use paxosctl_text::{sanitize, time};
+use serde::{Deserialize, Serialize};
+
+/// One step of a plan's schedule.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PlanStep {
+    /// An entry of the plan's traffic, and its line in the plan file.
+    Traffic {
+        index: usize,
+        line: usize,
+    },
+    Injection {
+        fault: String,
+        firing: u32,
+    },
+    Heal {
+        fault: String,
+        firing: u32,
+    },
+    /// The arming of the trigger for this injection.
+    Arming {
+        fault: String,
+        firing: u32,
+    },
+}
+
+/// The time for which a step waited for the steps of other injections, or for a client to start.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StepDelay {
+    pub step: PlanStep,
+    /// The time at which the step would have begun without the wait.
+    pub due_us: u64,
+    pub delay_us: u64,
+    /// The step that contributed most.
+    pub blocked_by: PlanStep,
+}
+
+impl PlanStep {
+    /// The fault's id and the number of its injection.
+    pub(crate) fn injection(&self) -> Option<(&str, u32)> {
+        match self {
+            PlanStep::Traffic { .. } => None,
+            PlanStep::Injection { fault, firing }
+            | PlanStep::Heal { fault, firing }
+            | PlanStep::Arming { fault, firing } => Some((fault, *firing)),
+        }
+    }
+}
+
+impl StepDelay {
+    /// Any step takes some time, so shorter delays count as part of the schedule.
+    pub(crate) const MIN: Duration = Duration::from_millis(250);
+}
+
+/// The fault or traffic that the step belongs to.
+impl fmt::Display for PlanStep {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        match self {
+            PlanStep::Traffic { line, .. } => write!(f, "the traffic in line {line}"),
+            PlanStep::Injection { fault, .. }
+            | PlanStep::Heal { fault, .. }
+            | PlanStep::Arming { fault, .. } => f.write_str(&sanitize(fault)),
+        }
+    }
+}
+
+/// `f2 was injected 1.3 s late, because f1 was still in progress`
+impl fmt::Display for StepDelay {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        let verb = match self.step {
+            PlanStep::Traffic { .. } => "began",
+            PlanStep::Injection { .. } => "was injected",
+            PlanStep::Heal { .. } => "was healed",
+            PlanStep::Arming { .. } => "was armed",
+        };
+        let state = match self.blocked_by {
+            PlanStep::Traffic { .. } => "starting",
+            _ => "in progress",
+        };
+        let (step, delay, other) = (&self.step, time(self.delay_us), &self.blocked_by);
+        write!(
+            f,
+            "{step} {verb} {delay} late, because {other} was still {state}"
+        )
+    }
+}

@@ -1,0 +1,87 @@
+//! Measures how long each task waits for other tasks. `check::delays` draws the consequences.
+//!
+//! The run loop executes one task at a time, so an operator action, a shutdown, a probe or the start of a client holds up
+//! everything that becomes due meanwhile. Procedures such as a rolling restart rely on that order.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use super::{InjectionId, Run, Task};
+use crate::history::micros;
+use crate::record::{PlanStep, StepDelay};
+
+/// Shorter tasks are not remembered.
+const MIN_BLOCKAGE: Duration = Duration::from_millis(1);
+
+#[derive(Debug, Default)]
+pub(super) struct Blockages {
+    /// Disjoint, and in time order.
+    periods: Vec<(Task, Range<Duration>)>,
+    pub delays: Vec<StepDelay>,
+}
+
+/// A wait that is long enough to be recorded.
+pub(super) struct Wait {
+    length: Duration,
+    /// The task that contributed most.
+    blocked_by: Task,
+}
+
+impl Blockages {
+    pub fn record(&mut self, task: Task, period: Range<Duration>) {
+        if period.start + MIN_BLOCKAGE <= period.end {
+            self.periods.push((task, period));
+        }
+    }
+
+    /// The wait of a task that has been `due` since this time. An injection does not hold up its own steps, nor traffic other traffic.
+    pub fn wait_since(&self, task: Task, due: Duration) -> Option<Wait> {
+        let recent = self.periods.iter().rev().take_while(|(_, it)| it.end > due);
+        let overlaps = recent
+            .filter(|(other, _)| other.injection() != task.injection())
+            .map(|(other, it)| (it.end - it.start.max(due), *other));
+        let length = overlaps.clone().map(|(length, _)| length).sum();
+        let (_, blocked_by) = overlaps.max()?;
+        (length >= StepDelay::MIN).then_some(Wait { length, blocked_by })
+    }
+}
+
+impl Run<'_> {
+    /// Records the delay of a task that was `due` and has `begun` at these times, if it is notable.
+    pub(super) fn note_delay(&mut self, task: Task, due: Duration, begun: Duration) {
+        // The supervisor begins and ends a stall by itself.
+        let is_stall = |it: InjectionId| self.plan.faults[it.fault].is_stall();
+        if !task.injection().is_some_and(is_stall)
+            && let Some(wait) = self.blockages.wait_since(task, due)
+        {
+            self.record_delay(self.plan_step(task), &wait, begun);
+        }
+    }
+
+    pub(super) fn record_delay(&mut self, step: PlanStep, wait: &Wait, begun: Duration) {
+        self.blockages.delays.push(StepDelay {
+            step,
+            due_us: micros(begun.saturating_sub(wait.length)),
+            delay_us: micros(wait.length),
+            blocked_by: self.plan_step(wait.blocked_by),
+        });
+    }
+
+    fn plan_step(&self, task: Task) -> PlanStep {
+        let id = |it: InjectionId| self.plan.faults[it.fault].id.clone();
+        match task {
+            Task::Traffic(index) => PlanStep::Traffic {
+                index,
+                line: self.plan.traffic[index].line,
+            },
+            Task::Inject(it) => PlanStep::Injection {
+                fault: id(it),
+                firing: it.number,
+            },
+            Task::Heal(it) => PlanStep::Heal {
+                fault: id(it),
+                firing: it.number,
+            },
+        }
+    }
+}

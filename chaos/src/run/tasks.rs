@@ -1,0 +1,184 @@
+//! The first half of a run: executes the plan's traffic, injections and heals in time order.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::record::leader_hint_time;
+use super::{InjectionId, Run, RunAbort, SHORT_TICK};
+use crate::history::{FaultStep, Phase};
+use crate::record::StepDelay;
+use crate::schedule;
+use crate::under_test::{ExecutionMode, Observation};
+
+/// Interval between attempts of a waiting injection.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A scheduled task. At equal times traffic runs first, then heals, then injections.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Task {
+    /// Index in the plan's traffic.
+    Traffic(usize),
+    Heal(InjectionId),
+    Inject(InjectionId),
+}
+
+/// Tasks by due time, each with the time for which it was originally planned.
+pub(super) type TaskQueue = BTreeMap<(Duration, Task), Duration>;
+
+impl Task {
+    pub fn injection(self) -> Option<InjectionId> {
+        match self {
+            Task::Traffic(_) => None,
+            Task::Heal(injection) | Task::Inject(injection) => Some(injection),
+        }
+    }
+}
+
+impl Run<'_> {
+    pub(super) fn traffic_and_faults(&mut self) -> Result<(), RunAbort> {
+        let timeline = schedule::timeline(self.plan);
+        let traffic = self.plan.traffic.iter().enumerate();
+        let mut queue: TaskQueue = traffic
+            .map(|(index, traffic)| ((traffic.at, Task::Traffic(index)), traffic.at))
+            .collect();
+        for step in &timeline.steps {
+            // A heal is scheduled once its fault has been injected.
+            if step.step == FaultStep::Break {
+                let injection = InjectionId {
+                    fault: step.fault,
+                    number: step.firing,
+                };
+                queue.insert((step.at, Task::Inject(injection)), step.at);
+            }
+        }
+        self.await_triggers();
+        self.phase(Phase::Run, timeline.ends_at);
+        // Collect the observations from cluster startup: the leader, and where clients joined.
+        let now = self.backend.now();
+        self.poll(now, false)?;
+        loop {
+            let now = self.backend.now();
+            if self.plan.faults_until.is_some_and(|end| now >= end) {
+                self.cancel_injections(&mut queue);
+            }
+            self.enqueue_triggered(&mut queue, timeline.ends_at);
+            let due = queue.first_key_value().map(|((at, _), _)| *at);
+            match due {
+                Some(at) if at <= now && self.has_outdated_view(&queue) => self.poll(now, false)?,
+                Some(at) if at <= now => {
+                    if let Some(((_, task), planned)) = queue.pop_first() {
+                        self.run_task(task, planned, &mut queue)?;
+                        self.blockages.record(task, now..self.backend.now());
+                    }
+                }
+                None if now >= timeline.ends_at => {
+                    self.abandon_untriggered();
+                    return Ok(());
+                }
+                _ => {
+                    let until = due.unwrap_or(timeline.ends_at);
+                    match self.backend.world() {
+                        // Polling is part of the execution, so it must not depend on the triggers that are yet to fire.
+                        ExecutionMode::Deterministic => {
+                            self.poll(until.min(now + SHORT_TICK), false)?
+                        }
+                        _ => self.poll(until, self.waiting.is_empty())?,
+                    }
+                }
+            }
+            if (self.stop)() {
+                return Err(RunAbort::Stopped);
+            }
+        }
+    }
+
+    /// Whether observations have queued up behind a long task, and must be processed before the next injection: a new leader changes
+    /// its target, and it may undo a recovery that a trigger waits for. A poll in any other case would change saved simulations.
+    fn has_outdated_view(&self, queue: &TaskQueue) -> bool {
+        let Some((_, Task::Inject(next))) = queue.keys().next() else {
+            return false;
+        };
+        if self.backend.now() < self.polled_at + StepDelay::MIN {
+            return false;
+        }
+        let faults = &self.plan.faults;
+        let is_recovery =
+            |it: &Observation| matches!(it, Observation::Readiness(it) if it.is_ready);
+        (faults[next.fault].spec.needs_tracked_leader()
+            && self
+                .backend
+                .may_have_observed(|it| leader_hint_time(it).is_some()))
+            || (self.waiting.iter().any(|it| faults[*it].awaits_recovery())
+                && self.backend.may_have_observed(is_recovery))
+    }
+
+    fn run_task(
+        &mut self,
+        task: Task,
+        planned: Duration,
+        queue: &mut TaskQueue,
+    ) -> Result<(), RunAbort> {
+        match task {
+            Task::Traffic(index) => {
+                self.submit(index, planned, queue);
+                return Ok(());
+            }
+            Task::Heal(injection) => {
+                self.note_delay(task, planned, self.backend.now());
+                self.with_traffic(queue, None, |run| run.heal(injection));
+                self.finish_injection(injection);
+            }
+            Task::Inject(injection) => {
+                let now = self.backend.now();
+                // A fault lasts as long as planned, however late it is injected.
+                let fault = &self.plan.faults[injection.fault];
+                let early_end = self
+                    .plan
+                    .faults_until
+                    .filter(|_| fault.lasts.is_some() || !fault.spec.effect().is_instantaneous());
+                let heals_at = fault
+                    .lasts
+                    .map(|lasts| now + lasts)
+                    .into_iter()
+                    .chain(early_end)
+                    .min();
+                let fire = |run: &mut Self| run.inject(injection, now.saturating_sub(planned));
+                self.before_injection(injection);
+                let fired = self.with_traffic(queue, heals_at, fire);
+                self.after_injection(injection, fired, now + self.faults.probe_time);
+                self.note_probe_delay(injection, planned, now, queue);
+                let Some(fired) = fired else {
+                    // The tasks that a probe has held up come first.
+                    let retry_at = now + self.faults.probe_time + RETRY_INTERVAL;
+                    queue.insert((retry_at, Task::Inject(injection)), planned);
+                    return Ok(());
+                };
+                if fired {
+                    self.note_delay(task, self.due_time(injection, planned), now);
+                    self.fault_delay = self.fault_delay.max(now.saturating_sub(planned));
+                }
+                if let (true, Some(at)) = (fired, heals_at) {
+                    let at = at + self.faults.probe_time;
+                    queue.insert((at, Task::Heal(injection)), at);
+                }
+                if fired && heals_at.is_none() && fault.spec.effect().is_instantaneous() {
+                    self.finish_injection(injection);
+                }
+            }
+        }
+        self.check_target()
+    }
+
+    /// Notes that an injection needs no more healing. The last injection finishes its fault.
+    pub(super) fn finish_injection(&mut self, injection: InjectionId) {
+        if self.operations.defers_finish(injection) {
+            return;
+        }
+        let fault = &self.plan.faults[injection.fault];
+        if injection.number == fault.times {
+            self.triggers.mark_finished(&fault.id);
+        } else if fault.rearms() {
+            self.rearm(injection);
+        }
+    }
+}
