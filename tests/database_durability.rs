@@ -46,7 +46,9 @@ fn count_after_power_loss(system: &Database) -> (usize, usize) {
     wait_until("enough was acknowledged", || {
         (acked() >= MIN_ACKS).then_some(())
     });
-    machine.disk.power_off();
+    // The host ends first, as in a run. SQLite would acknowledge a commit on a dead disk: if it cannot open the directory, it skips
+    // the directory's fsync.
+    machine.kill_host();
     machine.power_cycle(UnsyncedPolicy::None);
     let acked = acked();
     let out = machine.run_shell(&format!("{start}\n{count}"));

@@ -66,6 +66,10 @@ impl DiskHost {
         lost
     }
 
+    pub fn kill_host(&mut self) {
+        self.host = None;
+    }
+
     /// Runs a shell command that must succeed, and returns its output.
     #[track_caller]
     pub fn run_shell(&mut self, line: &str) -> String {
