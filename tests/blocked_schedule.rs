@@ -5,20 +5,20 @@ use serde_json::Value as Json;
 use crate::harness::{Need, require};
 use crate::support::Workdir;
 
-/// Runs the faults on three unreplicated Redis servers that each take 1.5 s to shut down. Clients use only s1.
+/// Runs the faults on three unreplicated Redis servers, of which s3 takes 1.5 s to shut down. Clients use only s1.
 fn run(faults: &str) -> Json {
     require(&[Need::Disks, Need::Program("redis-server")]);
     let workdir = Workdir::new();
     workdir.write_script(
         "server",
-        "#!/bin/sh\ntrap 'sleep 1.5; exit' TERM\n\
+        "#!/bin/sh\n[ $1 = s3 ] && trap 'sleep 1.5; exit' TERM\n\
         redis-server --protected-mode no --hz 1 --appendonly yes --appendfsync always &\nwait\n",
     );
     workdir.write_file(
         "plan.yaml",
         &format!(
-            "version: 1\nsystem: {{servers: {{start: ./server, count: 3, ready: {{tcp: 6379}}}}, workloads: [register], \
-            clients: {{speaks: redis, own: '{{s1.ip}}:6379'}}, do: {{slow: sleep 1.5, job: {{run: sleep 0.5}}}}}}\n\
+            "version: 1\nsystem: {{servers: {{start: './server {{name}}', count: 3, ready: {{tcp: 6379}}}}, workloads: [register], \
+            clients: {{speaks: redis, own: '{{s1.ip}}:6379'}}, do: {{slow: sleep 1.5, job: {{run: sleep 0.5, retry: true}}}}}}\n\
             traffic: [{{at: 0s, for: 5s, load: {{clients: 1, rate: 5/s, mix: {{write: 1}}}}}}]\nfaults: [{faults}]\n"
         ),
     );
@@ -61,4 +61,54 @@ fn every_kind_of_trigger_is_timed_from_its_event() {
         let check = faults_check(&result);
         assert_eq!(check["outcome"], expected, "{trigger}: {check}");
     }
+}
+
+#[apply(slow!)]
+fn the_servers_of_one_fault_wait_for_the_slowest_shutdown() {
+    for (fault, expected, is_delayed) in [
+        ("stop: 's2,s3', restart_after: 200ms", "inconclusive", true),
+        ("stop: 's2,s3', restart_after: 3s", "holds", false),
+        ("restart: 's2,s3'", "holds", true),
+    ] {
+        let result = run(&format!("{{at: 300ms, {fault}}}"));
+        assert_eq!(faults_check(&result)["outcome"], expected, "{result}");
+        assert_eq!(result["longest_delay"].is_string(), is_delayed, "{result}");
+    }
+}
+
+#[apply(slow!)]
+fn a_queued_action_raises_no_doubt_but_is_reported() {
+    let result = run("{at: 300ms, do: {job: s2}}, {at: 400ms, do: {job: s3}}");
+    assert_eq!(faults_check(&result)["outcome"], "holds", "{result}");
+    assert!(
+        result["longest_delay"]
+            .to_string()
+            .contains("f2 was injected"),
+        "{result}"
+    );
+}
+
+#[apply(slow!)]
+fn a_read_need_not_see_a_write_whose_client_was_still_starting() {
+    require(&[Need::Disks, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    let paxosctl = env!("CARGO_BIN_EXE_paxosctl");
+    workdir.write_script(
+        "client",
+        &format!("#!/bin/sh\nsleep 1; exec {paxosctl} speak redis --model set $1\n"),
+    );
+    workdir.write_file(
+        "plan.yaml",
+        "version: 1\nsystem: {servers: {start: redis-server --protected-mode no, count: 1, ready: {tcp: 6379}}, workloads: [set], \
+        clients: {run: './client {s1.ip}:6379'}}\ncluster: {clients: [ann]}\n\
+        traffic: [{at: 0s, join: cy}, {at: 100ms, as: cy, add: 1}, {at: 500ms, as: ann, read: all, sees: [1]}]\n",
+    );
+    let result = workdir.simulate("plan.yaml --seed=1").json();
+    assert_eq!(result["verdict"], "inconclusive", "{result}");
+    assert!(
+        result["reasons"]
+            .to_string()
+            .contains("the client cy was still starting"),
+        "{result}"
+    );
 }

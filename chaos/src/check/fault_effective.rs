@@ -85,6 +85,9 @@ pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
             }
         }
     }
+    if let Some(problem) = delays.displaced_operation() {
+        findings.undecided(problem);
+    }
     let mut total_ineffective = 0;
     for (random, (all, ineffective)) in &generated {
         total_ineffective += ineffective.len() as u64;

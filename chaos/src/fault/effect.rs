@@ -71,6 +71,12 @@ impl FaultEffect {
         matches!(self.heal_policy(), HealPolicy::AtOnce | HealPolicy::Never)
     }
 
+    /// Whether the effect is an operator's doing, whose duration depends on the system.
+    pub(crate) fn is_maintenance(&self) -> bool {
+        use FaultEffect::{Members, Restart, Step, Stop, Upgrade};
+        matches!(self, Stop | Restart | Upgrade(_) | Step(_) | Members(_))
+    }
+
     /// Whether the effect installs rules in the nodes, rather than acting on their processes or disks.
     pub fn has_rules(&self) -> bool {
         matches!(

@@ -23,6 +23,10 @@ pub enum PlanStep {
         fault: String,
         firing: u32,
     },
+    /// The start of a client that joins, or that a fault restarts.
+    ClientStart {
+        client: String,
+    },
     /// The arming of the trigger for this injection.
     Arming {
         fault: String,
@@ -45,7 +49,7 @@ impl PlanStep {
     /// The fault's id and the number of its injection.
     pub(crate) fn injection(&self) -> Option<(&str, u32)> {
         match self {
-            PlanStep::Traffic { .. } => None,
+            PlanStep::Traffic { .. } | PlanStep::ClientStart { .. } => None,
             PlanStep::Injection { fault, firing }
             | PlanStep::Heal { fault, firing }
             | PlanStep::Arming { fault, firing } => Some((fault, *firing)),
@@ -58,10 +62,11 @@ impl StepDelay {
     pub(crate) const MIN: Duration = Duration::from_millis(250);
 }
 
-/// The fault or traffic that the step belongs to.
+/// The fault, traffic or client that the step belongs to.
 impl fmt::Display for PlanStep {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         match self {
+            PlanStep::ClientStart { client } => write!(f, "the client {}", sanitize(client)),
             PlanStep::Traffic { line, .. } => write!(f, "the traffic in line {line}"),
             PlanStep::Injection { fault, .. }
             | PlanStep::Heal { fault, .. }
@@ -74,13 +79,16 @@ impl fmt::Display for PlanStep {
 impl fmt::Display for StepDelay {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         let verb = match self.step {
-            PlanStep::Traffic { .. } => "began",
+            PlanStep::Traffic { .. } | PlanStep::ClientStart { .. } => "began",
             PlanStep::Injection { .. } => "was injected",
             PlanStep::Heal { .. } => "was healed",
             PlanStep::Arming { .. } => "was armed",
         };
         let state = match self.blocked_by {
-            PlanStep::Traffic { .. } => "starting",
+            PlanStep::Traffic { .. } | PlanStep::ClientStart { .. } => "starting",
+            _ if self.blocked_by.injection() == self.step.injection() => {
+                "stopping its slowest node"
+            }
             _ => "in progress",
         };
         let (step, delay, other) = (&self.step, time(self.delay_us), &self.blocked_by);

@@ -117,7 +117,7 @@ pub struct RunResult {
     /// The seed and the reason of each inconclusive run that this one replaced under `--regression`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced_runs: Vec<String>,
-    /// Describes the longest time by which other steps or probes delayed a planned fault, if that is notable.
+    /// Describes the longest delay of a planned fault, or else of traffic, if that is notable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "String"))]
     pub longest_delay: Option<String>,

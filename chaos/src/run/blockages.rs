@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::{InjectionId, Run, Task};
 use crate::history::micros;
 use crate::record::{PlanStep, StepDelay};
+use crate::workload::Call;
 
 /// Shorter tasks are not remembered.
 const MIN_BLOCKAGE: Duration = Duration::from_millis(1);
@@ -27,6 +28,12 @@ pub(super) struct Wait {
     blocked_by: Task,
 }
 
+impl Wait {
+    fn new(length: Duration, blocked_by: Task) -> Option<Wait> {
+        (length >= StepDelay::MIN).then_some(Wait { length, blocked_by })
+    }
+}
+
 impl Blockages {
     pub fn record(&mut self, task: Task, period: Range<Duration>) {
         if period.start + MIN_BLOCKAGE <= period.end {
@@ -42,7 +49,7 @@ impl Blockages {
             .map(|(other, it)| (it.end - it.start.max(due), *other));
         let length = overlaps.clone().map(|(length, _)| length).sum();
         let (_, blocked_by) = overlaps.max()?;
-        (length >= StepDelay::MIN).then_some(Wait { length, blocked_by })
+        Wait::new(length, blocked_by)
     }
 }
 
@@ -55,6 +62,47 @@ impl Run<'_> {
             && let Some(wait) = self.blockages.wait_since(task, due)
         {
             self.record_delay(self.plan_step(task), &wait, begun);
+        }
+    }
+
+    /// Records how long the first of these nodes to exit has waited for the last, since their restart was `due`.
+    pub(super) fn note_uneven_shutdown(
+        &mut self,
+        injection: InjectionId,
+        nodes: &[String],
+        due: Duration,
+    ) {
+        let exits = nodes
+            .iter()
+            .map(|it| self.backend.exited_at(it).map_or(due, |at| at.max(due)));
+        if let Some((first, last)) = exits.clone().min().zip(exits.max())
+            && let Some(wait) = Wait::new(last - first, Task::Inject(injection))
+        {
+            self.record_delay(self.plan_step(Task::Heal(injection)), &wait, last);
+        }
+    }
+
+    /// Records the delay of a background action that has been queued behind another since `due`, and begins now.
+    pub(super) fn note_queueing(&mut self, action: InjectionId, ahead: InjectionId, due: Duration) {
+        let now = self.backend.now();
+        if let Some(wait) = Wait::new(now.saturating_sub(due), Task::Inject(ahead)) {
+            self.record_delay(self.plan_step(Task::Inject(action)), &wait, now);
+        }
+    }
+
+    /// Records the delay of an operation of the plan that has waited for its client to start.
+    pub(super) fn note_client_delay(&mut self, call: &Call) {
+        if let Some(due) = self.backend.client_awaited_since(call.id)
+            && call.at_us >= micros(due + StepDelay::MIN)
+        {
+            self.blockages.delays.push(StepDelay {
+                step: self.plan_step(Task::Traffic(call.id as usize)),
+                due_us: micros(due),
+                delay_us: call.at_us - micros(due),
+                blocked_by: PlanStep::ClientStart {
+                    client: call.client.clone(),
+                },
+            });
         }
     }
 

@@ -58,7 +58,10 @@ impl Run<'_> {
                 self.members_changed(&server, changes);
             }
             Observation::Log { server, log } => self.tracker.log(server, log, self.sink),
-            Observation::Call(call) => self.write_operation(Line::Call(call)),
+            Observation::Call(call) => {
+                self.note_client_delay(&call);
+                self.write_operation(Line::Call(call));
+            }
             Observation::Return(response) => self.write_operation(Line::Return(response)),
             Observation::Leader { at_us, server } => (self.sink)(Line::Leader { at_us, server }),
             Observation::Readiness(readiness) => {

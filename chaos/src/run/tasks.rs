@@ -13,6 +13,9 @@ use crate::under_test::{ExecutionMode, Observation};
 /// Interval between attempts of a waiting injection.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
+/// The usual lateness of an injection, which its heal inherits.
+const JITTER: Duration = Duration::from_millis(20);
+
 /// A scheduled task. At equal times traffic runs first, then heals, then injections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Task {
@@ -62,11 +65,15 @@ impl Run<'_> {
                 self.cancel_injections(&mut queue);
             }
             self.enqueue_triggered(&mut queue, timeline.ends_at);
-            let due = queue.first_key_value().map(|((at, _), _)| *at);
-            match due {
-                Some(at) if at <= now && self.has_outdated_view(&queue) => self.poll(now, false)?,
-                Some(at) if at <= now => {
-                    if let Some(((_, task), planned)) = queue.pop_first() {
+            let next = self
+                .overtaken_heal(&queue, now)
+                .or(queue.keys().next().copied());
+            match next {
+                Some((at, task)) if at <= now && self.has_outdated_view(task) => {
+                    self.poll(now, false)?
+                }
+                Some((at, task)) if at <= now => {
+                    if let Some(planned) = queue.remove(&(at, task)) {
                         self.run_task(task, planned, &mut queue)?;
                         self.blockages.record(task, now..self.backend.now());
                     }
@@ -76,7 +83,7 @@ impl Run<'_> {
                     return Ok(());
                 }
                 _ => {
-                    let until = due.unwrap_or(timeline.ends_at);
+                    let until = next.map_or(timeline.ends_at, |(at, _)| at);
                     match self.backend.world() {
                         // Polling is part of the execution, so it must not depend on the triggers that are yet to fire.
                         ExecutionMode::Deterministic => {
@@ -94,8 +101,8 @@ impl Run<'_> {
 
     /// Whether observations have queued up behind a long task, and must be processed before the next injection: a new leader changes
     /// its target, and it may undo a recovery that a trigger waits for. A poll in any other case would change saved simulations.
-    fn has_outdated_view(&self, queue: &TaskQueue) -> bool {
-        let Some((_, Task::Inject(next))) = queue.keys().next() else {
+    fn has_outdated_view(&self, task: Task) -> bool {
+        let Task::Inject(next) = task else {
             return false;
         };
         if self.backend.now() < self.polled_at + StepDelay::MIN {
@@ -125,7 +132,7 @@ impl Run<'_> {
             }
             Task::Heal(injection) => {
                 self.note_delay(task, planned, self.backend.now());
-                self.with_traffic(queue, None, |run| run.heal(injection));
+                self.with_traffic(queue, None, |run| run.heal(injection, planned));
                 self.finish_injection(injection);
             }
             Task::Inject(injection) => {
@@ -167,6 +174,27 @@ impl Run<'_> {
             }
         }
         self.check_target()
+    }
+
+    /// A heal that the plan puts before the injection that is due, and that is slightly late only because its own fault was. If that
+    /// injection may take long, all tasks wait for the heal.
+    fn overtaken_heal(&self, queue: &TaskQueue, now: Duration) -> Option<(Duration, Task)> {
+        let (&(at, Task::Inject(injection)), &planned) = queue.first_key_value()? else {
+            return None;
+        };
+        let fault = &self.plan.faults[injection.fault];
+        if now < at || fault.when.is_some() || !fault.spec.effect().is_maintenance() {
+            return None;
+        }
+        let mut soon = queue.keys().take_while(|(at, _)| *at < planned + JITTER);
+        soon.find_map(|(at, task)| {
+            let Task::Heal(earlier) = task else {
+                return None;
+            };
+            let other = &self.plan.faults[earlier.fault];
+            (other.when.is_none() && other.injection_time(earlier.number) + other.lasts? <= planned)
+                .then_some((*at, *task))
+        })
     }
 
     /// Notes that an injection needs no more healing. The last injection finishes its fault.

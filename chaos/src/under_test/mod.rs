@@ -7,6 +7,7 @@ mod damage;
 mod exit_status;
 mod expected_exit;
 mod host_fault_rules;
+mod mode;
 mod observation;
 mod operator;
 mod preconditions;
@@ -34,6 +35,7 @@ pub use damage::{ServerDisks, format_file_list, why_no_roll_back};
 pub use exit_status::{Crash, ExitStatus, reports_fault};
 pub use expected_exit::ExpectedExit;
 pub use host_fault_rules::HostFaultTables;
+pub use mode::{ExecutionMode, RecordedMode, execution_mode, recorded_mode};
 pub use observation::{LinkHits, LogSource, MessageCounts, Observation, Readiness, ReplicaLog};
 pub use operator::{CommandId, CommandResult, OperatorBackend};
 pub use paxosctl_tables::host::{Flipped, LostData, MAX_WRITEBACK_DELAY, flip, written_bytes};
@@ -65,6 +67,11 @@ pub trait Backend {
     /// Executes `action` and returns the observed changes, as soon as they are observed or the backend's own timeout
     /// expires. A no-op is not an error: the effect reports it, and the run becomes inconclusive.
     fn apply(&mut self, action: &Action) -> Result<Effect, BackendError>;
+
+    /// The time at which a node last exited after a signal.
+    fn exited_at(&self, _node: &str) -> Option<Duration> {
+        None
+    }
 
     /// Submits an operation to a client. Its results arrive through [`Backend::poll`].
     fn submit(&mut self, op: Op);
@@ -200,6 +207,11 @@ pub trait Backend {
         Circumstances::default()
     }
 
+    /// The time at which an operation was submitted, if its client was still starting.
+    fn client_awaited_since(&self, _id: u64) -> Option<Duration> {
+        None
+    }
+
     /// The longest time that a client process has taken to become ready.
     fn client_startup(&self) -> Duration {
         Duration::ZERO
@@ -213,73 +225,6 @@ pub trait Backend {
     /// The fatal error that keeps the cluster from running, if any. The run then ends without a verdict.
     fn failure(&self) -> Option<BackendError> {
         None
-    }
-}
-
-/// How the cluster under test is executed.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "snake_case")]
-#[cfg_attr(test, schemars(rename = "World"))]
-pub enum ExecutionMode {
-    /// Real processes, in real time.
-    #[default]
-    Processes,
-    /// Real processes, each in its own network namespace, connected by a virtual switch.
-    Isolated,
-    /// The same state machines in virtual time.
-    Simulation,
-    /// Unmodified programs in virtual time, under the deterministic supervisor.
-    Deterministic,
-}
-
-impl ExecutionMode {
-    pub fn is_virtual(self) -> bool {
-        matches!(
-            self,
-            ExecutionMode::Simulation | ExecutionMode::Deterministic
-        )
-    }
-
-    /// The option of `run` that selects the mode, with a leading space.
-    pub fn option(self) -> &'static str {
-        match self {
-            ExecutionMode::Processes => "",
-            ExecutionMode::Isolated => " --isolated",
-            ExecutionMode::Simulation | ExecutionMode::Deterministic => " --sim",
-        }
-    }
-}
-
-/// The execution mode, as a history records it. The history also names the system, and that decides
-/// between the two simulators.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum RecordedMode {
-    /// Real processes, in real time.
-    #[default]
-    Processes,
-    /// Real processes, each in its own network namespace, connected by a virtual switch.
-    Isolated,
-    /// In virtual time.
-    #[serde(alias = "deterministic")]
-    Simulation,
-}
-
-pub fn recorded_mode(mode: ExecutionMode) -> RecordedMode {
-    match mode {
-        ExecutionMode::Processes => RecordedMode::Processes,
-        ExecutionMode::Isolated => RecordedMode::Isolated,
-        ExecutionMode::Simulation | ExecutionMode::Deterministic => RecordedMode::Simulation,
-    }
-}
-
-pub fn execution_mode(recorded: RecordedMode, is_chat: bool) -> ExecutionMode {
-    match recorded {
-        RecordedMode::Processes => ExecutionMode::Processes,
-        RecordedMode::Isolated => ExecutionMode::Isolated,
-        RecordedMode::Simulation if is_chat => ExecutionMode::Simulation,
-        RecordedMode::Simulation => ExecutionMode::Deterministic,
     }
 }
 

@@ -27,22 +27,13 @@ impl ChecksummedFile {
 
     /// Size and checksum as text: `4711 bytes, CRC32C 0badcafe`.
     pub fn summary(&self) -> String {
-        summary(self.bytes, self.crc)
+        format!("{} bytes, CRC32C {:08x}", self.bytes, self.crc)
     }
 
     fn add(&mut self, bytes: &[u8]) {
         self.bytes += bytes.len() as u64;
         self.crc = crc32c::crc32c_append(self.crc, bytes);
     }
-}
-
-/// The [`ChecksummedFile::summary`] of a file with this content.
-pub(super) fn summary_of(content: &[u8]) -> String {
-    summary(content.len() as u64, crc32c::crc32c(content))
-}
-
-fn summary(bytes: u64, crc: u32) -> String {
-    format!("{bytes} bytes, CRC32C {crc:08x}")
 }
 
 impl Read for ChecksummedFile {

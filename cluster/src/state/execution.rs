@@ -4,14 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::{fs, io};
 
-use paxosctl_engine::history::Line;
 use paxosctl_engine::plan::Project;
 use paxosctl_engine::result::{Replay, Simulation, SimulationGap, Throttling};
 use paxosctl_engine::run::shell_quote;
 use paxosctl_sim::{CHECKPOINT_INTERVAL, GapKind, Summary};
 use serde::{Deserialize, Serialize};
 
-use super::checksummed::summary_of;
 use super::{Inputs, Platform, RunDir};
 use crate::program::exit::Failure;
 
@@ -25,9 +23,6 @@ pub struct Execution {
     pub epoch: u64,
     /// The checksum of the history.
     history: String,
-    /// Empty for an execution that was loaded.
-    #[serde(skip)]
-    history_path: PathBuf,
     pub summary: Summary,
     pub replay: Option<Replay>,
     /// An interruption comes in real time, so no replay can match it.
@@ -47,18 +42,6 @@ fn path(dir: &RunDir) -> PathBuf {
     dir.path().join("execution.json")
 }
 
-/// The history as earlier releases wrote it: they recorded neither delays nor presumed leaders.
-fn without_caveats(mut history: String) -> Option<String> {
-    let last = history.split_off(history.trim_end().rfind('\n')? + 1);
-    let mut line = serde_json::from_str(&last).ok()?;
-    if let Line::End { circumstances, .. } = &mut line {
-        circumstances.step_delays.clear();
-        circumstances.probe_delays.clear();
-        circumstances.presumed_leaders.clear();
-    }
-    Some(history + &serde_json::to_string(&line).ok()? + "\n")
-}
-
 impl Execution {
     pub fn new(dir: &RunDir, seed: u64, epoch: u64, summary: Summary) -> Execution {
         let history = fs::read_to_string(dir.history_sum()).unwrap_or_default();
@@ -67,7 +50,6 @@ impl Execution {
             seed,
             epoch,
             history,
-            history_path: dir.history(),
             summary,
             replay: None,
             was_interrupted: false,
@@ -127,7 +109,7 @@ impl Execution {
             .zip(&old.checkpoints)
             .take_while(|(new, old)| new == old)
             .count();
-        let differs = new.digest != old.digest || !self.has_history_of(original);
+        let differs = new.digest != old.digest || self.history != original.history;
         let changed = new
             .programs
             .iter()
@@ -163,12 +145,6 @@ impl Execution {
                 .then(|| agreed as u64 * CHECKPOINT_INTERVAL.as_micros() as u64),
             changed_programs: changed,
         }
-    }
-
-    fn has_history_of(&self, original: &Execution) -> bool {
-        let earlier_form = || without_caveats(fs::read_to_string(&self.history_path).ok()?);
-        self.history == original.history
-            || earlier_form().is_some_and(|it| summary_of(it.as_bytes()) == original.history)
     }
 
     /// Like [`Execution::compare`], for an execution that was stopped early.
@@ -218,40 +194,5 @@ impl Execution {
             code_coverage: None,
             code_notes: self.summary.code_notes,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use paxosctl_engine::record::{Circumstances, PlanStep, StepDelay};
-
-    use super::*;
-
-    #[test]
-    fn a_history_loses_only_what_earlier_releases_did_not_record() {
-        let history = |step_delays| {
-            let circumstances = Circumstances {
-                step_delays,
-                unready: vec!["s1".into()],
-                ..Circumstances::default()
-            };
-            let end = Line::End {
-                at_us: 9,
-                interrupted: false,
-                circumstances,
-            };
-            format!("first\n{}\n", serde_json::to_string(&end).unwrap())
-        };
-        let step = PlanStep::Traffic { index: 0, line: 1 };
-        let delay = StepDelay {
-            step: step.clone(),
-            due_us: 1,
-            delay_us: 2,
-            blocked_by: step,
-        };
-        assert_eq!(
-            without_caveats(history(vec![delay])),
-            Some(history(Vec::new()))
-        );
     }
 }

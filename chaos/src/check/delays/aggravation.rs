@@ -3,6 +3,7 @@
 //! A system may tolerate only a short outage, or the loss of one server at a time. One step of a procedure may have to take effect
 //! before the next.
 
+use paxosctl_tables::link::LinkFault;
 use paxosctl_text::sanitize;
 
 use super::shifts::Shift;
@@ -66,10 +67,9 @@ impl Delays<'_> {
 
     /// The wait of a heal that was due by `due_us`, and has made a planned fault much longer. The fault's effect must last until `until_us`.
     fn prolongation(&self, due_us: u64, until_us: u64) -> Option<&StepDelay> {
-        let mut shifts = self
-            .shifts
-            .iter()
-            .filter(|it| it.fault.drawn_by.is_none() && self.has_effect_at(it, until_us));
+        let mut shifts = self.shifts.iter().filter(|it| {
+            it.fault.drawn_by.is_none() && !is_mild(it) && self.has_effect_at(it, until_us)
+        });
         shifts.find_map(|shift| {
             shift.waits.iter().copied().find(|wait| {
                 matches!(wait.step, PlanStep::Heal { .. })
@@ -149,4 +149,17 @@ fn is_graceful(shift: &Shift) -> bool {
         shift.fault.spec.effect(),
         FaultEffect::Stop | FaultEffect::Restart | FaultEffect::Upgrade(_)
     )
+}
+
+/// Whether all messages still arrive within any usual timeout, so that the fault causes no outage however long it lasts.
+fn is_mild(shift: &Shift) -> bool {
+    const MAX_LATENCY_US: u64 = 20_000;
+    match shift.fault.spec.effect() {
+        FaultEffect::Links(LinkFault::Delay {
+            by_us, jitter_us, ..
+        }) => by_us + jitter_us <= MAX_LATENCY_US,
+        FaultEffect::Links(LinkFault::Reorder { within_us }) => within_us <= MAX_LATENCY_US,
+        FaultEffect::Links(LinkFault::Duplicate { .. }) => true,
+        _ => false,
+    }
 }

@@ -7,13 +7,15 @@ use paxosctl_text::sanitize;
 
 use super::shifts::Shift;
 use super::{Delays, is_inside};
-use crate::fault::FaultEffect;
 use crate::history::{Injection, micros};
 use crate::plan::{Activity, Fault, TriggerEvent};
 use crate::record::{PlanStep, StepDelay};
 
 /// The wait from which a fault has missed its moment. A busy machine causes shorter ones.
 const TOLERANCE: Duration = Duration::from_millis(500);
+
+/// The injection that waited and the one that it waited for; `None` stands for traffic.
+type Parties<'a> = [Option<(&'a str, u32)>; 2];
 
 impl Delays<'_> {
     /// The problem of an injection that ran at the wrong time, or made traffic do so.
@@ -28,7 +30,7 @@ impl Delays<'_> {
             if self.misses_moment(shift, wait) {
                 return Some(wait.to_string());
             }
-            if let Some(other) = self.crossed_fault(wait, &moved(wait, wait.due_us)) {
+            if let Some(other) = self.crossed_fault(parties(wait), &moved(wait, wait.due_us)) {
                 return Some(format!(
                     "{wait}, and a step of {} was due meanwhile",
                     sanitize(&other.id)
@@ -41,6 +43,12 @@ impl Delays<'_> {
                 self.describe(shift)
             ));
         }
+        if self.is_displaced_by_probe(shift) {
+            return Some(format!(
+                "it may have missed its moment: {}",
+                self.describe(shift)
+            ));
+        }
         let own = Some((injection.fault, injection.number));
         let mut delays = self.base.circumstances.step_delays.iter();
         let traffic =
@@ -48,15 +56,40 @@ impl Delays<'_> {
         traffic.map(StepDelay::to_string)
     }
 
+    /// The problem of an operation that its client's start has moved past a fault.
+    pub(in crate::check) fn displaced_operation(&self) -> Option<String> {
+        let mut delays = self.base.circumstances.step_delays.iter();
+        let wait = delays.find(|it| {
+            matches!(it.blocked_by, PlanStep::ClientStart { .. })
+                && self
+                    .crossed_fault(parties(it), &moved(it, it.due_us))
+                    .is_some()
+        });
+        wait.map(StepDelay::to_string)
+    }
+
+    /// A plan that needs a probe for a target accepts its duration, unless the fault must follow an event or precede another fault.
+    fn is_displaced_by_probe(&self, shift: &Shift) -> bool {
+        let (fault, firing) = (shift.injection.fault, shift.injection.number);
+        let mut probes = self.base.circumstances.probe_delays.iter();
+        shift.fault.drawn_by.is_none()
+            && probes.any(|it| {
+                let crossed =
+                    || self.crossed_fault([Some((fault, firing)); 2], &(it.from_us..it.to_us));
+                it.is_for(fault, firing)
+                    && it.to_us.saturating_sub(it.from_us) >= micros(StepDelay::MIN)
+                    && (follows_report(shift.fault) || crossed().is_some())
+            })
+    }
+
     pub(super) fn misses_moment(&self, shift: &Shift, wait: &StepDelay) -> bool {
         let (fault, blocker) = (shift.fault, self.blocker(wait));
         if let PlanStep::Heal { .. } = wait.step {
             // A procedure that has fallen behind overlaps its own steps.
-            let was_to_follow = |it: &Shift| wait.due_us < it.start.start + micros(StepDelay::MIN);
-            let is_in_sequence = is_procedure_step(fault)
-                && (!shift.start.is_empty() || blocker.is_some_and(was_to_follow));
-            return !is_in_sequence
-                && wait.delay_us >= micros(TOLERANCE.max(fault.lasts.unwrap_or_default() / 4));
+            let is_in_sequence = is_procedure_step(fault) && !shift.start.is_empty();
+            // A `restart` has no planned duration to exceed.
+            let is_prolonged = |lasts: Duration| wait.delay_us >= micros(TOLERANCE.max(lasts / 4));
+            return !is_in_sequence && fault.lasts.is_some_and(is_prolonged);
         }
         // A plan that gives a fault the time of an operator action puts the two in sequence.
         let time = |it: &Shift| {
@@ -72,9 +105,8 @@ impl Delays<'_> {
     }
 
     /// A third, planned fault that was due to begin or to be healed in a period across which a wait has moved its step.
-    fn crossed_fault(&self, wait: &StepDelay, period: &Range<u64>) -> Option<&Fault> {
-        let involved = [wait.step.injection(), wait.blocked_by.injection()];
-        let is_traffic = wait.step.injection().is_none();
+    fn crossed_fault(&self, involved: Parties, period: &Range<u64>) -> Option<&Fault> {
+        let is_traffic = involved[0].is_none();
         let crossed = self.shifts.iter().find(|it| {
             // A fault that waits for another has no time of its own, until it has begun.
             let is_dependent =
@@ -97,10 +129,14 @@ impl Delays<'_> {
         let mut bounds = all.get(index).into_iter().flat_map(|it| [it.at, it.ends()]);
         bounds.any(|bound| {
             let period = moved(wait, micros(bound));
-            self.crossed_fault(wait, &period).is_some()
+            self.crossed_fault(parties(wait), &period).is_some()
                 || all.iter().any(|it| is_inside(&period, micros(it.at)))
         })
     }
+}
+
+fn parties(wait: &StepDelay) -> Parties<'_> {
+    [wait.step.injection(), wait.blocked_by.injection()]
 }
 
 /// The period across which a wait has moved this moment.
@@ -116,14 +152,11 @@ fn follows_report(fault: &Fault) -> bool {
 }
 
 /// Whether the fault is something that an operator does once the previous step has ended, as in a rolling restart.
-fn is_procedure_step(fault: &Fault) -> bool {
-    use FaultEffect::{Members, Restart, Step, Stop, Upgrade};
+pub(super) fn is_procedure_step(fault: &Fault) -> bool {
     let event = fault.when.as_ref().map(|it| &it.event);
-    matches!(
-        fault.spec.effect(),
-        Stop | Restart | Upgrade(_) | Step(_) | Members(_)
-    ) && matches!(
-        event,
-        None | Some(TriggerEvent::After(_) | TriggerEvent::Acked(_))
-    )
+    fault.spec.effect().is_maintenance()
+        && matches!(
+            event,
+            None | Some(TriggerEvent::After(_) | TriggerEvent::Acked(_))
+        )
 }

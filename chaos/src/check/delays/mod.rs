@@ -17,8 +17,9 @@ use super::starvation::withdraw;
 use crate::check_spec::Timing;
 use crate::history::micros;
 use crate::plan::{Traffic, TrafficAction};
-use crate::record::{ProbeDelay, StepDelay};
+use crate::record::{PlanStep, ProbeDelay, StepDelay};
 use crate::result::{CheckResult, FaultRow, Outcome};
+use displacement::is_procedure_step;
 use shifts::{Shift, shifts};
 
 /// The assumed upper bound of a failover. Acknowledgements do not show its end, because other shards or roles keep serving.
@@ -55,11 +56,12 @@ impl<'a> Delays<'a> {
         let crosses = |at_us| shift.moved_steps().any(|step| is_inside(step, at_us));
         let Range { start, end } = shift.start;
         let just_before = start.saturating_sub(end - start)..end;
+        let may_aim_at_burst = shift.waits.is_empty() || !is_procedure_step(shift.fault);
         let is_far = end - start >= micros(ProbeDelay::MIN);
         self.base.plan.traffic.iter().any(|traffic| {
             let end_us = micros(traffic.ends());
             // More frequent bursts are a steady load.
-            let mut bursts = bursts(traffic, micros(ProbeDelay::MIN));
+            let mut bursts = bursts(traffic, micros(ProbeDelay::MIN)).filter(|_| may_aim_at_burst);
             crosses(micros(traffic.at))
                 || crosses(end_us)
                 || bursts.any(|at_us| crosses(at_us) || (is_far && is_inside(&just_before, at_us)))
@@ -105,20 +107,25 @@ impl<'a> Delays<'a> {
                 return false;
             };
             let span = span.start..span.end.min(period.end);
+            let is_prolonged = shift.waits.iter().any(|it| {
+                matches!(it.step, PlanStep::Heal { .. })
+                    && period.start < it.due_us.saturating_add(it.delay_us)
+            });
             self.meets_other_fault(shift, &span)
-                || (depends_on_traffic && self.meets_traffic(shift, &span))
+                || (depends_on_traffic && (is_prolonged || self.meets_traffic(shift, &span)))
         };
         if let Some(shift) = self.shifts.iter().find(explains) {
             return Some(self.describe(shift));
         }
         // A scripted step may need all the time that the plan leaves after an earlier one.
         let is_scripted = matches!(timing, Timing::Scripted | Timing::ScriptedRead);
-        let explains = |wait: &&StepDelay| {
-            wait.step.injection().is_none()
-                && wait.due_us < period.end
-                && (is_scripted || self.displaces_traffic(wait))
-        };
-        let wait = self.base.circumstances.step_delays.iter().find(explains);
+        let wait = self.traffic_delays().find(|wait| {
+            let mut times = self.base.plan.traffic.iter().map(|it| micros(it.at));
+            let near = wait.due_us..period.end.min(wait.due_us + wait.delay_us + FAILOVER_US);
+            wait.due_us < period.end
+                && ((is_scripted && times.any(|it| is_inside(&near, it)))
+                    || self.displaces_traffic(wait))
+        });
         wait.filter(|_| depends_on_traffic)
             .map(StepDelay::to_string)
     }
@@ -147,14 +154,24 @@ impl<'a> Delays<'a> {
         });
     }
 
-    /// Describes the longest delay of a planned fault.
+    /// Describes the longest delay of a planned fault, or else of traffic.
     pub fn longest(&self) -> Option<String> {
         let planned = self.shifts.iter().filter(|it| it.fault.drawn_by.is_none());
         let notable =
             planned.filter(|it| !it.waits.is_empty() || it.max_us() >= micros(StepDelay::MIN));
         let longest =
             notable.max_by_key(|it| (it.longest_wait().map(|it| it.delay_us), it.max_us()));
-        longest.map(|it| self.describe(it))
+        let of_traffic = || {
+            self.traffic_delays()
+                .max_by_key(|it| it.delay_us)
+                .map(StepDelay::to_string)
+        };
+        longest.map(|it| self.describe(it)).or_else(of_traffic)
+    }
+
+    fn traffic_delays(&self) -> impl Iterator<Item = &StepDelay> {
+        let delays = self.base.circumstances.step_delays.iter();
+        delays.filter(|it| it.step.injection().is_none())
     }
 
     /// For an expectation on the time during a fault: describes a delay that has changed which other faults were active.
@@ -197,7 +214,7 @@ impl<'a> Delays<'a> {
         }
     }
 
-    /// Adds the delays of each injection to its row, and those that it caused to traffic.
+    /// Adds the delays of each injection to its row.
     pub fn annotate(&self, rows: &mut [FaultRow]) {
         for row in rows {
             let Some(shift) = self.shift(&row.fault, row.firing) else {
@@ -215,11 +232,7 @@ impl<'a> Delays<'a> {
                     amount(shift, delay_us)
                 );
             }
-            let own = Some((shift.injection.fault, row.firing));
-            let mut delays = self.base.circumstances.step_delays.iter();
-            let traffic =
-                delays.find(|it| it.step.injection().is_none() && it.blocked_by.injection() == own);
-            for wait in shift.waits.iter().copied().chain(traffic) {
+            for wait in &shift.waits {
                 row.effect += &format!("; {wait}");
             }
         }

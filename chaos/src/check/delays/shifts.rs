@@ -117,13 +117,19 @@ pub(super) fn shifts<'a>(base: &'a CheckBase) -> Vec<Shift<'a>> {
         let wait = waits
             .iter()
             .find(|it| matches!(it.step, PlanStep::Injection { .. }));
-        let start = wait.map_or(earliest_us, |it| it.due_us.min(earliest_us))..begun_us;
+        let start = wait.map_or(earliest_us..begun_us, |it| {
+            // The history dates a queued action from the time at which it entered the queue.
+            it.due_us.min(earliest_us)..begun_us.max(it.due_us.saturating_add(it.delay_us))
+        });
         let mut heal = heal_shift(injection, fault, &start, blockages, &shifts);
-        let wait = waits
+        for wait in waits
             .iter()
-            .find(|it| matches!(it.step, PlanStep::Heal { .. }));
-        if let Some((heal, wait)) = heal.as_mut().zip(wait) {
-            heal.start = heal.start.min(heal.end.saturating_sub(wait.delay_us));
+            .filter(|it| matches!(it.step, PlanStep::Heal { .. }))
+        {
+            heal = heal.map(|it| {
+                let end = it.end.max(wait.due_us.saturating_add(wait.delay_us));
+                it.start.min(end - wait.delay_us)..end
+            });
         }
         shifts.push(Shift {
             injection,

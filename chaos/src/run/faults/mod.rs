@@ -122,8 +122,8 @@ impl Run<'_> {
                 self.stop_nodes(&cause, nodes.clone());
                 self.hold_down(injection, &nodes);
             }
-            FaultEffect::Restart => self.restart(&cause, nodes, None),
-            FaultEffect::Upgrade(program) => self.restart(&cause, nodes, Some(program)),
+            FaultEffect::Restart => self.restart(injection, &cause, nodes, None),
+            FaultEffect::Upgrade(program) => self.restart(injection, &cause, nodes, Some(program)),
             FaultEffect::Step(step) => self.inject_action(injection, &cause, nodes, step),
             FaultEffect::Machine(host_fault) => {
                 self.inject_host_fault(injection, &cause, host_fault, fault.spec.files(), nodes)
@@ -168,8 +168,8 @@ impl Run<'_> {
         is_lost
     }
 
-    /// Heals one injection, except on nodes that another fault still holds.
-    pub(super) fn heal(&mut self, injection: InjectionId) {
+    /// Heals one injection whose heal was `due` at this time, except on nodes that another fault still holds.
+    pub(super) fn heal(&mut self, injection: InjectionId, due: Duration) {
         let cause = self.cause(injection, FaultStep::Heal);
         if let Some(node) = self.faults.stalls.remove(&injection) {
             return self.end_stall(injection, &cause, node);
@@ -178,7 +178,9 @@ impl Run<'_> {
             FaultEffect::Kill | FaultEffect::Stop | FaultEffect::Damage(_) => {
                 let released = self.faults.holds.release(injection);
                 let action = |nodes| Action::Start { nodes };
+                let nodes = released.0.clone();
                 self.restore_nodes(&cause, released, action, "another fault keeps it down");
+                self.note_uneven_shutdown(injection, &nodes, due);
             }
             FaultEffect::Pause => {
                 let released = self.faults.holds.release(injection);
@@ -253,7 +255,14 @@ impl Run<'_> {
     }
 
     /// Stops the running nodes and starts all of them, with another `program` if there is one. Releases any fault that held them down.
-    fn restart(&mut self, cause: &ActionOrigin, nodes: Vec<String>, program: Option<String>) {
+    fn restart(
+        &mut self,
+        injection: InjectionId,
+        cause: &ActionOrigin,
+        nodes: Vec<String>,
+        program: Option<String>,
+    ) {
+        let begun = self.backend.now();
         let down = intersection(&nodes, self.tracker.down());
         let up: Vec<String> = nodes
             .iter()
@@ -277,6 +286,7 @@ impl Run<'_> {
             };
             self.act(&start, action);
         }
+        self.note_uneven_shutdown(injection, &nodes, begun);
     }
 
     fn apply_links(&mut self, cause: &ActionOrigin, resolved: Vec<String>) {

@@ -35,6 +35,7 @@ struct Job {
     action: String,
     begun_us: u64,
     attempt: Attempt,
+    queued_behind: Option<InjectionId>,
     last_error: Option<String>,
 }
 
@@ -110,6 +111,7 @@ impl<'a> Run<'a> {
             action: action.to_owned(),
             begun_us: micros(now),
             attempt: Attempt::Due(now),
+            queued_behind: None,
             last_error: None,
         };
         self.poll_job(&mut job);
@@ -157,15 +159,17 @@ impl<'a> Run<'a> {
         let now = self.backend.now();
         let retries = self.operator()?.actions[&job.action].retry;
         // A repeated command resumes unfinished work, which must not be that of a command that still runs.
-        let is_queued = retries
-            && self
-                .operations
-                .jobs
-                .iter()
-                .any(|it| it.action == job.action);
+        let mut earlier = self.operations.jobs.iter();
+        let ahead = earlier
+            .rfind(|it| retries && it.action == job.action)
+            .map(|it| it.injection);
         match job.attempt {
-            Attempt::Due(at) if now < at || is_queued => {}
-            Attempt::Due(_) => {
+            Attempt::Due(at) if now < at => {}
+            Attempt::Due(_) if ahead.is_some() => job.queued_behind = ahead,
+            Attempt::Due(at) => {
+                if let Some(ahead) = job.queued_behind.take().filter(|it| *it != job.injection) {
+                    self.note_queueing(job.injection, ahead, at);
+                }
                 job.attempt =
                     Attempt::Running(self.operator_backend().start_action(&job.node, &job.action));
             }

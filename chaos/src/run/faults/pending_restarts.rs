@@ -3,10 +3,11 @@
 //! A trigger does not await a process that the plan leaves down, nor a restart that may itself wait for the trigger.
 
 use super::InjectionId;
-use crate::fault::{FaultEffect, NodeSelector};
+use crate::fault::{FaultEffect, NodeSelector, Pick, RoleSelector};
 use crate::name::server_of;
 use crate::plan::{Fault, TriggerEvent};
 use crate::run::Run;
+use crate::system::Layout;
 
 impl Run<'_> {
     /// A process for whose restart the fault's `ready` or `after` trigger must wait.
@@ -34,7 +35,10 @@ impl Run<'_> {
             matches!(
                 fault.spec.effect(),
                 FaultEffect::Restart | FaultEffect::Upgrade(_)
-            ) && fault.spec.nodes().is_some_and(|it| includes(it, process))
+            ) && fault
+                .spec
+                .nodes()
+                .is_some_and(|it| includes(it, process, &self.plan.layout()))
                 && !self.triggers.is_finished(&fault.id)
         })
     }
@@ -66,12 +70,20 @@ impl Run<'_> {
 }
 
 /// Whether the selector includes this process in any state of the cluster.
-fn includes(selector: &NodeSelector, process: &str) -> bool {
+fn includes(selector: &NodeSelector, process: &str, layout: &Layout) -> bool {
     match selector {
         NodeSelector::Named(names) => names
             .iter()
             .any(|it| it == process || it == server_of(process)),
-        NodeSelector::Several(selectors) => selectors.iter().any(|it| includes(it, process)),
+        NodeSelector::Several(selectors) => {
+            selectors.iter().any(|it| includes(it, process, layout))
+        }
+        NodeSelector::Role(RoleSelector::Of {
+            pick: Pick::All,
+            group,
+        }) => layout
+            .find(group)
+            .is_some_and(|it| it.contains(server_of(process))),
         NodeSelector::Servers | NodeSelector::All => true,
         _ => false,
     }

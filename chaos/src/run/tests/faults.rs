@@ -458,3 +458,21 @@ fn a_failed_action_is_recorded_and_the_run_goes_on() {
     assert!(history.contains(&"2s f2.1 break kill [s2] s2 signal 9".to_owned()));
     assert_eq!(history.last().map(String::as_str), Some("20.25s end"));
 }
+
+#[test]
+fn a_heal_that_is_slightly_late_still_precedes_the_faults_of_its_planned_time() {
+    let plan = parse_plan(
+        FINAL_MESSAGE,
+        "[{at: 1s, pause: s3}, {at: 1s, pause: s2, for: 1s}, {at: 2s, restart: s1}, {at: 2s, kill: s1}]",
+    );
+    let mut fake = FakeBackend::new(&plan);
+    fake.apply_latency = Duration::from_millis(10);
+    let actions = actions(&plan, &mut fake);
+    for (action, expected) in
+        actions[2..6]
+            .iter()
+            .zip(["f2.1 heal", "f3.1 break", "f3.1 heal", "f4.1 break"])
+    {
+        assert!(action.contains(expected), "{actions:#?}");
+    }
+}

@@ -49,7 +49,7 @@ impl ExternalBackend {
         Ok(match action {
             Action::Kill { nodes } => self.terminate(nodes, StopMode::Kill),
             Action::Stop { nodes } => self.terminate(nodes, StopMode::Background),
-            Action::Start { nodes } => self.each(nodes, ExternalBackend::restart),
+            Action::Start { nodes } => self.restart_all(nodes),
             Action::Pause { nodes } => self.each(nodes, |cluster, node| cluster.pause(node, true)),
             Action::Resume { nodes } => {
                 self.each(nodes, |cluster, node| cluster.pause(node, false))
@@ -76,7 +76,7 @@ impl ExternalBackend {
                         changes.push(NodeChange::noop(name, &unmarked.to_string()));
                     }
                 }
-                changes.extend(self.each(nodes, ExternalBackend::restart));
+                changes.extend(self.restart_all(nodes));
                 changes
             }
             Action::Step { nodes, step } => {
@@ -131,7 +131,9 @@ impl ExternalBackend {
                 status,
             };
             if let Some(status) = server.exit_status(process) {
-                return Some(exited(status.to_string()));
+                let status = status.to_string();
+                cluster.exits_us.insert(name.to_owned(), cluster.now_us());
+                return Some(exited(status));
             }
             let now = monotonic();
             if mode == StopMode::Background && process.is_none() && now >= begun + STOP_BLOCK_TIME {
@@ -189,6 +191,19 @@ impl ExternalBackend {
         None
     }
 
+    /// Starts the nodes together, once all have exited: a plan that stops several servers means them to be down at the same time.
+    fn restart_all(&mut self, nodes: &[String]) -> Vec<NodeChange> {
+        for name in nodes {
+            while self
+                .server(split_name(name).0)
+                .is_some_and(|it| it.sandbox.is_stopping())
+            {
+                self.wait(FAST_POLL_INTERVAL);
+            }
+        }
+        self.each(nodes, ExternalBackend::restart)
+    }
+
     fn restart(&mut self, name: &str) -> NodeChange {
         let (node, process) = split_name(name);
         let launched = match self.worker(node) {
@@ -214,7 +229,6 @@ impl ExternalBackend {
             return self.launch_sidecar(node);
         }
         let index = self.server_index(node)?;
-        self.await_stopped(index);
         if self.servers[index].is_up(process) {
             return Ok(None);
         }
@@ -240,9 +254,6 @@ impl ExternalBackend {
     }
 
     fn launch_sidecar(&mut self, name: &str) -> Result<Option<u32>, StartError> {
-        while self.server(name).is_some_and(|it| it.sandbox.is_stopping()) {
-            self.wait(FAST_POLL_INTERVAL);
-        }
         let mut sidecars = self.sidecars.iter_mut();
         let Some(sidecar) = sidecars.find(|it| it.server.name == name && !it.server.is_up(None))
         else {

@@ -65,6 +65,8 @@ pub struct Client {
     /// Monotonic times at which the client was started and its first process became ready.
     pub started: Duration,
     pub ready: Option<Duration>,
+    /// Whether no process has become ready since the client joined, or since a fault restarted it.
+    pub is_starting: bool,
     /// Log of the processes' stderr.
     stderr_log: Arc<OutputLog>,
 }
@@ -105,6 +107,7 @@ impl Client {
             respawn_at: Duration::ZERO,
             started: monotonic(),
             ready: None,
+            is_starting: true,
             stderr_log,
         };
         client.spawn_process(map)?;
@@ -353,6 +356,7 @@ impl Client {
                 if let ClientLine::Ready { .. } | ClientLine::Answer(_) = lines {
                     self.early_exits = 0;
                     self.ready.get_or_insert(now);
+                    self.is_starting = false;
                 }
                 returned.extend(child.handle_line(lines, map, &self.stderr_log));
             }
@@ -439,6 +443,7 @@ impl Client {
     /// Lets the client start new processes again.
     pub fn allow_restart(&mut self) {
         self.is_down = false;
+        self.is_starting = true;
         self.early_exits = 0;
     }
 

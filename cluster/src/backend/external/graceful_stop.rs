@@ -13,12 +13,14 @@ pub const STILL_DYING: &str = "signal 9, still exiting";
 impl ExternalBackend {
     /// Updates the servers that have exited, and kills those past their deadline.
     pub(super) fn poll_stopping(&mut self) {
+        let now_us = self.now_us();
         let sidecars = self.sidecars.iter_mut().map(|it| &mut it.server);
         for server in self.servers.iter_mut().chain(sidecars) {
             let Some(deadline) = server.sandbox.kill_at() else {
                 continue;
             };
             if server.exit_status(None).is_some() {
+                self.exits_us.insert(server.name.clone(), now_us);
                 server.sandbox.reset();
             } else if monotonic() >= deadline {
                 server.signal(None, Signal::SIGKILL);

@@ -132,6 +132,10 @@ pub struct ExternalBackend {
     has_member_stream: bool,
     /// The longest time that a client has taken to become ready.
     client_startup: Duration,
+    /// The time at which each node last exited after a signal.
+    exits_us: BTreeMap<String, u64>,
+    /// The time of submission of each operation whose client was still starting, by its id.
+    early_ops: BTreeMap<u64, Duration>,
     inbox: Vec<Observation>,
     /// Monotonic time at which the run began.
     ready: Option<Duration>,

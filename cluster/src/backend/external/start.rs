@@ -255,6 +255,8 @@ impl ExternalBackend {
             polls_late_since: None,
             has_member_stream: false,
             client_startup: Duration::ZERO,
+            exits_us: Default::default(),
+            early_ops: Default::default(),
             inbox: Vec::new(),
             ready: None,
             links: super::LinkFaults::default(),

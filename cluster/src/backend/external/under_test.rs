@@ -37,6 +37,10 @@ impl Backend for ExternalBackend {
         })
     }
 
+    fn exited_at(&self, node: &str) -> Option<Duration> {
+        self.exits_us.get(node).copied().map(Duration::from_micros)
+    }
+
     fn operator(&mut self) -> Option<&mut dyn OperatorBackend> {
         Some(self)
     }
@@ -66,6 +70,9 @@ impl Backend for ExternalBackend {
             } => {
                 if let Some(key) = &operation.key {
                     self.reads.record_key(key);
+                }
+                if self.worker(&client).is_some_and(|it| it.client.is_starting) {
+                    self.early_ops.insert(id, self.now());
                 }
                 match self.worker(&client) {
                     Some(Worker {
@@ -215,6 +222,10 @@ impl Backend for ExternalBackend {
         }
         let until = self.leader_tracker.as_ref()?.disputed_until?;
         until.checked_sub(self.ready?)
+    }
+
+    fn client_awaited_since(&self, id: u64) -> Option<Duration> {
+        self.early_ops.get(&id).copied()
     }
 
     fn client_startup(&self) -> Duration {
