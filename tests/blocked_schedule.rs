@@ -69,6 +69,17 @@ fn the_servers_of_one_fault_wait_for_the_slowest_shutdown() {
         ("stop: 's2,s3', restart_after: 200ms", "inconclusive", true),
         ("stop: 's2,s3', restart_after: 3s", "holds", false),
         ("restart: 's2,s3'", "holds", true),
+        ("stop: s3}, {at: 500ms, restart: s3", "holds", true),
+        (
+            "stop: s2}, {at: 600ms, restart: s3}, {at: 700ms, restart: s2",
+            "inconclusive",
+            true,
+        ),
+        (
+            "do: {slow: s1}}, {at: 400ms, stop: 's2,s3', restart_after: 200ms",
+            "inconclusive",
+            true,
+        ),
     ] {
         let result = run(&format!("{{at: 300ms, {fault}}}"));
         assert_eq!(faults_check(&result)["outcome"], expected, "{result}");

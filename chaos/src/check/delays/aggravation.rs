@@ -11,7 +11,7 @@ use super::{Delays, FAILOVER_US, observed_us};
 use crate::check::presuppositions::unsafe_action;
 use crate::fault::FaultEffect;
 use crate::history::micros;
-use crate::record::{PlanStep, StepDelay};
+use crate::record::StepDelay;
 use crate::result::CheckResult;
 use crate::under_test::ExitStatus;
 
@@ -71,11 +71,11 @@ impl Delays<'_> {
             it.fault.drawn_by.is_none() && !is_mild(it) && self.has_effect_at(it, until_us)
         });
         shifts.find_map(|shift| {
-            shift.waits.iter().copied().find(|wait| {
-                matches!(wait.step, PlanStep::Heal { .. })
-                    && wait.due_us <= due_us
-                    && self.misses_moment(shift, wait)
-            })
+            shift
+                .waits
+                .iter()
+                .copied()
+                .find(|wait| wait.due_us <= due_us && self.prolongs_fault(shift, wait))
         })
     }
 

@@ -27,7 +27,7 @@ impl Delays<'_> {
             .iter()
             .filter(|_| shift.fault.drawn_by.is_none())
         {
-            if self.misses_moment(shift, wait) {
+            if self.misses_moment(shift, wait) || self.prolongs_fault(shift, wait) {
                 return Some(wait.to_string());
             }
             if let Some(other) = self.crossed_fault(parties(wait), &moved(wait, wait.due_us)) {
@@ -82,15 +82,33 @@ impl Delays<'_> {
             })
     }
 
-    pub(super) fn misses_moment(&self, shift: &Shift, wait: &StepDelay) -> bool {
-        let (fault, blocker) = (shift.fault, self.blocker(wait));
-        if let PlanStep::Heal { .. } = wait.step {
-            // A procedure that has fallen behind overlaps its own steps.
-            let is_in_sequence = is_procedure_step(fault) && !shift.start.is_empty();
-            // A `restart` has no planned duration to exceed.
-            let is_prolonged = |lasts: Duration| wait.delay_us >= micros(TOLERANCE.max(lasts / 4));
-            return !is_in_sequence && fault.lasts.is_some_and(is_prolonged);
+    /// Whether a wait has made a fault last much longer than planned. A `restart` is the heal of the faults that it ends.
+    pub(super) fn prolongs_fault(&self, shift: &Shift, wait: &StepDelay) -> bool {
+        let is_own = wait.blocked_by.injection() == wait.step.injection();
+        let exceeds = |ended: &Shift, planned_us: u64| {
+            // A procedure that has fallen behind overlaps its own steps, and no server can start before it has exited.
+            let is_in_sequence = is_procedure_step(ended.fault)
+                && (!ended.start.is_empty()
+                    || self.blocker(wait).is_some_and(|it| std::ptr::eq(it, ended)));
+            (is_own || !is_in_sequence) && wait.delay_us >= micros(TOLERANCE).max(planned_us / 4)
+        };
+        if let Some(lasts) = shift.fault.lasts {
+            return matches!(wait.step, PlanStep::Heal { .. }) && exceeds(shift, micros(lasts));
         }
+        let is_ended = |other: &&Shift| {
+            let mut heals = other.injection.heals.iter();
+            !std::ptr::eq(*other, shift)
+                && heals.any(|it| Some((it.fault.as_str(), it.firing)) == wait.step.injection())
+        };
+        let mut ended = self.shifts.iter().filter(is_ended);
+        ended.any(|it| exceeds(it, shift.start.start.saturating_sub(it.start.start)))
+    }
+
+    fn misses_moment(&self, shift: &Shift, wait: &StepDelay) -> bool {
+        if let PlanStep::Heal { .. } = wait.step {
+            return false;
+        }
+        let (fault, blocker) = (shift.fault, self.blocker(wait));
         // A plan that gives a fault the time of an operator action puts the two in sequence.
         let time = |it: &Shift| {
             (
