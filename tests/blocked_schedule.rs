@@ -12,7 +12,7 @@ fn run(faults: &str) -> Json {
     workdir.write_script(
         "server",
         "#!/bin/sh\n[ $1 = s3 ] && trap 'sleep 1.5; exit' TERM\n\
-        redis-server --protected-mode no --hz 1 --appendonly yes --appendfsync always &\nwait\n",
+        redis-server --protected-mode no --appendonly yes --appendfsync always &\nwait\n",
     );
     workdir.write_file(
         "plan.yaml",
@@ -69,7 +69,17 @@ fn the_servers_of_one_fault_wait_for_the_slowest_shutdown() {
         ("stop: 's2,s3', restart_after: 200ms", "inconclusive", true),
         ("stop: 's2,s3', restart_after: 3s", "holds", false),
         ("restart: 's2,s3'", "holds", true),
-        ("stop: s3}, {at: 500ms, restart: s3", "holds", true),
+        ("stop: s3}, {at: 500ms, restart: s3", "holds", false),
+        (
+            "stop: 's2,s3'}, {at: 400ms, restart: s2",
+            "inconclusive",
+            true,
+        ),
+        (
+            "stop: s2}, {at: 300ms, do: {slow: s1}}, {at: 300ms, restart: s2",
+            "holds",
+            true,
+        ),
         (
             "stop: s2}, {at: 600ms, restart: s3}, {at: 700ms, restart: s2",
             "inconclusive",

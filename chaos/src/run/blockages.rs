@@ -18,6 +18,8 @@ const MIN_BLOCKAGE: Duration = Duration::from_millis(1);
 pub(super) struct Blockages {
     /// Disjoint, and in time order.
     periods: Vec<(Task, Range<Duration>)>,
+    /// The nodes that the current task has found down, and starts.
+    pub restored: Vec<String>,
     pub delays: Vec<StepDelay>,
 }
 
@@ -63,6 +65,17 @@ impl Run<'_> {
         {
             self.record_delay(self.plan_step(task), &wait, begun);
         }
+    }
+
+    /// Like [`Run::note_delay`], for an injection or a heal that has just run. It could start no node before that node had exited.
+    pub(super) fn note_fault_delay(&mut self, task: Task, due: Duration, begun: Duration) {
+        let exits = self
+            .blockages
+            .restored
+            .drain(..)
+            .map(|it| self.backend.exited_at(&it));
+        let due = exits.min().flatten().map_or(due, |it| it.max(due));
+        self.note_delay(task, due, begun);
     }
 
     /// Records how long the first of these nodes to exit has waited for the last, since their restart was `due`.

@@ -131,8 +131,9 @@ impl Run<'_> {
                 return Ok(());
             }
             Task::Heal(injection) => {
-                self.note_delay(task, planned, self.backend.now());
+                let begun = self.backend.now();
                 self.with_traffic(queue, None, |run| run.heal(injection, planned));
+                self.note_fault_delay(task, planned, begun);
                 self.finish_injection(injection);
             }
             Task::Inject(injection) => {
@@ -161,7 +162,7 @@ impl Run<'_> {
                     return Ok(());
                 };
                 if fired {
-                    self.note_delay(task, self.due_time(injection, planned), now);
+                    self.note_fault_delay(task, self.due_time(injection, planned), now);
                     self.fault_delay = self.fault_delay.max(now.saturating_sub(planned));
                 }
                 if let (true, Some(at)) = (fired, heals_at) {

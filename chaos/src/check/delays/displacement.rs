@@ -82,18 +82,19 @@ impl Delays<'_> {
             })
     }
 
-    /// Whether a wait has made a fault last much longer than planned. A `restart` is the heal of the faults that it ends.
+    /// Whether this wait, with those like it, has made a fault last much longer than planned. A `restart` is the heal of the faults
+    /// that it ends.
     pub(super) fn prolongs_fault(&self, shift: &Shift, wait: &StepDelay) -> bool {
-        let is_own = wait.blocked_by.injection() == wait.step.injection();
-        let exceeds = |ended: &Shift, planned_us: u64| {
-            // A procedure that has fallen behind overlaps its own steps, and no server can start before it has exited.
-            let is_in_sequence = is_procedure_step(ended.fault)
-                && (!ended.start.is_empty()
-                    || self.blocker(wait).is_some_and(|it| std::ptr::eq(it, ended)));
-            (is_own || !is_in_sequence) && wait.delay_us >= micros(TOLERANCE).max(planned_us / 4)
+        let delays_end = |it: &StepDelay| {
+            matches!(it.step, PlanStep::Heal { .. })
+                || (shift.fault.lasts.is_none() && !self.is_due_with_action(shift, it))
         };
+        let waits = shift.waits.iter().filter(|it| delays_end(it));
+        let total_us = waits.map(|it| it.delay_us).fold(0, u64::saturating_add);
+        let exceeds =
+            |planned_us: u64| delays_end(wait) && total_us >= micros(TOLERANCE).max(planned_us / 4);
         if let Some(lasts) = shift.fault.lasts {
-            return matches!(wait.step, PlanStep::Heal { .. }) && exceeds(shift, micros(lasts));
+            return exceeds(micros(lasts));
         }
         let is_ended = |other: &&Shift| {
             let mut heals = other.injection.heals.iter();
@@ -101,25 +102,27 @@ impl Delays<'_> {
                 && heals.any(|it| Some((it.fault.as_str(), it.firing)) == wait.step.injection())
         };
         let mut ended = self.shifts.iter().filter(is_ended);
-        ended.any(|it| exceeds(it, shift.start.start.saturating_sub(it.start.start)))
+        ended.any(|it| exceeds(shift.start.start.saturating_sub(it.start.start)))
     }
 
     fn misses_moment(&self, shift: &Shift, wait: &StepDelay) -> bool {
         if let PlanStep::Heal { .. } = wait.step {
             return false;
         }
-        let (fault, blocker) = (shift.fault, self.blocker(wait));
-        // A plan that gives a fault the time of an operator action puts the two in sequence.
+        let is_in_sequence = is_procedure_step(shift.fault) || self.is_due_with_action(shift, wait);
+        follows_report(shift.fault) || (!is_in_sequence && wait.delay_us >= micros(TOLERANCE))
+    }
+
+    /// Whether the plan gives an injection the time of the operator action that it waited for, and so puts the two in sequence.
+    fn is_due_with_action(&self, shift: &Shift, wait: &StepDelay) -> bool {
         let time = |it: &Shift| {
             (
                 it.fault.when.clone(),
                 it.fault.injection_time(it.injection.number),
             )
         };
-        let is_in_sequence = is_procedure_step(fault)
-            || blocker
-                .is_some_and(|it| it.injection.is_operator_action() && time(it) == time(shift));
-        follows_report(fault) || (!is_in_sequence && wait.delay_us >= micros(TOLERANCE))
+        self.blocker(wait)
+            .is_some_and(|it| it.injection.is_operator_action() && time(it) == time(shift))
     }
 
     /// A third, planned fault that was due to begin or to be healed in a period across which a wait has moved its step.

@@ -181,6 +181,7 @@ impl Run<'_> {
                 let nodes = released.0.clone();
                 self.restore_nodes(&cause, released, action, "another fault keeps it down");
                 self.note_uneven_shutdown(injection, &nodes, due);
+                self.blockages.restored = nodes;
             }
             FaultEffect::Pause => {
                 let released = self.faults.holds.release(injection);
@@ -287,6 +288,7 @@ impl Run<'_> {
             self.act(&start, action);
         }
         self.note_uneven_shutdown(injection, &nodes, begun);
+        self.blockages.restored = down;
     }
 
     fn apply_links(&mut self, cause: &ActionOrigin, resolved: Vec<String>) {
