@@ -71,6 +71,16 @@ fn the_servers_of_one_fault_wait_for_the_slowest_shutdown() {
         ("restart: 's2,s3'", "holds", true),
         ("stop: s3}, {at: 500ms, restart: s3", "holds", false),
         (
+            "restart: s3}, {at: 400ms, stop: s2}, {at: 2s, restart: s2",
+            "inconclusive",
+            true,
+        ),
+        (
+            "restart: s3}, {at: 1s, do: {slow: s1}}, {at: 1s, pause: s2, for: 100ms",
+            "inconclusive",
+            true,
+        ),
+        (
             "stop: 's2,s3'}, {at: 400ms, restart: s2",
             "inconclusive",
             true,

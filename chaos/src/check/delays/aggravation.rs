@@ -29,7 +29,7 @@ impl Delays<'_> {
             .filter(|it| it.acknowledged)
             .and_then(|it| it.to_us)
             .unwrap_or(0);
-        if let Some(wait) = self.prolongation(observed_us, last_write_us) {
+        if let Some(wait) = self.changed_duration(observed_us, last_write_us) {
             return Some(wait.to_string());
         }
         let shifts = || self.shifts.iter().filter(|it| it.injection.was_attempted());
@@ -54,7 +54,7 @@ impl Delays<'_> {
             let status = ExitStatus::parse(&death.status);
             let is_deliberate =
                 matches!(status, ExitStatus::Code(_)) && status.crash(&death.last_lines).is_none();
-            self.prolongation(death.at_us, death.at_us)
+            self.changed_duration(death.at_us, death.at_us)
                 .filter(|_| is_deliberate)
         });
         let wait = *waits.collect::<Option<Vec<_>>>()?.first()?;
@@ -65,17 +65,16 @@ impl Delays<'_> {
             .then(|| wait.to_string())
     }
 
-    /// The wait of a heal that was due by `due_us`, and has made a planned fault much longer. The fault's effect must last until `until_us`.
-    fn prolongation(&self, due_us: u64, until_us: u64) -> Option<&StepDelay> {
+    /// The wait of a step that was due by `due_us`, and has made a planned fault much longer or shorter. The fault's effect must last until `until_us`.
+    fn changed_duration(&self, due_us: u64, until_us: u64) -> Option<&StepDelay> {
         let mut shifts = self.shifts.iter().filter(|it| {
             it.fault.drawn_by.is_none() && !is_mild(it) && self.has_effect_at(it, until_us)
         });
         shifts.find_map(|shift| {
-            shift
-                .waits
-                .iter()
-                .copied()
-                .find(|wait| wait.due_us <= due_us && self.prolongs_fault(shift, wait))
+            shift.waits.iter().copied().find(|wait| {
+                wait.due_us <= due_us
+                    && (self.prolongs_fault(shift, wait) || self.shortens_fault(shift, wait))
+            })
         })
     }
 

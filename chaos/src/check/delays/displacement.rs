@@ -27,7 +27,10 @@ impl Delays<'_> {
             .iter()
             .filter(|_| shift.fault.drawn_by.is_none())
         {
-            if self.misses_moment(shift, wait) || self.prolongs_fault(shift, wait) {
+            if self.misses_moment(shift, wait)
+                || self.prolongs_fault(shift, wait)
+                || self.shortens_fault(shift, wait)
+            {
                 return Some(wait.to_string());
             }
             if let Some(other) = self.crossed_fault(parties(wait), &moved(wait, wait.due_us)) {
@@ -121,8 +124,32 @@ impl Delays<'_> {
                 it.fault.injection_time(it.injection.number),
             )
         };
-        self.blocker(wait)
-            .is_some_and(|it| it.injection.is_operator_action() && time(it) == time(shift))
+        let is_companion =
+            |it: &Shift| it.injection.is_operator_action() && time(it) == time(shift);
+        // The wait before the first such action is not part of the sequence.
+        let begun_by_us = wait.due_us.saturating_add(micros(TOLERANCE));
+        self.blocker(wait).is_some_and(is_companion)
+            && self
+                .shifts
+                .iter()
+                .any(|it| is_companion(it) && it.start.end < begun_by_us)
+    }
+
+    /// Whether a late injection has lasted much less than planned, because the `restart` that ends it has a time of its own.
+    pub(super) fn shortens_fault(&self, shift: &Shift, wait: &StepDelay) -> bool {
+        let injection = shift.injection;
+        let heal = injection
+            .heals
+            .last()
+            .filter(|_| injection.is_healed_by_others());
+        let restart = heal.and_then(|it| self.shift(&it.fault, it.firing));
+        let Some((heal, restart)) = heal.zip(restart.filter(|it| it.fault.when.is_none())) else {
+            return false;
+        };
+        let planned_us =
+            micros(restart.fault.injection_time(heal.firing)).saturating_sub(wait.due_us);
+        let actual_us = heal.done_us.saturating_sub(shift.start.end);
+        planned_us.saturating_sub(actual_us) >= micros(TOLERANCE).max(planned_us / 4)
     }
 
     /// A third, planned fault that was due to begin or to be healed in a period across which a wait has moved its step.
