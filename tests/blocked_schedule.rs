@@ -71,6 +71,11 @@ fn the_servers_of_one_fault_wait_for_the_slowest_shutdown() {
         ("restart: 's2,s3'", "holds", true),
         ("stop: s3}, {at: 500ms, restart: s3", "holds", false),
         (
+            "restart: s3}, {at: 400ms, stop: 's1,s2'}, {at: 2s, restart: s1",
+            "inconclusive",
+            true,
+        ),
+        (
             "restart: s3}, {at: 400ms, stop: s2}, {at: 2s, restart: s2",
             "inconclusive",
             true,

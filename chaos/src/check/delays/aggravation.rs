@@ -103,10 +103,15 @@ impl Delays<'_> {
         let are_outages = ends_processes(shift) && ends_processes(other) && !is_rolling;
         // A plan does not time the end of an action or a restart.
         let planned_steps = if other.fault.lasts.is_some() { 2 } else { 1 };
+        // A fault that this one waited for was planned to begin first.
+        let mut blockers = shift.waits.iter().filter_map(|it| self.blocker(it));
+        let was_ahead =
+            other.start.end <= shift.start.end && blockers.any(|it| std::ptr::eq(it, other));
         let later_steps = || {
             other
                 .steps()
                 .take(planned_steps)
+                .skip(usize::from(was_ahead))
                 .filter(|it| it.end <= observed_us)
         };
         shift.moved_steps().any(|step| {

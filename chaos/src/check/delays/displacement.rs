@@ -135,21 +135,23 @@ impl Delays<'_> {
                 .any(|it| is_companion(it) && it.start.end < begun_by_us)
     }
 
-    /// Whether a late injection has lasted much less than planned, because the `restart` that ends it has a time of its own.
+    /// Whether a late injection has lasted much less than planned on some node, because the `restart` that ends it has not moved with it.
     pub(super) fn shortens_fault(&self, shift: &Shift, wait: &StepDelay) -> bool {
-        let injection = shift.injection;
-        let heal = injection
+        let heals = shift
+            .injection
             .heals
-            .last()
-            .filter(|_| injection.is_healed_by_others());
-        let restart = heal.and_then(|it| self.shift(&it.fault, it.firing));
-        let Some((heal, restart)) = heal.zip(restart.filter(|it| it.fault.when.is_none())) else {
-            return false;
-        };
-        let planned_us =
-            micros(restart.fault.injection_time(heal.firing)).saturating_sub(wait.due_us);
-        let actual_us = heal.done_us.saturating_sub(shift.start.end);
-        planned_us.saturating_sub(actual_us) >= micros(TOLERANCE).max(planned_us / 4)
+            .iter()
+            .filter(|it| it.fault != shift.fault.id);
+        let mut restarts = heals.filter_map(|it| Some((it, self.shift(&it.fault, it.firing)?)));
+        restarts.any(|(heal, restart)| {
+            let due_us = match restart.fault.when {
+                None => micros(restart.fault.injection_time(heal.firing)),
+                Some(_) => restart.start.start,
+            };
+            let planned_us = due_us.saturating_sub(wait.due_us);
+            let actual_us = heal.done_us.saturating_sub(shift.start.end);
+            planned_us.saturating_sub(actual_us) >= micros(TOLERANCE).max(planned_us / 4)
+        })
     }
 
     /// A third, planned fault that was due to begin or to be healed in a period across which a wait has moved its step.
