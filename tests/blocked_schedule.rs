@@ -64,12 +64,22 @@ fn every_kind_of_trigger_is_timed_from_its_event() {
 }
 
 #[apply(slow!)]
-fn the_servers_of_one_fault_wait_for_the_slowest_shutdown() {
+fn an_outage_whose_planned_length_has_changed_is_in_doubt() {
     for (fault, expected, is_delayed) in [
         ("stop: 's2,s3', restart_after: 200ms", "inconclusive", true),
         ("stop: 's2,s3', restart_after: 3s", "holds", false),
         ("restart: 's2,s3'", "holds", true),
         ("stop: s3}, {at: 500ms, restart: s3", "holds", false),
+        (
+            "restart: s3}, {at: 400ms, restart: s1}, {when: {after: f2}, stop: s2}, {at: 2500ms, restart: s2",
+            "inconclusive",
+            true,
+        ),
+        (
+            "restart: s3}, {at: 400ms, restart: s1}, {when: {after: f2}, stop: s2}, {at: 1500ms, restart: s2",
+            "inconclusive",
+            true,
+        ),
         (
             "restart: s3}, {at: 400ms, stop: 's1,s2'}, {at: 2s, restart: s1",
             "inconclusive",

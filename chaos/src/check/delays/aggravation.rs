@@ -29,8 +29,8 @@ impl Delays<'_> {
             .filter(|it| it.acknowledged)
             .and_then(|it| it.to_us)
             .unwrap_or(0);
-        if let Some(wait) = self.changed_duration(observed_us, last_write_us) {
-            return Some(wait.to_string());
+        if let Some(cause) = self.changed_duration(observed_us, last_write_us) {
+            return Some(cause);
         }
         let shifts = || self.shifts.iter().filter(|it| it.injection.was_attempted());
         shifts().filter(|it| it.max_us() > 0).find_map(|shift| {
@@ -50,31 +50,36 @@ impl Delays<'_> {
 
     /// A server may exit by design after a long outage, as when its lease has expired. A crash is a bug under any schedule.
     fn excuse_exits(&self) -> Option<String> {
-        let waits = self.base.record.deaths.iter().map(|death| {
+        let causes = self.base.record.deaths.iter().map(|death| {
             let status = ExitStatus::parse(&death.status);
             let is_deliberate =
                 matches!(status, ExitStatus::Code(_)) && status.crash(&death.last_lines).is_none();
             self.changed_duration(death.at_us, death.at_us)
                 .filter(|_| is_deliberate)
         });
-        let wait = *waits.collect::<Option<Vec<_>>>()?.first()?;
+        let cause = causes.collect::<Option<Vec<_>>>()?.into_iter().next()?;
         self.base
             .circumstances
             .shutdown_crashes
             .is_empty()
-            .then(|| wait.to_string())
+            .then_some(cause)
     }
 
-    /// The wait of a step that was due by `due_us`, and has made a planned fault much longer or shorter. The fault's effect must last until `until_us`.
-    fn changed_duration(&self, due_us: u64, until_us: u64) -> Option<&StepDelay> {
+    /// Describes the delay of a step that was due by `due_us`, and has made a planned fault much longer or shorter. The fault's effect must last until `until_us`.
+    fn changed_duration(&self, due_us: u64, until_us: u64) -> Option<String> {
         let mut shifts = self.shifts.iter().filter(|it| {
             it.fault.drawn_by.is_none() && !is_mild(it) && self.has_effect_at(it, until_us)
         });
         shifts.find_map(|shift| {
-            shift.waits.iter().copied().find(|wait| {
-                wait.due_us <= due_us
-                    && (self.prolongs_fault(shift, wait) || self.shortens_fault(shift, wait))
-            })
+            let wait = shift
+                .waits
+                .iter()
+                .find(|it| it.due_us <= due_us && self.prolongs_fault(shift, it));
+            let premature = || {
+                self.premature_restart(shift)
+                    .filter(|_| shift.start.start <= due_us)
+            };
+            wait.map(|it| it.to_string()).or_else(premature)
         })
     }
 

@@ -7,7 +7,9 @@ use paxosctl_text::sanitize;
 
 use super::shifts::Shift;
 use super::{Delays, is_inside};
+use crate::fault::FaultEffect;
 use crate::history::{Injection, micros};
+use crate::name::server_of;
 use crate::plan::{Activity, Fault, TriggerEvent};
 use crate::record::{PlanStep, StepDelay};
 
@@ -27,10 +29,7 @@ impl Delays<'_> {
             .iter()
             .filter(|_| shift.fault.drawn_by.is_none())
         {
-            if self.misses_moment(shift, wait)
-                || self.prolongs_fault(shift, wait)
-                || self.shortens_fault(shift, wait)
-            {
+            if self.misses_moment(shift, wait) || self.prolongs_fault(shift, wait) {
                 return Some(wait.to_string());
             }
             if let Some(other) = self.crossed_fault(parties(wait), &moved(wait, wait.due_us)) {
@@ -39,6 +38,9 @@ impl Delays<'_> {
                     sanitize(&other.id)
                 ));
             }
+        }
+        if let Some(problem) = self.premature_restart(shift) {
+            return Some(problem);
         }
         if self.crosses_traffic(shift) {
             return Some(format!(
@@ -126,32 +128,63 @@ impl Delays<'_> {
         };
         let is_companion =
             |it: &Shift| it.injection.is_operator_action() && time(it) == time(shift);
-        // The wait before the first such action is not part of the sequence.
-        let begun_by_us = wait.due_us.saturating_add(micros(TOLERANCE));
+        let period = moved(wait, wait.due_us);
+        let overlap_us = |it: &Shift| {
+            it.injection
+                .in_force_us()
+                .min(period.end)
+                .saturating_sub(it.start.end.max(period.start))
+        };
+        let own_us: u64 = self
+            .shifts
+            .iter()
+            .filter(|it| is_companion(it))
+            .map(overlap_us)
+            .sum();
+        // A wait for any other step is not part of the sequence.
         self.blocker(wait).is_some_and(is_companion)
-            && self
-                .shifts
-                .iter()
-                .any(|it| is_companion(it) && it.start.end < begun_by_us)
+            && wait.delay_us.saturating_sub(own_us) < micros(TOLERANCE)
     }
 
-    /// Whether a late injection has lasted much less than planned on some node, because the `restart` that ends it has not moved with it.
-    pub(super) fn shortens_fault(&self, shift: &Shift, wait: &StepDelay) -> bool {
-        let heals = shift
-            .injection
-            .heals
-            .iter()
-            .filter(|it| it.fault != shift.fault.id);
-        let mut restarts = heals.filter_map(|it| Some((it, self.shift(&it.fault, it.firing)?)));
-        restarts.any(|(heal, restart)| {
+    /// Describes a late injection whose separate `restart` has not moved with it, and so came much too soon or even first.
+    pub(super) fn premature_restart(&self, shift: &Shift) -> Option<String> {
+        let fault = shift.fault;
+        if shift.start.is_empty()
+            || fault.drawn_by.is_some()
+            || fault.spec.effect().is_instantaneous()
+        {
+            return None;
+        }
+        let mut restarts = self.shifts.iter().filter(|it| {
+            matches!(
+                it.fault.spec.effect(),
+                FaultEffect::Restart | FaultEffect::Upgrade(_)
+            )
+        });
+        let restart = restarts.find(|restart| {
             let due_us = match restart.fault.when {
-                None => micros(restart.fault.injection_time(heal.firing)),
+                None => micros(restart.fault.injection_time(restart.injection.number)),
                 Some(_) => restart.start.start,
             };
-            let planned_us = due_us.saturating_sub(wait.due_us);
-            let actual_us = heal.done_us.saturating_sub(shift.start.end);
-            planned_us.saturating_sub(actual_us) >= micros(TOLERANCE).max(planned_us / 4)
-        })
+            let planned_us = due_us.saturating_sub(shift.start.start);
+            if restart.start.end < shift.start.end {
+                return planned_us > 0
+                    && !shift.follows(restart.fault)
+                    && shares_server(shift.injection, restart.injection);
+            }
+            shift.injection.heals.iter().any(|heal| {
+                let lost_us =
+                    planned_us.saturating_sub(heal.done_us.saturating_sub(shift.start.end));
+                (heal.fault.as_str(), heal.firing)
+                    == (restart.injection.fault, restart.injection.number)
+                    && lost_us >= micros(TOLERANCE).max(planned_us / 4)
+            })
+        })?;
+        Some(format!(
+            "{}, so the restart {} came too early",
+            self.describe(shift),
+            sanitize(&restart.fault.id)
+        ))
     }
 
     /// A third, planned fault that was due to begin or to be healed in a period across which a wait has moved its step.
@@ -183,6 +216,17 @@ impl Delays<'_> {
                 || all.iter().any(|it| is_inside(&period, micros(it.at)))
         })
     }
+}
+
+fn shares_server(one: &Injection, other: &Injection) -> bool {
+    let mut nodes = one.breaks.iter().flat_map(|it| &it.resolved);
+    nodes.any(|node| {
+        other
+            .breaks
+            .iter()
+            .flat_map(|it| &it.resolved)
+            .any(|it| server_of(it) == server_of(node))
+    })
 }
 
 fn parties(wait: &StepDelay) -> Parties<'_> {
