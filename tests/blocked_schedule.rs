@@ -70,6 +70,12 @@ fn an_outage_whose_planned_length_has_changed_is_in_doubt() {
         ("stop: 's2,s3', restart_after: 3s", "holds", false),
         ("restart: 's2,s3'", "holds", true),
         ("stop: s3}, {at: 500ms, restart: s3", "holds", false),
+        ("restart: s3}, {at: 400ms, stop: s2", "inconclusive", true),
+        (
+            "stop: s2}, {at: 600ms, restart: s3}, {at: 700ms, restart: s1}, {when: {after: f3}, restart: s2",
+            "inconclusive",
+            true,
+        ),
         (
             "restart: s3}, {at: 400ms, restart: s1}, {when: {after: f2}, stop: s2}, {at: 2500ms, restart: s2",
             "inconclusive",

@@ -75,11 +75,11 @@ impl Delays<'_> {
                 .waits
                 .iter()
                 .find(|it| it.due_us <= due_us && self.prolongs_fault(shift, it));
-            let premature = || {
-                self.premature_restart(shift)
+            let mistimed = || {
+                self.mistimed_end(shift)
                     .filter(|_| shift.start.start <= due_us)
             };
-            wait.map(|it| it.to_string()).or_else(premature)
+            wait.map(|it| it.to_string()).or_else(mistimed)
         })
     }
 

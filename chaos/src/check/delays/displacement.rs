@@ -7,14 +7,12 @@ use paxosctl_text::sanitize;
 
 use super::shifts::Shift;
 use super::{Delays, is_inside};
-use crate::fault::FaultEffect;
 use crate::history::{Injection, micros};
-use crate::name::server_of;
 use crate::plan::{Activity, Fault, TriggerEvent};
 use crate::record::{PlanStep, StepDelay};
 
 /// The wait from which a fault has missed its moment. A busy machine causes shorter ones.
-const TOLERANCE: Duration = Duration::from_millis(500);
+pub(super) const TOLERANCE: Duration = Duration::from_millis(500);
 
 /// The injection that waited and the one that it waited for; `None` stands for traffic.
 type Parties<'a> = [Option<(&'a str, u32)>; 2];
@@ -39,7 +37,7 @@ impl Delays<'_> {
                 ));
             }
         }
-        if let Some(problem) = self.premature_restart(shift) {
+        if let Some(problem) = self.mistimed_end(shift) {
             return Some(problem);
         }
         if self.crosses_traffic(shift) {
@@ -87,29 +85,6 @@ impl Delays<'_> {
             })
     }
 
-    /// Whether this wait, with those like it, has made a fault last much longer than planned. A `restart` is the heal of the faults
-    /// that it ends.
-    pub(super) fn prolongs_fault(&self, shift: &Shift, wait: &StepDelay) -> bool {
-        let delays_end = |it: &StepDelay| {
-            matches!(it.step, PlanStep::Heal { .. })
-                || (shift.fault.lasts.is_none() && !self.is_due_with_action(shift, it))
-        };
-        let waits = shift.waits.iter().filter(|it| delays_end(it));
-        let total_us = waits.map(|it| it.delay_us).fold(0, u64::saturating_add);
-        let exceeds =
-            |planned_us: u64| delays_end(wait) && total_us >= micros(TOLERANCE).max(planned_us / 4);
-        if let Some(lasts) = shift.fault.lasts {
-            return exceeds(micros(lasts));
-        }
-        let is_ended = |other: &&Shift| {
-            let mut heals = other.injection.heals.iter();
-            !std::ptr::eq(*other, shift)
-                && heals.any(|it| Some((it.fault.as_str(), it.firing)) == wait.step.injection())
-        };
-        let mut ended = self.shifts.iter().filter(is_ended);
-        ended.any(|it| exceeds(shift.start.start.saturating_sub(it.start.start)))
-    }
-
     fn misses_moment(&self, shift: &Shift, wait: &StepDelay) -> bool {
         if let PlanStep::Heal { .. } = wait.step {
             return false;
@@ -119,7 +94,7 @@ impl Delays<'_> {
     }
 
     /// Whether the plan gives an injection the time of the operator action that it waited for, and so puts the two in sequence.
-    fn is_due_with_action(&self, shift: &Shift, wait: &StepDelay) -> bool {
+    pub(super) fn is_due_with_action(&self, shift: &Shift, wait: &StepDelay) -> bool {
         let time = |it: &Shift| {
             (
                 it.fault.when.clone(),
@@ -144,47 +119,6 @@ impl Delays<'_> {
         // A wait for any other step is not part of the sequence.
         self.blocker(wait).is_some_and(is_companion)
             && wait.delay_us.saturating_sub(own_us) < micros(TOLERANCE)
-    }
-
-    /// Describes a late injection whose separate `restart` has not moved with it, and so came much too soon or even first.
-    pub(super) fn premature_restart(&self, shift: &Shift) -> Option<String> {
-        let fault = shift.fault;
-        if shift.start.is_empty()
-            || fault.drawn_by.is_some()
-            || fault.spec.effect().is_instantaneous()
-        {
-            return None;
-        }
-        let mut restarts = self.shifts.iter().filter(|it| {
-            matches!(
-                it.fault.spec.effect(),
-                FaultEffect::Restart | FaultEffect::Upgrade(_)
-            )
-        });
-        let restart = restarts.find(|restart| {
-            let due_us = match restart.fault.when {
-                None => micros(restart.fault.injection_time(restart.injection.number)),
-                Some(_) => restart.start.start,
-            };
-            let planned_us = due_us.saturating_sub(shift.start.start);
-            if restart.start.end < shift.start.end {
-                return planned_us > 0
-                    && !shift.follows(restart.fault)
-                    && shares_server(shift.injection, restart.injection);
-            }
-            shift.injection.heals.iter().any(|heal| {
-                let lost_us =
-                    planned_us.saturating_sub(heal.done_us.saturating_sub(shift.start.end));
-                (heal.fault.as_str(), heal.firing)
-                    == (restart.injection.fault, restart.injection.number)
-                    && lost_us >= micros(TOLERANCE).max(planned_us / 4)
-            })
-        })?;
-        Some(format!(
-            "{}, so the restart {} came too early",
-            self.describe(shift),
-            sanitize(&restart.fault.id)
-        ))
     }
 
     /// A third, planned fault that was due to begin or to be healed in a period across which a wait has moved its step.
@@ -216,17 +150,6 @@ impl Delays<'_> {
                 || all.iter().any(|it| is_inside(&period, micros(it.at)))
         })
     }
-}
-
-fn shares_server(one: &Injection, other: &Injection) -> bool {
-    let mut nodes = one.breaks.iter().flat_map(|it| &it.resolved);
-    nodes.any(|node| {
-        other
-            .breaks
-            .iter()
-            .flat_map(|it| &it.resolved)
-            .any(|it| server_of(it) == server_of(node))
-    })
 }
 
 fn parties(wait: &StepDelay) -> Parties<'_> {

@@ -6,6 +6,7 @@
 
 mod aggravation;
 mod displacement;
+mod durations;
 mod shifts;
 
 use std::ops::Range;

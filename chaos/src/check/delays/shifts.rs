@@ -32,6 +32,11 @@ impl Shift<'_> {
         self.steps().filter(|it| !it.is_empty())
     }
 
+    /// The shift of the injection's start.
+    pub fn lateness_us(&self) -> u64 {
+        self.start.end - self.start.start
+    }
+
     pub fn longest_wait(&self) -> Option<&StepDelay> {
         self.waits.iter().copied().max_by_key(|it| it.delay_us)
     }

@@ -1,0 +1,150 @@
+//! Finds the faults that delays have made much longer or shorter than planned.
+//!
+//! A fault's own heal moves with it, and can only wait. Its other ends have times of their own: a `restart`, a fault that terminates
+//! a paused server, and the final heal.
+
+use paxosctl_text::{sanitize, time};
+
+use super::Delays;
+use super::displacement::TOLERANCE;
+use super::shifts::Shift;
+use crate::fault::FaultEffect;
+use crate::history::{HEAL, Injection, micros};
+use crate::name::server_of;
+use crate::record::{PlanStep, StepDelay};
+
+impl Delays<'_> {
+    /// Whether this wait, with those like it, has made a fault last much longer than planned. A `restart` is the heal of the faults
+    /// that it ends.
+    pub(super) fn prolongs_fault(&self, shift: &Shift, wait: &StepDelay) -> bool {
+        let delays_end = |it: &StepDelay| {
+            matches!(it.step, PlanStep::Heal { .. })
+                || (shift.fault.lasts.is_none() && !self.is_due_with_action(shift, it))
+        };
+        let waits = shift.waits.iter().filter(|it| delays_end(it));
+        let total_us = waits.map(|it| it.delay_us).fold(0, u64::saturating_add);
+        let exceeds = |planned_us: u64| delays_end(wait) && is_significant(total_us, planned_us);
+        if let Some(lasts) = shift.fault.lasts {
+            return exceeds(micros(lasts));
+        }
+        let is_ended = |other: &&Shift| {
+            let mut heals = other.injection.heals.iter();
+            !std::ptr::eq(*other, shift)
+                && heals.any(|it| Some((it.fault.as_str(), it.firing)) == wait.step.injection())
+        };
+        let mut ended = self.shifts.iter().filter(is_ended);
+        ended.any(|it| exceeds(shift.start.start.saturating_sub(it.start.start)))
+    }
+
+    /// Describes how a planned fault has moved relative to another step that ends it.
+    pub(super) fn mistimed_end(&self, shift: &Shift) -> Option<String> {
+        if shift.fault.drawn_by.is_some() || shift.fault.spec.effect().is_instantaneous() {
+            return None;
+        }
+        let mut others = self.shifts.iter().filter(|it| !std::ptr::eq(*it, shift));
+        others
+            .find_map(|it| self.mistimed_by(shift, it))
+            .or_else(|| {
+                let heal = shift.injection.heals.last().filter(|it| it.fault == HEAL)?;
+                self.shortening(shift, heal.at_us, heal.at_us)
+            })
+    }
+
+    fn mistimed_by(&self, shift: &Shift, other: &Shift) -> Option<String> {
+        let (id, effect) = (sanitize(&shift.fault.id), other.fault.spec.effect());
+        let is_restart = matches!(effect, FaultEffect::Restart | FaultEffect::Upgrade(_));
+        let ends_pause = matches!(shift.fault.spec.effect(), FaultEffect::Pause)
+            && (effect.terminates_processes() || matches!(effect, FaultEffect::Damage(_)));
+        if !(is_restart || ends_pause) || !shares_server(shift.injection, other.injection) {
+            return None;
+        }
+        let due_us = match other.fault.when {
+            None => micros(other.fault.injection_time(other.injection.number)),
+            Some(_) => other.start.start,
+        };
+        if other.start.end < shift.start.end {
+            let is_overtaken = shift.start.start < due_us && !shift.follows(other.fault);
+            return is_overtaken.then(|| {
+                format!(
+                    "{}, so {} came before {id}",
+                    self.describe(shift),
+                    sanitize(&other.fault.id)
+                )
+            });
+        }
+        let ended_us = if ends_pause {
+            Some(other.start.end).filter(|it| shift.injection.active_at(*it))?
+        } else {
+            let mut heals = shift.injection.heals.iter();
+            heals
+                .find(|it| {
+                    it.fault == other.injection.fault && it.firing == other.injection.number
+                })?
+                .done_us
+        };
+        let late_us = if is_restart {
+            self.lateness_beyond_waits(other)
+        } else {
+            other.lateness_us()
+        };
+        let gained_us = late_us.saturating_sub(shift.lateness_us());
+        if is_significant(gained_us, due_us.saturating_sub(shift.start.start)) {
+            return Some(format!(
+                "{}, so {id} lasted {} longer than planned",
+                self.describe(other),
+                time(gained_us)
+            ));
+        }
+        self.shortening(shift, due_us, ended_us)
+    }
+
+    /// The delay of a restart by its own probe or through its trigger. [`Delays::prolongs_fault`] judges its waits.
+    fn lateness_beyond_waits(&self, restart: &Shift) -> u64 {
+        if restart.fault.when.is_none() {
+            let probes = self.base.circumstances.probe_delays.iter();
+            let own =
+                probes.filter(|it| it.is_for(restart.injection.fault, restart.injection.number));
+            return own
+                .map(|it| it.to_us.saturating_sub(it.from_us))
+                .sum::<u64>()
+                .min(restart.lateness_us());
+        }
+        let wait = restart
+            .waits
+            .iter()
+            .find(|it| matches!(it.step, PlanStep::Injection { .. }));
+        restart
+            .lateness_us()
+            .saturating_sub(wait.map_or(0, |it| it.delay_us))
+    }
+
+    /// Describes the time that a fault has lost, if its end was due and came at these times.
+    fn shortening(&self, shift: &Shift, due_us: u64, ended_us: u64) -> Option<String> {
+        let planned_us = due_us
+            .saturating_sub(shift.start.start)
+            .min(shift.fault.lasts.map_or(u64::MAX, micros));
+        let lost_us = planned_us.saturating_sub(ended_us.saturating_sub(shift.start.end));
+        is_significant(lost_us, planned_us).then(|| {
+            format!(
+                "{}, so it lasted {} less than planned",
+                self.describe(shift),
+                time(lost_us)
+            )
+        })
+    }
+}
+
+fn is_significant(change_us: u64, planned_us: u64) -> bool {
+    change_us >= micros(TOLERANCE).max(planned_us / 4)
+}
+
+fn shares_server(one: &Injection, other: &Injection) -> bool {
+    servers(one).any(|server| servers(other).any(|it| it == server))
+}
+
+/// The servers of an injection. Those that a restart found down appear only in its heal.
+fn servers<'a>(injection: &'a Injection) -> impl Iterator<Item = &'a str> {
+    let lines = injection.breaks.iter().chain(&injection.heals);
+    let own = lines.filter(|it| it.fault == injection.fault);
+    own.flat_map(|it| &it.resolved).map(|it| server_of(it))
+}
