@@ -1,5 +1,7 @@
 //! Verdicts of runs in which a shutdown or an operator action holds up other steps.
 
+use std::process::Command;
+
 use serde_json::Value as Json;
 
 use crate::harness::{Need, require};
@@ -144,10 +146,15 @@ fn a_queued_action_raises_no_doubt_but_is_reported() {
 fn a_read_need_not_see_a_write_whose_client_was_still_starting() {
     require(&[Need::Disks, Need::Program("redis-server")]);
     let workdir = Workdir::new();
-    let paxosctl = env!("CARGO_BIN_EXE_paxosctl");
+    // A host cannot see a build directory below /tmp.
+    let copy = Command::new("cp")
+        .arg(env!("CARGO_BIN_EXE_paxosctl"))
+        .arg(workdir.path())
+        .status();
+    assert!(copy.expect("cp runs").success());
     workdir.write_script(
         "client",
-        &format!("#!/bin/sh\nsleep 1; exec {paxosctl} speak redis --model set $1\n"),
+        "#!/bin/sh\nsleep 1; exec ${0%/*}/paxosctl speak redis --model set $1\n",
     );
     workdir.write_file(
         "plan.yaml",
