@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::starvation::{STARVED_SHARE, withdraw};
+use super::starvation::{STARVED_SHARE, withdraw, withdraw_because};
 use super::time_limits::time_limit;
 use super::verdict::decide_verdict;
 use crate::check_spec::Timing;
@@ -47,12 +47,7 @@ impl RunResult {
                 .unmodelled_calls()
                 .or(throttling.map(ToString::to_string))
             {
-                let summary = check
-                    .damage
-                    .as_ref()
-                    .map_or("the check failed", |damage| &damage.summary);
-                let reason = format!("{summary}, but {cause}; repeat the run without --sim");
-                withdraw(check, Outcome::Inconclusive, reason);
+                withdraw_because(check, &format!("{cause}; repeat the run without --sim"));
                 check.cause = Some(InconclusiveCause::Unmodelled);
             }
         }

@@ -57,6 +57,13 @@ pub(crate) fn withdraw(check: &mut CheckResult, outcome: Outcome, reason: String
     check.downgrade(outcome, reason);
 }
 
+/// Makes a violated check inconclusive, because `cause` may explain the violation.
+pub(crate) fn withdraw_because(check: &mut CheckResult, cause: &str) {
+    let summary = (check.damage.as_ref()).map_or("the check failed", |it| &it.summary);
+    let reason = format!("{summary}, but {cause}");
+    withdraw(check, Outcome::Inconclusive, reason);
+}
+
 /// The summary of a violated limit.
 fn missed_limit(check: &CheckResult) -> &str {
     (check.damage.as_ref()).map_or("a limit was missed", |damage| &damage.summary)

@@ -60,6 +60,10 @@ impl PlanStep {
 impl StepDelay {
     /// Any step takes some time, so shorter delays count as part of the schedule.
     pub(crate) const MIN: Duration = Duration::from_millis(250);
+
+    pub(crate) fn begun_us(&self) -> u64 {
+        self.due_us.saturating_add(self.delay_us)
+    }
 }
 
 /// The fault, traffic or client that the step belongs to.

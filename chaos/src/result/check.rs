@@ -58,6 +58,12 @@ impl CheckResult {
         }
     }
 
+    /// The time at which the first violation was observed, or an upper bound.
+    pub(crate) fn observed_us(&self) -> u64 {
+        let observed_us = self.damage.as_ref().and_then(|it| it.observed_us);
+        observed_us.unwrap_or(u64::MAX)
+    }
+
     /// Withdraws the outcome: the check is skipped or inconclusive for this reason.
     pub(crate) fn downgrade(&mut self, outcome: Outcome, reason: String) {
         assert!(matches!(

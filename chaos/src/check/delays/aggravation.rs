@@ -7,7 +7,7 @@ use paxosctl_tables::link::LinkFault;
 use paxosctl_text::sanitize;
 
 use super::shifts::Shift;
-use super::{Delays, FAILOVER_US, observed_us};
+use super::{Delays, FAILOVER_US};
 use crate::check::presuppositions::unsafe_action;
 use crate::fault::FaultEffect;
 use crate::history::micros;
@@ -21,7 +21,7 @@ impl Delays<'_> {
         if check.property == "nodes-alive" {
             return self.excuse_exits();
         }
-        let observed_us = observed_us(check);
+        let observed_us = check.observed_us();
         // An outage cannot destroy a write that was acknowledged long after it.
         let last_write_us = check
             .damage

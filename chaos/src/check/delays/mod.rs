@@ -14,7 +14,7 @@ use std::ops::Range;
 use paxosctl_text::{sanitize, time};
 
 use super::CheckBase;
-use super::starvation::withdraw;
+use super::starvation::withdraw_because;
 use crate::check_spec::Timing;
 use crate::history::micros;
 use crate::plan::{Traffic, TrafficAction};
@@ -108,27 +108,29 @@ impl<'a> Delays<'a> {
                 return false;
             };
             let span = span.start..span.end.min(period.end);
-            let is_prolonged = shift.waits.iter().any(|it| {
-                matches!(it.step, PlanStep::Heal { .. })
-                    && period.start < it.due_us.saturating_add(it.delay_us)
-            });
+            let is_prolonged = shift
+                .waits
+                .iter()
+                .any(|it| matches!(it.step, PlanStep::Heal { .. }) && period.start < it.begun_us());
             self.meets_other_fault(shift, &span)
                 || (depends_on_traffic && (is_prolonged || self.meets_traffic(shift, &span)))
         };
         if let Some(shift) = self.shifts.iter().find(explains) {
             return Some(self.describe(shift));
         }
+        if !depends_on_traffic {
+            return None;
+        }
         // A scripted step may need all the time that the plan leaves after an earlier one.
         let is_scripted = matches!(timing, Timing::Scripted | Timing::ScriptedRead);
         let wait = self.traffic_delays().find(|wait| {
             let mut times = self.base.plan.traffic.iter().map(|it| micros(it.at));
-            let near = wait.due_us..period.end.min(wait.due_us + wait.delay_us + FAILOVER_US);
+            let near = wait.due_us..period.end.min(wait.begun_us().saturating_add(FAILOVER_US));
             wait.due_us < period.end
                 && ((is_scripted && times.any(|it| is_inside(&near, it)))
                     || self.displaces_traffic(wait))
         });
-        wait.filter(|_| depends_on_traffic)
-            .map(StepDelay::to_string)
+        wait.map(StepDelay::to_string)
     }
 
     /// Withdraws the violations of expectations that depend on the schedule. Outages are excused one by one, where they are found.
@@ -140,7 +142,7 @@ impl<'a> Delays<'a> {
                     self.excuse(spec.timing, 0..u64::MAX)
                 }
                 Timing::Scripted | Timing::ScriptedRead => {
-                    self.excuse(spec.timing, 0..observed_us(check))
+                    self.excuse(spec.timing, 0..check.observed_us())
                 }
                 _ => self.changed_overlap(check),
             }
@@ -150,8 +152,10 @@ impl<'a> Delays<'a> {
     /// Withdraws the violations that follow faults which a delay has made harsher.
     pub fn withdraw_aggravated(&self, checks: &mut [CheckResult]) {
         self.withdraw_each(checks, |check| {
+            if check.spec().timing.limits_outages() {
+                return None;
+            }
             self.aggravation(check)
-                .filter(|_| !check.spec().timing.limits_outages())
         });
     }
 
@@ -205,12 +209,7 @@ impl<'a> Delays<'a> {
                 && !self.base.plan.expect.accepts(check.spec().name)
                 && let Some(cause) = cause(check)
             {
-                let summary = check
-                    .damage
-                    .as_ref()
-                    .map_or("the check failed", |it| &it.summary);
-                let reason = format!("{summary}, but {cause}");
-                withdraw(check, Outcome::Inconclusive, reason);
+                withdraw_because(check, &cause);
             }
         }
     }
@@ -225,7 +224,7 @@ impl<'a> Delays<'a> {
                 .waits
                 .first()
                 .map_or(0, |it| it.delay_us + micros(ProbeDelay::MIN));
-            let delay_us = shift.start.end - shift.start.start;
+            let delay_us = shift.lateness_us();
             if delay_us > waited_us {
                 row.effect += &format!(
                     "; delayed by {} for {}",
@@ -268,15 +267,6 @@ impl<'a> Delays<'a> {
             amount(shift, shift.max_us())
         )
     }
-}
-
-/// The time at which a check's first violation was observed, or an upper bound.
-fn observed_us(check: &CheckResult) -> u64 {
-    check
-        .damage
-        .as_ref()
-        .and_then(|it| it.observed_us)
-        .unwrap_or(u64::MAX)
 }
 
 /// The times of a load's bursts, if they are more than `min_interval_us` apart.

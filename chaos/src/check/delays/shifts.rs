@@ -124,7 +124,7 @@ pub(super) fn shifts<'a>(base: &'a CheckBase) -> Vec<Shift<'a>> {
             .find(|it| matches!(it.step, PlanStep::Injection { .. }));
         let start = wait.map_or(earliest_us..begun_us, |it| {
             // The history dates a queued action from the time at which it entered the queue.
-            it.due_us.min(earliest_us)..begun_us.max(it.due_us.saturating_add(it.delay_us))
+            it.due_us.min(earliest_us)..begun_us.max(it.begun_us())
         });
         let mut heal = heal_shift(injection, fault, &start, blockages, &shifts);
         for wait in waits
@@ -132,7 +132,7 @@ pub(super) fn shifts<'a>(base: &'a CheckBase) -> Vec<Shift<'a>> {
             .filter(|it| matches!(it.step, PlanStep::Heal { .. }))
         {
             heal = heal.map(|it| {
-                let end = it.end.max(wait.due_us.saturating_add(wait.delay_us));
+                let end = it.end.max(wait.begun_us());
                 it.start.min(end - wait.delay_us)..end
             });
         }

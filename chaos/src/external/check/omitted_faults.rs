@@ -7,7 +7,7 @@ use paxosctl_text::sanitize;
 
 use super::context::Context;
 use crate::check::presuppositions::{fault_dependency, retain_only};
-use crate::check::starvation::withdraw;
+use crate::check::starvation::withdraw_because;
 use crate::fault::FaultEffect;
 use crate::history::micros;
 use crate::plan::{Fault, Plan, Trigger};
@@ -19,19 +19,16 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
     let is_suspect =
         |it: &&mut CheckResult| it.outcome == Outcome::Violated && it.property != "nodes-alive";
     for check in checks.iter_mut().filter(is_suspect) {
-        let damage = check.damage.as_ref();
-        let observed_us = damage.and_then(|it| it.observed_us).unwrap_or(u64::MAX);
         let earlier = omissions
             .iter()
-            .filter(|(due_us, _)| *due_us <= observed_us);
+            .filter(|(due_us, _)| *due_us <= check.observed_us());
         let earlier: Vec<&Fault> = earlier.map(|(_, fault)| *fault).collect();
         if let Some((omitted, dependency)) = dependency(context.plan, check, &earlier) {
-            let reason = format!(
-                "{}, but the faults ran without {}, and {dependency}",
-                damage.map_or("the check failed", |it| &it.summary),
-                sanitize(&omitted.id)
+            let omitted = sanitize(&omitted.id);
+            withdraw_because(
+                check,
+                &format!("the faults ran without {omitted}, and {dependency}"),
             );
-            withdraw(check, Outcome::Inconclusive, reason);
         }
     }
 }

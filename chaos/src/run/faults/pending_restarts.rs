@@ -31,6 +31,7 @@ impl Run<'_> {
 
     /// The faults that are yet to restart this process.
     fn restarts_of(&self, process: &str) -> impl Iterator<Item = &Fault> {
+        let layout = self.plan.layout();
         self.plan.faults.iter().filter(move |fault| {
             matches!(
                 fault.spec.effect(),
@@ -38,7 +39,7 @@ impl Run<'_> {
             ) && fault
                 .spec
                 .nodes()
-                .is_some_and(|it| includes(it, process, &self.plan.layout()))
+                .is_some_and(|it| includes(it, process, &layout))
                 && !self.triggers.is_finished(&fault.id)
         })
     }
