@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use super::ascii_timeline::render_timeline;
+use super::notes::changed_timing;
 use super::phrases;
 use super::text::{count, sanitize};
 use crate::result::{CheckResult, Outcome, Reason, RunResult, Verdict, check_title, mode_name};
@@ -183,7 +184,8 @@ fn suite(result: &RunResult, class: &str) -> Suite {
     );
     let mut suite = Suite::new(&result.plan, result.duration_us, properties);
     // The seed appears here, not in the names of cases.
-    let rerun = format!("run again: {}", result.command);
+    let note = changed_timing(result).map_or_else(String::new, |it| it + "\n");
+    let rerun = format!("{note}run again: {}", result.command);
     // A failure of the whole run belongs to no check, and must not look like a pass.
     let inconclusive_unless = |outcome: Outcome| {
         result

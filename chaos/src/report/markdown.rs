@@ -4,11 +4,12 @@ use std::fmt::Write;
 
 use paxosctl_judge::OrderBy;
 
+use super::DelayedPasses;
 use super::ascii_timeline::render_timeline;
 use super::code_coverage::FEW_UNITS;
 use super::group_failures::{FailureGroups, describe_repeats};
 use super::key_events::{self, short_form};
-use super::notes::{notes, shrink_command};
+use super::notes::{changed_timing, notes, shrink_command};
 use super::phrases;
 use super::real_vs_sim::{COMPARISON_HEADER, compare_modes};
 use super::table::{self, ReportTable, TableCell, Tone};
@@ -147,6 +148,11 @@ fn series_markdown(results: &[RunResult], max_bytes: usize) -> String {
             "Other seeds replaced {runs} in which a fault had no effect.\n\n"
         ));
     }
+    let mut delayed = DelayedPasses::default();
+    results.iter().for_each(|it| delayed.add(it));
+    if let Some(note) = delayed.note() {
+        page.add(&format!("{}\n\n", escaped(&note)));
+    }
     let mut groups = FailureGroups::default();
     let rows = results
         .iter()
@@ -220,6 +226,7 @@ fn row(result: &RunResult, earlier: Option<u64>) -> String {
     let reason = match (earlier, damage) {
         (Some(seed), Some((check, damage))) => format!("as seed {seed}: {check}: {damage}"),
         (Some(seed), None) => format!("as seed {seed}"),
+        (None, _) if result.reasons.is_empty() => changed_timing(result).unwrap_or_default(),
         (None, _) => result.first_reason(),
     };
     format!(

@@ -5,6 +5,7 @@
 mod annotations;
 mod ascii_timeline;
 mod code_coverage;
+mod delayed_passes;
 mod explanation;
 mod exploration;
 mod footer;
@@ -35,6 +36,7 @@ pub use crate::explore::summary::{
     RunCounts, TriggerCounts,
 };
 pub use annotations::{Annotation, workflow_commands};
+pub use delayed_passes::DelayedPasses;
 pub use footer::verdict_line;
 pub use group_failures::{FailureGroups, describe_repeats, format_seeds};
 pub(crate) use html::escaped;

@@ -68,7 +68,7 @@ fn uncompared_replicas(result: &RunResult) -> Option<String> {
 }
 
 /// An inconclusive run gives a delay that matters as its reason.
-fn changed_timing(result: &RunResult) -> Option<String> {
+pub(super) fn changed_timing(result: &RunResult) -> Option<String> {
     let delay = result.longest_delay.as_ref()?;
     (result.verdict != Verdict::Inconclusive)
         .then(|| format!("note: the planned timing was not tested: {delay}"))

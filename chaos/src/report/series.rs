@@ -25,6 +25,7 @@ struct PlanRuns {
     passed: u64,
     /// The gravest verdict first.
     failed: Vec<FailedRun>,
+    notes: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -73,6 +74,7 @@ impl SeriesReport {
             name: sanitize(name),
             passed,
             failed: Vec::new(),
+            notes: Vec::new(),
         });
     }
 
@@ -90,6 +92,15 @@ impl SeriesReport {
             command: sanitize(command),
         };
         failed.insert(index, run);
+    }
+
+    /// Adds a line that qualifies the result of the plan that was added last.
+    ///
+    /// # Panics
+    /// If no plan was added.
+    pub fn add_plan_note(&mut self, note: &str) {
+        let plan = self.plans.last_mut().expect("a plan");
+        plan.notes.push(sanitize(note));
     }
 
     /// Adds a reason that the series is incomplete, which makes it inconclusive.
@@ -118,6 +129,7 @@ impl SeriesReport {
                 text = format!("{} (seed {}; {text})", first.headline(), first.seed);
             }
             let message = text.clone();
+            text.extend(plan.notes.iter().map(|note| format!("\n{note}")));
             for run in plan.failed.iter().take(MAX_LISTED) {
                 let _ = write!(text, "\n\n{}, seed {}", run.verdict.label(), run.seed);
                 for finding in &run.findings {
@@ -169,7 +181,12 @@ impl SeriesReport {
                 escaped(omission)
             );
         }
-        for note in &self.notes {
+        for note in self
+            .plans
+            .iter()
+            .flat_map(|plan| &plan.notes)
+            .chain(&self.notes)
+        {
             let _ = writeln!(out, "- {}", escaped(note));
         }
         if !out.ends_with("\n\n") {

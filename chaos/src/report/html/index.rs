@@ -5,6 +5,7 @@ use std::path::Path;
 use paxosctl_judge::OrderBy;
 
 use super::tables::{HtmlCell, HtmlTables};
+use crate::report::notes::changed_timing;
 use crate::report::phrases;
 use crate::report::real_vs_sim::{COMPARISON_HEADER, compare_modes};
 use crate::report::text::count;
@@ -20,7 +21,11 @@ pub fn html_index<'a>(runs: impl IntoIterator<Item = (&'a RunResult, &'a str)>) 
             HtmlCell::text(result.verdict_label()),
             HtmlCell::link(&result.plan, Path::new(file)),
             HtmlCell::text(result.seed.to_string()),
-            HtmlCell::text(reason.unwrap_or_default()),
+            HtmlCell::text(
+                reason
+                    .or_else(|| changed_timing(result))
+                    .unwrap_or_default(),
+            ),
             HtmlCell::text(phrases::facts(result)[2..].join(" · ")),
         ];
         // An expected violation is red too.

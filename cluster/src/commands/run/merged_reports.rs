@@ -30,8 +30,8 @@ pub(super) fn report(
     let mut report = SeriesReport::default();
     for counts in all {
         report.add_plan(&counts.name(), counts.passed);
-        if let Some(note) = counts.replacement_note() {
-            report.add_note(&note);
+        for note in counts.notes() {
+            report.add_plan_note(&note);
         }
         for run in &counts.failed {
             report.add_failure(run.seed, run.verdict, &run.findings(), &run.command);

@@ -152,6 +152,11 @@ pub fn html_overview(
     let rates = all.iter().map(|tally| plan_row(tally)).collect();
     let header = ["plan", "runs", "failure rate"];
     tables.add("Failure rate by plan", &header, rates, "no runs");
+    let notes = all.iter().flat_map(|tally| tally.notes());
+    let notes = Vec::from_iter(notes.map(|it| (Verdict::Pass, vec![HtmlCell::text(it)])));
+    if !notes.is_empty() {
+        tables.add("Notes", &[], notes, "");
+    }
     let passes: Vec<Row> = all
         .iter()
         .filter_map(|tally| pass_row(tally, &pages))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use paxosctl_engine::report::{describe_repeats, wrap_text};
+use paxosctl_engine::report::{DelayedPasses, describe_repeats, wrap_text};
 use paxosctl_engine::result::{Reason, RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_engine::wilson;
@@ -26,6 +26,8 @@ pub struct PassCounts {
     /// The [`RunResult::replaced_runs`] of all runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     replaced_runs: Vec<String>,
+    #[serde(default, skip_serializing_if = "DelayedPasses::is_empty")]
+    delayed_passes: DelayedPasses,
 }
 
 /// A run that did not pass.
@@ -88,6 +90,7 @@ impl PassCounts {
             counts
                 .replaced_runs
                 .extend_from_slice(&result.replaced_runs);
+            counts.delayed_passes.add(result);
             match result.effective_verdict() {
                 Verdict::Pass => counts.passed += 1,
                 verdict => counts.failed.push(FailedRun {
@@ -116,6 +119,7 @@ impl PassCounts {
             let known = PassCounts::entry(all, &counts.plan, counts.world);
             known.passed += counts.passed;
             known.replaced_runs.extend(counts.replaced_runs);
+            known.delayed_passes.merge(counts.delayed_passes);
             for mut run in counts.failed {
                 // A run that repeats an earlier one joins that run's group.
                 let is_similar = |first: &&FailedRun| match run.earlier {
@@ -143,6 +147,7 @@ impl PassCounts {
                 passed: 0,
                 failed: Vec::new(),
                 replaced_runs: Vec::new(),
+                delayed_passes: DelayedPasses::default(),
             });
             all.len() - 1
         });
@@ -171,7 +176,14 @@ impl PassCounts {
         })
     }
 
-    pub(super) fn replacement_note(&self) -> Option<String> {
+    /// The facts that qualify the number of passes.
+    pub(super) fn notes(&self) -> impl Iterator<Item = String> {
+        self.replacement_note()
+            .into_iter()
+            .chain(self.delayed_passes.note())
+    }
+
+    fn replacement_note(&self) -> Option<String> {
         let runs = count(self.replaced_runs.len() as u64, "inconclusive run");
         (!self.replaced_runs.is_empty())
             .then(|| format!("other seeds replaced {runs} of {}", self.name()))
@@ -195,6 +207,12 @@ pub fn format_rates(all: &[PassCounts], columns: usize) -> String {
             text += &rate(counts, columns);
         }
         text += &replacements(counts, columns);
+        text.extend(
+            counts
+                .delayed_passes
+                .note()
+                .map(|it| wrap_text(&it, 0, columns)),
+        );
     }
     text
 }
