@@ -20,7 +20,7 @@ fn run(faults: &str) -> Json {
         "plan.yaml",
         &format!(
             "version: 1\nsystem: {{servers: {{start: './server {{name}}', count: 3, ready: {{tcp: 6379}}}}, workloads: [register], \
-            clients: {{speaks: redis, own: '{{s1.ip}}:6379'}}, do: {{slow: sleep 1.5, job: {{run: sleep 0.5, retry: true}}}}}}\n\
+            clients: {{speaks: redis, own: '{{s1.ip}}:6379'}}, do: {{quick: echo, slow: sleep 1.5, job: {{run: sleep 0.5, retry: true}}}}}}\n\
             traffic: [{{at: 0s, for: 5s, load: {{clients: 1, rate: 5/s, mix: {{write: 1}}}}}}]\nfaults: [{faults}]\n"
         ),
     );
@@ -71,6 +71,42 @@ fn an_outage_whose_planned_length_has_changed_is_in_doubt() {
         ("stop: 's2,s3', restart_after: 200ms", "inconclusive", true),
         ("stop: 's2,s3', restart_after: 3s", "holds", false),
         ("restart: 's2,s3'", "holds", true),
+        (
+            "stop: s2, restart_after: 2s}, {at: 400ms, do: {slow: s1}}, {at: 500ms, stop: 's1,s2', restart_after: 1800ms",
+            "inconclusive",
+            true,
+        ),
+        (
+            "restart: s1}, {at: 4s, stop: s2}, {at: 4900ms, do: {slow: s1}",
+            "inconclusive",
+            true,
+        ),
+        (
+            "restart: s1}, {at: 4s, stop: s2}, {at: 4900ms, stop: s3",
+            "inconclusive",
+            true,
+        ),
+        (
+            "restart: s1}, {at: 4s, stop: s2}, {at: 5s, do: {slow: s1}",
+            "holds",
+            false,
+        ),
+        (
+            "restart: s1}, {at: 4s, stop: s2}, {at: 5s, stop: s3",
+            "holds",
+            false,
+        ),
+        ("restart: s1}, {at: 4900ms, stop: 's2,s3'", "holds", true),
+        (
+            "do: {job: s2}}, {at: 400ms, restart: s3}, {at: 1s, do: {slow: s2}",
+            "inconclusive",
+            true,
+        ),
+        (
+            "do: {quick: s3}}, {at: 400ms, restart: s3}, {at: 1s, do: {slow: s3}",
+            "holds",
+            true,
+        ),
         ("stop: s3}, {at: 500ms, restart: s3", "holds", false),
         ("restart: s3}, {at: 400ms, stop: s2", "inconclusive", true),
         (
@@ -170,4 +206,63 @@ fn a_read_need_not_see_a_write_whose_client_was_still_starting() {
             .contains("the client cy was still starting"),
         "{result}"
     );
+}
+
+/// A plan for the chat, whose second fault must wait for an election.
+fn double_failover(more_faults: &str) -> Workdir {
+    let workdir = Workdir::new();
+    workdir.write_file(
+        "plan.yaml",
+        &format!(
+            "version: 1\ncluster: {{servers: 5}}\ntraffic: [{{at: 0s, for: 8s, load: {{clients: 1, rate: 10/s}}}}]\n\
+            faults: [{{at: 1s, pause: leader, for: 4s}}, {{at: 1s, kill: leader, restart_after: 4s}}, {more_faults}]\n"
+        ),
+    );
+    workdir
+}
+
+#[apply(fast!)]
+fn a_fault_may_wait_for_a_leader_unless_another_overtakes_it() {
+    for (at, expected) in [("1100ms", "inconclusive"), ("4s", "holds")] {
+        let workdir = double_failover(&format!(
+            "{{at: {at}, for: 2s, delay: {{link: 'servers <-> servers', by: 1ms}}}}"
+        ));
+        let result = workdir.simulate("plan.yaml --seed=1").json();
+        assert_eq!(faults_check(&result)["outcome"], expected, "{result}");
+        let delay = result["longest_delay"].to_string();
+        assert!(
+            delay.contains("because its target was still unknown"),
+            "{delay}"
+        );
+    }
+}
+
+#[apply(fast!)]
+fn every_report_of_a_series_mentions_a_delay() {
+    let workdir = double_failover("");
+    for command in [
+        "run plan.yaml --sim --seed=1 --runs=2 --shard=1/1 --out=part",
+        "report merge part",
+    ] {
+        let reports =
+            "--report=table --report=junit=r.xml --report=markdown=r.md --report=html=r.html";
+        let command = format!("{command} {reports}");
+        let output = workdir.run(&Vec::from_iter(command.split(' ')));
+        assert!(
+            output
+                .stdout
+                .contains("the planned timing was not tested in 2 passing runs"),
+            "{command}: {}",
+            output.stdout
+        );
+        for file in ["r.xml", "r.md", "r.html"] {
+            let path = workdir.path().join(file);
+            let report = std::fs::read_to_string(&path).expect(&output.stderr);
+            assert!(
+                report.contains("the planned timing was not tested"),
+                "{command}: {report}"
+            );
+            std::fs::remove_file(path).unwrap();
+        }
+    }
 }

@@ -27,6 +27,10 @@ pub enum PlanStep {
     ClientStart {
         client: String,
     },
+    /// The wait until a fault's selector matches a node, as `leader` does after an election.
+    TargetSelection,
+    /// A membership change in progress, for which the next must wait.
+    MembershipChange,
     /// The arming of the trigger for this injection.
     Arming {
         fault: String,
@@ -34,7 +38,7 @@ pub enum PlanStep {
     },
 }
 
-/// The time for which a step waited for the steps of other injections, or for a client to start.
+/// The time for which a step waited for the steps of other injections, for its target, or for a client to start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepDelay {
     pub step: PlanStep,
@@ -49,7 +53,10 @@ impl PlanStep {
     /// The fault's id and the number of its injection.
     pub(crate) fn injection(&self) -> Option<(&str, u32)> {
         match self {
-            PlanStep::Traffic { .. } | PlanStep::ClientStart { .. } => None,
+            PlanStep::Traffic { .. }
+            | PlanStep::ClientStart { .. }
+            | PlanStep::TargetSelection
+            | PlanStep::MembershipChange => None,
             PlanStep::Injection { fault, firing }
             | PlanStep::Heal { fault, firing }
             | PlanStep::Arming { fault, firing } => Some((fault, *firing)),
@@ -71,6 +78,8 @@ impl fmt::Display for PlanStep {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         match self {
             PlanStep::ClientStart { client } => write!(f, "the client {}", sanitize(client)),
+            PlanStep::TargetSelection => f.write_str("its target"),
+            PlanStep::MembershipChange => f.write_str("another membership change"),
             PlanStep::Traffic { line, .. } => write!(f, "the traffic in line {line}"),
             PlanStep::Injection { fault, .. }
             | PlanStep::Heal { fault, .. }
@@ -83,13 +92,14 @@ impl fmt::Display for PlanStep {
 impl fmt::Display for StepDelay {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         let verb = match self.step {
-            PlanStep::Traffic { .. } | PlanStep::ClientStart { .. } => "began",
             PlanStep::Injection { .. } => "was injected",
             PlanStep::Heal { .. } => "was healed",
             PlanStep::Arming { .. } => "was armed",
+            _ => "began",
         };
         let state = match self.blocked_by {
             PlanStep::Traffic { .. } | PlanStep::ClientStart { .. } => "starting",
+            PlanStep::TargetSelection => "unknown",
             _ if self.blocked_by.injection() == self.step.injection() => {
                 "stopping its slowest node"
             }

@@ -3,6 +3,7 @@
 //! The run loop executes one task at a time, so an operator action, a shutdown, a probe or the start of a client holds up
 //! everything that becomes due meanwhile. Procedures such as a rolling restart rely on that order.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -20,6 +21,8 @@ pub(super) struct Blockages {
     periods: Vec<(Task, Range<Duration>)>,
     /// The nodes that the current task has found down, and starts.
     pub restored: Vec<String>,
+    /// What each injection that could not begin has last waited for. Other tasks run meanwhile.
+    deferrals: BTreeMap<InjectionId, PlanStep>,
     pub delays: Vec<StepDelay>,
 }
 
@@ -30,17 +33,15 @@ pub(super) struct Wait {
     blocked_by: Task,
 }
 
-impl Wait {
-    fn new(length: Duration, blocked_by: Task) -> Option<Wait> {
-        (length >= StepDelay::MIN).then_some(Wait { length, blocked_by })
-    }
-}
-
 impl Blockages {
     pub fn record(&mut self, task: Task, period: Range<Duration>) {
         if period.start + MIN_BLOCKAGE <= period.end {
             self.periods.push((task, period));
         }
+    }
+
+    pub fn defer(&mut self, injection: InjectionId, awaited: PlanStep) {
+        self.deferrals.insert(injection, awaited);
     }
 
     /// The wait of a task that has been `due` since this time. An injection does not hold up its own steps, nor traffic other traffic.
@@ -51,7 +52,7 @@ impl Blockages {
             .map(|(other, it)| (it.end - it.start.max(due), *other));
         let length = overlaps.clone().map(|(length, _)| length).sum();
         let (_, blocked_by) = overlaps.max()?;
-        Wait::new(length, blocked_by)
+        (length >= StepDelay::MIN).then_some(Wait { length, blocked_by })
     }
 }
 
@@ -78,6 +79,27 @@ impl Run<'_> {
         self.note_delay(task, due, begun);
     }
 
+    /// Records the delay of a planned injection that has been deferred during this period.
+    pub(super) fn note_deferral(&mut self, injection: InjectionId, period: Range<Duration>) {
+        if let Some(awaited) = self.blockages.deferrals.remove(&injection)
+            && self.plan.faults[injection.fault].drawn_by.is_none()
+        {
+            self.note_wait(Task::Inject(injection), period, awaited);
+        }
+    }
+
+    /// Records that a task has waited throughout this period, if that is notable.
+    pub(super) fn note_wait(&mut self, task: Task, period: Range<Duration>, blocked_by: PlanStep) {
+        if period.start + StepDelay::MIN <= period.end {
+            self.blockages.delays.push(StepDelay {
+                step: self.plan_step(task),
+                due_us: micros(period.start),
+                delay_us: micros(period.end - period.start),
+                blocked_by,
+            });
+        }
+    }
+
     /// Records how long the first of these nodes to exit has waited for the last, since their restart was `due`.
     pub(super) fn note_uneven_shutdown(
         &mut self,
@@ -88,34 +110,32 @@ impl Run<'_> {
         let exits = nodes
             .iter()
             .map(|it| self.backend.exited_at(it).map_or(due, |at| at.max(due)));
-        if let Some((first, last)) = exits.clone().min().zip(exits.max())
-            && let Some(wait) = Wait::new(last - first, Task::Inject(injection))
-        {
-            self.record_delay(self.plan_step(Task::Heal(injection)), &wait, last);
+        if let Some((first, last)) = exits.clone().min().zip(exits.max()) {
+            let shutdown = self.plan_step(Task::Inject(injection));
+            self.note_wait(Task::Heal(injection), first..last, shutdown);
         }
     }
 
     /// Records the delay of a background action that has been queued behind another since `due`, and begins now.
     pub(super) fn note_queueing(&mut self, action: InjectionId, ahead: InjectionId, due: Duration) {
         let now = self.backend.now();
-        if let Some(wait) = Wait::new(now.saturating_sub(due), Task::Inject(ahead)) {
-            self.record_delay(self.plan_step(Task::Inject(action)), &wait, now);
-        }
+        self.note_wait(
+            Task::Inject(action),
+            due..now,
+            self.plan_step(Task::Inject(ahead)),
+        );
     }
 
     /// Records the delay of an operation of the plan that has waited for its client to start.
     pub(super) fn note_client_delay(&mut self, call: &Call) {
-        if let Some(due) = self.backend.client_awaited_since(call.id)
-            && call.at_us >= micros(due + StepDelay::MIN)
-        {
-            self.blockages.delays.push(StepDelay {
-                step: self.plan_step(Task::Traffic(call.id as usize)),
-                due_us: micros(due),
-                delay_us: call.at_us - micros(due),
-                blocked_by: PlanStep::ClientStart {
-                    client: call.client.clone(),
-                },
-            });
+        if let Some(due) = self.backend.client_awaited_since(call.id) {
+            let client = call.client.clone();
+            let period = due..Duration::from_micros(call.at_us);
+            self.note_wait(
+                Task::Traffic(call.id as usize),
+                period,
+                PlanStep::ClientStart { client },
+            );
         }
     }
 
@@ -128,7 +148,7 @@ impl Run<'_> {
         });
     }
 
-    fn plan_step(&self, task: Task) -> PlanStep {
+    pub(super) fn plan_step(&self, task: Task) -> PlanStep {
         let id = |it: InjectionId| self.plan.faults[it.fault].id.clone();
         match task {
             Task::Traffic(index) => PlanStep::Traffic {

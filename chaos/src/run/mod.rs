@@ -250,8 +250,7 @@ impl Run<'_> {
     fn phases(&mut self) -> Result<(), RunAbort> {
         let ended = self.traffic_and_faults();
         self.end_watches();
-        ended?;
-        self.heal_all()?;
+        self.final_heal(&ended?)?;
         self.finish_actions()?;
         let mut limit = TimeLimit {
             from: self.backend.now(),

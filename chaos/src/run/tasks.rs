@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::faults::Overrun;
 use super::record::leader_hint_time;
 use super::{InjectionId, Run, RunAbort, SHORT_TICK};
 use crate::history::{FaultStep, Phase};
@@ -38,7 +39,7 @@ impl Task {
 }
 
 impl Run<'_> {
-    pub(super) fn traffic_and_faults(&mut self) -> Result<(), RunAbort> {
+    pub(super) fn traffic_and_faults(&mut self) -> Result<Overrun, RunAbort> {
         let timeline = schedule::timeline(self.plan);
         let traffic = self.plan.traffic.iter().enumerate();
         let mut queue: TaskQueue = traffic
@@ -59,6 +60,7 @@ impl Run<'_> {
         // Collect the observations from cluster startup: the leader, and where clients joined.
         let now = self.backend.now();
         self.poll(now, false)?;
+        let mut overrun = Overrun::new(timeline.ends_at);
         loop {
             let now = self.backend.now();
             if self.plan.faults_until.is_some_and(|end| now >= end) {
@@ -76,11 +78,12 @@ impl Run<'_> {
                     if let Some(planned) = queue.remove(&(at, task)) {
                         self.run_task(task, planned, &mut queue)?;
                         self.blockages.record(task, now..self.backend.now());
+                        self.note_overrun(&mut overrun, task, planned, now);
                     }
                 }
                 None if now >= timeline.ends_at => {
                     self.abandon_untriggered();
-                    return Ok(());
+                    return Ok(overrun);
                 }
                 _ => {
                     let until = next.map_or(timeline.ends_at, |(at, _)| at);
@@ -162,7 +165,9 @@ impl Run<'_> {
                     return Ok(());
                 };
                 if fired {
-                    self.note_fault_delay(task, self.due_time(injection, planned), now);
+                    let due = self.due_time(injection, planned);
+                    self.note_deferral(injection, due..now);
+                    self.note_fault_delay(task, due, now);
                     self.fault_delay = self.fault_delay.max(now.saturating_sub(planned));
                 }
                 if let (true, Some(at)) = (fired, heals_at) {

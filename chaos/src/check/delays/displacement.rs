@@ -89,6 +89,11 @@ impl Delays<'_> {
         if let PlanStep::Heal { .. } = wait.step {
             return false;
         }
+        if wait.blocked_by == PlanStep::TargetSelection {
+            // The plan accepts this wait as it does a probe. But only a failpoint holds its server meanwhile.
+            let activity = shift.fault.when.as_ref().and_then(|it| it.activity());
+            return activity.is_some() && shift.fault.failpoint().is_none();
+        }
         let is_in_sequence = is_procedure_step(shift.fault) || self.is_due_with_action(shift, wait);
         follows_report(shift.fault) || (!is_in_sequence && wait.delay_us >= micros(TOLERANCE))
     }

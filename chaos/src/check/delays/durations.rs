@@ -1,7 +1,7 @@
 //! Finds the faults that delays have made much longer or shorter than planned.
 //!
 //! A fault's own heal moves with it, and can only wait. Its other ends have times of their own: a `restart`, a fault that terminates
-//! a paused server, and the final heal.
+//! a paused server, an action that may undo another, and the final heal.
 
 use paxosctl_text::{sanitize, time};
 
@@ -24,8 +24,20 @@ impl Delays<'_> {
         let waits = shift.waits.iter().filter(|it| delays_end(it));
         let total_us = waits.map(|it| it.delay_us).fold(0, u64::saturating_add);
         let exceeds = |planned_us: u64| delays_end(wait) && is_significant(total_us, planned_us);
-        if let Some(lasts) = shift.fault.lasts {
-            return exceeds(micros(lasts));
+        if let Some(lasts_us) = shift.fault.lasts.map(micros) {
+            // A brief pause or partition may be meant to stay below a timeout. After a kill, the start takes its own time.
+            let is_doubled = total_us >= lasts_us
+                && matches!(
+                    shift.fault.spec.effect(),
+                    FaultEffect::Pause | FaultEffect::Links(_)
+                );
+            return exceeds(lasts_us) || (delays_end(wait) && is_doubled);
+        }
+        if !shift.fault.spec.effect().is_instantaneous() {
+            let gained_us = wait.delay_us.saturating_sub(shift.lateness_us());
+            return matches!(wait.step, PlanStep::Heal { .. })
+                && wait.blocked_by.injection() != wait.step.injection()
+                && is_significant(gained_us, wait.due_us.saturating_sub(shift.start.start));
         }
         let is_ended = |other: &&Shift| {
             let mut heals = other.injection.heals.iter();
@@ -38,16 +50,81 @@ impl Delays<'_> {
 
     /// Describes how a planned fault has moved relative to another step that ends it.
     pub(super) fn mistimed_end(&self, shift: &Shift) -> Option<String> {
-        if shift.fault.drawn_by.is_some() || shift.fault.spec.effect().is_instantaneous() {
+        if shift.fault.drawn_by.is_some() {
             return None;
         }
         let mut others = self.shifts.iter().filter(|it| !std::ptr::eq(*it, shift));
+        if shift.fault.spec.effect().is_instantaneous() {
+            return others.find_map(|it| self.mistimed_action(shift, it));
+        }
         others
-            .find_map(|it| self.mistimed_by(shift, it))
+            .find_map(|it| {
+                self.mistimed_by(shift, it)
+                    .or_else(|| self.extended_by(shift, it))
+            })
             .or_else(|| {
                 let heal = shift.injection.heals.last().filter(|it| it.fault == HEAL)?;
                 self.shortening(shift, heal.at_us, heal.at_us)
             })
+    }
+
+    /// An action may undo another action on its server, as `unblock` undoes `block`. A wait for a step on that server is part of a
+    /// procedure, such as drain, restart and undrain.
+    fn mistimed_action(&self, shift: &Shift, later: &Shift) -> Option<String> {
+        let (FaultEffect::Step(first), FaultEffect::Step(second)) =
+            (shift.fault.spec.effect(), later.fault.spec.effect())
+        else {
+            return None;
+        };
+        if first == second
+            || later.fault.drawn_by.is_some()
+            || !shares_server(shift.injection, later.injection)
+        {
+            return None;
+        }
+        let planned_us = later.start.start.checked_sub(shift.start.start)?;
+        let change_us = later.lateness_us().abs_diff(shift.lateness_us());
+        let late = std::cmp::max_by_key(shift, later, |it| it.lateness_us());
+        let is_foreign = |wait: &StepDelay| {
+            self.blocker(wait)
+                .is_none_or(|it| !shares_server(it.injection, late.injection))
+                && !self.is_due_with_action(late, wait)
+        };
+        let wait = late.longest_wait().filter(|it| is_foreign(it))?;
+        is_significant(change_us, planned_us).then(|| {
+            format!(
+                "{wait}, which changed the time from {} to {} by {}",
+                sanitize(&shift.fault.id),
+                sanitize(&later.fault.id),
+                time(change_us)
+            )
+        })
+    }
+
+    /// A server that two faults keep down comes back with the later heal.
+    fn extended_by(&self, shift: &Shift, other: &Shift) -> Option<String> {
+        let (heal, other_heal) = (shift.heal.as_ref()?, other.heal.as_ref()?);
+        let planned_end_us = heal.start.max(other_heal.start);
+        let gained_us = other_heal
+            .end
+            .saturating_sub(planned_end_us)
+            .saturating_sub(shift.lateness_us());
+        let is_extended = [shift, other]
+            .iter()
+            .all(|it| it.fault.spec.effect().terminates_processes())
+            && (shift.start.end..heal.end).contains(&other.start.end)
+            && shares_server(shift.injection, other.injection)
+            && is_significant(gained_us, planned_end_us.saturating_sub(shift.start.start));
+        is_extended.then(|| self.describe_gain(shift, other, gained_us))
+    }
+
+    fn describe_gain(&self, shift: &Shift, cause: &Shift, gained_us: u64) -> String {
+        format!(
+            "{}, so {} lasted {} longer than planned",
+            self.describe(cause),
+            sanitize(&shift.fault.id),
+            time(gained_us)
+        )
     }
 
     fn mistimed_by(&self, shift: &Shift, other: &Shift) -> Option<String> {
@@ -89,11 +166,7 @@ impl Delays<'_> {
         };
         let gained_us = late_us.saturating_sub(shift.lateness_us());
         if is_significant(gained_us, due_us.saturating_sub(shift.start.start)) {
-            return Some(format!(
-                "{}, so {id} lasted {} longer than planned",
-                self.describe(other),
-                time(gained_us)
-            ));
+            return Some(self.describe_gain(shift, other, gained_us));
         }
         self.shortening(shift, due_us, ended_us)
     }

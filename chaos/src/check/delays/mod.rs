@@ -159,19 +159,24 @@ impl<'a> Delays<'a> {
         });
     }
 
-    /// Describes the longest delay of a planned fault, or else of traffic.
+    /// Describes the longest delay of a planned fault or of traffic.
     pub fn longest(&self) -> Option<String> {
-        let planned = self.shifts.iter().filter(|it| it.fault.drawn_by.is_none());
-        let notable =
-            planned.filter(|it| !it.waits.is_empty() || it.max_us() >= micros(StepDelay::MIN));
-        let longest =
-            notable.max_by_key(|it| (it.longest_wait().map(|it| it.delay_us), it.max_us()));
-        let of_traffic = || {
-            self.traffic_delays()
-                .max_by_key(|it| it.delay_us)
-                .map(StepDelay::to_string)
-        };
-        longest.map(|it| self.describe(it)).or_else(of_traffic)
+        let planned = || self.shifts.iter().filter(|it| it.fault.drawn_by.is_none());
+        let waits = planned().filter_map(Shift::longest_wait);
+        let wait = self
+            .traffic_delays()
+            .chain(waits)
+            .max_by_key(|it| it.delay_us);
+        // A wait names its cause, unlike the shifts that it passes on.
+        let min_us = wait.map_or(micros(StepDelay::MIN), |it| {
+            it.delay_us.saturating_add(micros(ProbeDelay::MIN))
+        });
+        let shift = planned()
+            .filter(|it| it.max_us() >= min_us)
+            .max_by_key(|it| it.max_us());
+        shift
+            .map(|it| self.describe_shift(it))
+            .or(wait.map(StepDelay::to_string))
     }
 
     fn traffic_delays(&self) -> impl Iterator<Item = &StepDelay> {
@@ -252,9 +257,12 @@ impl<'a> Delays<'a> {
     }
 
     fn describe(&self, shift: &Shift) -> String {
-        if let Some(wait) = shift.longest_wait() {
-            return wait.to_string();
-        }
+        shift
+            .longest_wait()
+            .map_or_else(|| self.describe_shift(shift), StepDelay::to_string)
+    }
+
+    fn describe_shift(&self, shift: &Shift) -> String {
         let step = if shift.start.is_empty() {
             "the end of "
         } else {

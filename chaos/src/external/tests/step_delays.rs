@@ -5,7 +5,7 @@ use super::recoveries::adds;
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::fault::tests::parse_spec;
 use crate::plan::Fault;
-use crate::record::{PlanStep, StepDelay};
+use crate::record::{PlanStep, ProbeDelay, StepDelay};
 use crate::result::Outcome::{Holds, Inconclusive, Violated};
 use crate::system::Claim;
 use crate::workload::Model;
@@ -203,4 +203,51 @@ fn a_much_longer_fault_is_in_doubt_and_excuses_the_loss_of_writes_from_its_time(
             "{lasts_ms} {delay_ms} {written_ms}"
         );
     }
+}
+
+#[test]
+fn a_brief_pause_must_not_double() {
+    for (spec, lasts_ms, expected) in [
+        ("pause: s1", 300, Inconclusive),
+        ("pause: s1", 301, Holds),
+        ("kill: s1", 300, Holds),
+    ] {
+        let mut run = adds(0..0, 4_000);
+        timely(&mut run, "stop: s1", 50);
+        pause(&mut run, 100, lasts_ms, 100..400 + lasts_ms).spec = parse_spec(spec);
+        let heal = PlanStep::Heal {
+            fault: "f2".into(),
+            firing: 1,
+        };
+        wait(&mut run, heal, 100 + lasts_ms, 300);
+        assert_eq!(
+            outcome(&run.check(), "faults-bit"),
+            Some(expected),
+            "{spec} {lasts_ms}"
+        );
+    }
+}
+
+#[test]
+fn the_result_names_the_longest_delay_of_any_kind() {
+    let mut run = adds(0..0, 4_000);
+    let longest = |run: &SyntheticRun| run.check().longest_delay.unwrap();
+    delayed(&mut run, "stop: s1", 300);
+    assert!(longest(&run).starts_with("f2 was injected"));
+    plan_load(&mut run, 2_000..4_000);
+    wait(
+        &mut run,
+        PlanStep::Traffic { index: 0, line: 3 },
+        2_000,
+        400,
+    );
+    assert!(longest(&run).starts_with("the traffic in line 3"));
+    pause(&mut run, 3_000, 10, 3_800..3_810);
+    run.circumstances.probe_delays.push(ProbeDelay {
+        fault: "f3".into(),
+        firing: 1,
+        from_us: 3_000_000,
+        to_us: 3_800_000,
+    });
+    assert!(longest(&run).contains("delayed f3"));
 }

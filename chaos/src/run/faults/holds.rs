@@ -61,6 +61,18 @@ impl Holds {
         })
     }
 
+    /// The firings that hold some node.
+    pub fn injections(&self) -> impl Iterator<Item = InjectionId> {
+        self.0.values().flat_map(|(_, it)| it).copied()
+    }
+
+    /// Each node that is down, once for each firing that holds it.
+    pub fn down_nodes(&self) -> Vec<(String, InjectionId)> {
+        let down = self.0.iter().filter(|(_, (hold, _))| *hold == Hold::Down);
+        down.flat_map(|(node, (_, injections))| injections.iter().map(|it| (node.clone(), *it)))
+            .collect()
+    }
+
     /// Frees all nodes in this state, and returns them.
     pub fn release_all(&mut self, hold: Hold) -> Vec<String> {
         let held = self.0.iter().filter(|(_, (held, _))| *held == hold);

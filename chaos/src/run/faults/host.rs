@@ -25,6 +25,13 @@ pub(super) struct ActiveHostFaults {
 }
 
 impl ActiveHostFaults {
+    pub fn active(&self) -> impl Iterator<Item = &InjectionId> {
+        self.rules
+            .iter()
+            .filter(|(_, rules)| !rules.is_empty())
+            .map(|(injection, _)| injection)
+    }
+
     pub fn record_hit(&mut self, node: &str, at_us: u64) {
         self.last_hit_us.insert(node.to_owned(), at_us);
     }

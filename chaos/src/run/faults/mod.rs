@@ -3,6 +3,7 @@
 //! Faults can overlap. A node that two faults took down or paused comes back when the last of them heals, and the rules
 //! of all active link faults apply together. A kill ends a pause: the restarted process runs.
 
+mod final_heal;
 mod holds;
 mod host;
 mod members;
@@ -19,6 +20,7 @@ use std::time::Duration;
 
 use paxosctl_tables::link::Rule;
 
+pub(super) use final_heal::Overrun;
 use holds::{Hold, Holds};
 use host::ActiveHostFaults;
 use members::PendingReconfigs;
@@ -29,7 +31,7 @@ use rules::target_names;
 use super::{Progress, RESOLVE_TIMEOUT, Run, RunAbort};
 use crate::fault::FaultEffect;
 use crate::history::{ActionLine, FaultStep, HEAL, Line, Phase, micros};
-use crate::record::{PresumedLeader, ProbeDelay};
+use crate::record::{PlanStep, PresumedLeader, ProbeDelay};
 use crate::schedule::{ResolveError, ResolvedTarget};
 use crate::under_test::{Action, NodeChange};
 
@@ -86,6 +88,7 @@ impl Run<'_> {
             return Some(false);
         }
         if self.waits_for_turn(fault, late) {
+            self.blockages.defer(injection, PlanStep::MembershipChange);
             return None;
         }
         let asked_at = self.backend.now();
@@ -97,7 +100,10 @@ impl Run<'_> {
         let cause = self.cause(injection, FaultStep::Break);
         let resolved = match resolved {
             Ok(resolved) => resolved,
-            Err(_) if late < RESOLVE_TIMEOUT => return None,
+            Err(_) if late < RESOLVE_TIMEOUT => {
+                self.blockages.defer(injection, PlanStep::TargetSelection);
+                return None;
+            }
             Err(reason) => {
                 self.omit(injection, &reason);
                 return Some(false);
