@@ -153,7 +153,7 @@ fn ends_processes(shift: &Shift) -> bool {
     }
 }
 
-fn is_graceful(shift: &Shift) -> bool {
+pub(super) fn is_graceful(shift: &Shift) -> bool {
     matches!(
         shift.fault.spec.effect(),
         FaultEffect::Stop | FaultEffect::Restart | FaultEffect::Upgrade(_)

@@ -40,6 +40,13 @@ impl Delays<'_> {
         if let Some(problem) = self.mistimed_end(shift) {
             return Some(problem);
         }
+        if let Some(other) = self.overtaker(shift) {
+            return Some(format!(
+                "{}, so a step of {} overtook it or its heal",
+                self.describe(shift),
+                sanitize(&other.id)
+            ));
+        }
         if self.crosses_traffic(shift) {
             return Some(format!(
                 "it may have met other traffic than planned: {}",
@@ -92,7 +99,7 @@ impl Delays<'_> {
         if wait.blocked_by == PlanStep::TargetSelection {
             // The plan accepts this wait as it does a probe. But only a failpoint holds its server meanwhile.
             let activity = shift.fault.when.as_ref().and_then(|it| it.activity());
-            return activity.is_some() && shift.fault.failpoint().is_none();
+            return follows_report(shift.fault) || matches!(activity, Some(Activity::File(_)));
         }
         let is_in_sequence = is_procedure_step(shift.fault) || self.is_due_with_action(shift, wait);
         follows_report(shift.fault) || (!is_in_sequence && wait.delay_us >= micros(TOLERANCE))
@@ -124,6 +131,34 @@ impl Delays<'_> {
         // A wait for any other step is not part of the sequence.
         self.blocker(wait).is_some_and(is_companion)
             && wait.delay_us.saturating_sub(own_us) < micros(TOLERANCE)
+    }
+
+    /// A timed fault with a step that the plan puts after a step of this injection, but that came before it. Other steps go on while
+    /// an injection is deferred, so even a procedure may then lose its order.
+    fn overtaker(&self, shift: &Shift) -> Option<&Fault> {
+        if shift.fault.drawn_by.is_some() || shift.lateness_us() < micros(StepDelay::MIN) {
+            return None;
+        }
+        let is_deferred = shift.has_awaited(&PlanStep::TargetSelection)
+            || shift.has_awaited(&PlanStep::MembershipChange);
+        let overtakes =
+            |step: &Range<u64>, own: &Range<u64>| own.start < step.start && step.end < own.end;
+        // A plan does not time the end of an action or a restart.
+        let timed_heal = |it: &Shift| {
+            it.heal
+                .clone()
+                .filter(|_| !it.fault.spec.effect().is_instantaneous())
+        };
+        let other = self.shifts.iter().find(|it| {
+            !std::ptr::eq(*it, shift)
+                && it.fault.drawn_by.is_none()
+                && it.fault.when.is_none()
+                && (is_deferred || !is_procedure_step(it.fault))
+                && (overtakes(&it.start, &shift.start)
+                    || timed_heal(it).is_some_and(|heal| overtakes(&heal, &shift.start))
+                    || timed_heal(shift).is_some_and(|heal| overtakes(&it.start, &heal)))
+        });
+        other.map(|it| it.fault)
     }
 
     /// A third, planned fault that was due to begin or to be healed in a period across which a wait has moved its step.

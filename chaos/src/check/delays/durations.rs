@@ -6,8 +6,10 @@
 use paxosctl_text::{sanitize, time};
 
 use super::Delays;
+use super::aggravation::is_graceful;
 use super::displacement::TOLERANCE;
 use super::shifts::Shift;
+use crate::check::presuppositions::unsafe_action;
 use crate::fault::FaultEffect;
 use crate::history::{HEAL, Injection, micros};
 use crate::name::server_of;
@@ -25,19 +27,17 @@ impl Delays<'_> {
         let total_us = waits.map(|it| it.delay_us).fold(0, u64::saturating_add);
         let exceeds = |planned_us: u64| delays_end(wait) && is_significant(total_us, planned_us);
         if let Some(lasts_us) = shift.fault.lasts.map(micros) {
-            // A brief pause or partition may be meant to stay below a timeout. After a kill, the start takes its own time.
-            let is_doubled = total_us >= lasts_us
-                && matches!(
-                    shift.fault.spec.effect(),
-                    FaultEffect::Pause | FaultEffect::Links(_)
-                );
-            return exceeds(lasts_us) || (delays_end(wait) && is_doubled);
+            return delays_end(wait) && is_prolonged(shift, total_us, lasts_us);
         }
         if !shift.fault.spec.effect().is_instantaneous() {
             let gained_us = wait.delay_us.saturating_sub(shift.lateness_us());
             return matches!(wait.step, PlanStep::Heal { .. })
                 && wait.blocked_by.injection() != wait.step.injection()
-                && is_significant(gained_us, wait.due_us.saturating_sub(shift.start.start));
+                && is_prolonged(
+                    shift,
+                    gained_us,
+                    wait.due_us.saturating_sub(shift.start.start),
+                );
         }
         let is_ended = |other: &&Shift| {
             let mut heals = other.injection.heals.iter();
@@ -68,8 +68,8 @@ impl Delays<'_> {
             })
     }
 
-    /// An action may undo another action on its server, as `unblock` undoes `block`. A wait for a step on that server is part of a
-    /// procedure, such as drain, restart and undrain.
+    /// An action may undo another on its server, as `unblock` undoes `block`, unless both are `safe`. If they enclose a restart or wait
+    /// for a step on that server, they are part of a procedure, such as drain, restart and undrain.
     fn mistimed_action(&self, shift: &Shift, later: &Shift) -> Option<String> {
         let (FaultEffect::Step(first), FaultEffect::Step(second)) =
             (shift.fault.spec.effect(), later.fault.spec.effect())
@@ -90,10 +90,23 @@ impl Delays<'_> {
                 .is_none_or(|it| !shares_server(it.injection, late.injection))
                 && !self.is_due_with_action(late, wait)
         };
-        let wait = late.longest_wait().filter(|it| is_foreign(it))?;
-        is_significant(change_us, planned_us).then(|| {
+        let is_restart_between = |it: &Shift| {
+            is_graceful(it)
+                && (shift.start.end..later.start.end).contains(&it.start.end)
+                && shares_server(it.injection, shift.injection)
+        };
+        let is_mistimed = is_significant(change_us, planned_us)
+            && [shift, later]
+                .iter()
+                .any(|it| unsafe_action(self.base.plan, it.fault).is_some())
+            && late
+                .longest_wait()
+                .map_or(late.fault.when.is_some(), is_foreign)
+            && !self.shifts.iter().any(is_restart_between);
+        is_mistimed.then(|| {
             format!(
-                "{wait}, which changed the time from {} to {} by {}",
+                "{}, which changed the time from {} to {} by {}",
+                self.describe(late),
                 sanitize(&shift.fault.id),
                 sanitize(&later.fault.id),
                 time(change_us)
@@ -101,21 +114,28 @@ impl Delays<'_> {
         })
     }
 
-    /// A server that two faults keep down comes back with the later heal.
+    /// A server that two faults keep down or paused comes back with the later heal.
     fn extended_by(&self, shift: &Shift, other: &Shift) -> Option<String> {
         let (heal, other_heal) = (shift.heal.as_ref()?, other.heal.as_ref()?);
-        let planned_end_us = heal.start.max(other_heal.start);
+        let planned_us = if other.start.start < heal.start {
+            heal.start
+                .max(other_heal.start)
+                .saturating_sub(shift.start.start)
+        } else {
+            micros(shift.fault.lasts.max(other.fault.lasts)?)
+        };
         let gained_us = other_heal
             .end
-            .saturating_sub(planned_end_us)
-            .saturating_sub(shift.lateness_us());
-        let is_extended = [shift, other]
-            .iter()
-            .all(|it| it.fault.spec.effect().terminates_processes())
+            .saturating_sub(shift.start.end)
+            .saturating_sub(planned_us);
+        let effects = [shift, other].map(|it| it.fault.spec.effect());
+        let is_extended = (effects.iter().all(FaultEffect::terminates_processes)
+            || effects.iter().all(|it| matches!(it, FaultEffect::Pause)))
             && (shift.start.end..heal.end).contains(&other.start.end)
             && shares_server(shift.injection, other.injection)
-            && is_significant(gained_us, planned_end_us.saturating_sub(shift.start.start));
-        is_extended.then(|| self.describe_gain(shift, other, gained_us))
+            && is_significant(gained_us, planned_us);
+        let cause = std::cmp::max_by_key(shift, other, |it| it.max_us());
+        is_extended.then(|| self.describe_gain(shift, cause, gained_us))
     }
 
     fn describe_gain(&self, shift: &Shift, cause: &Shift, gained_us: u64) -> String {
@@ -205,6 +225,16 @@ impl Delays<'_> {
             )
         })
     }
+}
+
+/// A brief pause or network fault must not double, because it may be meant to stay below a timeout.
+fn is_prolonged(shift: &Shift, gained_us: u64, planned_us: u64) -> bool {
+    let is_exact = matches!(
+        shift.fault.spec.effect(),
+        FaultEffect::Pause | FaultEffect::Links(_)
+    );
+    is_significant(gained_us, planned_us)
+        || (is_exact && gained_us >= planned_us.max(micros(StepDelay::MIN)))
 }
 
 fn is_significant(change_us: u64, planned_us: u64) -> bool {

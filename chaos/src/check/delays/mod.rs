@@ -107,6 +107,14 @@ impl<'a> Delays<'a> {
             let Some(span) = self.span(shift).filter(overlaps) else {
                 return false;
             };
+            // The outage has delayed the fault, not the reverse. A repair might have ended it.
+            if shift.has_awaited(&PlanStep::TargetSelection)
+                && period.end <= shift.start.end
+                && timing.limits_outages()
+                && !shift.fault.spec.effect().is_instantaneous()
+            {
+                return false;
+            }
             let span = span.start..span.end.min(period.end);
             let is_prolonged = shift
                 .waits

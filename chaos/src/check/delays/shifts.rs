@@ -41,6 +41,10 @@ impl Shift<'_> {
         self.waits.iter().copied().max_by_key(|it| it.delay_us)
     }
 
+    pub fn has_awaited(&self, step: &PlanStep) -> bool {
+        self.waits.iter().any(|it| it.blocked_by == *step)
+    }
+
     /// The largest shift of a step.
     pub fn max_us(&self) -> u64 {
         let lengths = self.moved_steps().map(|it| it.end - it.start);

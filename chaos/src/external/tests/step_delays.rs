@@ -251,3 +251,55 @@ fn the_result_names_the_longest_delay_of_any_kind() {
     });
     assert!(longest(&run).contains("delayed f3"));
 }
+
+/// Adds f1, a pause of 500 ms that was due at 1 s and waited for its target until 2 s.
+fn deferred(run: &mut SyntheticRun) -> &mut Fault {
+    wait(run, injection("f1"), 1_000, 1_000);
+    run.circumstances.step_delays[0].blocked_by = PlanStep::TargetSelection;
+    pause(run, 1_000, 500, 2_000..2_500)
+}
+
+#[test]
+fn no_step_may_overtake_a_fault_that_waits_for_its_target_or_its_heal() {
+    for (at_ms, expected) in [
+        (900, Holds),
+        (1_200, Inconclusive),
+        (2_400, Inconclusive),
+        (2_600, Holds),
+    ] {
+        let mut run = adds(0..0, 4_000);
+        deferred(&mut run).spec = parse_spec("isolate: s1");
+        timely(&mut run, "stop: s1", at_ms);
+        assert_eq!(
+            outcome(&run.check(), "faults-bit"),
+            Some(expected),
+            "{at_ms}"
+        );
+    }
+}
+
+#[test]
+fn a_slow_failover_is_not_excused_by_the_fault_that_waited_for_it() {
+    for (limit_ms, expected) in [(1_000, Violated), (1_600, Inconclusive)] {
+        let mut run = adds(600..2_510, 4_000);
+        run.plan.expect.unavailable_max = Some(std::time::Duration::from_millis(limit_ms));
+        deferred(&mut run);
+        timely(&mut run, "kill: s1", 600);
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{limit_ms}"
+        );
+    }
+}
+
+#[test]
+fn pauses_that_a_delay_has_merged_excuse_a_loss() {
+    for (at_ms, expected) in [(2_400, Inconclusive), (2_600, Violated)] {
+        let mut run = loss(40);
+        wait(&mut run, injection("f1"), 500, 1_000);
+        pause(&mut run, 500, 1_000, 1_500..2_500);
+        pause(&mut run, at_ms, 1_000, at_ms..at_ms + 1_000);
+        assert_eq!(outcome(&run.check(), "lost"), Some(expected), "{at_ms}");
+    }
+}

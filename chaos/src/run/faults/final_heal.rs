@@ -1,6 +1,6 @@
 //! Measures how long the faults without a duration wait for the final heal.
 //!
-//! The final heal is due at the end of the plan. It follows the steps that are planned for that time, however long they take.
+//! The final heal is due at the end of the plan. It follows the injections that are planned for that time, however long they take.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,9 +11,9 @@ use crate::run::{Run, RunAbort, Task};
 /// The tasks that have run until after the end of the plan.
 pub(in crate::run) struct Overrun {
     planned_end: Duration,
-    /// The time at which the closing steps would have ended without delays.
+    /// The time at which the closing injections would have ended without delays.
     due: Duration,
-    /// The injections that have a step at or after the planned end.
+    /// The injections that are due at or after the planned end.
     closing: BTreeSet<InjectionId>,
     last_task: Option<Task>,
 }
@@ -47,9 +47,9 @@ impl Run<'_> {
             (Task::Heal(_), None, Some(lasts)) => fault.injection_time(injection.number) + lasts,
             _ => scheduled,
         };
-        // A plan does not time the end of a triggered step.
-        if planned >= overrun.planned_end || fault.when.is_some() {
-            overrun.due = overrun.due.max(planned) + (now - begun.max(overrun.planned_end));
+        overrun.due = overrun.due.max(planned);
+        if planned >= overrun.planned_end && matches!(task, Task::Inject(_)) {
+            overrun.due += now - begun;
             overrun.closing.insert(injection);
         }
         overrun.last_task = Some(task);
