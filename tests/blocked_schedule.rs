@@ -20,7 +20,7 @@ fn run(faults: &str) -> Json {
         "plan.yaml",
         &format!(
             "version: 1\nsystem: {{servers: {{start: './server {{name}}', count: 3, ready: {{tcp: 6379}}}}, workloads: [register], \
-            clients: {{speaks: redis, own: '{{s1.ip}}:6379'}}, do: {{scan: {{run: echo, safe: true}}, trim: {{run: echo, safe: true}}, quick: echo, slow: sleep 1.5, job: {{run: sleep 0.5, retry: true}}}}}}\n\
+            clients: {{speaks: redis, own: '{{s1.ip}}:6379'}}, do: {{scan: {{run: echo, safe: any}}, trim: {{run: echo, safe: any}}, quick: echo, slow: sleep 1.5, job: {{run: sleep 0.5, retry: true}}}}}}\n\
             traffic: [{{at: 0s, for: 5s, load: {{clients: 1, rate: 5/s, mix: {{write: 1}}}}}}]\nfaults: [{faults}]\n"
         ),
     );
@@ -71,6 +71,11 @@ fn an_outage_whose_planned_length_has_changed_is_in_doubt() {
         ("stop: 's2,s3', restart_after: 200ms", "inconclusive", true),
         ("stop: 's2,s3', restart_after: 3s", "holds", false),
         ("restart: 's2,s3'", "holds", true),
+        (
+            "do: {slow: s3}}, {at: 1s, do: {quick: s2}}, {at: 2s, restart: s2}, {at: 3s, do: {scan: s2}",
+            "inconclusive",
+            true,
+        ),
         (
             "do: {scan: s2}}, {at: 400ms, restart: s3}, {at: 1s, do: {trim: s2}",
             "holds",

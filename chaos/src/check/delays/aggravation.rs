@@ -161,7 +161,7 @@ pub(super) fn is_graceful(shift: &Shift) -> bool {
 }
 
 /// Whether all messages still arrive within any usual timeout, so that the fault causes no outage however long it lasts.
-fn is_mild(shift: &Shift) -> bool {
+pub(super) fn is_mild(shift: &Shift) -> bool {
     const MAX_LATENCY_US: u64 = 20_000;
     match shift.fault.spec.effect() {
         FaultEffect::Links(LinkFault::Delay {

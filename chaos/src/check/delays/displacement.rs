@@ -41,10 +41,13 @@ impl Delays<'_> {
             return Some(problem);
         }
         if let Some(other) = self.overtaker(shift) {
+            let other = match other.id == shift.fault.id {
+                true => "another firing".to_owned(),
+                false => sanitize(&other.id),
+            };
             return Some(format!(
-                "{}, so a step of {} overtook it or its heal",
-                self.describe(shift),
-                sanitize(&other.id)
+                "{}, so a step of {other} overtook it or its heal",
+                self.describe(shift)
             ));
         }
         if self.crosses_traffic(shift) {
@@ -133,7 +136,7 @@ impl Delays<'_> {
             && wait.delay_us.saturating_sub(own_us) < micros(TOLERANCE)
     }
 
-    /// A timed fault with a step that the plan puts after a step of this injection, but that came before it. Other steps go on while
+    /// A planned fault with a step that the plan puts after a step of this injection, but that came before it. Other steps go on while
     /// an injection is deferred, so even a procedure may then lose its order.
     fn overtaker(&self, shift: &Shift) -> Option<&Fault> {
         if shift.fault.drawn_by.is_some() || shift.lateness_us() < micros(StepDelay::MIN) {
@@ -143,20 +146,13 @@ impl Delays<'_> {
             || shift.has_awaited(&PlanStep::MembershipChange);
         let overtakes =
             |step: &Range<u64>, own: &Range<u64>| own.start < step.start && step.end < own.end;
-        // A plan does not time the end of an action or a restart.
-        let timed_heal = |it: &Shift| {
-            it.heal
-                .clone()
-                .filter(|_| !it.fault.spec.effect().is_instantaneous())
-        };
         let other = self.shifts.iter().find(|it| {
             !std::ptr::eq(*it, shift)
                 && it.fault.drawn_by.is_none()
-                && it.fault.when.is_none()
                 && (is_deferred || !is_procedure_step(it.fault))
-                && (overtakes(&it.start, &shift.start)
-                    || timed_heal(it).is_some_and(|heal| overtakes(&heal, &shift.start))
-                    || timed_heal(shift).is_some_and(|heal| overtakes(&it.start, &heal)))
+                && it
+                    .timed_steps()
+                    .any(|step| shift.timed_steps().any(|own| overtakes(step, own)))
         });
         other.map(|it| it.fault)
     }

@@ -6,14 +6,14 @@
 use paxosctl_text::{sanitize, time};
 
 use super::Delays;
-use super::aggravation::is_graceful;
+use super::aggravation::{is_graceful, is_mild};
 use super::displacement::TOLERANCE;
 use super::shifts::Shift;
 use crate::check::presuppositions::unsafe_action;
 use crate::fault::FaultEffect;
 use crate::history::{HEAL, Injection, micros};
 use crate::name::server_of;
-use crate::record::{PlanStep, StepDelay};
+use crate::record::{PlanStep, ProbeDelay, StepDelay};
 
 impl Delays<'_> {
     /// Whether this wait, with those like it, has made a fault last much longer than planned. A `restart` is the heal of the faults
@@ -32,6 +32,7 @@ impl Delays<'_> {
         if !shift.fault.spec.effect().is_instantaneous() {
             let gained_us = wait.delay_us.saturating_sub(shift.lateness_us());
             return matches!(wait.step, PlanStep::Heal { .. })
+                && !is_mild(shift)
                 && wait.blocked_by.injection() != wait.step.injection()
                 && is_prolonged(
                     shift,
@@ -68,8 +69,8 @@ impl Delays<'_> {
             })
     }
 
-    /// An action may undo another on its server, as `unblock` undoes `block`, unless both are `safe`. If they enclose a restart or wait
-    /// for a step on that server, they are part of a procedure, such as drain, restart and undrain.
+    /// An action may undo another on its server, as `unblock` undoes `block`, unless both are `safe`. They are part of a procedure, such as
+    /// drain, restart and undrain, if they wait for a step on that server, or enclose its restart and wait only for shutdowns.
     fn mistimed_action(&self, shift: &Shift, later: &Shift) -> Option<String> {
         let (FaultEffect::Step(first), FaultEffect::Step(second)) =
             (shift.fault.spec.effect(), later.fault.spec.effect())
@@ -102,7 +103,11 @@ impl Delays<'_> {
             && late
                 .longest_wait()
                 .map_or(late.fault.when.is_some(), is_foreign)
-            && !self.shifts.iter().any(is_restart_between);
+            && !(self.shifts.iter().any(is_restart_between)
+                && late
+                    .waits
+                    .iter()
+                    .all(|it| self.blocker(it).is_some_and(is_graceful)));
         is_mistimed.then(|| {
             format!(
                 "{}, which changed the time from {} to {} by {}",
@@ -117,7 +122,8 @@ impl Delays<'_> {
     /// A server that two faults keep down or paused comes back with the later heal.
     fn extended_by(&self, shift: &Shift, other: &Shift) -> Option<String> {
         let (heal, other_heal) = (shift.heal.as_ref()?, other.heal.as_ref()?);
-        let planned_us = if other.start.start < heal.start {
+        let is_overlap_planned = other.start.start < heal.start;
+        let planned_us = if is_overlap_planned {
             heal.start
                 .max(other_heal.start)
                 .saturating_sub(shift.start.start)
@@ -133,9 +139,10 @@ impl Delays<'_> {
             || effects.iter().all(|it| matches!(it, FaultEffect::Pause)))
             && (shift.start.end..heal.end).contains(&other.start.end)
             && shares_server(shift.injection, other.injection)
-            && is_significant(gained_us, planned_us);
+            && (!is_overlap_planned || is_significant(gained_us, planned_us));
         let cause = std::cmp::max_by_key(shift, other, |it| it.max_us());
-        is_extended.then(|| self.describe_gain(shift, cause, gained_us))
+        (is_extended && cause.max_us() >= micros(ProbeDelay::MIN))
+            .then(|| self.describe_gain(shift, cause, gained_us))
     }
 
     fn describe_gain(&self, shift: &Shift, cause: &Shift, gained_us: u64) -> String {

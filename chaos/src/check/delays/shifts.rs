@@ -27,6 +27,12 @@ impl Shift<'_> {
         [&self.start].into_iter().chain(&self.heal)
     }
 
+    /// The steps whose time the plan gives. It does not time the end of an action or a restart.
+    pub fn timed_steps(&self) -> impl Iterator<Item = &Range<u64>> {
+        let has_timed_end = !self.fault.spec.effect().is_instantaneous();
+        self.steps().take(1 + usize::from(has_timed_end))
+    }
+
     /// The steps that were shifted.
     pub fn moved_steps(&self) -> impl Iterator<Item = &Range<u64>> {
         self.steps().filter(|it| !it.is_empty())

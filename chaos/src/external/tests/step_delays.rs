@@ -303,3 +303,17 @@ fn pauses_that_a_delay_has_merged_excuse_a_loss() {
         assert_eq!(outcome(&run.check(), "lost"), Some(expected), "{at_ms}");
     }
 }
+
+#[test]
+fn heals_must_keep_their_order() {
+    for (healed_ms, expected) in [(2_400, Inconclusive), (2_600, Holds)] {
+        let mut run = adds(0..0, 4_000);
+        deferred(&mut run).spec = parse_spec("isolate: s1");
+        pause(&mut run, 100, healed_ms - 100, 100..healed_ms);
+        assert_eq!(
+            outcome(&run.check(), "faults-bit"),
+            Some(expected),
+            "{healed_ms}"
+        );
+    }
+}
