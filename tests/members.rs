@@ -398,6 +398,8 @@ settle: 60s
     assert!(at("f3", "healed_at_us") < awake, "{}", run.stderr);
     // Membership changes run one at a time.
     assert!(at("f4", "fired_at_us") > awake, "{}", run.stderr);
+    let delay = result["longest_delay"].to_string();
+    assert!(delay.contains("another membership change"), "{delay}");
     let member = |server: usize| &result["replicas"][server]["member"];
     assert_eq!(
         *member(0),

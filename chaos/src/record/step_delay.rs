@@ -68,6 +68,11 @@ impl StepDelay {
     /// Any step takes some time, so shorter delays count as part of the schedule.
     pub(crate) const MIN: Duration = Duration::from_millis(250);
 
+    /// Whether a membership change has waited for the previous change. Plans rely on that queue, so the wait is only reported.
+    pub(crate) fn is_for_turn(&self) -> bool {
+        self.blocked_by == PlanStep::MembershipChange
+    }
+
     pub(crate) fn begun_us(&self) -> u64 {
         self.due_us.saturating_add(self.delay_us)
     }

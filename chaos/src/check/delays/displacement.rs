@@ -142,8 +142,7 @@ impl Delays<'_> {
         if shift.fault.drawn_by.is_some() || shift.lateness_us() < micros(StepDelay::MIN) {
             return None;
         }
-        let is_deferred = shift.has_awaited(&PlanStep::TargetSelection)
-            || shift.has_awaited(&PlanStep::MembershipChange);
+        let is_deferred = shift.has_awaited_target();
         let overtakes =
             |step: &Range<u64>, own: &Range<u64>| own.start < step.start && step.end < own.end;
         let other = self.shifts.iter().find(|it| {

@@ -108,7 +108,7 @@ impl<'a> Delays<'a> {
                 return false;
             };
             // The outage has delayed the fault, not the reverse. A repair might have ended it.
-            if shift.has_awaited(&PlanStep::TargetSelection)
+            if shift.has_awaited_target()
                 && period.end <= shift.start.end
                 && timing.limits_outages()
                 && !shift.fault.spec.effect().is_instantaneous()
@@ -173,6 +173,7 @@ impl<'a> Delays<'a> {
         let waits = planned().filter_map(Shift::longest_wait);
         let wait = self
             .traffic_delays()
+            .chain(self.turn_waits())
             .chain(waits)
             .max_by_key(|it| it.delay_us);
         // A wait names its cause, unlike the shifts that it passes on.
@@ -185,6 +186,11 @@ impl<'a> Delays<'a> {
         shift
             .map(|it| self.describe_shift(it))
             .or(wait.map(StepDelay::to_string))
+    }
+
+    fn turn_waits(&self) -> impl Iterator<Item = &StepDelay> {
+        let delays = self.base.circumstances.step_delays.iter();
+        delays.filter(|it| it.is_for_turn())
     }
 
     fn traffic_delays(&self) -> impl Iterator<Item = &StepDelay> {
@@ -245,7 +251,9 @@ impl<'a> Delays<'a> {
                     amount(shift, delay_us)
                 );
             }
-            for wait in &shift.waits {
+            let own = Some((shift.injection.fault, row.firing));
+            let turn = self.turn_waits().filter(|it| it.step.injection() == own);
+            for wait in turn.chain(shift.waits.iter().copied()) {
                 row.effect += &format!("; {wait}");
             }
         }

@@ -47,8 +47,10 @@ impl Shift<'_> {
         self.waits.iter().copied().max_by_key(|it| it.delay_us)
     }
 
-    pub fn has_awaited(&self, step: &PlanStep) -> bool {
-        self.waits.iter().any(|it| it.blocked_by == *step)
+    pub fn has_awaited_target(&self) -> bool {
+        self.waits
+            .iter()
+            .any(|it| it.blocked_by == PlanStep::TargetSelection)
     }
 
     /// The largest shift of a step.
@@ -128,7 +130,11 @@ pub(super) fn shifts<'a>(base: &'a CheckBase) -> Vec<Shift<'a>> {
             Some(trigger) => earliest_triggered(injection, fault, trigger, blockages, &shifts),
         };
         let own = Some((injection.fault, injection.number));
-        let waits = Vec::from_iter(step_delays.iter().filter(|it| it.step.injection() == own));
+        let waits = Vec::from_iter(
+            step_delays
+                .iter()
+                .filter(|it| it.step.injection() == own && !it.is_for_turn()),
+        );
         let wait = waits
             .iter()
             .find(|it| matches!(it.step, PlanStep::Injection { .. }));
