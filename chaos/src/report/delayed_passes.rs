@@ -9,21 +9,31 @@ use crate::result::RunResult;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DelayedPasses {
     runs: u64,
-    /// The plan, seed and delay of the first run.
-    example: String,
+    first: Option<DelayedRun>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct DelayedRun {
+    plan: String,
+    seed: u64,
+    longest_delay: String,
 }
 
 impl DelayedPasses {
     pub fn add(&mut self, result: &RunResult) {
         if let Some(delay) = result.longest_delay.as_ref().filter(|_| result.passed()) {
-            let example = format!("{}, seed {}: {delay}", result.plan, result.seed);
-            self.merge(DelayedPasses { runs: 1, example });
+            let first = Some(DelayedRun {
+                plan: result.plan.clone(),
+                seed: result.seed,
+                longest_delay: delay.clone(),
+            });
+            self.merge(DelayedPasses { runs: 1, first });
         }
     }
 
     pub fn merge(&mut self, other: DelayedPasses) {
         if self.is_empty() {
-            self.example = other.example;
+            self.first = other.first;
         }
         self.runs = self.runs.saturating_add(other.runs);
     }
@@ -33,8 +43,13 @@ impl DelayedPasses {
     }
 
     pub fn note(&self) -> Option<String> {
-        let (runs, example) = (count(self.runs, "passing run"), sanitize(&self.example));
-        (!self.is_empty())
-            .then(|| format!("note: the planned timing was not tested in {runs} ({example})"))
+        let first = self.first.as_ref()?;
+        Some(format!(
+            "note: the planned timing was not tested in {} ({}, seed {}: {})",
+            count(self.runs, "passing run"),
+            sanitize(&first.plan),
+            first.seed,
+            sanitize(&first.longest_delay)
+        ))
     }
 }

@@ -185,7 +185,7 @@ fn suite(result: &RunResult, class: &str) -> Suite {
     let mut suite = Suite::new(&result.plan, result.duration_us, properties);
     // The seed appears here, not in the names of cases.
     let note = changed_timing(result).map_or_else(String::new, |it| it + "\n");
-    let rerun = format!("{note}run again: {}", result.command);
+    let footer = format!("{note}run again: {}", result.command);
     // A failure of the whole run belongs to no check, and must not look like a pass.
     let inconclusive_unless = |outcome: Outcome| {
         result
@@ -202,7 +202,7 @@ fn suite(result: &RunResult, class: &str) -> Suite {
     };
     if let Some(kind) = run_error {
         let message = result.first_reason();
-        let text = format!("{}\n{rerun}", result.reason_texts().join("\n"));
+        let text = format!("{}\n{footer}", result.reason_texts().join("\n"));
         suite.open_case(class, "run", "0");
         suite.error(kind, &message, &text);
     }
@@ -210,21 +210,21 @@ fn suite(result: &RunResult, class: &str) -> Suite {
     let is_missing = |reason: &Reason| matches!(reason, Reason::MissingViolation { .. });
     if result.verdict == Verdict::Violated && result.reasons.iter().any(is_missing) {
         suite.open_case(class, "run", "0");
-        suite.violated(&format!("{}\n{rerun}", result.reason_texts().join("\n")));
+        suite.violated(&format!("{}\n{footer}", result.reason_texts().join("\n")));
     }
     for check in &result.checks {
         suite.open_case(class, &check.property, "0");
         let title = check_title(&check.property).unwrap_or(&check.property);
         match check.outcome {
-            Outcome::Holds => suite.passed(&format!("{title}: {}\n{rerun}", check.evidence)),
+            Outcome::Holds => suite.passed(&format!("{title}: {}\n{footer}", check.evidence)),
             Outcome::Violated if result.accepts_violation(&check.property) => {
-                let text = failure(result, check, &rerun);
+                let text = failure(result, check, &footer);
                 suite.passed(&format!("violated, as the plan expects: {text}"));
             }
-            Outcome::Violated => suite.violated(&failure(result, check, &rerun)),
+            Outcome::Violated => suite.violated(&failure(result, check, &footer)),
             Outcome::Inconclusive if result.expected => suite.skipped(&check.evidence),
             Outcome::Inconclusive => {
-                let text = format!("{}\n{rerun}", check.evidence);
+                let text = format!("{}\n{footer}", check.evidence);
                 suite.error("inconclusive", &check.evidence, &text);
             }
             Outcome::NotJudged => suite.skipped(&check.evidence),
@@ -235,7 +235,7 @@ fn suite(result: &RunResult, class: &str) -> Suite {
 
 /// Explains a check's damage and all retained violations, followed by the command that reproduces them. The first line
 /// becomes the failure's message, so it has the faults too.
-fn failure(result: &RunResult, check: &CheckResult, rerun: &str) -> String {
+fn failure(result: &RunResult, check: &CheckResult, footer: &str) -> String {
     let mut text = result.brief_damage(&check.property);
     for violation in &check.violations {
         text.push_str("example: ");
@@ -252,7 +252,7 @@ fn failure(result: &RunResult, check: &CheckResult, rerun: &str) -> String {
         let more = count(check.more_violations, "more violation");
         let _ = writeln!(text, "{more} of this kind");
     }
-    text + rerun
+    text + footer
 }
 
 pub(super) fn seconds(us: u64) -> String {
