@@ -9,6 +9,16 @@ use crate::support::Workdir;
 
 /// Runs the faults on three unreplicated Redis servers, of which s3 takes 1.5 s to shut down. Clients use only s1.
 fn run(faults: &str) -> Json {
+    run_with_script(faults, "")
+}
+
+/// Like [`run`], with scripted operations of the clients ann and bob.
+fn run_with_script(faults: &str, script: &str) -> Json {
+    let cluster = if script.is_empty() {
+        ""
+    } else {
+        "cluster: {clients: [ann, bob]}\n"
+    };
     require(&[Need::Disks, Need::Program("redis-server")]);
     let workdir = Workdir::new();
     workdir.write_script(
@@ -20,8 +30,9 @@ fn run(faults: &str) -> Json {
         "plan.yaml",
         &format!(
             "version: 1\nsystem: {{servers: {{start: './server {{name}}', count: 3, ready: {{tcp: 6379}}}}, workloads: [register], \
-            clients: {{speaks: redis, own: '{{s1.ip}}:6379'}}, do: {{scan: {{run: echo, safe: any}}, trim: {{run: echo, safe: any}}, quick: echo, slow: sleep 1.5, job: {{run: sleep 0.5, retry: true}}}}}}\n\
-            traffic: [{{at: 0s, for: 5s, load: {{clients: 1, rate: 5/s, mix: {{write: 1}}}}}}]\nfaults: [{faults}]\n"
+            clients: {{speaks: redis, own: '{{s1.ip}}:6379'}}, do: {{scan: {{run: echo, safe: any}}, trim: {{run: echo, safe: any}}, quick: echo, brief: sleep 0.2, \
+            slow: sleep 1.5, job: {{run: sleep 0.5, retry: true}}}}}}\n\
+            traffic: [{{at: 0s, for: 5s, load: {{clients: 1, rate: 5/s, mix: {{write: 1}}}}}}, {script}]\nfaults: [{faults}]\n{cluster}"
         ),
     );
     workdir.simulate("plan.yaml --seed=1").json()
@@ -112,6 +123,16 @@ fn an_outage_whose_planned_length_has_changed_is_in_doubt() {
             false,
         ),
         ("restart: s1}, {at: 4900ms, stop: 's2,s3'", "holds", true),
+        (
+            "pause: s2, for: 100ms}, {at: 390ms, do: {brief: s3}",
+            "inconclusive",
+            true,
+        ),
+        (
+            "pause: s2, for: 300ms}, {at: 590ms, do: {brief: s3}",
+            "holds",
+            false,
+        ),
         (
             "do: {job: s2}}, {at: 400ms, restart: s3}, {at: 1s, do: {slow: s2}",
             "inconclusive",
@@ -221,6 +242,22 @@ fn a_read_need_not_see_a_write_whose_client_was_still_starting() {
             .contains("the client cy was still starting"),
         "{result}"
     );
+}
+
+#[apply(slow!)]
+fn an_operation_that_waits_for_its_client_is_in_doubt_unless_it_repeats_the_last() {
+    for (next, expected, is_delayed) in [
+        ("at: 1200ms, as: ann, read: x", "inconclusive", true),
+        ("at: 1200ms, as: ann, write: {x: 2}", "holds", true),
+        ("at: 1200ms, as: bob, read: x", "holds", false),
+        ("at: 1100ms, as: ann, read: x", "holds", false),
+        ("as: ann, read: x", "holds", false),
+    ] {
+        let script = format!("{{at: 1100ms, as: ann, write: {{x: 1}}}}, {{{next}}}");
+        let result = run_with_script("{at: 1s, pause: s1, for: 700ms}", &script);
+        assert_eq!(faults_check(&result)["outcome"], expected, "{next}");
+        assert_eq!(result["longest_delay"].is_string(), is_delayed, "{next}");
+    }
 }
 
 /// A plan for the chat, whose second fault must wait for an election.

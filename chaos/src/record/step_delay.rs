@@ -6,6 +6,10 @@ use std::time::Duration;
 use paxosctl_text::{sanitize, time};
 use serde::{Deserialize, Serialize};
 
+use super::ProbeDelay;
+use crate::fault::FaultEffect;
+use crate::plan::Fault;
+
 /// One step of a plan's schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -27,6 +31,11 @@ pub enum PlanStep {
     ClientStart {
         client: String,
     },
+    /// A scripted operation whose response its client still awaits.
+    Operation {
+        index: usize,
+        line: usize,
+    },
     /// The wait until a fault's selector matches a node, as `leader` does after an election.
     TargetSelection,
     /// A membership change in progress, for which the next must wait.
@@ -38,7 +47,7 @@ pub enum PlanStep {
     },
 }
 
-/// The time for which a step waited for the steps of other injections, for its target, or for a client to start.
+/// The time for which a step waited for the steps of other injections, for its target, or for its client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepDelay {
     pub step: PlanStep,
@@ -55,6 +64,7 @@ impl PlanStep {
         match self {
             PlanStep::Traffic { .. }
             | PlanStep::ClientStart { .. }
+            | PlanStep::Operation { .. }
             | PlanStep::TargetSelection
             | PlanStep::MembershipChange => None,
             PlanStep::Injection { fault, firing }
@@ -68,9 +78,13 @@ impl StepDelay {
     /// Any step takes some time, so shorter delays count as part of the schedule.
     pub(crate) const MIN: Duration = Duration::from_millis(250);
 
-    /// Whether a membership change has waited for the previous change. Plans rely on that queue, so the wait is only reported.
-    pub(crate) fn is_for_turn(&self) -> bool {
-        self.blocked_by == PlanStep::MembershipChange
+    /// The delay of a heal that doubles a pause or a network fault, which may be meant to stay below a timeout.
+    pub(crate) fn doubling(fault: &Fault, planned: Duration) -> Option<Duration> {
+        matches!(
+            fault.spec.effect(),
+            FaultEffect::Pause | FaultEffect::Links(_)
+        )
+        .then(|| planned.max(ProbeDelay::MIN))
     }
 
     pub(crate) fn begun_us(&self) -> u64 {
@@ -83,6 +97,7 @@ impl fmt::Display for PlanStep {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         match self {
             PlanStep::ClientStart { client } => write!(f, "the client {}", sanitize(client)),
+            PlanStep::Operation { line, .. } => write!(f, "its client's operation in line {line}"),
             PlanStep::TargetSelection => f.write_str("its target"),
             PlanStep::MembershipChange => f.write_str("another membership change"),
             PlanStep::Traffic { line, .. } => write!(f, "the traffic in line {line}"),
@@ -105,6 +120,7 @@ impl fmt::Display for StepDelay {
         let state = match self.blocked_by {
             PlanStep::Traffic { .. } | PlanStep::ClientStart { .. } => "starting",
             PlanStep::TargetSelection => "unknown",
+            PlanStep::Operation { .. } => "pending",
             _ if self.blocked_by.injection() == self.step.injection() => {
                 "stopping its slowest node"
             }

@@ -10,7 +10,6 @@ use std::time::Duration;
 use super::{InjectionId, Run, Task};
 use crate::history::micros;
 use crate::record::{PlanStep, StepDelay};
-use crate::workload::Call;
 
 /// Shorter tasks are not remembered.
 const MIN_BLOCKAGE: Duration = Duration::from_millis(1);
@@ -21,8 +20,10 @@ pub(super) struct Blockages {
     periods: Vec<(Task, Range<Duration>)>,
     /// The nodes that the current task has found down, and starts.
     pub restored: Vec<String>,
-    /// What each injection that could not begin has last waited for. Other tasks run meanwhile.
+    /// What each deferred injection waits for. Other tasks run meanwhile.
     deferrals: BTreeMap<InjectionId, PlanStep>,
+    /// The traffic index and the response time of each client's latest scripted operation.
+    pub responses: BTreeMap<String, (usize, Duration)>,
     pub delays: Vec<StepDelay>,
 }
 
@@ -40,19 +41,23 @@ impl Blockages {
         }
     }
 
+    /// Of two causes, keeps the one that is judged more strictly.
     pub fn defer(&mut self, injection: InjectionId, awaited: PlanStep) {
-        self.deferrals.insert(injection, awaited);
+        if self.deferrals.get(&injection) != Some(&PlanStep::MembershipChange) {
+            self.deferrals.insert(injection, awaited);
+        }
     }
 
-    /// The wait of a task that has been `due` since this time. An injection does not hold up its own steps, nor traffic other traffic.
-    pub fn wait_since(&self, task: Task, due: Duration) -> Option<Wait> {
+    /// The wait of a task that has been `due` since this time, if it is at least `min`.
+    /// An injection does not hold up its own steps, nor traffic other traffic.
+    pub fn wait_since(&self, task: Task, due: Duration, min: Duration) -> Option<Wait> {
         let recent = self.periods.iter().rev().take_while(|(_, it)| it.end > due);
         let overlaps = recent
             .filter(|(other, _)| other.injection() != task.injection())
             .map(|(other, it)| (it.end - it.start.max(due), *other));
         let length = overlaps.clone().map(|(length, _)| length).sum();
         let (_, blocked_by) = overlaps.max()?;
-        (length >= StepDelay::MIN).then_some(Wait { length, blocked_by })
+        (length >= min).then_some(Wait { length, blocked_by })
     }
 }
 
@@ -62,10 +67,21 @@ impl Run<'_> {
         // The supervisor begins and ends a stall by itself.
         let is_stall = |it: InjectionId| self.plan.faults[it.fault].is_stall();
         if !task.injection().is_some_and(is_stall)
-            && let Some(wait) = self.blockages.wait_since(task, due)
+            && let Some(wait) = self.blockages.wait_since(task, due, self.min_delay(task))
         {
             self.record_delay(self.plan_step(task), &wait, begun);
         }
+    }
+
+    /// The shortest notable delay of a task.
+    fn min_delay(&self, task: Task) -> Duration {
+        let Task::Heal(injection) = task else {
+            return StepDelay::MIN;
+        };
+        let fault = &self.plan.faults[injection.fault];
+        let planned = fault.lasts.filter(|_| fault.drawn_by.is_none());
+        let doubling = planned.and_then(|it| StepDelay::doubling(fault, it));
+        doubling.map_or(StepDelay::MIN, |it| it.min(StepDelay::MIN))
     }
 
     /// Like [`Run::note_delay`], for an injection or a heal that has just run. It could start no node before that node had exited.
@@ -124,19 +140,6 @@ impl Run<'_> {
             due..now,
             self.plan_step(Task::Inject(ahead)),
         );
-    }
-
-    /// Records the delay of an operation of the plan that has waited for its client to start.
-    pub(super) fn note_client_delay(&mut self, call: &Call) {
-        if let Some(due) = self.backend.client_awaited_since(call.id) {
-            let client = call.client.clone();
-            let period = due..Duration::from_micros(call.at_us);
-            self.note_wait(
-                Task::Traffic(call.id as usize),
-                period,
-                PlanStep::ClientStart { client },
-            );
-        }
     }
 
     pub(super) fn record_delay(&mut self, step: PlanStep, wait: &Wait, begun: Duration) {

@@ -40,7 +40,9 @@ impl Run<'_> {
         let fault = &self.plan.faults[injection.fault];
         let activity = fault.when.as_ref().and_then(Trigger::activity);
         if matches!(activity, Some(Activity::File(_) | Activity::Failpoint(_)))
-            && let Some(wait) = self.blockages.wait_since(Task::Inject(injection), due)
+            && let Some(wait) =
+                self.blockages
+                    .wait_since(Task::Inject(injection), due, StepDelay::MIN)
         {
             let step = PlanStep::Arming {
                 fault: fault.id.clone(),

@@ -9,6 +9,7 @@
 
 mod assertion_matches;
 mod blockages;
+mod client_delays;
 mod convergence;
 mod crashes;
 mod digests;

@@ -62,7 +62,10 @@ impl Run<'_> {
                 self.note_client_delay(&call);
                 self.write_operation(Line::Call(call));
             }
-            Observation::Return(response) => self.write_operation(Line::Return(response)),
+            Observation::Return(response) => {
+                self.note_response(&response);
+                self.write_operation(Line::Return(response));
+            }
             Observation::Leader { at_us, server } => (self.sink)(Line::Leader { at_us, server }),
             Observation::Readiness(readiness) => {
                 // The heal action already reports the restart.

@@ -12,6 +12,7 @@ use super::trigger_state::{Baseline, TriggerState};
 use super::{Run, TICK, Task, TaskQueue};
 use crate::fault::FaultEffect;
 use crate::plan::{Activity, Arming, Match, TriggerEvent, Watch};
+use crate::record::StepDelay;
 use crate::schedule::injection_rng;
 
 /// The occurrence that fires: the nth, plus a geometrically distributed number of failed draws. `uniform` is in [0, 1).
@@ -92,7 +93,11 @@ impl Run<'_> {
             self.record_match(index);
             // `and` counts from the event, even if a long task kept the run loop from noticing it.
             let was_blocked = |at: &Duration| {
-                !fault.is_stall() && self.blockages.wait_since(Task::Inject(next), *at).is_some()
+                !fault.is_stall()
+                    && self
+                        .blockages
+                        .wait_since(Task::Inject(next), *at, StepDelay::MIN)
+                        .is_some()
             };
             let event_at = self.triggers.states[&index].event_at.filter(was_blocked);
             let last = if fault.rearms() { first } else { fault.times };

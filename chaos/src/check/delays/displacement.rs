@@ -7,8 +7,9 @@ use paxosctl_text::sanitize;
 
 use super::shifts::Shift;
 use super::{Delays, is_inside};
+use crate::fault::FaultEffect;
 use crate::history::{Injection, micros};
-use crate::plan::{Activity, Fault, TriggerEvent};
+use crate::plan::{Activity, Fault, TrafficAction, TriggerEvent};
 use crate::record::{PlanStep, StepDelay};
 
 /// The wait from which a fault has missed its moment. A busy machine causes shorter ones.
@@ -20,7 +21,9 @@ type Parties<'a> = [Option<(&'a str, u32)>; 2];
 impl Delays<'_> {
     /// The problem of an injection that ran at the wrong time, or made traffic do so.
     pub(in crate::check) fn displacement(&self, injection: &Injection) -> Option<String> {
-        let shift = self.shift(injection.fault, injection.number)?;
+        let shift = self
+            .shift(injection.fault, injection.number)
+            .filter(|it| !self.has_awaited_quorum(it))?;
         // Nobody chose the time of a random fault.
         for wait in shift
             .waits
@@ -69,16 +72,41 @@ impl Delays<'_> {
         traffic.map(StepDelay::to_string)
     }
 
-    /// The problem of an operation that its client's start has moved past a fault.
+    /// The problem of an operation that the wait for its client has moved past a fault.
     pub(in crate::check) fn displaced_operation(&self) -> Option<String> {
         let mut delays = self.base.circumstances.step_delays.iter();
         let wait = delays.find(|it| {
-            matches!(it.blocked_by, PlanStep::ClientStart { .. })
+            matches!(
+                it.blocked_by,
+                PlanStep::ClientStart { .. } | PlanStep::Operation { .. }
+            ) && !self.is_repetition(it)
                 && self
                     .crossed_fault(parties(it), &moved(it, it.due_us))
                     .is_some()
         });
         wait.map(StepDelay::to_string)
+    }
+
+    /// Whether an operation has waited for one of the same kind and key. Such operations form a closed-loop load.
+    fn is_repetition(&self, wait: &StepDelay) -> bool {
+        let (PlanStep::Traffic { index: own, .. }, PlanStep::Operation { index, .. }) =
+            (&wait.step, &wait.blocked_by)
+        else {
+            return false;
+        };
+        let request = |index: usize| match &self.base.plan.traffic.get(index)?.what {
+            TrafficAction::Do { operation, .. } => Some((&operation.function, &operation.key)),
+            _ => None,
+        };
+        request(*own) == request(*index)
+    }
+
+    /// Whether a membership change of the chat was due while faults left no quorum. It could not have taken effect then.
+    fn has_awaited_quorum(&self, shift: &Shift) -> bool {
+        let mut outages = self.base.gaps.no_quorum.iter();
+        matches!(shift.fault.spec.effect(), FaultEffect::Members(_))
+            && shift.has_awaited(&PlanStep::MembershipChange)
+            && outages.any(|(from_us, to_us)| (*from_us..*to_us).contains(&shift.start.start))
     }
 
     /// A plan that needs a probe for a target accepts its duration, unless the fault must follow an event or precede another fault.
@@ -142,7 +170,8 @@ impl Delays<'_> {
         if shift.fault.drawn_by.is_some() || shift.lateness_us() < micros(StepDelay::MIN) {
             return None;
         }
-        let is_deferred = shift.has_awaited_target();
+        let is_deferred = shift.has_awaited(&PlanStep::TargetSelection)
+            || shift.has_awaited(&PlanStep::MembershipChange);
         let overtakes =
             |step: &Range<u64>, own: &Range<u64>| own.start < step.start && step.end < own.end;
         let other = self.shifts.iter().find(|it| {

@@ -3,6 +3,8 @@
 //! A fault's own heal moves with it, and can only wait. Its other ends have times of their own: a `restart`, a fault that terminates
 //! a paused server, an action that may undo another, and the final heal.
 
+use std::time::Duration;
+
 use paxosctl_text::{sanitize, time};
 
 use super::Delays;
@@ -155,7 +157,7 @@ impl Delays<'_> {
     }
 
     fn mistimed_by(&self, shift: &Shift, other: &Shift) -> Option<String> {
-        let (id, effect) = (sanitize(&shift.fault.id), other.fault.spec.effect());
+        let effect = other.fault.spec.effect();
         let is_restart = matches!(effect, FaultEffect::Restart | FaultEffect::Upgrade(_));
         let ends_pause = matches!(shift.fault.spec.effect(), FaultEffect::Pause)
             && (effect.terminates_processes() || matches!(effect, FaultEffect::Damage(_)));
@@ -170,9 +172,10 @@ impl Delays<'_> {
             let is_overtaken = shift.start.start < due_us && !shift.follows(other.fault);
             return is_overtaken.then(|| {
                 format!(
-                    "{}, so {} came before {id}",
+                    "{}, so {} came before {}",
                     self.describe(shift),
-                    sanitize(&other.fault.id)
+                    sanitize(&other.fault.id),
+                    sanitize(&shift.fault.id)
                 )
             });
         }
@@ -234,14 +237,9 @@ impl Delays<'_> {
     }
 }
 
-/// A brief pause or network fault must not double, because it may be meant to stay below a timeout.
 fn is_prolonged(shift: &Shift, gained_us: u64, planned_us: u64) -> bool {
-    let is_exact = matches!(
-        shift.fault.spec.effect(),
-        FaultEffect::Pause | FaultEffect::Links(_)
-    );
-    is_significant(gained_us, planned_us)
-        || (is_exact && gained_us >= planned_us.max(micros(StepDelay::MIN)))
+    let doubling = StepDelay::doubling(shift.fault, Duration::from_micros(planned_us));
+    is_significant(gained_us, planned_us) || doubling.is_some_and(|it| gained_us >= micros(it))
 }
 
 fn is_significant(change_us: u64, planned_us: u64) -> bool {

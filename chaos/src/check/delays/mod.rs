@@ -108,7 +108,7 @@ impl<'a> Delays<'a> {
                 return false;
             };
             // The outage has delayed the fault, not the reverse. A repair might have ended it.
-            if shift.has_awaited_target()
+            if shift.has_awaited(&PlanStep::TargetSelection)
                 && period.end <= shift.start.end
                 && timing.limits_outages()
                 && !shift.fault.spec.effect().is_instantaneous()
@@ -134,7 +134,10 @@ impl<'a> Delays<'a> {
         let wait = self.traffic_delays().find(|wait| {
             let mut times = self.base.plan.traffic.iter().map(|it| micros(it.at));
             let near = wait.due_us..period.end.min(wait.begun_us().saturating_add(FAILOVER_US));
+            // The system's own slow response excuses no lack of service.
+            let is_self_inflicted = matches!(wait.blocked_by, PlanStep::Operation { .. });
             wait.due_us < period.end
+                && (is_scripted || !is_self_inflicted)
                 && ((is_scripted && times.any(|it| is_inside(&near, it)))
                     || self.displaces_traffic(wait))
         });
@@ -173,7 +176,6 @@ impl<'a> Delays<'a> {
         let waits = planned().filter_map(Shift::longest_wait);
         let wait = self
             .traffic_delays()
-            .chain(self.turn_waits())
             .chain(waits)
             .max_by_key(|it| it.delay_us);
         // A wait names its cause, unlike the shifts that it passes on.
@@ -186,11 +188,6 @@ impl<'a> Delays<'a> {
         shift
             .map(|it| self.describe_shift(it))
             .or(wait.map(StepDelay::to_string))
-    }
-
-    fn turn_waits(&self) -> impl Iterator<Item = &StepDelay> {
-        let delays = self.base.circumstances.step_delays.iter();
-        delays.filter(|it| it.is_for_turn())
     }
 
     fn traffic_delays(&self) -> impl Iterator<Item = &StepDelay> {
@@ -251,9 +248,7 @@ impl<'a> Delays<'a> {
                     amount(shift, delay_us)
                 );
             }
-            let own = Some((shift.injection.fault, row.firing));
-            let turn = self.turn_waits().filter(|it| it.step.injection() == own);
-            for wait in turn.chain(shift.waits.iter().copied()) {
+            for wait in &shift.waits {
                 row.effect += &format!("; {wait}");
             }
         }

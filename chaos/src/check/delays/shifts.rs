@@ -47,10 +47,8 @@ impl Shift<'_> {
         self.waits.iter().copied().max_by_key(|it| it.delay_us)
     }
 
-    pub fn has_awaited_target(&self) -> bool {
-        self.waits
-            .iter()
-            .any(|it| it.blocked_by == PlanStep::TargetSelection)
+    pub fn has_awaited(&self, step: &PlanStep) -> bool {
+        self.waits.iter().any(|it| it.blocked_by == *step)
     }
 
     /// The largest shift of a step.
@@ -130,11 +128,7 @@ pub(super) fn shifts<'a>(base: &'a CheckBase) -> Vec<Shift<'a>> {
             Some(trigger) => earliest_triggered(injection, fault, trigger, blockages, &shifts),
         };
         let own = Some((injection.fault, injection.number));
-        let waits = Vec::from_iter(
-            step_delays
-                .iter()
-                .filter(|it| it.step.injection() == own && !it.is_for_turn()),
-        );
+        let waits = Vec::from_iter(step_delays.iter().filter(|it| it.step.injection() == own));
         let wait = waits
             .iter()
             .find(|it| matches!(it.step, PlanStep::Injection { .. }));

@@ -69,8 +69,8 @@ impl Run<'_> {
         // The nodes start together, after the last exit.
         let last_exit = exits
             .iter()
-            .max()
-            .filter(|(at, holder)| *at > begun && !overrun.closing.contains(holder));
+            .filter(|(at, holder)| *at > begun && !overrun.closing.contains(holder))
+            .max();
         for injection in active {
             let task = Task::Heal(injection);
             let own_exits = exits.iter().filter(|(_, holder)| *holder == injection);

@@ -419,9 +419,16 @@ fn only_its_addition_starts_a_removed_server_and_no_sooner_than_other_faults_all
 #[test]
 fn removals_take_turns_and_leave_a_quorum() {
     let second = "{at: 2s, do: {remove: s3}}";
-    let mut store = Store::default();
-    expect(&mut store, &format!("{REMOVAL}, {second}"), Verdict::Pass);
-    assert_eq!(store.log[3..], ["4 start s2", "4 remove s3"]);
+    // The longer wait moves the removal past the write at 3 s.
+    for (at, verdict) in [("2s", Verdict::Inconclusive), ("3900ms", Verdict::Pass)] {
+        let mut store = Store::default();
+        expect(
+            &mut store,
+            &format!("{REMOVAL}, {{at: {at}, do: {{remove: s3}}}}"),
+            verdict,
+        );
+        assert_eq!(store.log[3..], ["4 start s2", "4 remove s3"]);
+    }
     let mut store = Store::default();
     expect(
         &mut store,
