@@ -7,20 +7,21 @@ use serde_json::Value;
 
 use crate::support::Workdir;
 
+/// Each fault follows the previous one, because a restart on a busy disk would hold up a step with a time of its own.
 const PLAN: &str = "\
 version: 1
 name: machines
 cluster: {servers: 5, first_leader: s1, clients: [ann, bob]}
 traffic:
   - {at: 100ms, as: ann, say: first, seen_by: all, within: 5s}
-  - {at: 200ms, for: 4500ms, load: {clients: 3, rate: 60/s, bytes: 32..256}}
-  - {at: 4800ms, as: ann, say: last, seen_by: all, within: 5s}
+  - {at: 200ms, for: 7500ms, load: {clients: 3, rate: 60/s, bytes: 32..256}}
+  - {at: 7800ms, as: ann, say: last, seen_by: all, within: 5s}
 faults:
   - {at: 500ms, for: 1s, disk_full: {node: s2, after: 2KiB}}
-  - {at: 700ms, fail_fsync: s3, restart_after: 500ms}
-  - {at: 2s, torn_write: leader, restart_after: 500ms}
-  - {at: 2500ms, for: 1s, clock: {node: servers, jump: -1h}}
-  - {at: 3s, flip_byte: s5, restart_after: 300ms}
+  - {when: {after: f1}, fail_fsync: s3, restart_after: 500ms}
+  - {when: {after: f2}, torn_write: leader, restart_after: 500ms}
+  - {when: {after: f3}, for: 500ms, clock: {node: servers, jump: -1h}}
+  - {when: {after: f4}, flip_byte: s5, restart_after: 300ms}
 settle: 10s
 expect: {acked: 100%}
 ";
