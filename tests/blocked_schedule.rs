@@ -1,11 +1,13 @@
 //! Verdicts of runs in which a shutdown or an operator action holds up other steps.
 
 use std::process::Command;
+use std::time::Duration;
 
+use paxosctl_engine::under_test::{Backend, NodeChange, Op, ScheduledOp};
 use serde_json::Value as Json;
 
 use crate::harness::{Need, require};
-use crate::support::Workdir;
+use crate::support::{Workdir, stub_cluster};
 
 /// Runs the faults on three unreplicated Redis servers, of which s3 takes 1.5 s to shut down. Clients use only s1.
 fn run(faults: &str) -> Json {
@@ -316,5 +318,31 @@ fn every_report_of_a_series_mentions_a_delay() {
             );
             std::fs::remove_file(path).unwrap();
         }
+    }
+}
+
+#[apply(fast!)]
+fn the_chats_traffic_continues_while_a_server_starts() {
+    let workdir = Workdir::new();
+    let mut backend = stub_cluster::start(&workdir);
+    // s2 becomes ready only after ann's read. The restart of ann must keep that read back.
+    workdir.write_file("nodes/awaits-read-s2", "");
+    for (node, submitted) in [("ann", 0), ("s2", 1)] {
+        stub_cluster::kill(&mut backend, &[node]);
+        let reads = [Duration::ZERO, Duration::MAX].map(|at| ScheduledOp {
+            index: 0,
+            at,
+            after: None,
+            op: Op::Read {
+                client: "ann".into(),
+            },
+        });
+        backend.begin_meanwhile(&mut reads.into_iter());
+        let changes = stub_cluster::restart(&mut backend, &[node]);
+        assert!(
+            matches!(changes[..], [NodeChange::Started { .. }]),
+            "{changes:?}"
+        );
+        assert_eq!(backend.end_meanwhile().len(), submitted, "{node}");
     }
 }

@@ -34,6 +34,9 @@ if [ -e "$above/over-$name" ]; then
     event '"not_voting","reason":"its log was lost"'
     sleep 0.3
 fi
+while [ -e "$above/awaits-read-$name" ] && ! grep -qs read_asked "$above/ann/events.jsonl"; do
+    sleep 0.01
+done
 event "\"ready\",\"address\":\"${address:-here}\""
 case $kind in
     balancer) event '"opened"' ;;

@@ -42,12 +42,9 @@ impl ChatBackend {
             Ok(node.process.signal(signal)?)
         })?;
         let deadline = monotonic() + timeout;
-        let changes =
-            self.await_changes(names, changes, deadline, |target, name, late| match target
-                .find(name)?
-                .process
-                .ended()
-            {
+        let changes = self.await_changes(names, changes, deadline, |target, name, late| {
+            target.submit_due(names);
+            match target.find(name)?.process.ended() {
                 Some(status) => Some(NodeChange::Exited {
                     node: name.to_owned(),
                     status: status.to_owned(),
@@ -56,7 +53,8 @@ impl ChatBackend {
                     let problem = format!("it did not exit after {signal}");
                     NodeChange::noop(name, &timeout_message(&problem, timeout))
                 }),
-            });
+            }
+        });
         Ok(changes)
     }
 
@@ -82,6 +80,7 @@ impl ChatBackend {
     ) -> Vec<NodeChange> {
         let deadline = monotonic() + START_TIMEOUT;
         self.await_changes(names, changes, deadline, |target, name, late| {
+            target.submit_due(names);
             let node = target.find(name)?;
             if let Some(status) = node.process.ended() {
                 let status = status.to_owned();

@@ -1,6 +1,7 @@
 //! Backend that runs the built-in chat as a cluster of real processes.
 
 mod actions;
+mod background_traffic;
 mod fault_rules;
 mod host_faults;
 mod isolated;
@@ -28,7 +29,7 @@ use paxosctl_engine::plan::Load;
 use paxosctl_engine::record::{Circumstances, CpuWait};
 use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Effect, ExecutionMode, ExitStatus, ExpectedExit,
-    HostFaultTables, Observation, Op, ServerDisks,
+    HostFaultTables, Observation, Op, ScheduledOp, ServerDisks,
 };
 use paxosctl_node::event::{Event, NodeEvent};
 use paxosctl_node::ids::Slot;
@@ -47,6 +48,7 @@ use crate::program::process::{
     EVENTS_FILE, FileWatcher, LINKS_FILE, Leftover, NodeSpec, Process, RELEASED_FILE, Runtime,
     RuntimeError, STDERR_FILE, Tail, last_lines, replace_file, tear_down,
 };
+use background_traffic::BackgroundTraffic;
 use node::Node;
 use reconfig_retry::PendingReconfig;
 
@@ -81,6 +83,7 @@ pub struct ChatBackend {
     sender: Sender<Incoming>,
     /// Observations not yet returned. Node events still carry the machine's time.
     inbox: Vec<Observation>,
+    background: BackgroundTraffic,
     /// Startup milestones: the balancer admits clients, and a server leads.
     opened: bool,
     has_leader: bool,
@@ -451,6 +454,14 @@ impl Backend for ChatBackend {
             }
         }?;
         Ok(Effect::new(changes))
+    }
+
+    fn begin_meanwhile(&mut self, due: &mut dyn Iterator<Item = ScheduledOp>) {
+        self.background.open = due.collect();
+    }
+
+    fn end_meanwhile(&mut self) -> Vec<ScheduledOp> {
+        std::mem::take(&mut self.background).submitted
     }
 
     fn submit(&mut self, op: Op) {

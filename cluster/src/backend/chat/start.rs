@@ -202,6 +202,7 @@ impl ChatBackend {
             has_leader: false,
             last_reconfig: None,
             pending_reconfig: None,
+            background: Default::default(),
             ready: None,
             links: LinkRules::default(),
             packets: LinkCounters::default(),
