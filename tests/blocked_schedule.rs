@@ -11,11 +11,11 @@ use crate::support::{Workdir, stub_cluster};
 
 /// Runs the faults on three unreplicated Redis servers, of which s3 takes 1.5 s to shut down. Clients use only s1.
 fn run(faults: &str) -> Json {
-    run_with_script(faults, "")
+    run_with_script(faults, "", "")
 }
 
-/// Like [`run`], with scripted operations of the clients ann and bob.
-fn run_with_script(faults: &str, script: &str) -> Json {
+/// Like [`run`], with scripted operations of the clients ann and bob, and expectations.
+fn run_with_script(faults: &str, script: &str, expect: &str) -> Json {
     let cluster = if script.is_empty() {
         ""
     } else {
@@ -33,8 +33,9 @@ fn run_with_script(faults: &str, script: &str) -> Json {
         &format!(
             "version: 1\nsystem: {{servers: {{start: './server {{name}}', count: 3, ready: {{tcp: 6379}}}}, workloads: [register], \
             clients: {{speaks: redis, own: '{{s1.ip}}:6379'}}, do: {{scan: {{run: echo, safe: any}}, trim: {{run: echo, safe: any}}, quick: echo, brief: sleep 0.2, \
+            remove: {{run: sleep 0.3, membership: remove}}, add: {{run: sleep 0.3, membership: add}}, \
             slow: sleep 1.5, job: {{run: sleep 0.5, retry: true}}}}}}\n\
-            traffic: [{{at: 0s, for: 5s, load: {{clients: 1, rate: 5/s, mix: {{write: 1}}}}}}, {script}]\nfaults: [{faults}]\n{cluster}"
+            traffic: [{{at: 0s, for: 5s, load: {{clients: 1, rate: 5/s, mix: {{write: 1}}}}}}, {script}]\nfaults: [{faults}]\nexpect: {{{expect}}}\n{cluster}"
         ),
     );
     workdir.simulate("plan.yaml --seed=1").json()
@@ -254,12 +255,62 @@ fn an_operation_that_waits_for_its_client_is_in_doubt_unless_it_repeats_the_last
         ("at: 1200ms, as: bob, read: x", "holds", false),
         ("at: 1100ms, as: ann, read: x", "holds", false),
         ("as: ann, read: x", "holds", false),
+        (
+            "at: 1200ms, as: bob, read: x}, {as: ann, read: x",
+            "inconclusive",
+            true,
+        ),
     ] {
         let script = format!("{{at: 1100ms, as: ann, write: {{x: 1}}}}, {{{next}}}");
-        let result = run_with_script("{at: 1s, pause: s1, for: 700ms}", &script);
+        let result = run_with_script(
+            "{at: 1s, delay: {link: 's1 -> ann', by: 700ms}, for: 500ms}",
+            &script,
+            "",
+        );
         assert_eq!(faults_check(&result)["outcome"], expected, "{next}");
         assert_eq!(result["longest_delay"].is_string(), is_delayed, "{next}");
     }
+}
+
+#[apply(slow!)]
+fn the_final_heal_hides_neither_a_late_operation_nor_a_slow_recovery() {
+    let script = "{at: 4500ms, as: ann, write: {x: 1}}, {at: 4600ms, as: ann, read: x}";
+    let result = run_with_script("{at: 4400ms, pause: s1}", script, "");
+    assert_eq!(faults_check(&result)["outcome"], "inconclusive", "{result}");
+
+    let faults = "{at: 3s, delay: {link: 's1 -> ann', by: 400ms}}, {at: 3990ms, stop: s3}";
+    let result = run_with_script(
+        faults,
+        "{at: 4900ms, as: ann, write: {x: 1}}",
+        "recovered_within: 50ms",
+    );
+    assert!(
+        result["reasons"].to_string().contains("late to restart"),
+        "{result}"
+    );
+}
+
+#[apply(slow!)]
+fn a_queued_removal_must_end_before_a_later_fault() {
+    for (at, expected) in [("2200ms", "inconclusive"), ("4s", "holds")] {
+        let result = run(&format!(
+            "{{at: 300ms, do: {{remove: s2}}, for: 1s}}, {{at: 400ms, do: {{remove: s2}}, for: 1s}}, {{at: {at}, pause: s3, for: 100ms}}"
+        ));
+        assert_eq!(faults_check(&result)["outcome"], expected, "{result}");
+    }
+}
+
+#[apply(fast!)]
+fn membership_changes_may_queue_up_in_their_planned_order() {
+    let workdir = Workdir::new();
+    workdir.write_file(
+        "plan.yaml",
+        "version: 1\ncluster: {servers: 3}\ntraffic: [{at: 0s, for: 4s, load: {clients: 1, rate: 10/s}}]\n\
+        faults: [{at: 1s, replace: s1}, {at: 1s, replace: s2}, {at: 1s, replace: s3}]\n",
+    );
+    let result = workdir.simulate("plan.yaml --seed=1").json();
+    assert_eq!(result["verdict"], "pass", "{result}");
+    assert!(result["longest_delay"].is_string(), "{result}");
 }
 
 /// A plan for the chat, whose second fault must wait for an election.

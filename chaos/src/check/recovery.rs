@@ -9,10 +9,11 @@ use std::collections::BTreeSet;
 use paxosctl_text::{count, time};
 
 use super::{Attempts, CheckBase, Findings, Gap};
-use crate::history::{Injection, micros};
+use crate::history::{HEAL, Injection, micros};
 use crate::name::server_of;
+use crate::record::StepDelay;
 use crate::result::CheckResult;
-use crate::under_test::NodeChange;
+use crate::under_test::{Action, NodeChange};
 
 /// Allowance for the pacing of a load, when two recoveries are compared.
 const RECOVERY_MARGIN_US: u64 = 500_000;
@@ -203,6 +204,34 @@ impl CheckBase<'_> {
         }
     }
 
+    /// Whether the recovery from a pause or a network fault exceeded its limit while the final heal still waited for a shutdown.
+    /// The server that was down may explain that.
+    fn is_late_during_final_heal(&self, injection: &Injection, limit_us: u64) -> bool {
+        let is_pause = injection
+            .breaks
+            .iter()
+            .any(|it| matches!(it.action, Action::Pause { .. }));
+        let slow_start = injection.heals.last().filter(|it| {
+            it.fault == HEAL
+                && matches!(it.action, Action::Start { .. })
+                && it.done_us.saturating_sub(it.at_us) >= micros(StepDelay::MIN)
+        });
+        let Some(start) = slow_start.filter(|_| is_pause || injection.is_link_fault()) else {
+            return false;
+        };
+        self.gaps
+            .next_required_us(start.at_us)
+            .is_some_and(|from_us| {
+                let acked_us = self
+                    .gaps
+                    .next_fresh_ack_us(from_us, || self.stale_before_us(injection));
+                matches!(
+                    self.timing(start.at_us, from_us, acked_us, limit_us),
+                    Timing::Late
+                )
+            })
+    }
+
     /// Measures how acknowledgements resumed after an injection's heal. `None` if it was never healed.
     pub(crate) fn ack_recovery(&self, injection: &Injection) -> Option<AckRecovery> {
         let healed_us = injection.healed_us()?;
@@ -249,6 +278,9 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
             findings.undecided(format!("{} was never healed", injection.describe()));
             continue;
         };
+        if base.is_late_during_final_heal(injection, limit_us) {
+            findings.undecided(format!("the recovery from {} exceeded the limit, but another fault's server was late to restart; give both faults a duration", injection.describe()));
+        }
         let Some(required_from_us) = recovery.required_from_us else {
             // At the end of a run, no request needs to be pending.
             if injection.heals_itself() {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use super::client_delays::Responses;
 use super::{InjectionId, Run, Task};
 use crate::history::micros;
 use crate::record::{PlanStep, StepDelay};
@@ -22,8 +23,7 @@ pub(super) struct Blockages {
     pub restored: Vec<String>,
     /// What each deferred injection waits for. Other tasks run meanwhile.
     deferrals: BTreeMap<InjectionId, PlanStep>,
-    /// The traffic index and the response time of each client's latest scripted operation.
-    pub responses: BTreeMap<String, (usize, Duration)>,
+    pub responses: Responses,
     pub delays: Vec<StepDelay>,
 }
 
@@ -67,19 +67,23 @@ impl Run<'_> {
         // The supervisor begins and ends a stall by itself.
         let is_stall = |it: InjectionId| self.plan.faults[it.fault].is_stall();
         if !task.injection().is_some_and(is_stall)
-            && let Some(wait) = self.blockages.wait_since(task, due, self.min_delay(task))
+            && let Some(wait) = self
+                .blockages
+                .wait_since(task, due, self.min_delay(task, due))
         {
             self.record_delay(self.plan_step(task), &wait, begun);
         }
     }
 
     /// The shortest notable delay of a task.
-    fn min_delay(&self, task: Task) -> Duration {
+    fn min_delay(&self, task: Task, due: Duration) -> Duration {
         let Task::Heal(injection) = task else {
             return StepDelay::MIN;
         };
         let fault = &self.plan.faults[injection.fault];
-        let planned = fault.lasts.filter(|_| fault.drawn_by.is_none());
+        let until_due = || due.saturating_sub(fault.injection_time(injection.number));
+        let planned =
+            Some(fault.lasts.unwrap_or_else(until_due)).filter(|_| fault.drawn_by.is_none());
         let doubling = planned.and_then(|it| StepDelay::doubling(fault, it));
         doubling.map_or(StepDelay::MIN, |it| it.min(StepDelay::MIN))
     }
@@ -106,7 +110,7 @@ impl Run<'_> {
 
     /// Records that a task has waited throughout this period, if that is notable.
     pub(super) fn note_wait(&mut self, task: Task, period: Range<Duration>, blocked_by: PlanStep) {
-        if period.start + StepDelay::MIN <= period.end {
+        if period.start + self.min_delay(task, period.start) <= period.end {
             self.blockages.delays.push(StepDelay {
                 step: self.plan_step(task),
                 due_us: micros(period.start),

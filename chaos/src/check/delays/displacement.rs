@@ -11,6 +11,7 @@ use crate::fault::FaultEffect;
 use crate::history::{Injection, micros};
 use crate::plan::{Activity, Fault, TrafficAction, TriggerEvent};
 use crate::record::{PlanStep, StepDelay};
+use crate::workload::OpKind;
 
 /// The wait from which a fault has missed its moment. A busy machine causes shorter ones.
 pub(super) const TOLERANCE: Duration = Duration::from_millis(500);
@@ -34,10 +35,7 @@ impl Delays<'_> {
                 return Some(wait.to_string());
             }
             if let Some(other) = self.crossed_fault(parties(wait), &moved(wait, wait.due_us)) {
-                return Some(format!(
-                    "{wait}, and a step of {} was due meanwhile",
-                    sanitize(&other.id)
-                ));
+                return Some(describe_crossing(wait, other));
             }
         }
         if let Some(problem) = self.mistimed_end(shift) {
@@ -74,17 +72,33 @@ impl Delays<'_> {
 
     /// The problem of an operation that the wait for its client has moved past a fault.
     pub(in crate::check) fn displaced_operation(&self) -> Option<String> {
-        let mut delays = self.base.circumstances.step_delays.iter();
-        let wait = delays.find(|it| {
+        let mut waits = self.traffic_delays().filter(|it| {
             matches!(
                 it.blocked_by,
                 PlanStep::ClientStart { .. } | PlanStep::Operation { .. }
             ) && !self.is_repetition(it)
-                && self
-                    .crossed_fault(parties(it), &moved(it, it.due_us))
-                    .is_some()
         });
-        wait.map(StepDelay::to_string)
+        waits.find_map(|wait| {
+            let period = moved(wait, wait.due_us);
+            let fault = self
+                .crossed_fault(parties(wait), &period)
+                .or_else(|| self.finally_healed(&period))?;
+            Some(describe_crossing(wait, fault))
+        })
+    }
+
+    /// A planned fault that the final heal has ended in this period.
+    fn finally_healed(&self, period: &Range<u64>) -> Option<&Fault> {
+        let shift = self.shifts.iter().find(|it| {
+            it.heal.is_none()
+                && it.fault.drawn_by.is_none()
+                && !it.fault.spec.effect().is_instantaneous()
+                && it
+                    .injection
+                    .heal_started_us()
+                    .is_some_and(|at_us| period.contains(&at_us))
+        });
+        shift.map(|it| it.fault)
     }
 
     /// Whether an operation has waited for one of the same kind and key. Such operations form a closed-loop load.
@@ -95,18 +109,28 @@ impl Delays<'_> {
             return false;
         };
         let request = |index: usize| match &self.base.plan.traffic.get(index)?.what {
-            TrafficAction::Do { operation, .. } => Some((&operation.function, &operation.key)),
+            TrafficAction::Do { operation, .. } => {
+                // A transaction's keys are in its value.
+                let body = operation
+                    .value
+                    .as_ref()
+                    .filter(|_| operation.function == OpKind::Txn);
+                Some((&operation.function, &operation.key, body))
+            }
             _ => None,
         };
         request(*own) == request(*index)
     }
 
-    /// Whether a membership change of the chat was due while faults left no quorum. It could not have taken effect then.
+    /// Whether a membership change of the chat has spent the first half of its wait without a quorum, when it could not take effect.
     fn has_awaited_quorum(&self, shift: &Shift) -> bool {
         let mut outages = self.base.gaps.no_quorum.iter();
         matches!(shift.fault.spec.effect(), FaultEffect::Members(_))
             && shift.has_awaited(&PlanStep::MembershipChange)
-            && outages.any(|(from_us, to_us)| (*from_us..*to_us).contains(&shift.start.start))
+            && outages.any(|(from_us, to_us)| {
+                *from_us <= shift.start.start
+                    && shift.start.start.midpoint(shift.start.end) < *to_us
+            })
     }
 
     /// A plan that needs a probe for a target accepts its duration, unless the fault must follow an event or precede another fault.
@@ -178,11 +202,21 @@ impl Delays<'_> {
             !std::ptr::eq(*it, shift)
                 && it.fault.drawn_by.is_none()
                 && (is_deferred || !is_procedure_step(it.fault))
-                && it
-                    .timed_steps()
-                    .any(|step| shift.timed_steps().any(|own| overtakes(step, own)))
+                && if self.is_membership_change(shift) && self.is_membership_change(it) {
+                    // They cannot overlap, so the plan gives only their order.
+                    shift.due_us() < it.due_us() && it.start.end < shift.start.end
+                } else {
+                    it.timed_steps()
+                        .any(|step| shift.timed_steps().any(|own| overtakes(step, own)))
+                }
         });
         other.map(|it| it.fault)
+    }
+
+    fn is_membership_change(&self, shift: &Shift) -> bool {
+        let (spec, description) = (&shift.fault.spec, self.base.plan.system.description());
+        spec.effect().changes_members()
+            || description.is_some_and(|it| it.operator.is_removal(spec))
     }
 
     /// A third, planned fault that was due to begin or to be healed in a period across which a wait has moved its step.
@@ -214,6 +248,13 @@ impl Delays<'_> {
                 || all.iter().any(|it| is_inside(&period, micros(it.at)))
         })
     }
+}
+
+fn describe_crossing(wait: &StepDelay, fault: &Fault) -> String {
+    format!(
+        "{wait}, and a step of {} was due meanwhile",
+        sanitize(&fault.id)
+    )
 }
 
 fn parties(wait: &StepDelay) -> Parties<'_> {

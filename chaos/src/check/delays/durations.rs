@@ -164,10 +164,7 @@ impl Delays<'_> {
         if !(is_restart || ends_pause) || !shares_server(shift.injection, other.injection) {
             return None;
         }
-        let due_us = match other.fault.when {
-            None => micros(other.fault.injection_time(other.injection.number)),
-            Some(_) => other.start.start,
-        };
+        let due_us = other.due_us();
         if other.start.end < shift.start.end {
             let is_overtaken = shift.start.start < due_us && !shift.follows(other.fault);
             return is_overtaken.then(|| {
@@ -239,7 +236,8 @@ impl Delays<'_> {
 
 fn is_prolonged(shift: &Shift, gained_us: u64, planned_us: u64) -> bool {
     let doubling = StepDelay::doubling(shift.fault, Duration::from_micros(planned_us));
-    is_significant(gained_us, planned_us) || doubling.is_some_and(|it| gained_us >= micros(it))
+    is_significant(gained_us, planned_us)
+        || doubling.is_some_and(|it| gained_us >= micros(it) && !is_mild(shift))
 }
 
 fn is_significant(change_us: u64, planned_us: u64) -> bool {

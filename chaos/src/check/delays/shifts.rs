@@ -29,13 +29,22 @@ impl Shift<'_> {
 
     /// The steps whose time the plan gives. It does not time the end of an action or a restart.
     pub fn timed_steps(&self) -> impl Iterator<Item = &Range<u64>> {
-        let has_timed_end = !self.fault.spec.effect().is_instantaneous();
+        let has_timed_end =
+            self.fault.lasts.is_some() || !self.fault.spec.effect().is_instantaneous();
         self.steps().take(1 + usize::from(has_timed_end))
     }
 
     /// The steps that were shifted.
     pub fn moved_steps(&self) -> impl Iterator<Item = &Range<u64>> {
         self.steps().filter(|it| !it.is_empty())
+    }
+
+    /// The time at which the injection was due. Unlike `start`, it also excludes the waits that are too short to be recorded.
+    pub fn due_us(&self) -> u64 {
+        match self.fault.when {
+            None => micros(self.fault.injection_time(self.injection.number)),
+            Some(_) => self.start.start,
+        }
     }
 
     /// The shift of the injection's start.
