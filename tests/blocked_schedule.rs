@@ -256,6 +256,21 @@ fn an_operation_that_waits_for_its_client_is_in_doubt_unless_it_repeats_the_last
         ("at: 1100ms, as: ann, read: x", "holds", false),
         ("as: ann, read: x", "holds", false),
         (
+            "at: 1200ms, as: ann, write: {x: 2}}, {at: 1200ms, as: ann, read: x",
+            "inconclusive",
+            true,
+        ),
+        (
+            "at: 1510ms, as: ann, read: y}, {at: 1600ms, as: bob, write: {y: 2}",
+            "inconclusive",
+            true,
+        ),
+        (
+            "at: 1510ms, as: ann, read: y}, {at: 1600ms, as: bob, write: {z: 2}",
+            "holds",
+            true,
+        ),
+        (
             "at: 1200ms, as: bob, read: x}, {as: ann, read: x",
             "inconclusive",
             true,
@@ -306,11 +321,20 @@ fn membership_changes_may_queue_up_in_their_planned_order() {
     workdir.write_file(
         "plan.yaml",
         "version: 1\ncluster: {servers: 3}\ntraffic: [{at: 0s, for: 4s, load: {clients: 1, rate: 10/s}}]\n\
-        faults: [{at: 1s, replace: s1}, {at: 1s, replace: s2}, {at: 1s, replace: s3}]\n",
+        faults: [{at: 1s, replace: s1}, {at: 1001ms, replace: s2}, {at: 1010ms, replace: s3}]\n",
     );
     let result = workdir.simulate("plan.yaml --seed=1").json();
     assert_eq!(result["verdict"], "pass", "{result}");
     assert!(result["longest_delay"].is_string(), "{result}");
+}
+
+#[apply(fast!)]
+fn a_client_joins_again_once_it_has_left() {
+    let workdir = Workdir::new();
+    workdir.write_file("plan.yaml", "version: 1\ncluster: {servers: 3, clients: [ann, bob]}\ntraffic: [{at: 0s, as: ann, say: a}, \
+        {at: 1ms, leave: ann}, {at: 2ms, join: ann}, {at: 3ms, as: ann, say: b, seen_by: [bob], within: 10s}]\n");
+    workdir.run(&["run", "plan.yaml", "--sim"]).expect_code(0);
+    workdir.run(&["run", "plan.yaml"]).expect_code(0);
 }
 
 /// A plan for the chat, whose second fault must wait for an election.

@@ -11,7 +11,6 @@ use paxosctl_text::{count, time};
 use super::{Attempts, CheckBase, Findings, Gap};
 use crate::history::{HEAL, Injection, micros};
 use crate::name::server_of;
-use crate::record::StepDelay;
 use crate::result::CheckResult;
 use crate::under_test::{Action, NodeChange};
 
@@ -204,19 +203,18 @@ impl CheckBase<'_> {
         }
     }
 
-    /// Whether the recovery from a pause or a network fault exceeded its limit while the final heal still waited for a shutdown.
-    /// The server that was down may explain that.
+    /// Whether the recovery from a pause or a network fault exceeds its limit if timed from the start of the final heal.
+    /// A server that was still down then may explain that.
     fn is_late_during_final_heal(&self, injection: &Injection, limit_us: u64) -> bool {
         let is_pause = injection
             .breaks
             .iter()
             .any(|it| matches!(it.action, Action::Pause { .. }));
-        let slow_start = injection.heals.last().filter(|it| {
-            it.fault == HEAL
-                && matches!(it.action, Action::Start { .. })
-                && it.done_us.saturating_sub(it.at_us) >= micros(StepDelay::MIN)
-        });
-        let Some(start) = slow_start.filter(|_| is_pause || injection.is_link_fault()) else {
+        let start = injection
+            .heals
+            .last()
+            .filter(|it| it.fault == HEAL && matches!(it.action, Action::Start { .. }));
+        let Some(start) = start.filter(|_| is_pause || injection.is_link_fault()) else {
             return false;
         };
         self.gaps

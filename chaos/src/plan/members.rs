@@ -5,6 +5,13 @@ use crate::fault::{FaultEffect, MembersChange, NodeSelector};
 use crate::system::Layout;
 
 impl Plan {
+    /// Whether the fault is a membership change of the chat or of an external system.
+    pub(crate) fn changes_members(&self, fault: &Fault) -> bool {
+        let description = self.system.description();
+        fault.spec.effect().changes_members()
+            || description.is_some_and(|it| it.operator.is_removal(&fault.spec))
+    }
+
     /// The names of the initial servers: s1 … sN, or n0 … for Maelstrom.
     pub fn servers(&self) -> Vec<String> {
         let names = self.system.server_names();

@@ -3,11 +3,11 @@
 //! The run loop executes one task at a time, so an operator action, a shutdown, a probe or the start of a client holds up
 //! everything that becomes due meanwhile. Procedures such as a rolling restart rely on that order.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use super::client_delays::Responses;
+use super::client_delays::ScriptProgress;
 use super::{InjectionId, Run, Task};
 use crate::history::micros;
 use crate::record::{PlanStep, StepDelay};
@@ -23,7 +23,11 @@ pub(super) struct Blockages {
     pub restored: Vec<String>,
     /// What each deferred injection waits for. Other tasks run meanwhile.
     deferrals: BTreeMap<InjectionId, PlanStep>,
-    pub responses: Responses,
+    /// The membership changes that wait for their turn, in order of arrival.
+    pub turns: Vec<InjectionId>,
+    /// The traffic entries that wait for their client to finish leaving.
+    pub rejoins: BTreeSet<usize>,
+    pub script: ScriptProgress,
     pub delays: Vec<StepDelay>,
 }
 
@@ -43,9 +47,13 @@ impl Blockages {
 
     /// Of two causes, keeps the one that is judged more strictly.
     pub fn defer(&mut self, injection: InjectionId, awaited: PlanStep) {
-        if self.deferrals.get(&injection) != Some(&PlanStep::MembershipChange) {
-            self.deferrals.insert(injection, awaited);
+        if self.turns.contains(&injection) {
+            return;
         }
+        if awaited == PlanStep::MembershipChange {
+            self.turns.push(injection);
+        }
+        self.deferrals.insert(injection, awaited);
     }
 
     /// The wait of a task that has been `due` since this time, if it is at least `min`.
@@ -81,7 +89,10 @@ impl Run<'_> {
             return StepDelay::MIN;
         };
         let fault = &self.plan.faults[injection.fault];
-        let until_due = || due.saturating_sub(fault.injection_time(injection.number));
+        let until_due = || match fault.when {
+            None => due.saturating_sub(fault.injection_time(injection.number)),
+            Some(_) => Duration::ZERO,
+        };
         let planned =
             Some(fault.lasts.unwrap_or_else(until_due)).filter(|_| fault.drawn_by.is_none());
         let doubling = planned.and_then(|it| StepDelay::doubling(fault, it));
@@ -116,6 +127,7 @@ impl Run<'_> {
                 due_us: micros(period.start),
                 delay_us: micros(period.end - period.start),
                 blocked_by,
+                overtaking_line: None,
             });
         }
     }
@@ -152,6 +164,7 @@ impl Run<'_> {
             due_us: micros(begun.saturating_sub(wait.length)),
             delay_us: micros(wait.length),
             blocked_by: self.plan_step(wait.blocked_by),
+            overtaking_line: None,
         });
     }
 

@@ -1,61 +1,114 @@
 //! Measures how long a scripted operation waits for its client, which runs one operation at a time.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use super::{Run, Task};
+use crate::history::micros;
 use crate::plan::TrafficAction;
-use crate::record::PlanStep;
-use crate::workload::{Call, Return};
+use crate::record::{PlanStep, StepDelay};
+use crate::workload::{Call, OpKind, Operation, Return};
 
-/// The responses to scripted operations.
+/// The scripted operations so far. The id of each is its index in the traffic.
 #[derive(Debug, Default)]
-pub(super) struct Responses {
-    /// By traffic index.
-    times: BTreeMap<usize, Duration>,
-    /// The traffic index and the time of each client's latest response.
-    latest: BTreeMap<String, (usize, Duration)>,
+pub(super) struct ScriptProgress {
+    /// In time order.
+    calls: Vec<Call>,
+    answered_at: BTreeMap<usize, Duration>,
 }
 
 impl Run<'_> {
     pub(super) fn note_response(&mut self, response: &Return) {
-        // The id of a scripted operation is its index in the traffic.
-        let index = response.id as usize;
-        if let Some(TrafficAction::Do { client, .. }) =
-            self.plan.traffic.get(index).map(|it| &it.what)
-        {
+        if response.id < self.plan.traffic.len() as u64 {
             let at = Duration::from_micros(response.at_us);
-            self.blockages.responses.times.insert(index, at);
             self.blockages
-                .responses
-                .latest
-                .insert(client.clone(), (index, at));
+                .script
+                .answered_at
+                .insert(response.id as usize, at);
         }
     }
 
     /// Records the delay of an operation that has waited for its client's start or previous operation.
     pub(super) fn note_client_delay(&mut self, call: &Call) {
-        let task = Task::Traffic(call.id as usize);
-        if let Some(due) = self.backend.client_awaited_since(call.id) {
-            let client = call.client.clone();
-            let period = due..Duration::from_micros(call.at_us);
-            self.note_wait(task, period, PlanStep::ClientStart { client });
-        } else if let Some(&(index, answered_at)) =
-            self.blockages.responses.latest.get(&call.client)
-            && let Some(due) = self.operation_due(call.id as usize, index)
-        {
-            let line = self.plan.traffic[index].line;
-            self.note_wait(task, due..answered_at, PlanStep::Operation { index, line });
+        if call.id >= self.plan.traffic.len() as u64 {
+            return;
         }
+        if let Some((period, blocked_by)) = self.client_wait(call)
+            && period.start + StepDelay::MIN <= period.end
+        {
+            self.blockages.delays.push(StepDelay {
+                step: self.plan_step(Task::Traffic(call.id as usize)),
+                due_us: micros(period.start),
+                delay_us: micros(period.end - period.start),
+                blocked_by,
+                overtaking_line: self.overtaking_line(call, period.start),
+            });
+        }
+        self.blockages.script.calls.push(call.clone());
     }
 
-    /// The time at which a scripted operation was due, unless it has the `at` of the operation `ahead`, and so is planned to wait.
-    fn operation_due(&self, index: usize, ahead: usize) -> Option<Duration> {
-        let traffic = self.plan.traffic.get(index)?;
-        if let TrafficAction::Do { follows: true, .. } = traffic.what {
-            let previous = self.blockages.responses.times.range(..index).next_back();
-            return previous.map(|(_, at)| traffic.at.max(*at));
+    fn client_wait(&self, call: &Call) -> Option<(Range<Duration>, PlanStep)> {
+        if let Some(due) = self.backend.client_awaited_since(call.id) {
+            let client = call.client.clone();
+            return Some((
+                due..Duration::from_micros(call.at_us),
+                PlanStep::ClientStart { client },
+            ));
         }
-        Some(traffic.at).filter(|it| self.plan.traffic[ahead].at != *it)
+        let index = self.operation_ahead(call)?;
+        let period = self.operation_due(call)..*self.blockages.script.answered_at.get(&index)?;
+        let line = self.plan.traffic[index].line;
+        Some((period, PlanStep::Operation { index, line }))
     }
+
+    fn follows_previous(&self, call: &Call) -> bool {
+        matches!(
+            self.plan.traffic[call.id as usize].what,
+            TrafficAction::Do { follows: true, .. }
+        )
+    }
+
+    fn operation_due(&self, call: &Call) -> Duration {
+        let at = self.plan.traffic[call.id as usize].at;
+        let previous = self
+            .blockages
+            .script
+            .answered_at
+            .range(..call.id as usize)
+            .next_back();
+        previous
+            .filter(|_| self.follows_previous(call))
+            .map_or(at, |(_, it)| at.max(*it))
+    }
+
+    /// The client's previous operation. Those with the same `at` do not count, because the plan puts them in sequence.
+    fn operation_ahead(&self, call: &Call) -> Option<usize> {
+        let at = |it: &Call| self.plan.traffic[it.id as usize].at;
+        let mut calls = self.blockages.script.calls.iter();
+        let ahead = calls.rfind(|it| {
+            it.client == call.client && (self.follows_previous(call) || at(it) != at(call))
+        });
+        ahead.map(|it| it.id as usize)
+    }
+
+    /// The line of another client's conflicting operation that was due no earlier than this one, but was invoked first.
+    fn overtaking_line(&self, call: &Call, due: Duration) -> Option<usize> {
+        let calls = self.blockages.script.calls.iter().rev();
+        let other = calls
+            .take_while(|it| Duration::from_micros(it.at_us) >= due)
+            .find(|it| {
+                it.client != call.client
+                    && self.operation_due(it) >= due
+                    && conflict(&it.operation, &call.operation)
+            });
+        other.map(|it| self.plan.traffic[it.id as usize].line)
+    }
+}
+
+/// Whether the order of two operations may change a result.
+fn conflict(one: &Operation, other: &Operation) -> bool {
+    let keys = one.key.as_ref().zip(other.key.as_ref());
+    keys.is_none_or(|(one, other)| one == other)
+        && [one, other].iter().any(|it| it.function != OpKind::Read)
 }

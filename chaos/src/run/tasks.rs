@@ -164,6 +164,7 @@ impl Run<'_> {
                     queue.insert((retry_at, Task::Inject(injection)), planned);
                     return Ok(());
                 };
+                self.blockages.turns.retain(|it| *it != injection);
                 if fired {
                     let due = self.due_time(injection, planned);
                     self.note_deferral(injection, due..now);

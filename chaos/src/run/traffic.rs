@@ -4,24 +4,51 @@ use std::time::Duration;
 
 use super::{Run, StateTracker, Task, TaskQueue};
 use crate::plan::{Plan, TrafficAction};
+use crate::record::PlanStep;
 use crate::schedule;
 use crate::under_test::{Op, ScheduledOp};
 
 /// Polling interval of an operation that waits for the previous operation's response.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(1);
 
+/// Maximum time that a `join` waits for its client to leave. Only a paused client takes so long.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(60);
+
 impl Run<'_> {
     /// Submits the traffic entry at this index, or requeues it if it must wait.
     pub(super) fn submit(&mut self, index: usize, planned: Duration, queue: &mut TaskQueue) {
-        if awaited(self.plan, self.tracker.as_ref(), index).is_some() {
+        if awaited(self.plan, self.tracker.as_ref(), index).is_some() || self.awaits_rejoin(index) {
             let soon = self.backend.now() + RECHECK_INTERVAL;
             queue.insert((soon, Task::Traffic(index)), planned);
             return;
         }
-        self.note_traffic_delay(index, self.backend.now());
+        let now = self.backend.now();
+        self.note_traffic_delay(index, now);
+        if self.blockages.rejoins.remove(&index) {
+            let client = client(self.plan, index).to_owned();
+            self.note_wait(
+                Task::Traffic(index),
+                planned..now,
+                PlanStep::ClientStart { client },
+            );
+        }
         let op = op(self.plan, self.seed, index);
         self.tracker.submitted(&op);
         self.backend.submit(op);
+    }
+
+    /// Holds back the `join` of a client that is still leaving, and that client's later entries. Returns whether it did.
+    fn awaits_rejoin(&mut self, index: usize) -> bool {
+        let (traffic, name) = (&self.plan.traffic[index], client(self.plan, index));
+        let mut earlier = self.blockages.rejoins.range(..index);
+        let must_wait = earlier.any(|it| client(self.plan, *it) == name)
+            || (matches!(traffic.what, TrafficAction::Join { .. })
+                && self.backend.is_leaving(name)
+                && self.backend.now() < traffic.at + LEAVE_TIMEOUT);
+        if must_wait {
+            self.blockages.rejoins.insert(index);
+        }
+        must_wait
     }
 
     /// Runs an action that may block the backend for long, such as an operator step. Traffic continues meanwhile,
@@ -33,7 +60,9 @@ impl Run<'_> {
         act: impl FnOnce(&mut Self) -> T,
     ) -> T {
         let (plan, seed, tracker) = (self.plan, self.seed, self.tracker.as_ref());
+        let is_rejoining = !self.blockages.rejoins.is_empty();
         let mut due = queue.keys().map_while(|&(at, ref task)| match *task {
+            Task::Traffic(index) if is_rejoining || is_chat_rejoin(plan, index) => None,
             Task::Traffic(index) if until.is_none_or(|until| at <= until) => Some(ScheduledOp {
                 index,
                 at,
@@ -60,6 +89,24 @@ impl Run<'_> {
             self.note_delay(Task::Traffic(index), traffic.at, begun);
         }
     }
+}
+
+fn client(plan: &Plan, index: usize) -> &str {
+    match &plan.traffic[index].what {
+        TrafficAction::Say { client, .. }
+        | TrafficAction::Join { client }
+        | TrafficAction::Leave { client }
+        | TrafficAction::Read { client }
+        | TrafficAction::Do { client, .. }
+        | TrafficAction::Load { name: client, .. } => client,
+    }
+}
+
+/// Whether this entry is a `join` that may have to wait for an earlier process of its client.
+fn is_chat_rejoin(plan: &Plan, index: usize) -> bool {
+    plan.system.description().is_none()
+        && matches!(plan.traffic[index].what, TrafficAction::Join { .. })
+        && (0..index).any(|it| client(plan, it) == client(plan, index))
 }
 
 /// Id of the previous operation, if this operation must follow it and it is still pending.

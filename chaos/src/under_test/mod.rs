@@ -212,6 +212,11 @@ pub trait Backend {
         None
     }
 
+    /// Whether a client has been told to leave and still runs, so that it cannot join again yet.
+    fn is_leaving(&mut self, _client: &str) -> bool {
+        false
+    }
+
     /// The longest time that a client process has taken to become ready.
     fn client_startup(&self) -> Duration {
         Duration::ZERO

@@ -255,6 +255,11 @@ impl Backend for SimBackend {
         }
     }
 
+    fn is_leaving(&mut self, client: &str) -> bool {
+        let node = self.world.find(client).map(|it| &self.world.nodes[it]);
+        node.is_some_and(|it| it.ending == ExpectedExit::InOrder && !it.is_down())
+    }
+
     fn poll(&mut self, until: Duration) -> Vec<Observation> {
         let mut observed = Vec::new();
         self.poll_into(until, &mut observed);

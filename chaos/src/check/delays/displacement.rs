@@ -70,7 +70,7 @@ impl Delays<'_> {
         traffic.map(StepDelay::to_string)
     }
 
-    /// The problem of an operation that the wait for its client has moved past a fault.
+    /// The problem of an operation that the wait for its client has moved past a fault or a conflicting operation.
     pub(in crate::check) fn displaced_operation(&self) -> Option<String> {
         let mut waits = self.traffic_delays().filter(|it| {
             matches!(
@@ -79,6 +79,11 @@ impl Delays<'_> {
             ) && !self.is_repetition(it)
         });
         waits.find_map(|wait| {
+            if let Some(line) = wait.overtaking_line {
+                return Some(format!(
+                    "{wait}, so the operation in line {line} overtook it"
+                ));
+            }
             let period = moved(wait, wait.due_us);
             let fault = self
                 .crossed_fault(parties(wait), &period)
@@ -202,7 +207,9 @@ impl Delays<'_> {
             !std::ptr::eq(*it, shift)
                 && it.fault.drawn_by.is_none()
                 && (is_deferred || !is_procedure_step(it.fault))
-                && if self.is_membership_change(shift) && self.is_membership_change(it) {
+                && if self.base.plan.changes_members(shift.fault)
+                    && self.base.plan.changes_members(it.fault)
+                {
                     // They cannot overlap, so the plan gives only their order.
                     shift.due_us() < it.due_us() && it.start.end < shift.start.end
                 } else {
@@ -211,12 +218,6 @@ impl Delays<'_> {
                 }
         });
         other.map(|it| it.fault)
-    }
-
-    fn is_membership_change(&self, shift: &Shift) -> bool {
-        let (spec, description) = (&shift.fault.spec, self.base.plan.system.description());
-        spec.effect().changes_members()
-            || description.is_some_and(|it| it.operator.is_removal(spec))
     }
 
     /// A third, planned fault that was due to begin or to be healed in a period across which a wait has moved its step.

@@ -139,6 +139,7 @@ impl<'a> Delays<'a> {
             wait.due_us < period.end
                 && (is_scripted || !is_self_inflicted)
                 && ((is_scripted && times.any(|it| is_inside(&near, it)))
+                    || wait.overtaking_line.is_some()
                     || self.displaces_traffic(wait))
         });
         wait.map(StepDelay::to_string)

@@ -24,6 +24,7 @@ fn wait(run: &mut SyntheticRun, step: PlanStep, due_ms: u64, delay_ms: u64) {
         due_us: due_ms * 1000,
         delay_us: delay_ms * 1000,
         blocked_by: injection("f1"),
+        overtaking_line: None,
     });
 }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{ActionOrigin, Run};
+use super::{ActionOrigin, InjectionId, Run};
 use crate::fault::MembersChange;
 use crate::history::{ActionLine, micros};
 use crate::plan::Fault;
@@ -51,9 +51,16 @@ impl Run<'_> {
 
     /// Whether the fault is a membership change that must wait, because members change one at a time. A randomly
     /// generated change does not wait, see [`Run::skip_reason`].
-    pub(super) fn waits_for_turn(&self, fault: &Fault, late: Duration) -> bool {
+    pub(super) fn waits_for_turn(&self, injection: InjectionId, late: Duration) -> bool {
+        let fault = &self.plan.faults[injection.fault];
+        let is_behind = self.plan.changes_members(fault)
+            && self
+                .blockages
+                .turns
+                .first()
+                .is_some_and(|it| *it != injection);
         let is_blocked = fault.spec.effect().changes_members() && self.is_changing_members();
-        (is_blocked || self.removal_must_wait(fault))
+        (is_behind || is_blocked || self.removal_must_wait(fault))
             && fault.drawn_by.is_none()
             && late < TURN_TIMEOUT
     }

@@ -87,7 +87,7 @@ impl Run<'_> {
         if self.abandon_if_thread_lost(injection) {
             return Some(false);
         }
-        if self.waits_for_turn(fault, late) {
+        if self.waits_for_turn(injection, late) {
             self.blockages.defer(injection, PlanStep::MembershipChange);
             return None;
         }

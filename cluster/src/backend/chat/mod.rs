@@ -456,6 +456,11 @@ impl Backend for ChatBackend {
         Ok(Effect::new(changes))
     }
 
+    fn is_leaving(&mut self, client: &str) -> bool {
+        self.find(client)
+            .is_some_and(|it| it.ending == ExpectedExit::InOrder && !it.is_down())
+    }
+
     fn begin_meanwhile(&mut self, due: &mut dyn Iterator<Item = ScheduledOp>) {
         self.background.open = due.collect();
     }
