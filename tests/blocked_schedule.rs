@@ -256,6 +256,21 @@ fn an_operation_that_waits_for_its_client_is_in_doubt_unless_it_repeats_the_last
         ("at: 1100ms, as: ann, read: x", "holds", false),
         ("as: ann, read: x", "holds", false),
         (
+            "at: 1510ms, as: ann, read: z}, {as: ann, read: y}, {at: 1600ms, as: bob, write: {y: 2}",
+            "inconclusive",
+            true,
+        ),
+        (
+            "at: 1510ms, as: ann, write: {x: 2}}, {at: 1600ms, as: bob, read: x, sees: 1",
+            "inconclusive",
+            true,
+        ),
+        (
+            "at: 1510ms, as: ann, read: z}, {as: bob, write: {z: 2}",
+            "holds",
+            true,
+        ),
+        (
             "at: 1200ms, as: ann, write: {x: 2}}, {at: 1200ms, as: ann, read: x",
             "inconclusive",
             true,
@@ -335,6 +350,20 @@ fn a_client_joins_again_once_it_has_left() {
         {at: 1ms, leave: ann}, {at: 2ms, join: ann}, {at: 3ms, as: ann, say: b, seen_by: [bob], within: 10s}]\n");
     workdir.run(&["run", "plan.yaml", "--sim"]).expect_code(0);
     workdir.run(&["run", "plan.yaml"]).expect_code(0);
+}
+
+#[apply(fast!)]
+fn a_waiting_join_does_not_postpone_the_final_heal() {
+    let workdir = Workdir::new();
+    workdir.write_file("plan.yaml", "version: 1\ncluster: {servers: 3, clients: [ann]}\ntraffic: [{at: 0s, as: ann, say: a}, \
+        {at: 2s, leave: ann}, {at: 3s, join: ann}, {at: 4s, as: ann, say: b}]\nfaults: [{at: 1s, pause: ann}]\n");
+    let result = workdir.simulate("plan.yaml --seed=1").json();
+    let healed_us = result["faults"][0]["healed_at_us"]
+        .as_u64()
+        .expect("a heal");
+    assert_eq!(healed_us / 100_000, 40, "{result}");
+    assert_eq!(result["clients"][0]["acked"], 2, "{result}");
+    assert_eq!(faults_check(&result)["outcome"], "inconclusive", "{result}");
 }
 
 /// A plan for the chat, whose second fault must wait for an election.

@@ -100,7 +100,7 @@ impl fmt::Display for PlanStep {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         match self {
             PlanStep::ClientStart { client } => write!(f, "the client {}", sanitize(client)),
-            PlanStep::Operation { line, .. } => write!(f, "its client's operation in line {line}"),
+            PlanStep::Operation { line, .. } => write!(f, "the operation in line {line}"),
             PlanStep::TargetSelection => f.write_str("its target"),
             PlanStep::MembershipChange => f.write_str("another membership change"),
             PlanStep::Traffic { line, .. } => write!(f, "the traffic in line {line}"),

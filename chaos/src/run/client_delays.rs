@@ -16,6 +16,8 @@ pub(super) struct ScriptProgress {
     /// In time order.
     calls: Vec<Call>,
     answered_at: BTreeMap<usize, Duration>,
+    /// The length and the cause of each wait, however short.
+    waits: BTreeMap<usize, (Duration, PlanStep)>,
 }
 
 impl Run<'_> {
@@ -34,18 +36,40 @@ impl Run<'_> {
         if call.id >= self.plan.traffic.len() as u64 {
             return;
         }
-        if let Some((period, blocked_by)) = self.client_wait(call)
-            && period.start + StepDelay::MIN <= period.end
-        {
-            self.blockages.delays.push(StepDelay {
-                step: self.plan_step(Task::Traffic(call.id as usize)),
-                due_us: micros(period.start),
-                delay_us: micros(period.end - period.start),
-                blocked_by,
-                overtaking_line: self.overtaking_line(call, period.start),
-            });
+        if let Some((period, blocked_by)) = self.total_wait(call) {
+            let (index, length) = (call.id as usize, period.end - period.start);
+            let overtaking_line = self.overtaking_line(call, period.start);
+            if length >= StepDelay::MIN || overtaking_line.is_some() {
+                self.blockages.delays.push(StepDelay {
+                    step: self.plan_step(Task::Traffic(index)),
+                    due_us: micros(period.start),
+                    delay_us: micros(length),
+                    blocked_by: blocked_by.clone(),
+                    overtaking_line,
+                });
+            }
+            self.blockages
+                .script
+                .waits
+                .insert(index, (length, blocked_by));
         }
         self.blockages.script.calls.push(call.clone());
+    }
+
+    /// The operation's own wait, and that of the operation which it follows.
+    fn total_wait(&self, call: &Call) -> Option<(Range<Duration>, PlanStep)> {
+        let own = self
+            .client_wait(call)
+            .filter(|(period, _)| !period.is_empty());
+        let inherited = self
+            .predecessor(call)
+            .and_then(|(index, _)| self.blockages.script.waits.get(index));
+        let Some((length, cause)) = inherited else {
+            return own;
+        };
+        let due = self.operation_due(call);
+        let (period, cause) = own.unwrap_or_else(|| (due..due, cause.clone()));
+        Some((period.start.saturating_sub(*length)..period.end, cause))
     }
 
     fn client_wait(&self, call: &Call) -> Option<(Range<Duration>, PlanStep)> {
@@ -69,17 +93,15 @@ impl Run<'_> {
         )
     }
 
+    /// The index and the response time of the operation that this one follows.
+    fn predecessor(&self, call: &Call) -> Option<(&usize, &Duration)> {
+        let mut earlier = self.blockages.script.answered_at.range(..call.id as usize);
+        earlier.next_back().filter(|_| self.follows_previous(call))
+    }
+
     fn operation_due(&self, call: &Call) -> Duration {
         let at = self.plan.traffic[call.id as usize].at;
-        let previous = self
-            .blockages
-            .script
-            .answered_at
-            .range(..call.id as usize)
-            .next_back();
-        previous
-            .filter(|_| self.follows_previous(call))
-            .map_or(at, |(_, it)| at.max(*it))
+        self.predecessor(call).map_or(at, |(_, it)| at.max(*it))
     }
 
     /// The client's previous operation. Those with the same `at` do not count, because the plan puts them in sequence.
@@ -94,11 +116,13 @@ impl Run<'_> {
 
     /// The line of another client's conflicting operation that was due no earlier than this one, but was invoked first.
     fn overtaking_line(&self, call: &Call, due: Duration) -> Option<usize> {
+        let at = |it: &Call| self.plan.traffic[it.id as usize].at;
         let calls = self.blockages.script.calls.iter().rev();
         let other = calls
             .take_while(|it| Duration::from_micros(it.at_us) >= due)
             .find(|it| {
                 it.client != call.client
+                    && !(it.id < call.id && at(it) == at(call))
                     && self.operation_due(it) >= due
                     && conflict(&it.operation, &call.operation)
             });

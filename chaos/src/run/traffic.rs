@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Run, StateTracker, Task, TaskQueue};
+use super::{Run, RunAbort, StateTracker, Task, TaskQueue};
 use crate::plan::{Plan, TrafficAction};
 use crate::record::PlanStep;
 use crate::schedule;
@@ -11,7 +11,7 @@ use crate::under_test::{Op, ScheduledOp};
 /// Polling interval of an operation that waits for the previous operation's response.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Maximum time that a `join` waits for its client to leave. Only a paused client takes so long.
+/// Maximum time that a client may take to leave after the final heal.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Run<'_> {
@@ -22,13 +22,17 @@ impl Run<'_> {
             queue.insert((soon, Task::Traffic(index)), planned);
             return;
         }
+        self.submit_now(index);
+    }
+
+    fn submit_now(&mut self, index: usize) {
         let now = self.backend.now();
         self.note_traffic_delay(index, now);
         if self.blockages.rejoins.remove(&index) {
             let client = client(self.plan, index).to_owned();
             self.note_wait(
                 Task::Traffic(index),
-                planned..now,
+                self.plan.traffic[index].at..now,
                 PlanStep::ClientStart { client },
             );
         }
@@ -43,12 +47,28 @@ impl Run<'_> {
         let mut earlier = self.blockages.rejoins.range(..index);
         let must_wait = earlier.any(|it| client(self.plan, *it) == name)
             || (matches!(traffic.what, TrafficAction::Join { .. })
-                && self.backend.is_leaving(name)
-                && self.backend.now() < traffic.at + LEAVE_TIMEOUT);
+                && self.backend.is_leaving(name));
         if must_wait {
             self.blockages.rejoins.insert(index);
         }
         must_wait
+    }
+
+    /// Submits the entries that were still held back at the final heal, which their client may have needed in order to leave.
+    pub(super) fn finish_rejoins(&mut self) -> Result<(), RunAbort> {
+        let deadline = self.backend.now() + LEAVE_TIMEOUT;
+        while let Some(&index) = self.blockages.rejoins.first() {
+            if (self.stop)() {
+                return Err(RunAbort::Stopped);
+            }
+            let now = self.backend.now();
+            if now < deadline && self.awaits_rejoin(index) {
+                self.poll(now + RECHECK_INTERVAL, false)?;
+            } else {
+                self.submit_now(index);
+            }
+        }
+        Ok(())
     }
 
     /// Runs an action that may block the backend for long, such as an operator step. Traffic continues meanwhile,

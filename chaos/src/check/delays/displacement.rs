@@ -10,7 +10,7 @@ use super::{Delays, is_inside};
 use crate::fault::FaultEffect;
 use crate::history::{Injection, micros};
 use crate::plan::{Activity, Fault, TrafficAction, TriggerEvent};
-use crate::record::{PlanStep, StepDelay};
+use crate::record::{PlanStep, ProbeDelay, StepDelay};
 use crate::workload::OpKind;
 
 /// The wait from which a fault has missed its moment. A busy machine causes shorter ones.
@@ -76,7 +76,8 @@ impl Delays<'_> {
             matches!(
                 it.blocked_by,
                 PlanStep::ClientStart { .. } | PlanStep::Operation { .. }
-            ) && !self.is_repetition(it)
+            ) && it.delay_us >= micros(ProbeDelay::MIN)
+                && !self.is_repetition(it)
         });
         waits.find_map(|wait| {
             if let Some(line) = wait.overtaking_line {
@@ -106,7 +107,8 @@ impl Delays<'_> {
         shift.map(|it| it.fault)
     }
 
-    /// Whether an operation has waited for one of the same kind and key. Such operations form a closed-loop load.
+    /// Whether an operation has waited for one of the same kind and key. Such operations form a closed-loop load,
+    /// unless a `sees` depends on their time.
     fn is_repetition(&self, wait: &StepDelay) -> bool {
         let (PlanStep::Traffic { index: own, .. }, PlanStep::Operation { index, .. }) =
             (&wait.step, &wait.blocked_by)
@@ -124,7 +126,17 @@ impl Delays<'_> {
             }
             _ => None,
         };
-        request(*own) == request(*index)
+        let has_expectation = self
+            .base
+            .plan
+            .traffic
+            .iter()
+            .enumerate()
+            .any(|(index, it)| {
+                (index == *own || Some(it.line) == wait.overtaking_line)
+                    && matches!(it.what, TrafficAction::Do { sees: Some(_), .. })
+            });
+        request(*own) == request(*index) && !has_expectation
     }
 
     /// Whether a membership change of the chat has spent the first half of its wait without a quorum, when it could not take effect.

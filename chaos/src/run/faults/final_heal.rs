@@ -85,6 +85,6 @@ impl Run<'_> {
                 self.note_wait(task, due..begun, self.plan_step(other));
             }
         }
-        Ok(())
+        self.finish_rejoins()
     }
 }
