@@ -256,6 +256,16 @@ fn an_operation_that_waits_for_its_client_is_in_doubt_unless_it_repeats_the_last
         ("at: 1100ms, as: ann, read: x", "holds", false),
         ("as: ann, read: x", "holds", false),
         (
+            "at: 1750ms, as: ann, read: y}, {at: 1760ms, as: bob, write: {y: 2}",
+            "holds",
+            true,
+        ),
+        (
+            "at: 1750ms, as: ann, read: y, sees: 2}, {at: 1760ms, as: bob, write: {y: 2}",
+            "inconclusive",
+            true,
+        ),
+        (
             "at: 1510ms, as: ann, read: z}, {as: ann, read: y}, {at: 1600ms, as: bob, write: {y: 2}",
             "inconclusive",
             true,
@@ -347,8 +357,10 @@ fn membership_changes_may_queue_up_in_their_planned_order() {
 fn a_client_joins_again_once_it_has_left() {
     let workdir = Workdir::new();
     workdir.write_file("plan.yaml", "version: 1\ncluster: {servers: 3, clients: [ann, bob]}\ntraffic: [{at: 0s, as: ann, say: a}, \
-        {at: 1ms, leave: ann}, {at: 2ms, join: ann}, {at: 3ms, as: ann, say: b, seen_by: [bob], within: 10s}]\n");
-    workdir.run(&["run", "plan.yaml", "--sim"]).expect_code(0);
+        {at: 1ms, leave: ann}, {at: 2ms, join: ann}, {at: 3ms, as: ann, say: b, seen_by: [bob], within: 10s}, {at: 3ms, leave: ann}]\n");
+    workdir
+        .run(&["run", "plan.yaml", "--sim", "--runs=8"])
+        .expect_code(0);
     workdir.run(&["run", "plan.yaml"]).expect_code(0);
 }
 

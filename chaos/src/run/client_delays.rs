@@ -39,7 +39,8 @@ impl Run<'_> {
         if let Some((period, blocked_by)) = self.total_wait(call) {
             let (index, length) = (call.id as usize, period.end - period.start);
             let overtaking_line = self.overtaking_line(call, period.start);
-            if length >= StepDelay::MIN || overtaking_line.is_some() {
+            let meets_fault = self.acted_at > Some(period.start);
+            if length >= StepDelay::MIN || meets_fault || overtaking_line.is_some() {
                 self.blockages.delays.push(StepDelay {
                     step: self.plan_step(Task::Traffic(index)),
                     due_us: micros(period.start),

@@ -39,6 +39,7 @@ mod tamper;
 mod trace;
 mod world;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -80,6 +81,8 @@ pub struct SimOptions {
 /// A simulated cluster.
 pub struct SimBackend {
     world: Simulation,
+    /// The arrival time of the latest request to each client.
+    requested_us: BTreeMap<String, u64>,
 }
 
 impl SimBackend {
@@ -94,7 +97,10 @@ impl SimBackend {
             Simulation::new(options, seed, cluster.servers, added, cluster.first_leader);
         world.keeps_snapshots = plan.rolls_back();
         world.bring_up(&cluster.clients)?;
-        Ok(SimBackend { world })
+        Ok(SimBackend {
+            world,
+            requested_us: BTreeMap::new(),
+        })
     }
 
     /// The servers' WALs, read from their disks.
@@ -158,17 +164,18 @@ impl SimBackend {
             .unwrap_or_default()
     }
 
-    /// Schedules a user request to a client.
+    /// Schedules a user request to a client. Requests arrive in order, as through a pipe.
     fn submit_request(&mut self, client: &str, request: ClientRequest) {
         let world = &mut self.world;
         let Some(node) = world.find(client) else {
             return;
         };
         let (run, request) = (world.nodes[node].current_run(), Box::new(request));
-        let at = world.now_us + world.rng.random_range(20..200);
+        let at = self.requested_us.entry(client.to_owned()).or_default();
+        *at = (world.now_us + world.rng.random_range(20..200)).max(*at);
         world
             .queue
-            .schedule(at, SimEvent::Request { run, ask: request });
+            .schedule(*at, SimEvent::Request { run, ask: request });
     }
 
     fn leave(&mut self, client: &str) {

@@ -9,9 +9,8 @@ use super::shifts::Shift;
 use super::{Delays, is_inside};
 use crate::fault::FaultEffect;
 use crate::history::{Injection, micros};
-use crate::plan::{Activity, Fault, TrafficAction, TriggerEvent};
-use crate::record::{PlanStep, ProbeDelay, StepDelay};
-use crate::workload::OpKind;
+use crate::plan::{Activity, Fault, TriggerEvent};
+use crate::record::{PlanStep, StepDelay};
 
 /// The wait from which a fault has missed its moment. A busy machine causes shorter ones.
 pub(super) const TOLERANCE: Duration = Duration::from_millis(500);
@@ -68,75 +67,6 @@ impl Delays<'_> {
         let traffic =
             delays.find(|it| it.blocked_by.injection() == own && self.displaces_traffic(it));
         traffic.map(StepDelay::to_string)
-    }
-
-    /// The problem of an operation that the wait for its client has moved past a fault or a conflicting operation.
-    pub(in crate::check) fn displaced_operation(&self) -> Option<String> {
-        let mut waits = self.traffic_delays().filter(|it| {
-            matches!(
-                it.blocked_by,
-                PlanStep::ClientStart { .. } | PlanStep::Operation { .. }
-            ) && it.delay_us >= micros(ProbeDelay::MIN)
-                && !self.is_repetition(it)
-        });
-        waits.find_map(|wait| {
-            if let Some(line) = wait.overtaking_line {
-                return Some(format!(
-                    "{wait}, so the operation in line {line} overtook it"
-                ));
-            }
-            let period = moved(wait, wait.due_us);
-            let fault = self
-                .crossed_fault(parties(wait), &period)
-                .or_else(|| self.finally_healed(&period))?;
-            Some(describe_crossing(wait, fault))
-        })
-    }
-
-    /// A planned fault that the final heal has ended in this period.
-    fn finally_healed(&self, period: &Range<u64>) -> Option<&Fault> {
-        let shift = self.shifts.iter().find(|it| {
-            it.heal.is_none()
-                && it.fault.drawn_by.is_none()
-                && !it.fault.spec.effect().is_instantaneous()
-                && it
-                    .injection
-                    .heal_started_us()
-                    .is_some_and(|at_us| period.contains(&at_us))
-        });
-        shift.map(|it| it.fault)
-    }
-
-    /// Whether an operation has waited for one of the same kind and key. Such operations form a closed-loop load,
-    /// unless a `sees` depends on their time.
-    fn is_repetition(&self, wait: &StepDelay) -> bool {
-        let (PlanStep::Traffic { index: own, .. }, PlanStep::Operation { index, .. }) =
-            (&wait.step, &wait.blocked_by)
-        else {
-            return false;
-        };
-        let request = |index: usize| match &self.base.plan.traffic.get(index)?.what {
-            TrafficAction::Do { operation, .. } => {
-                // A transaction's keys are in its value.
-                let body = operation
-                    .value
-                    .as_ref()
-                    .filter(|_| operation.function == OpKind::Txn);
-                Some((&operation.function, &operation.key, body))
-            }
-            _ => None,
-        };
-        let has_expectation = self
-            .base
-            .plan
-            .traffic
-            .iter()
-            .enumerate()
-            .any(|(index, it)| {
-                (index == *own || Some(it.line) == wait.overtaking_line)
-                    && matches!(it.what, TrafficAction::Do { sees: Some(_), .. })
-            });
-        request(*own) == request(*index) && !has_expectation
     }
 
     /// Whether a membership change of the chat has spent the first half of its wait without a quorum, when it could not take effect.
@@ -233,7 +163,7 @@ impl Delays<'_> {
     }
 
     /// A third, planned fault that was due to begin or to be healed in a period across which a wait has moved its step.
-    fn crossed_fault(&self, involved: Parties, period: &Range<u64>) -> Option<&Fault> {
+    pub(super) fn crossed_fault(&self, involved: Parties, period: &Range<u64>) -> Option<&Fault> {
         let is_traffic = involved[0].is_none();
         let crossed = self.shifts.iter().find(|it| {
             // A fault that waits for another has no time of its own, until it has begun.
@@ -263,19 +193,19 @@ impl Delays<'_> {
     }
 }
 
-fn describe_crossing(wait: &StepDelay, fault: &Fault) -> String {
+pub(super) fn describe_crossing(wait: &StepDelay, fault: &Fault) -> String {
     format!(
         "{wait}, and a step of {} was due meanwhile",
         sanitize(&fault.id)
     )
 }
 
-fn parties(wait: &StepDelay) -> Parties<'_> {
+pub(super) fn parties(wait: &StepDelay) -> Parties<'_> {
     [wait.step.injection(), wait.blocked_by.injection()]
 }
 
 /// The period across which a wait has moved this moment.
-fn moved(wait: &StepDelay, from_us: u64) -> Range<u64> {
+pub(super) fn moved(wait: &StepDelay, from_us: u64) -> Range<u64> {
     from_us..from_us.saturating_add(wait.delay_us)
 }
 

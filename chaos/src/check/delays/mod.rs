@@ -7,6 +7,7 @@
 mod aggravation;
 mod displacement;
 mod durations;
+mod operations;
 mod shifts;
 
 use std::ops::Range;
@@ -139,7 +140,7 @@ impl<'a> Delays<'a> {
             wait.due_us < period.end
                 && (is_scripted || !is_self_inflicted)
                 && ((is_scripted && times.any(|it| is_inside(&near, it)))
-                    || wait.overtaking_line.is_some()
+                    || (is_scripted && self.reordering(wait).is_some())
                     || self.displaces_traffic(wait))
         });
         wait.map(StepDelay::to_string)
