@@ -256,6 +256,11 @@ fn an_operation_that_waits_for_its_client_is_in_doubt_unless_it_repeats_the_last
         ("at: 1100ms, as: ann, read: x", "holds", false),
         ("as: ann, read: x", "holds", false),
         (
+            "at: 1510ms, as: ann, read: z}, {as: bob, write: {y: 1}}, {at: 1600ms, as: bob, write: {y: 2}",
+            "inconclusive",
+            true,
+        ),
+        (
             "at: 1750ms, as: ann, read: y}, {at: 1760ms, as: bob, write: {y: 2}",
             "holds",
             true,
@@ -313,6 +318,24 @@ fn an_operation_that_waits_for_its_client_is_in_doubt_unless_it_repeats_the_last
 }
 
 #[apply(slow!)]
+fn a_late_write_that_is_overtaken_in_flight_violates_no_expectation() {
+    let script = "{at: 500ms, as: ann, read: x}, {at: 1100ms, as: ann, read: x}, {at: 1200ms, as: ann, write: {x: 1}}, \
+        {at: 1600ms, as: bob, read: x, sees: 1}";
+    let result = run_with_script(
+        "{at: 1s, delay: {link: 'ann -> s1', by: 300ms}, for: 2s}",
+        script,
+        "",
+    );
+    assert_eq!(result["verdict"], "inconclusive", "{result}");
+    assert!(
+        result["reasons"]
+            .to_string()
+            .contains("unexpected value, but"),
+        "{result}"
+    );
+}
+
+#[apply(slow!)]
 fn the_final_heal_hides_neither_a_late_operation_nor_a_slow_recovery() {
     let script = "{at: 4500ms, as: ann, write: {x: 1}}, {at: 4600ms, as: ann, read: x}";
     let result = run_with_script("{at: 4400ms, pause: s1}", script, "");
@@ -359,7 +382,7 @@ fn a_client_joins_again_once_it_has_left() {
     workdir.write_file("plan.yaml", "version: 1\ncluster: {servers: 3, clients: [ann, bob]}\ntraffic: [{at: 0s, as: ann, say: a}, \
         {at: 1ms, leave: ann}, {at: 2ms, join: ann}, {at: 3ms, as: ann, say: b, seen_by: [bob], within: 10s}, {at: 3ms, leave: ann}]\n");
     workdir
-        .run(&["run", "plan.yaml", "--sim", "--runs=8"])
+        .run(&["run", "plan.yaml", "--sim", "--runs=30"])
         .expect_code(0);
     workdir.run(&["run", "plan.yaml"]).expect_code(0);
 }

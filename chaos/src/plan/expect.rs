@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::{Plan, TrafficAction};
+
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Expect {
     pub converged_within: Option<Duration>,
@@ -155,5 +157,13 @@ impl MinTraffic {
             ("during", &mut self.during),
             ("after", &mut self.after),
         ]
+    }
+}
+
+impl Plan {
+    /// Whether a scripted read has `sees`.
+    pub(crate) fn expects_reads(&self) -> bool {
+        let mut traffic = self.traffic.iter();
+        traffic.any(|it| matches!(it.what, TrafficAction::Do { sees: Some(_), .. }))
     }
 }

@@ -16,45 +16,63 @@ pub(super) struct ScriptProgress {
     /// In time order.
     calls: Vec<Call>,
     answered_at: BTreeMap<usize, Duration>,
-    /// The length and the cause of each wait, however short.
-    waits: BTreeMap<usize, (Duration, PlanStep)>,
+    /// The period and the cause of each wait, however short.
+    waits: BTreeMap<usize, (Range<Duration>, PlanStep)>,
 }
 
 impl Run<'_> {
     pub(super) fn note_response(&mut self, response: &Return) {
-        if response.id < self.plan.traffic.len() as u64 {
-            let at = Duration::from_micros(response.at_us);
-            self.blockages
-                .script
-                .answered_at
-                .insert(response.id as usize, at);
+        if response.id >= self.plan.traffic.len() as u64 {
+            return;
+        }
+        let (index, script) = (response.id as usize, &mut self.blockages.script);
+        script
+            .answered_at
+            .insert(index, Duration::from_micros(response.at_us));
+        // A late operation can also be overtaken in flight.
+        if script.waits.contains_key(&index)
+            && self.plan.expects_reads()
+            && let Some(call) = script
+                .calls
+                .iter()
+                .rfind(|it| it.id == response.id)
+                .cloned()
+        {
+            self.record_client_wait(&call);
         }
     }
 
-    /// Records the delay of an operation that has waited for its client's start or previous operation.
+    /// Notes the delay of an operation that has waited for its client's start or previous operation.
     pub(super) fn note_client_delay(&mut self, call: &Call) {
         if call.id >= self.plan.traffic.len() as u64 {
             return;
         }
-        if let Some((period, blocked_by)) = self.total_wait(call) {
-            let (index, length) = (call.id as usize, period.end - period.start);
-            let overtaking_line = self.overtaking_line(call, period.start);
-            let meets_fault = self.acted_at > Some(period.start);
-            if length >= StepDelay::MIN || meets_fault || overtaking_line.is_some() {
-                self.blockages.delays.push(StepDelay {
-                    step: self.plan_step(Task::Traffic(index)),
-                    due_us: micros(period.start),
-                    delay_us: micros(length),
-                    blocked_by: blocked_by.clone(),
-                    overtaking_line,
-                });
-            }
-            self.blockages
-                .script
-                .waits
-                .insert(index, (length, blocked_by));
+        if let Some(wait) = self.total_wait(call) {
+            self.blockages.script.waits.insert(call.id as usize, wait);
+            self.record_client_wait(call);
         }
         self.blockages.script.calls.push(call.clone());
+    }
+
+    /// Records or updates the wait of an operation, if it is long or may have changed an order.
+    fn record_client_wait(&mut self, call: &Call) {
+        let (period, blocked_by) = self.blockages.script.waits[&(call.id as usize)].clone();
+        let delay = StepDelay {
+            step: self.plan_step(Task::Traffic(call.id as usize)),
+            due_us: micros(period.start),
+            delay_us: micros(period.end - period.start),
+            blocked_by,
+            overtaking_line: self.overtaking_line(call, period.start),
+        };
+        let meets_fault = self.acted_at > Some(period.start);
+        if delay.delay_us >= micros(StepDelay::MIN)
+            || meets_fault
+            || delay.overtaking_line.is_some()
+        {
+            let delays = &mut self.blockages.delays;
+            delays.retain(|it| it.step != delay.step || it.blocked_by != delay.blocked_by);
+            delays.push(delay);
+        }
     }
 
     /// The operation's own wait, and that of the operation which it follows.
@@ -65,12 +83,15 @@ impl Run<'_> {
         let inherited = self
             .predecessor(call)
             .and_then(|(index, _)| self.blockages.script.waits.get(index));
-        let Some((length, cause)) = inherited else {
+        let Some((earlier, cause)) = inherited else {
             return own;
         };
         let due = self.operation_due(call);
         let (period, cause) = own.unwrap_or_else(|| (due..due, cause.clone()));
-        Some((period.start.saturating_sub(*length)..period.end, cause))
+        Some((
+            period.start.saturating_sub(earlier.end - earlier.start)..period.end,
+            cause,
+        ))
     }
 
     fn client_wait(&self, call: &Call) -> Option<(Range<Duration>, PlanStep)> {
@@ -115,15 +136,14 @@ impl Run<'_> {
         ahead.map(|it| it.id as usize)
     }
 
-    /// The line of another client's conflicting operation that was due no earlier than this one, but was invoked first.
+    /// The line of a conflicting operation that was due no earlier than this one, and has been invoked.
     fn overtaking_line(&self, call: &Call, due: Duration) -> Option<usize> {
         let at = |it: &Call| self.plan.traffic[it.id as usize].at;
         let calls = self.blockages.script.calls.iter().rev();
         let other = calls
             .take_while(|it| Duration::from_micros(it.at_us) >= due)
             .find(|it| {
-                it.client != call.client
-                    && !(it.id < call.id && at(it) == at(call))
+                !(it.id <= call.id && at(it) == at(call))
                     && self.operation_due(it) >= due
                     && conflict(&it.operation, &call.operation)
             });

@@ -39,7 +39,6 @@ mod tamper;
 mod trace;
 mod world;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -81,8 +80,6 @@ pub struct SimOptions {
 /// A simulated cluster.
 pub struct SimBackend {
     world: Simulation,
-    /// The arrival time of the latest request to each client.
-    requested_us: BTreeMap<String, u64>,
 }
 
 impl SimBackend {
@@ -97,10 +94,7 @@ impl SimBackend {
             Simulation::new(options, seed, cluster.servers, added, cluster.first_leader);
         world.keeps_snapshots = plan.rolls_back();
         world.bring_up(&cluster.clients)?;
-        Ok(SimBackend {
-            world,
-            requested_us: BTreeMap::new(),
-        })
+        Ok(SimBackend { world })
     }
 
     /// The servers' WALs, read from their disks.
@@ -164,18 +158,20 @@ impl SimBackend {
             .unwrap_or_default()
     }
 
-    /// Schedules a user request to a client. Requests arrive in order, as through a pipe.
+    /// Schedules a user request to a client.
     fn submit_request(&mut self, client: &str, request: ClientRequest) {
         let world = &mut self.world;
         let Some(node) = world.find(client) else {
             return;
         };
-        let (run, request) = (world.nodes[node].current_run(), Box::new(request));
-        let at = self.requested_us.entry(client.to_owned()).or_default();
-        *at = (world.now_us + world.rng.random_range(20..200)).max(*at);
-        world
-            .queue
-            .schedule(*at, SimEvent::Request { run, ask: request });
+        let run = world.nodes[node].current_run();
+        world.nodes[node]
+            .input
+            .entry(run.number)
+            .or_default()
+            .push_back(request);
+        let at = world.now_us + world.rng.random_range(20..200);
+        world.queue.schedule(at, SimEvent::Request { run });
     }
 
     fn leave(&mut self, client: &str) {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use paxosctl_node::client::ClientRequest;
 use paxosctl_node::net_faults::NodeLinks;
 use paxosctl_tables::ServerId;
 
@@ -28,6 +29,8 @@ pub(super) struct SimNode {
     pub paused: bool,
     /// Events deferred while the node is paused.
     pub backlog: VecDeque<SimEvent>,
+    /// The unread requests to each run of a client. It reads them in order, as from a pipe.
+    pub input: BTreeMap<u32, VecDeque<ClientRequest>>,
     pub ending: ExpectedExit,
     /// Membership change that is not complete yet.
     pub pending_change: Option<PendingChange>,
@@ -109,6 +112,7 @@ impl SimNode {
             },
             paused: false,
             backlog: VecDeque::new(),
+            input: BTreeMap::new(),
             ending: ExpectedExit::Unasked,
             pending_change: None,
             reported: ReportedState::default(),

@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use paxosctl_node::client::ClientRequest;
-
 use super::network::Packet;
 
 /// Index of a node in the simulation.
@@ -88,10 +86,9 @@ pub(super) enum SimEvent {
         run: ProcessRun,
         rule_set: RuleSet,
     },
-    /// A user request to a client.
+    /// A client reads its next request.
     Request {
         run: ProcessRun,
-        ask: Box<ClientRequest>,
     },
     /// A client has sent its last messages.
     Farewell(ProcessRun),

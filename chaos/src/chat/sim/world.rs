@@ -208,7 +208,7 @@ impl Simulation {
             | SimEvent::DialFailed { dial } => self.dialler(*dial).map(|run| run.node),
             SimEvent::Redial { run: of, .. }
             | SimEvent::Reload { run: of, .. }
-            | SimEvent::Request { run: of, .. } => Some(of.node),
+            | SimEvent::Request { run: of } => Some(of.node),
             SimEvent::Start(run)
             | SimEvent::Wake(run)
             | SimEvent::Flush(run)
@@ -245,11 +245,16 @@ impl Simulation {
             SimEvent::Terminate(run) => self.terminate(run),
             SimEvent::Reload { run: of, rule_set } => self.reload(of, rule_set),
             // Input waits until the process has started.
-            SimEvent::Request { run: of, ask } if self.is_starting(of) => {
+            SimEvent::Request { run: of } if self.is_starting(of) => {
                 let at = self.now_us + 500;
-                self.queue.schedule(at, SimEvent::Request { run: of, ask });
+                self.queue.schedule(at, SimEvent::Request { run: of });
             }
-            SimEvent::Request { run: of, ask } => self.submit_request(of, *ask),
+            SimEvent::Request { run: of } => {
+                let input = self.nodes[of.node].input.get_mut(&of.number);
+                if let Some(request) = input.and_then(|it| it.pop_front()) {
+                    self.submit_request(of, request);
+                }
+            }
             SimEvent::Farewell(run) => self.exit_gracefully(run),
             SimEvent::PollReconfig(node) => self.drive_reconfig(node),
         }

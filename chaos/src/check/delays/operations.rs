@@ -12,9 +12,7 @@ use crate::workload::OpKind;
 impl Delays<'_> {
     /// Describes the first such operation that prevents a pass. Any change of order may decide a `sees`.
     pub(in crate::check) fn displaced_operation(&self) -> Option<String> {
-        let mut traffic = self.base.plan.traffic.iter();
-        let is_strict =
-            traffic.any(|it| matches!(it.what, TrafficAction::Do { sees: Some(_), .. }));
+        let is_strict = self.base.plan.expects_reads();
         self.traffic_delays()
             .filter(|it| {
                 is_strict || (it.delay_us >= micros(ProbeDelay::MIN) && !self.is_repetition(it))

@@ -10,13 +10,7 @@ use crate::workload::Outcome;
 
 pub(crate) fn check(context: &Context) -> Option<CheckResult> {
     let plan = context.plan;
-    let has_expectation =
-        |say: &TrafficAction| matches!(say, TrafficAction::Do { sees: Some(_), .. });
-    if !plan
-        .traffic
-        .iter()
-        .any(|traffic| has_expectation(&traffic.what))
-    {
+    if !plan.expects_reads() {
         return None;
     }
     let mut findings = Findings::new(context, "sees");
