@@ -256,6 +256,12 @@ fn an_operation_that_waits_for_its_client_is_in_doubt_unless_it_repeats_the_last
         ("at: 1100ms, as: ann, read: x", "holds", false),
         ("as: ann, read: x", "holds", false),
         (
+            "at: 1650ms, as: ann, read: x, sees: 1",
+            "inconclusive",
+            true,
+        ),
+        ("at: 1750ms, as: ann, read: x, sees: 1", "holds", false),
+        (
             "at: 1510ms, as: ann, read: z}, {as: bob, write: {y: 1}}, {at: 1600ms, as: bob, write: {y: 2}",
             "inconclusive",
             true,

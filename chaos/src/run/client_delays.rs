@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{Run, Task};
 use crate::history::micros;
 use crate::plan::TrafficAction;
-use crate::record::{PlanStep, StepDelay};
+use crate::record::{PlanStep, ProbeDelay, StepDelay};
 use crate::workload::{Call, OpKind, Operation, Return};
 
 /// The scripted operations so far. The id of each is its index in the traffic.
@@ -65,7 +65,7 @@ impl Run<'_> {
             overtaking_line: self.overtaking_line(call, period.start),
         };
         let meets_fault = self.acted_at > Some(period.start);
-        if delay.delay_us >= micros(StepDelay::MIN)
+        if delay.delay_us >= micros(ProbeDelay::MIN)
             || meets_fault
             || delay.overtaking_line.is_some()
         {

@@ -20,7 +20,7 @@ impl Delays<'_> {
             .find_map(|it| self.reordering(it))
     }
 
-    /// Describes what has overtaken an operation, if this is a wait for its client.
+    /// Describes what may have overtaken an operation, if this is a wait for its client.
     pub(super) fn reordering(&self, wait: &StepDelay) -> Option<String> {
         if !matches!(
             wait.blocked_by,
@@ -30,14 +30,26 @@ impl Delays<'_> {
         }
         if let Some(line) = wait.overtaking_line {
             return Some(format!(
-                "{wait}, so the operation in line {line} overtook it"
+                "{wait}, so the operation in line {line} may have overtaken it"
             ));
         }
         let period = moved(wait, wait.due_us);
         let fault = self
             .crossed_fault(parties(wait), &period)
-            .or_else(|| self.finally_healed(&period))?;
-        Some(describe_crossing(wait, fault))
+            .or_else(|| self.finally_healed(&period));
+        fault.map(|it| describe_crossing(wait, it)).or_else(|| {
+            self.may_decide_read(wait)
+                .then(|| format!("{wait}, and a `sees` may depend on its time"))
+        })
+    }
+
+    /// While responses are slow or a fault is active, the order of invocations does not show the order of their effects.
+    fn may_decide_read(&self, wait: &StepDelay) -> bool {
+        let mut injections = self.base.injections.iter();
+        self.base.plan.expects_reads()
+            && wait.delay_us >= micros(ProbeDelay::MIN)
+            && (matches!(wait.blocked_by, PlanStep::Operation { .. })
+                || injections.any(|it| it.active_at(wait.due_us)))
     }
 
     /// A planned fault that the final heal has ended in this period.
