@@ -139,8 +139,8 @@ impl<'a> Delays<'a> {
             let is_self_inflicted = matches!(wait.blocked_by, PlanStep::Operation { .. });
             wait.due_us < period.end
                 && (is_scripted || !is_self_inflicted)
-                && ((is_scripted && times.any(|it| is_inside(&near, it)))
-                    || (is_scripted && self.reordering(wait).is_some())
+                && ((is_scripted
+                    && (times.any(|it| is_inside(&near, it)) || self.reordering(wait).is_some()))
                     || self.displaces_traffic(wait))
         });
         wait.map(StepDelay::to_string)
