@@ -40,6 +40,8 @@ inventory::submit!(Tests(|| {
     let tests = plans.into_iter().map(|(name, path)| {
         let kind = match name.as_str() {
             FAST => Kind::Fast,
+            // Its load has no rate, and would starve the other plans.
+            "load" => Kind::Alone,
             _ => Kind::Paced,
         };
         // The original system's tests wait for half a minute. The scale also shortens their one-second deadlines, and
