@@ -42,6 +42,8 @@ inventory::submit!(Tests(|| {
             FAST => Kind::Fast,
             // Its load has no rate, and would starve the other plans.
             "load" => Kind::Alone,
+            // Its faults are due together, and delay each other on a busy machine.
+            "links" => Kind::Alone,
             _ => Kind::Paced,
         };
         // The original system's tests wait for half a minute. The scale also shortens their one-second deadlines, and
@@ -62,7 +64,7 @@ inventory::submit!(Tests(|| {
     tests.collect()
 }));
 
-#[apply(slow!)]
+#[apply(alone!)]
 fn the_output_of_plan_example_runs_unchanged() {
     require(&[Need::AllTests]);
     let workdir = Workdir::new();
