@@ -61,6 +61,20 @@ fn a_kill_that_waits_for_a_shutdown_is_in_doubt_unlike_a_rolling_restart() {
 }
 
 #[apply(slow!)]
+fn a_shutdown_holds_up_neither_a_heal_nor_a_file_trigger() {
+    for fault in [
+        "at: 800ms, pause: s2, for: 500ms",
+        "when: {syncs: {s1: '*'}, from: 900ms, nth: 2}, kill: s2, restart_after: 100ms",
+    ] {
+        let result = run(&format!(
+            "{{{fault}}}, {{at: 1s, stop: s3, restart_after: 2s}}"
+        ));
+        assert_eq!(faults_check(&result)["outcome"], "holds", "{result}");
+        assert!(result["longest_delay"].is_null(), "{result}");
+    }
+}
+
+#[apply(slow!)]
 fn every_kind_of_trigger_is_timed_from_its_event() {
     for (trigger, expected) in [
         ("acked: 4", "inconclusive"),

@@ -11,7 +11,7 @@ cluster: {servers: 3}
 traffic:
   - {at: 0s, for: 18s, load: {clients: 16, rate: 200/s, mix: {add: 1}}}
 faults:
-  - {at: 3800ms, for: 1200ms, partition: "leader | followers"}   # a heal waits for the first second of a shutdown
+  - {at: 3800ms, for: 500ms, partition: "leader | followers"}
   - {at: 4s, stop: leader, restart_after: 10s}   # it restarts as a replica
   - {at: 11s, do: {promote: "ahead()"}}          # after TCP has retransmitted what the partition dropped
 settle: 60s

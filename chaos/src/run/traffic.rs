@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{Run, RunAbort, StateTracker, Task, TaskQueue};
+use crate::fault::FaultEffect;
 use crate::plan::{Plan, TrafficAction};
 use crate::record::PlanStep;
 use crate::schedule;
@@ -92,6 +93,15 @@ impl Run<'_> {
             _ => None,
         });
         self.backend.begin_meanwhile(&mut due);
+        // A restart is left out, because procedures rely on its wait for a shutdown.
+        if let Some((at, Task::Heal(next))) = queue.keys().find(|(_, it)| it.injection().is_some())
+            && matches!(
+                plan.faults[next.fault].spec.effect(),
+                FaultEffect::Pause | FaultEffect::Links(_)
+            )
+        {
+            self.backend.announce_heal(*at);
+        }
         let begun = self.backend.now();
         let done = act(self);
         for due in self.backend.end_meanwhile() {

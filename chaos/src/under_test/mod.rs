@@ -80,6 +80,9 @@ pub trait Backend {
     /// short takes none.
     fn begin_meanwhile(&mut self, _due: &mut dyn Iterator<Item = ScheduledOp>) {}
 
+    /// Announces a heal that a shutdown should not hold up. It applies until [`Backend::end_meanwhile`].
+    fn announce_heal(&mut self, _due: Duration) {}
+
     /// Returns the background operations that were submitted, in order, and discards the rest.
     fn end_meanwhile(&mut self) -> Vec<ScheduledOp> {
         Vec::new()

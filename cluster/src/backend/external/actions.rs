@@ -6,7 +6,7 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use paxosctl_engine::system::Command;
 use paxosctl_engine::under_test::{
-    Action, BackendError, ExitStatus, NodeChange, Observation, Readiness, ServerDisks,
+    Action, Backend, BackendError, ExitStatus, NodeChange, Observation, Readiness, ServerDisks,
 };
 
 use super::ExternalBackend;
@@ -23,6 +23,8 @@ use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor, survived
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for which a graceful stop blocks other faults.
 const STOP_BLOCK_TIME: Duration = Duration::from_secs(1);
+/// The same for a heal or a held file operation, on which the shutdown itself may depend.
+const URGENT_STOP_BLOCK_TIME: Duration = Duration::from_millis(50);
 /// Time allowed for servers to report their replication position.
 const POSITION_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -125,6 +127,7 @@ impl ExternalBackend {
         let deadline = killed_at + SIGNAL_TIMEOUT;
         self.await_changes(nodes, known, deadline, |cluster, name, is_late| {
             let (node, process) = split_name(name);
+            let block_time = cluster.stop_block_time();
             let server = cluster.server(node)?;
             let exited = |status| NodeChange::Exited {
                 node: name.to_owned(),
@@ -136,7 +139,7 @@ impl ExternalBackend {
                 return Some(exited(status));
             }
             let now = monotonic();
-            if mode == StopMode::Background && process.is_none() && now >= begun + STOP_BLOCK_TIME {
+            if mode == StopMode::Background && process.is_none() && now >= begun + block_time {
                 server.sandbox.stop_by(killed_at);
                 return Some(exited(ExitStatus::Stopping.to_string()));
             }
@@ -151,6 +154,14 @@ impl ExternalBackend {
             }
             is_late.then(|| survived_kill(name))
         })
+    }
+
+    fn stop_block_time(&self) -> Duration {
+        let is_heal_due = self.background.heal_due.is_some_and(|it| it <= self.now());
+        match is_heal_due || self.watches.holds_operation() {
+            true => URGENT_STOP_BLOCK_TIME,
+            false => STOP_BLOCK_TIME,
+        }
     }
 
     /// Signals a node. Returns the change if it is known immediately.

@@ -1,6 +1,7 @@
 //! Keeps traffic on schedule while a slow action blocks the run loop.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use paxosctl_engine::under_test::{Backend, Observation, ScheduledOp};
 
@@ -12,6 +13,8 @@ pub(super) struct BackgroundTraffic {
     /// Not yet submitted, in time order.
     pub open: Vec<ScheduledOp>,
     pub submitted: Vec<ScheduledOp>,
+    /// The time of a heal that waits for the action too.
+    pub heal_due: Option<Duration>,
     /// IDs of the operations completed in the first `scanned` observations of the inbox.
     completed: BTreeSet<u64>,
     scanned: usize,

@@ -117,6 +117,10 @@ impl Backend for ExternalBackend {
         self.background.open = due.collect();
     }
 
+    fn announce_heal(&mut self, due: Duration) {
+        self.background.heal_due = Some(due);
+    }
+
     fn end_meanwhile(&mut self) -> Vec<ScheduledOp> {
         std::mem::take(&mut self.background).submitted
     }

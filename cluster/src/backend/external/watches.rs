@@ -82,6 +82,13 @@ impl Watches {
         lock(&self.0).armed.get(&id)?.fired.as_ref()?.at
     }
 
+    /// Whether a file operation is held until its fault is injected.
+    pub fn holds_operation(&self) -> bool {
+        let state = lock(&self.0);
+        let mut fired = state.armed.values().flat_map(|armed| &armed.fired);
+        fired.any(|it| it.hold.is_some())
+    }
+
     /// Lets the held file operations of a server proceed.
     pub fn release_server(&self, server: &str) {
         let mut state = lock(&self.0);
