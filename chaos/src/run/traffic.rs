@@ -7,7 +7,7 @@ use crate::fault::FaultEffect;
 use crate::plan::{Plan, TrafficAction};
 use crate::record::PlanStep;
 use crate::schedule;
-use crate::under_test::{Op, ScheduledOp};
+use crate::under_test::{Op, STOP_BLOCK_TIME, ScheduledOp};
 
 /// Polling interval of an operation that waits for the previous operation's response.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(1);
@@ -93,15 +93,7 @@ impl Run<'_> {
             _ => None,
         });
         self.backend.begin_meanwhile(&mut due);
-        // A restart is left out, because procedures rely on its wait for a shutdown.
-        if let Some((at, Task::Heal(next))) = queue.keys().find(|(_, it)| it.injection().is_some())
-            && matches!(
-                plan.faults[next.fault].spec.effect(),
-                FaultEffect::Pause | FaultEffect::Links(_)
-            )
-        {
-            self.backend.announce_heal(*at);
-        }
+        self.announce_heal(queue);
         let begun = self.backend.now();
         let done = act(self);
         for due in self.backend.end_meanwhile() {
@@ -110,6 +102,29 @@ impl Run<'_> {
             queue.remove(&(due.at, Task::Traffic(due.index)));
         }
         done
+    }
+
+    /// Lets the heals of pauses and network faults end the wait for a shutdown, unless another step may rely on that wait.
+    fn announce_heal(&mut self, queue: &TaskQueue) {
+        let until = self.backend.now() + STOP_BLOCK_TIME;
+        let mut steps = queue
+            .keys()
+            .take_while(|(at, _)| *at < until)
+            .filter(|(_, it)| it.injection().is_some())
+            .peekable();
+        let is_urgent = |task: &Task| match task {
+            Task::Heal(it) => matches!(
+                self.plan.faults[it.fault].spec.effect(),
+                FaultEffect::Pause | FaultEffect::Links(_)
+            ),
+            _ => false,
+        };
+        if let Some(&&(at, _)) = steps.peek()
+            && self.waiting.is_empty()
+            && steps.all(|(_, it)| is_urgent(it))
+        {
+            self.backend.announce_heal(at);
+        }
     }
 
     fn note_traffic_delay(&mut self, index: usize, begun: Duration) {

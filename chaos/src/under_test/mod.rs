@@ -523,6 +523,9 @@ pub enum Op {
     Settle,
 }
 
+/// Time for which a graceful stop blocks other faults.
+pub const STOP_BLOCK_TIME: Duration = Duration::from_secs(1);
+
 /// An operation with its scheduled time.
 #[derive(Debug)]
 pub struct ScheduledOp {

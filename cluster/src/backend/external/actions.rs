@@ -6,7 +6,8 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use paxosctl_engine::system::Command;
 use paxosctl_engine::under_test::{
-    Action, Backend, BackendError, ExitStatus, NodeChange, Observation, Readiness, ServerDisks,
+    Action, Backend, BackendError, ExitStatus, NodeChange, Observation, Readiness, STOP_BLOCK_TIME,
+    ServerDisks,
 };
 
 use super::ExternalBackend;
@@ -21,9 +22,7 @@ use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor, survived
 
 /// Time allowed for a graceful stop, after which the server is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for which a graceful stop blocks other faults.
-const STOP_BLOCK_TIME: Duration = Duration::from_secs(1);
-/// The same for a heal or a held file operation, on which the shutdown itself may depend.
+/// Time for which a graceful stop blocks a heal or a held file operation, on which the shutdown itself may depend.
 const URGENT_STOP_BLOCK_TIME: Duration = Duration::from_millis(50);
 /// Time allowed for servers to report their replication position.
 const POSITION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -127,7 +126,7 @@ impl ExternalBackend {
         let deadline = killed_at + SIGNAL_TIMEOUT;
         self.await_changes(nodes, known, deadline, |cluster, name, is_late| {
             let (node, process) = split_name(name);
-            let block_time = cluster.stop_block_time();
+            let block_time = cluster.stop_block_time(nodes);
             let server = cluster.server(node)?;
             let exited = |status| NodeChange::Exited {
                 node: name.to_owned(),
@@ -156,9 +155,9 @@ impl ExternalBackend {
         })
     }
 
-    fn stop_block_time(&self) -> Duration {
+    fn stop_block_time(&self, nodes: &[String]) -> Duration {
         let is_heal_due = self.background.heal_due.is_some_and(|it| it <= self.now());
-        match is_heal_due || self.watches.holds_operation() {
+        match is_heal_due || nodes.iter().any(|it| self.watches.holds_operation(it)) {
             true => URGENT_STOP_BLOCK_TIME,
             false => STOP_BLOCK_TIME,
         }

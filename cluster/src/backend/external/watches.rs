@@ -82,11 +82,11 @@ impl Watches {
         lock(&self.0).armed.get(&id)?.fired.as_ref()?.at
     }
 
-    /// Whether a file operation is held until its fault is injected.
-    pub fn holds_operation(&self) -> bool {
+    /// Whether a file operation of this server is held until its fault is injected.
+    pub fn holds_operation(&self, server: &str) -> bool {
         let state = lock(&self.0);
         let mut fired = state.armed.values().flat_map(|armed| &armed.fired);
-        fired.any(|it| it.hold.is_some())
+        fired.any(|it| it.server == server && it.hold.is_some())
     }
 
     /// Lets the held file operations of a server proceed.
