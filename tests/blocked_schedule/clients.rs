@@ -1,0 +1,203 @@
+//! Verdicts of runs in which traffic waits for its client.
+
+use std::process::Command;
+use std::time::Duration;
+
+use paxosctl_engine::under_test::{Backend, NodeChange, Op, ScheduledOp};
+
+use super::{faults_check, run_with_script};
+use crate::harness::{Need, require};
+use crate::support::{Workdir, stub_cluster};
+
+#[apply(slow!)]
+fn a_read_need_not_see_a_write_whose_client_was_still_starting() {
+    require(&[Need::Disks, Need::Program("redis-server")]);
+    let workdir = Workdir::new();
+    // A host cannot see a build directory below /tmp.
+    let copy = Command::new("cp")
+        .arg(env!("CARGO_BIN_EXE_paxosctl"))
+        .arg(workdir.path())
+        .status();
+    assert!(copy.expect("cp runs").success());
+    workdir.write_script(
+        "client",
+        "#!/bin/sh\nsleep 1; exec ${0%/*}/paxosctl speak redis --model set $1\n",
+    );
+    workdir.write_file(
+        "plan.yaml",
+        "version: 1\nsystem: {servers: {start: redis-server --protected-mode no, count: 1, ready: {tcp: 6379}}, workloads: [set], \
+        clients: {run: './client {s1.ip}:6379'}}\ncluster: {clients: [ann]}\n\
+        traffic: [{at: 0s, join: cy}, {at: 100ms, as: cy, add: 1}, {at: 500ms, as: ann, read: all, sees: [1]}]\n",
+    );
+    let result = workdir.simulate("plan.yaml --seed=1").json();
+    assert_eq!(result["verdict"], "inconclusive", "{result}");
+    assert!(
+        result["reasons"]
+            .to_string()
+            .contains("the client cy was still starting"),
+        "{result}"
+    );
+}
+
+#[apply(slow!)]
+fn an_operation_that_waits_for_its_client_is_in_doubt_unless_it_repeats_the_last() {
+    for (next, expected, is_delayed) in [
+        ("at: 1200ms, as: ann, read: x", "inconclusive", true),
+        ("at: 1200ms, as: ann, write: {x: 2}", "holds", true),
+        ("at: 1200ms, as: bob, read: x", "holds", false),
+        ("at: 1100ms, as: ann, read: x", "holds", false),
+        ("as: ann, read: x", "holds", false),
+        (
+            "at: 1650ms, as: ann, read: x, sees: 1",
+            "inconclusive",
+            true,
+        ),
+        ("at: 1750ms, as: ann, read: x, sees: 1", "holds", false),
+        (
+            "at: 1510ms, as: ann, read: z}, {as: bob, write: {y: 1}}, {at: 1600ms, as: bob, write: {y: 2}",
+            "inconclusive",
+            true,
+        ),
+        (
+            "at: 1750ms, as: ann, read: y}, {at: 1760ms, as: bob, write: {y: 2}",
+            "holds",
+            true,
+        ),
+        (
+            "at: 1750ms, as: ann, read: y, sees: 2}, {at: 1760ms, as: bob, write: {y: 2}",
+            "inconclusive",
+            true,
+        ),
+        (
+            "at: 1510ms, as: ann, read: z}, {as: ann, read: y}, {at: 1600ms, as: bob, write: {y: 2}",
+            "inconclusive",
+            true,
+        ),
+        (
+            "at: 1510ms, as: ann, write: {x: 2}}, {at: 1600ms, as: bob, read: x, sees: 1",
+            "inconclusive",
+            true,
+        ),
+        (
+            "at: 1510ms, as: ann, read: z}, {as: bob, write: {z: 2}",
+            "holds",
+            true,
+        ),
+        (
+            "at: 1200ms, as: ann, write: {x: 2}}, {at: 1200ms, as: ann, read: x",
+            "inconclusive",
+            true,
+        ),
+        (
+            "at: 1510ms, as: ann, read: y}, {at: 1600ms, as: bob, write: {y: 2}",
+            "inconclusive",
+            true,
+        ),
+        (
+            "at: 1510ms, as: ann, read: y}, {at: 1600ms, as: bob, write: {z: 2}",
+            "holds",
+            true,
+        ),
+        (
+            "at: 1200ms, as: bob, read: x}, {as: ann, read: x",
+            "inconclusive",
+            true,
+        ),
+    ] {
+        let script = format!("{{at: 1100ms, as: ann, write: {{x: 1}}}}, {{{next}}}");
+        let result = run_with_script(
+            "{at: 1s, delay: {link: 's1 -> ann', by: 700ms}, for: 500ms}",
+            &script,
+            "",
+        );
+        assert_eq!(faults_check(&result)["outcome"], expected, "{next}");
+        assert_eq!(result["longest_delay"].is_string(), is_delayed, "{next}");
+    }
+}
+
+#[apply(slow!)]
+fn a_late_write_that_is_overtaken_in_flight_violates_no_expectation() {
+    let script = "{at: 500ms, as: ann, read: x}, {at: 1100ms, as: ann, read: x}, {at: 1200ms, as: ann, write: {x: 1}}, \
+        {at: 1600ms, as: bob, read: x, sees: 1}";
+    let result = run_with_script(
+        "{at: 1s, delay: {link: 'ann -> s1', by: 300ms}, for: 2s}",
+        script,
+        "",
+    );
+    assert_eq!(result["verdict"], "inconclusive", "{result}");
+    assert!(
+        result["reasons"]
+            .to_string()
+            .contains("unexpected value, but"),
+        "{result}"
+    );
+}
+
+#[apply(slow!)]
+fn the_final_heal_hides_neither_a_late_operation_nor_a_slow_recovery() {
+    let script = "{at: 4500ms, as: ann, write: {x: 1}}, {at: 4600ms, as: ann, read: x}";
+    let result = run_with_script("{at: 4400ms, pause: s1}", script, "");
+    assert_eq!(faults_check(&result)["outcome"], "inconclusive", "{result}");
+
+    let faults = "{at: 3s, delay: {link: 's1 -> ann', by: 400ms}}, {at: 3990ms, stop: s3}";
+    let result = run_with_script(
+        faults,
+        "{at: 4900ms, as: ann, write: {x: 1}}",
+        "recovered_within: 50ms",
+    );
+    assert!(
+        result["reasons"].to_string().contains("late to restart"),
+        "{result}"
+    );
+}
+
+#[apply(fast!)]
+fn a_client_joins_again_once_it_has_left() {
+    let workdir = Workdir::new();
+    workdir.write_file("plan.yaml", "version: 1\ncluster: {servers: 3, clients: [ann, bob]}\ntraffic: [{at: 0s, as: ann, say: a}, \
+        {at: 1ms, leave: ann}, {at: 2ms, join: ann}, {at: 3ms, as: ann, say: b, seen_by: [bob], within: 10s}, {at: 3ms, leave: ann}]\n");
+    workdir
+        .run(&["run", "plan.yaml", "--sim", "--runs=30"])
+        .expect_code(0);
+    workdir.run(&["run", "plan.yaml"]).expect_code(0);
+}
+
+#[apply(fast!)]
+fn a_waiting_join_does_not_postpone_the_final_heal() {
+    let workdir = Workdir::new();
+    workdir.write_file("plan.yaml", "version: 1\ncluster: {servers: 3, clients: [ann]}\ntraffic: [{at: 0s, as: ann, say: a}, \
+        {at: 2s, leave: ann}, {at: 3s, join: ann}, {at: 4s, as: ann, say: b}]\nfaults: [{at: 1s, pause: ann}]\n");
+    let result = workdir.simulate("plan.yaml --seed=1").json();
+    let healed_us = result["faults"][0]["healed_at_us"]
+        .as_u64()
+        .expect("a heal");
+    assert_eq!(healed_us / 100_000, 40, "{result}");
+    assert_eq!(result["clients"][0]["acked"], 2, "{result}");
+    assert_eq!(faults_check(&result)["outcome"], "inconclusive", "{result}");
+}
+
+#[apply(fast!)]
+fn the_chats_traffic_continues_while_a_server_starts() {
+    let workdir = Workdir::new();
+    let mut backend = stub_cluster::start(&workdir);
+    // s2 becomes ready only after ann's read. The restart of ann must keep that read back.
+    workdir.write_file("nodes/awaits-read-s2", "");
+    for (node, submitted) in [("ann", 0), ("s2", 1)] {
+        stub_cluster::kill(&mut backend, &[node]);
+        let reads = [Duration::ZERO, Duration::MAX].map(|at| ScheduledOp {
+            index: 0,
+            at,
+            after: None,
+            op: Op::Read {
+                client: "ann".into(),
+            },
+        });
+        backend.begin_meanwhile(&mut reads.into_iter());
+        let changes = stub_cluster::restart(&mut backend, &[node]);
+        assert!(
+            matches!(changes[..], [NodeChange::Started { .. }]),
+            "{changes:?}"
+        );
+        assert_eq!(backend.end_meanwhile().len(), submitted, "{node}");
+    }
+}
