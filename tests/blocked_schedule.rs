@@ -73,6 +73,27 @@ fn a_shutdown_holds_up_neither_a_heal_nor_a_file_trigger() {
 }
 
 #[apply(slow!)]
+fn an_action_waits_for_a_shutdown_despite_an_unrelated_heal_or_trigger() {
+    for (fault, servers) in [
+        ("at: 800ms, pause: s2, for: 300ms", "s3"),
+        (
+            "when: {syncs: {s2: '*'}, from: 900ms}, kill: s2, restart_after: 2s",
+            "s2,s3",
+        ),
+    ] {
+        let result = run(&format!(
+            "{{at: 1s, stop: '{servers}', restart_after: 3s}}, {{at: 1150ms, do: {{quick: s3}}}}, {{{fault}}}"
+        ));
+        let mut faults = result["faults"].as_array().expect("a list").iter();
+        let action = faults.find(|it| it["fault"] == "f2").expect("the action");
+        assert!(
+            action["fired_at_us"].as_u64() >= Some(2_000_000),
+            "{result}"
+        );
+    }
+}
+
+#[apply(slow!)]
 fn every_kind_of_trigger_is_timed_from_its_event() {
     for (trigger, expected) in [
         ("acked: 4", "inconclusive"),
@@ -250,6 +271,24 @@ fn membership_changes_may_queue_up_in_their_planned_order() {
     let result = workdir.simulate("plan.yaml --seed=1").json();
     assert_eq!(result["verdict"], "pass", "{result}");
     assert!(result["longest_delay"].is_string(), "{result}");
+}
+
+#[apply(fast!)]
+fn an_overtaken_change_is_in_doubt_unless_it_lacked_a_quorum() {
+    for (paused, expected) in [("s2,s3", "holds"), ("s4", "inconclusive")] {
+        let workdir = Workdir::new();
+        workdir.write_file(
+            "plan.yaml",
+            &format!(
+                "version: 1\ncluster: {{servers: 3, first_leader: s1}}\ntraffic: [{{at: 0s, for: 12s, load: {{clients: 1, rate: 10/s}}}}]\n\
+                faults: [{{at: 1s, add: s4}}, {{at: 1s, pause: '{paused}', for: 3s}}, {{at: 2s, replace: s3}}, {{at: 3s, pause: balancer, for: 200ms}}]\n"
+            ),
+        );
+        let result = workdir.simulate("plan.yaml --seed=1").json();
+        assert_eq!(faults_check(&result)["outcome"], expected, "{result}");
+        let delay = result["longest_delay"].to_string();
+        assert!(delay.contains("another membership change"), "{delay}");
+    }
 }
 
 /// A plan for the chat, whose second fault must wait for an election.

@@ -126,7 +126,7 @@ impl ExternalBackend {
         let deadline = killed_at + SIGNAL_TIMEOUT;
         self.await_changes(nodes, known, deadline, |cluster, name, is_late| {
             let (node, process) = split_name(name);
-            let block_time = cluster.stop_block_time(nodes);
+            let block_time = cluster.stop_block_time(node);
             let server = cluster.server(node)?;
             let exited = |status| NodeChange::Exited {
                 node: name.to_owned(),
@@ -155,9 +155,9 @@ impl ExternalBackend {
         })
     }
 
-    fn stop_block_time(&self, nodes: &[String]) -> Duration {
+    fn stop_block_time(&self, node: &str) -> Duration {
         let is_heal_due = self.background.heal_due.is_some_and(|it| it <= self.now());
-        match is_heal_due || nodes.iter().any(|it| self.watches.holds_operation(it)) {
+        match is_heal_due || self.watches.holds_operation(node) {
             true => URGENT_STOP_BLOCK_TIME,
             false => STOP_BLOCK_TIME,
         }
