@@ -56,7 +56,7 @@ pub struct StepDelay {
     pub delay_us: u64,
     /// The step that contributed most.
     pub blocked_by: PlanStep,
-    /// For a scripted operation, the line of another client's conflicting operation that has overtaken it.
+    /// For a scripted operation, the line of a conflicting operation that has overtaken it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overtaking_line: Option<usize>,
 }

@@ -3,7 +3,7 @@
 //! The run loop executes one task at a time, so an operator action, a shutdown, a probe or the start of a client holds up
 //! everything that becomes due meanwhile. Procedures such as a rolling restart rely on that order.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -21,12 +21,10 @@ pub(super) struct Blockages {
     periods: Vec<(Task, Range<Duration>)>,
     /// The nodes that the current task has found down, and starts.
     pub restored: Vec<String>,
-    /// What each deferred injection waits for. Other tasks run meanwhile.
+    /// The cause of each deferred injection. Other tasks run meanwhile.
     deferrals: BTreeMap<InjectionId, PlanStep>,
     /// The membership changes that wait for their turn, in order of arrival.
     pub turns: Vec<InjectionId>,
-    /// The traffic entries that wait for their client to finish leaving.
-    pub rejoins: BTreeSet<usize>,
     pub script: ScriptProgress,
     pub delays: Vec<StepDelay>,
 }

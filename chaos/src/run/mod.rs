@@ -20,6 +20,7 @@ mod late_arming;
 mod leader_doubt;
 mod progress;
 mod record;
+mod rejoins;
 mod state_tracker;
 mod tasks;
 mod time_limit;
@@ -27,6 +28,7 @@ mod traffic;
 mod trigger_state;
 mod triggers;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::history::{self, Line, Phase, RunHeader, micros};
@@ -110,6 +112,7 @@ pub fn run(
         acted_at: None,
         polled_at: Duration::ZERO,
         blockages: Blockages::default(),
+        rejoins: BTreeSet::new(),
         fault_delay: Duration::ZERO,
         backend,
         sink,
@@ -185,6 +188,8 @@ struct Run<'a> {
     /// Time at which the last poll ended.
     polled_at: Duration,
     blockages: Blockages,
+    /// The traffic entries that wait for their client to finish leaving.
+    rejoins: BTreeSet<usize>,
     /// The longest time by which an injection missed its planned time.
     fault_delay: Duration,
     /// Empty buffer, reused between polls.

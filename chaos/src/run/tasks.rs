@@ -67,8 +67,8 @@ impl Run<'_> {
                 self.cancel_injections(&mut queue);
             }
             self.enqueue_triggered(&mut queue, timeline.ends_at);
-            // What only waits for a client to leave must not postpone the final heal.
-            if now >= timeline.ends_at && queue.len() == self.blockages.rejoins.len() {
+            // Pending rejoins must not postpone the final heal.
+            if now >= timeline.ends_at && queue.len() == self.rejoins.len() {
                 queue.clear();
             }
             let next = self

@@ -2,18 +2,15 @@
 
 use std::time::Duration;
 
-use super::{Run, RunAbort, StateTracker, Task, TaskQueue};
+use super::rejoins::{is_chat_rejoin, is_held_back};
+use super::{Run, StateTracker, Task, TaskQueue};
 use crate::fault::FaultEffect;
 use crate::plan::{Plan, TrafficAction};
-use crate::record::PlanStep;
 use crate::schedule;
 use crate::under_test::{Op, STOP_BLOCK_TIME, ScheduledOp};
 
 /// Polling interval of an operation that waits for the previous operation's response.
-const RECHECK_INTERVAL: Duration = Duration::from_millis(1);
-
-/// Maximum time that a client may take to leave after the final heal.
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const RECHECK_INTERVAL: Duration = Duration::from_millis(1);
 
 impl Run<'_> {
     /// Submits the traffic entry at this index, or requeues it if it must wait.
@@ -26,50 +23,13 @@ impl Run<'_> {
         self.submit_now(index);
     }
 
-    fn submit_now(&mut self, index: usize) {
+    pub(super) fn submit_now(&mut self, index: usize) {
         let now = self.backend.now();
         self.note_traffic_delay(index, now);
-        if self.blockages.rejoins.remove(&index) {
-            let client = client(self.plan, index).to_owned();
-            self.note_wait(
-                Task::Traffic(index),
-                self.plan.traffic[index].at..now,
-                PlanStep::ClientStart { client },
-            );
-        }
+        self.end_rejoin_wait(index, now);
         let op = op(self.plan, self.seed, index);
         self.tracker.submitted(&op);
         self.backend.submit(op);
-    }
-
-    /// Holds back the `join` of a client that is still leaving, and that client's later entries. Returns whether it did.
-    fn awaits_rejoin(&mut self, index: usize) -> bool {
-        let (traffic, name) = (&self.plan.traffic[index], client(self.plan, index));
-        let mut earlier = self.blockages.rejoins.range(..index);
-        let must_wait = earlier.any(|it| client(self.plan, *it) == name)
-            || (matches!(traffic.what, TrafficAction::Join { .. })
-                && self.backend.is_leaving(name));
-        if must_wait {
-            self.blockages.rejoins.insert(index);
-        }
-        must_wait
-    }
-
-    /// Submits the entries that were still held back at the final heal, which their client may have needed in order to leave.
-    pub(super) fn finish_rejoins(&mut self) -> Result<(), RunAbort> {
-        let deadline = self.backend.now() + LEAVE_TIMEOUT;
-        while let Some(&index) = self.blockages.rejoins.first() {
-            if (self.stop)() {
-                return Err(RunAbort::Stopped);
-            }
-            let now = self.backend.now();
-            if now < deadline && self.awaits_rejoin(index) {
-                self.poll(now + RECHECK_INTERVAL, false)?;
-            } else {
-                self.submit_now(index);
-            }
-        }
-        Ok(())
     }
 
     /// Runs an action that may block the backend for long, such as an operator step. Traffic continues meanwhile,
@@ -81,9 +41,11 @@ impl Run<'_> {
         act: impl FnOnce(&mut Self) -> T,
     ) -> T {
         let (plan, seed, tracker) = (self.plan, self.seed, self.tracker.as_ref());
-        let is_rejoining = !self.blockages.rejoins.is_empty();
-        let mut due = queue.keys().map_while(|&(at, ref task)| match *task {
-            Task::Traffic(index) if is_rejoining || is_chat_rejoin(plan, index) => None,
+        let tasks = queue
+            .keys()
+            .filter(|(_, it)| !is_held_back(plan, &self.rejoins, *it));
+        let mut due = tasks.map_while(|&(at, ref task)| match *task {
+            Task::Traffic(index) if is_chat_rejoin(plan, index) => None,
             Task::Traffic(index) if until.is_none_or(|until| at <= until) => Some(ScheduledOp {
                 index,
                 at,
@@ -134,24 +96,6 @@ impl Run<'_> {
             self.note_delay(Task::Traffic(index), traffic.at, begun);
         }
     }
-}
-
-fn client(plan: &Plan, index: usize) -> &str {
-    match &plan.traffic[index].what {
-        TrafficAction::Say { client, .. }
-        | TrafficAction::Join { client }
-        | TrafficAction::Leave { client }
-        | TrafficAction::Read { client }
-        | TrafficAction::Do { client, .. }
-        | TrafficAction::Load { name: client, .. } => client,
-    }
-}
-
-/// Whether this entry is a `join` that may have to wait for an earlier process of its client.
-fn is_chat_rejoin(plan: &Plan, index: usize) -> bool {
-    plan.system.description().is_none()
-        && matches!(plan.traffic[index].what, TrafficAction::Join { .. })
-        && (0..index).any(|it| client(plan, it) == client(plan, index))
 }
 
 /// Id of the previous operation, if this operation must follow it and it is still pending.
