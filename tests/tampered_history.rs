@@ -17,7 +17,7 @@ seed: 7
 cluster: {servers: 3, first_leader: s1, clients: [ann]}
 traffic:
   - {at: 100ms, as: ann, say: one}
-  - {at: 200ms, for: 4s, load: {clients: 4, rate: 100/s, bytes: 16}}
+  - {at: 200ms, for: 6s, load: {clients: 4, rate: 100/s, bytes: 16}}
 faults:
   - {at: 1500ms, kill: s1, restart_after: 500ms}
   - {at: 3s, kill: s3, restart_after: 500ms}

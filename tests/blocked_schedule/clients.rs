@@ -117,8 +117,8 @@ fn an_operation_that_waits_for_its_client_is_in_doubt_unless_it_repeats_the_last
 
 #[apply(slow!)]
 fn a_late_write_that_is_overtaken_in_flight_violates_no_expectation() {
-    let script = "{at: 500ms, as: ann, read: x}, {at: 1100ms, as: ann, read: x}, {at: 1200ms, as: ann, write: {x: 1}}, \
-        {at: 1600ms, as: bob, read: x, sees: 1}";
+    let script = "{at: 500ms, as: ann, read: x}, {at: 1100ms, as: ann, read: x}, {at: 1350ms, as: ann, write: {x: 1}}, \
+        {at: 1680ms, as: bob, read: x, sees: 1}";
     let result = run_with_script(
         "{at: 1s, delay: {link: 'ann -> s1', by: 300ms}, for: 2s}",
         script,
