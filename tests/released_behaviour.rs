@@ -72,7 +72,9 @@ fn every_valid_plan_survives_conversion_and_has_one_stored_form() {
 
 #[apply(fast!)]
 fn a_run_through_the_released_traits_equals_the_engines() {
-    let plan = schedule::expand_random(&parse(KILLS), 7);
+    let rejoin =
+        "traffic: [{at: 0s, as: ann, say: a}, {at: 1ms, leave: ann}, {at: 2ms, join: ann}, ";
+    let plan = schedule::expand_random(&parse(&KILLS.replace("traffic: [", rejoin)), 7);
     let mut backend = SimBackend::start(&plan, 7, &SimOptions::default()).expect("it starts");
     let mut writer = HistoryWriter::new(Vec::new());
     let sink = &mut |line| writer.write(&line).expect("written");

@@ -47,6 +47,24 @@ macro_rules! forward_backend {
                 fn end_watch(&mut self, id: usize) {
                     Engine::end_watch(&mut (*self)$(.$field)?, id)
                 }
+                fn exited_at(&self, node: &str) -> Option<Duration> {
+                    Engine::exited_at(&(*self)$(.$field)?, node)
+                }
+                fn announce_heal(&mut self, due: Duration) {
+                    Engine::announce_heal(&mut (*self)$(.$field)?, due)
+                }
+                fn last_printed_at(&self, server: &str, text: &str) -> Option<Duration> {
+                    Engine::last_printed_at(&(*self)$(.$field)?, server, text)
+                }
+                fn watch_fired_at(&self, id: usize) -> Option<Duration> {
+                    Engine::watch_fired_at(&(*self)$(.$field)?, id)
+                }
+                fn client_awaited_since(&self, id: u64) -> Option<Duration> {
+                    Engine::client_awaited_since(&(*self)$(.$field)?, id)
+                }
+                fn is_leaving(&mut self, client: &str) -> bool {
+                    Engine::is_leaving(&mut (*self)$(.$field)?, client)
+                }
                 fn client_startup(&self) -> Duration {
                     Engine::client_startup(&(*self)$(.$field)?)
                 }

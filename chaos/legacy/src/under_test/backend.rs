@@ -95,6 +95,34 @@ pub trait Backend {
     /// Disarms a trigger, if it is armed, and releases the file operation that it holds.
     fn end_watch(&mut self, _id: usize) {}
 
+    /// The time at which a node last exited after a signal.
+    fn exited_at(&self, _node: &str) -> Option<Duration> {
+        None
+    }
+
+    /// Announces a heal that a shutdown should not hold up. It applies until `Backend::end_meanwhile`.
+    fn announce_heal(&mut self, _due: Duration) {}
+
+    /// The latest time at which the server printed this text, in any of its incarnations.
+    fn last_printed_at(&self, _server: &str, _text: &str) -> Option<Duration> {
+        None
+    }
+
+    /// The time of the event that has fired an armed trigger.
+    fn watch_fired_at(&self, _id: usize) -> Option<Duration> {
+        None
+    }
+
+    /// The time at which an operation was submitted, if its client was still starting.
+    fn client_awaited_since(&self, _id: u64) -> Option<Duration> {
+        None
+    }
+
+    /// Whether a client has been told to leave and still runs, so that it cannot join again yet.
+    fn is_leaving(&mut self, _client: &str) -> bool {
+        false
+    }
+
     /// The longest time that a client process has taken to become ready.
     fn client_startup(&self) -> Duration {
         Duration::ZERO
@@ -157,6 +185,30 @@ impl engine::under_test::Backend for UserBackend<'_> {
 
     fn end_watch(&mut self, id: usize) {
         self.0.end_watch(id)
+    }
+
+    fn exited_at(&self, node: &str) -> Option<Duration> {
+        self.0.exited_at(node)
+    }
+
+    fn announce_heal(&mut self, due: Duration) {
+        self.0.announce_heal(due)
+    }
+
+    fn last_printed_at(&self, server: &str, text: &str) -> Option<Duration> {
+        self.0.last_printed_at(server, text)
+    }
+
+    fn watch_fired_at(&self, id: usize) -> Option<Duration> {
+        self.0.watch_fired_at(id)
+    }
+
+    fn client_awaited_since(&self, id: u64) -> Option<Duration> {
+        self.0.client_awaited_since(id)
+    }
+
+    fn is_leaving(&mut self, client: &str) -> bool {
+        self.0.is_leaving(client)
     }
 
     fn client_startup(&self) -> Duration {
