@@ -1,5 +1,6 @@
 //! Measures how long a scripted operation waits for its client, which runs one operation at a time.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -15,6 +16,13 @@ use crate::workload::{Call, OpKind, Operation, Return};
 pub(super) struct ScriptProgress {
     /// In time order.
     calls: Vec<Call>,
+    /// For each call, the latest time at which it or an earlier call was due. It bounds the search for an overtaking call.
+    latest_dues: Vec<Duration>,
+    /// Each client's last two calls with different `at`, the later one first.
+    recent: BTreeMap<String, [Option<usize>; 2]>,
+    /// The position of each recorded wait in the run's delays.
+    recorded: BTreeMap<usize, usize>,
+    expects_reads: OnceCell<bool>,
     answered_at: BTreeMap<usize, Duration>,
     /// The period and the cause of each wait, however short.
     waits: BTreeMap<usize, (Range<Duration>, PlanStep)>,
@@ -31,7 +39,9 @@ impl Run<'_> {
             .insert(index, Duration::from_micros(response.at_us));
         // A late operation can also be overtaken in flight.
         if script.waits.contains_key(&index)
-            && self.plan.expects_reads()
+            && *script
+                .expects_reads
+                .get_or_init(|| self.plan.expects_reads())
             && let Some(call) = script
                 .calls
                 .iter()
@@ -51,7 +61,20 @@ impl Run<'_> {
             self.blockages.script.waits.insert(call.id as usize, wait);
             self.record_client_wait(call);
         }
-        self.blockages.script.calls.push(call.clone());
+        self.remember_call(call);
+    }
+
+    fn remember_call(&mut self, call: &Call) {
+        let (index, due) = (call.id as usize, self.operation_due(call));
+        let (traffic, script) = (&self.plan.traffic, &mut self.blockages.script);
+        let latest_due = script.latest_dues.last().map_or(due, |it| due.max(*it));
+        script.latest_dues.push(latest_due);
+        script.calls.push(call.clone());
+        let [last, earlier] = script.recent.entry(call.client.clone()).or_default();
+        if last.is_some_and(|it| traffic[it].at != traffic[index].at) {
+            *earlier = *last;
+        }
+        *last = Some(index);
     }
 
     /// Records or updates the wait of an operation, if it is long or may have changed an order.
@@ -70,8 +93,16 @@ impl Run<'_> {
             || delay.overtaking_line.is_some()
         {
             let delays = &mut self.blockages.delays;
-            delays.retain(|it| it.step != delay.step || it.blocked_by != delay.blocked_by);
-            delays.push(delay);
+            let position = self
+                .blockages
+                .script
+                .recorded
+                .entry(call.id as usize)
+                .or_insert(delays.len());
+            match delays.get_mut(*position) {
+                Some(recorded) => *recorded = delay,
+                None => delays.push(delay),
+            }
         }
     }
 
@@ -128,18 +159,20 @@ impl Run<'_> {
 
     /// The client's previous operation. Those with the same `at` do not count, because the plan puts them in sequence.
     fn operation_ahead(&self, call: &Call) -> Option<usize> {
-        let at = |it: &Call| self.plan.traffic[it.id as usize].at;
-        let mut calls = self.blockages.script.calls.iter();
-        let ahead = calls.rfind(|it| {
-            it.client == call.client && (self.follows_previous(call) || at(it) != at(call))
-        });
-        ahead.map(|it| it.id as usize)
+        let at = |index: usize| self.plan.traffic[index].at;
+        let recent = *self.blockages.script.recent.get(&call.client)?;
+        recent
+            .into_iter()
+            .flatten()
+            .find(|it| self.follows_previous(call) || at(*it) != at(call.id as usize))
     }
 
     /// The line of a conflicting operation that was due no earlier than this one, and has been invoked.
     fn overtaking_line(&self, call: &Call, due: Duration) -> Option<usize> {
         let at = |it: &Call| self.plan.traffic[it.id as usize].at;
-        let calls = self.blockages.script.calls.iter().rev();
+        let script = &self.blockages.script;
+        let first = script.latest_dues.partition_point(|it| *it < due);
+        let calls = script.calls[first..].iter().rev();
         let other = calls
             .take_while(|it| Duration::from_micros(it.at_us) >= due)
             .find(|it| {

@@ -31,6 +31,7 @@ const FAILOVER_US: u64 = 10_000_000;
 pub(crate) struct Delays<'a> {
     base: &'a CheckBase<'a>,
     shifts: Vec<Shift<'a>>,
+    expects_reads: bool,
 }
 
 impl<'a> Delays<'a> {
@@ -38,6 +39,7 @@ impl<'a> Delays<'a> {
         Delays {
             base,
             shifts: shifts(base),
+            expects_reads: base.plan.expects_reads(),
         }
     }
 

@@ -12,10 +12,10 @@ use crate::workload::OpKind;
 impl Delays<'_> {
     /// Describes the first such operation that prevents a pass. Any change of order may decide a `sees`.
     pub(in crate::check) fn displaced_operation(&self) -> Option<String> {
-        let is_strict = self.base.plan.expects_reads();
         self.traffic_delays()
             .filter(|it| {
-                is_strict || (it.delay_us >= micros(ProbeDelay::MIN) && !self.is_repetition(it))
+                self.expects_reads
+                    || (it.delay_us >= micros(ProbeDelay::MIN) && !self.is_repetition(it))
             })
             .find_map(|it| self.reordering(it))
     }
@@ -46,7 +46,7 @@ impl Delays<'_> {
     /// While responses are slow or a fault is active, the order of invocations does not show the order of their effects.
     fn may_decide_read(&self, wait: &StepDelay) -> bool {
         let mut injections = self.base.injections.iter();
-        self.base.plan.expects_reads()
+        self.expects_reads
             && wait.delay_us >= micros(ProbeDelay::MIN)
             && (matches!(wait.blocked_by, PlanStep::Operation { .. })
                 || injections.any(|it| it.active_at(wait.due_us)))
