@@ -76,6 +76,7 @@ fn a_shutdown_holds_up_neither_a_heal_nor_a_file_trigger() {
 fn an_action_waits_for_a_shutdown_despite_an_unrelated_heal_or_trigger() {
     for (fault, servers) in [
         ("at: 800ms, pause: s2, for: 300ms", "s3"),
+        ("when: {creates: {s3: exit}}, pause: s2, for: 2s", "s3"),
         (
             "when: {syncs: {s2: '*'}, from: 900ms}, kill: s2, restart_after: 2s",
             "s2,s3",

@@ -21,6 +21,7 @@ mod leader_doubt;
 mod progress;
 mod record;
 mod rejoins;
+mod shutdowns;
 mod state_tracker;
 mod tasks;
 mod time_limit;
@@ -45,6 +46,7 @@ pub use faults::rules;
 use faults::{ActiveFaults, InjectionId, OperatorState};
 pub use progress::Progress;
 use record::{leader_hint_time, trigger_event_time};
+use shutdowns::Shutdowns;
 pub use state_tracker::StateTracker;
 use tasks::{Task, TaskQueue};
 pub use time_limit::TimeLimit;
@@ -113,6 +115,7 @@ pub fn run(
         polled_at: Duration::ZERO,
         blockages: Blockages::default(),
         rejoins: BTreeSet::new(),
+        shutdowns: Shutdowns::default(),
         fault_delay: Duration::ZERO,
         backend,
         sink,
@@ -190,6 +193,7 @@ struct Run<'a> {
     blockages: Blockages,
     /// The traffic entries that wait for their client to finish leaving.
     rejoins: BTreeSet<usize>,
+    shutdowns: Shutdowns,
     /// The longest time by which an injection missed its planned time.
     fault_delay: Duration,
     /// Empty buffer, reused between polls.

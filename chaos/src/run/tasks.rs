@@ -72,9 +72,13 @@ impl Run<'_> {
                 queue.clear();
             }
             let next = self
-                .overtaken_heal(&queue, now)
+                .urgent_injection(&queue, now)
+                .or_else(|| self.overtaken_heal(&queue, now))
                 .or(queue.keys().next().copied());
             match next {
+                Some((at, task)) if at <= now && self.awaits_shutdown(task) => {
+                    self.await_shutdown(&mut overrun)?
+                }
                 Some((at, task)) if at <= now && self.has_outdated_view(task) => {
                     self.poll(now, false)?
                 }
@@ -82,6 +86,7 @@ impl Run<'_> {
                     if let Some(planned) = queue.remove(&(at, task)) {
                         self.run_task(task, planned, &mut queue)?;
                         self.blockages.record(task, now..self.backend.now());
+                        self.shutdowns.end_task(task, planned, now);
                         self.note_overrun(&mut overrun, task, planned, now);
                     }
                 }

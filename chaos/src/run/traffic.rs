@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use super::rejoins::{is_chat_rejoin, is_held_back};
 use super::{Run, StateTracker, Task, TaskQueue};
-use crate::fault::FaultEffect;
 use crate::plan::{Plan, TrafficAction};
 use crate::schedule;
-use crate::under_test::{Op, STOP_BLOCK_TIME, ScheduledOp};
+use crate::under_test::{Op, ScheduledOp};
 
 /// Polling interval of an operation that waits for the previous operation's response.
 pub(super) const RECHECK_INTERVAL: Duration = Duration::from_millis(1);
@@ -64,29 +63,6 @@ impl Run<'_> {
             queue.remove(&(due.at, Task::Traffic(due.index)));
         }
         done
-    }
-
-    /// Lets the heals of pauses and network faults end the wait for a shutdown, unless another step may rely on that wait.
-    fn announce_heal(&mut self, queue: &TaskQueue) {
-        let until = self.backend.now() + STOP_BLOCK_TIME;
-        let mut steps = queue
-            .keys()
-            .take_while(|(at, _)| *at < until)
-            .filter(|(_, it)| it.injection().is_some())
-            .peekable();
-        let is_urgent = |task: &Task| match task {
-            Task::Heal(it) => matches!(
-                self.plan.faults[it.fault].spec.effect(),
-                FaultEffect::Pause | FaultEffect::Links(_)
-            ),
-            _ => false,
-        };
-        if let Some(&&(at, _)) = steps.peek()
-            && self.waiting.is_empty()
-            && steps.all(|(_, it)| is_urgent(it))
-        {
-            self.backend.announce_heal(at);
-        }
     }
 
     fn note_traffic_delay(&mut self, index: usize, begun: Duration) {

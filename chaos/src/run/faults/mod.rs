@@ -345,8 +345,10 @@ impl Run<'_> {
 
     /// Applies an action. Returns the observed changes, or the error.
     fn execute(&mut self, action: &Action) -> (Vec<NodeChange>, Option<String>) {
+        let begun = self.backend.now();
         match self.backend.apply(action) {
             Ok(effect) => {
+                self.shutdowns.observe(&effect.changes, begun);
                 self.apply_changes(&effect.changes);
                 (crate::stored::history::encode_effect(effect), None)
             }
