@@ -46,6 +46,12 @@ fn faults_check(result: &Json) -> &Json {
         .expect("the check")
 }
 
+fn fired_at_ms(result: &Json, fault: &str) -> u64 {
+    let mut rows = result["faults"].as_array().expect("a list").iter();
+    let row = rows.find(|it| it["fault"] == fault).expect("the fault");
+    row["fired_at_us"].as_u64().expect("an injection") / 1000
+}
+
 #[apply(slow!)]
 fn a_kill_that_waits_for_a_shutdown_is_in_doubt_unlike_a_rolling_restart() {
     for (fault, expected) in [("kill", "inconclusive"), ("stop", "holds")] {
@@ -85,13 +91,18 @@ fn an_action_waits_for_a_shutdown_despite_an_unrelated_heal_or_trigger() {
         let result = run(&format!(
             "{{at: 1s, stop: '{servers}', restart_after: 3s}}, {{at: 1150ms, do: {{quick: s3}}}}, {{{fault}}}"
         ));
-        let mut faults = result["faults"].as_array().expect("a list").iter();
-        let action = faults.find(|it| it["fault"] == "f2").expect("the action");
-        assert!(
-            action["fired_at_us"].as_u64() >= Some(2_000_000),
-            "{result}"
-        );
+        assert!(fired_at_ms(&result, "f2") >= 2000, "{result}");
     }
+}
+
+#[apply(slow!)]
+fn only_a_trigger_of_the_stopping_server_skips_its_shutdown() {
+    let result = run(
+        "{at: 1s, stop: s3, restart_after: 3s}, {when: {creates: {s3: exit}, and: 600ms}, pause: s2, for: 2s}, \
+        {when: {syncs: {s1: '*'}, from: 1100ms}, do: {quick: s3}}",
+    );
+    assert!(fired_at_ms(&result, "f2") < 1700, "{result}");
+    assert!(fired_at_ms(&result, "f3") >= 2000, "{result}");
 }
 
 #[apply(slow!)]

@@ -87,8 +87,12 @@ impl Run<'_> {
         due.find(|(_, it)| self.is_urgent_injection(*it))
     }
 
-    /// Waits until no shutdown blocks the schedule, or a file trigger fires.
-    pub(super) fn await_shutdown(&mut self, overrun: &mut Overrun) -> Result<(), RunAbort> {
+    /// Waits until no shutdown blocks the schedule, a file trigger fires, or its fault is due.
+    pub(super) fn await_shutdown(
+        &mut self,
+        queue: &TaskQueue,
+        overrun: &mut Overrun,
+    ) -> Result<(), RunAbort> {
         let Some(&Shutdown { task, planned, .. }) = self.pending_shutdown() else {
             return Ok(());
         };
@@ -99,7 +103,8 @@ impl Run<'_> {
                 has_file_trigger(&self.plan.faults[*it])
                     && self.backend.watch_fired_on(*it).is_some()
             });
-            if has_fired || self.pending_shutdown().is_none() {
+            let is_due = self.urgent_injection(queue, self.backend.now()).is_some();
+            if has_fired || is_due || self.pending_shutdown().is_none() {
                 break;
             }
         }
@@ -123,8 +128,15 @@ impl Run<'_> {
         matches!(effect, FaultEffect::Pause | FaultEffect::Links(_))
     }
 
+    /// Whether a file operation of a stopping server is held for this task.
     fn is_urgent_injection(&self, task: Task) -> bool {
-        matches!(task, Task::Inject(it) if has_file_trigger(&self.plan.faults[it.fault]))
+        let Task::Inject(injection) = task else {
+            return false;
+        };
+        has_file_trigger(&self.plan.faults[injection.fault])
+            && self
+                .trigger_target(injection)
+                .is_some_and(|server| self.shutdowns.recent.iter().any(|it| it.node == server))
     }
 }
 

@@ -77,7 +77,7 @@ impl Run<'_> {
                 .or(queue.keys().next().copied());
             match next {
                 Some((at, task)) if at <= now && self.awaits_shutdown(task) => {
-                    self.await_shutdown(&mut overrun)?
+                    self.await_shutdown(&queue, &mut overrun)?
                 }
                 Some((at, task)) if at <= now && self.has_outdated_view(task) => {
                     self.poll(now, false)?
