@@ -23,7 +23,7 @@ fn run_with_script(faults: &str, script: &str, expect: &str) -> Json {
     let workdir = Workdir::new();
     workdir.write_script(
         "server",
-        "#!/bin/sh\n[ $1 = s3 ] && trap ': >exit; sleep 1.5; exit' TERM\n\
+        "#!/bin/sh\n[ $1 = s3 ] && trap ': >exit; date; sleep 1.5; exit' TERM\n\
         redis-server --protected-mode no --appendonly yes --appendfsync always &\nwait\n",
     );
     workdir.write_file(
@@ -65,9 +65,10 @@ fn a_kill_that_waits_for_a_shutdown_is_in_doubt_unlike_a_rolling_restart() {
 }
 
 #[apply(slow!)]
-fn a_shutdown_holds_up_neither_a_heal_nor_a_file_trigger() {
+fn a_shutdown_holds_up_neither_a_heal_nor_its_own_trigger() {
     for fault in [
         "at: 800ms, pause: s2, for: 500ms",
+        "when: {reads_clock: s3, from: 999ms}, pause: s2, for: 100ms",
         "when: {creates: {s3: 'exit'}}, kill: s3, restart_after: 100ms",
     ] {
         let result = run(&format!(

@@ -1,7 +1,7 @@
 //! Decides which steps wait for a graceful stop.
 //!
 //! A shutdown blocks the run loop for up to [`STOP_BLOCK_TIME`], and procedures such as a cold backup rely on that. But the shutdown may
-//! itself wait for a heal or for a held file operation. The backend then returns early, and the other steps spend the rest of the wait here.
+//! itself wait for a heal or for a trigger that holds it. The backend then returns early, and the other steps spend the rest of the wait here.
 
 use std::time::Duration;
 
@@ -76,7 +76,7 @@ impl Run<'_> {
             && !self.is_urgent_injection(task)
     }
 
-    /// An injection on a file trigger that is due, and queued behind a step that waits for a shutdown.
+    /// An urgent injection that is due, and queued behind a step that waits for a shutdown.
     pub(super) fn urgent_injection(
         &self,
         queue: &TaskQueue,
@@ -87,7 +87,7 @@ impl Run<'_> {
         due.find(|(_, it)| self.is_urgent_injection(*it))
     }
 
-    /// Waits until no shutdown blocks the schedule, a file trigger fires, or its fault is due.
+    /// Waits until no shutdown blocks the schedule, a trigger holds a server, or its fault is due.
     pub(super) fn await_shutdown(
         &mut self,
         queue: &TaskQueue,
@@ -100,8 +100,7 @@ impl Run<'_> {
         loop {
             self.poll(self.backend.now() + SHORT_TICK, false)?;
             let has_fired = self.waiting.iter().any(|it| {
-                has_file_trigger(&self.plan.faults[*it])
-                    && self.backend.watch_fired_on(*it).is_some()
+                holds_server(&self.plan.faults[*it]) && self.backend.watch_fired_on(*it).is_some()
             });
             let is_due = self.urgent_injection(queue, self.backend.now()).is_some();
             if has_fired || is_due || self.pending_shutdown().is_none() {
@@ -128,19 +127,21 @@ impl Run<'_> {
         matches!(effect, FaultEffect::Pause | FaultEffect::Links(_))
     }
 
-    /// Whether a file operation of a stopping server is held for this task.
+    /// Whether a stopping server is held for this task.
     fn is_urgent_injection(&self, task: Task) -> bool {
         let Task::Inject(injection) = task else {
             return false;
         };
-        has_file_trigger(&self.plan.faults[injection.fault])
+        holds_server(&self.plan.faults[injection.fault])
             && self
                 .trigger_target(injection)
                 .is_some_and(|server| self.shutdowns.recent.iter().any(|it| it.node == server))
     }
 }
 
-fn has_file_trigger(fault: &Fault) -> bool {
+/// Whether the trigger holds a file operation or a thread until the run loop injects the fault.
+fn holds_server(fault: &Fault) -> bool {
     let activity = fault.when.as_ref().and_then(|it| it.activity());
     matches!(activity, Some(Activity::File(_)))
+        || (fault.failpoint().is_some() && !fault.is_stall())
 }

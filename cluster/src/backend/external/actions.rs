@@ -22,7 +22,7 @@ use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor, survived
 
 /// Time allowed for a graceful stop, after which the server is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for which a graceful stop blocks a heal or a held file operation, on which the shutdown itself may depend.
+/// Time for which a graceful stop blocks a heal or a triggered fault, on which the shutdown itself may depend.
 const URGENT_STOP_BLOCK_TIME: Duration = Duration::from_millis(50);
 /// Time allowed for servers to report their replication position.
 const POSITION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -157,7 +157,9 @@ impl ExternalBackend {
 
     fn stop_block_time(&self, node: &str) -> Duration {
         let is_heal_due = self.background.heal_due.is_some_and(|it| it <= self.now());
-        match is_heal_due || self.watches.holds_operation(node) {
+        let is_held =
+            self.watches.holds_operation(node) || self.failpoints.holds_thread(node, self.now_us());
+        match is_heal_due || is_held {
             true => URGENT_STOP_BLOCK_TIME,
             false => STOP_BLOCK_TIME,
         }

@@ -193,6 +193,12 @@ impl Failpoints {
         })
     }
 
+    /// Whether a thread of this server is held until its fault is injected.
+    pub fn holds_thread(&self, server: &str, now_us: u64) -> bool {
+        let mut holds = self.armed.keys().filter_map(|id| self.hold(*id));
+        holds.any(|it| it.server == server && !it.is_stall && now_us < it.to_us)
+    }
+
     /// A stall needs nothing of the run loop, and so may be over already.
     pub fn has_lost_thread(&self, id: usize, now_us: u64) -> bool {
         let Some(hold) = self.hold(id) else {
