@@ -103,7 +103,7 @@ fn only_a_trigger_of_the_stopping_server_skips_its_shutdown() {
         {when: {syncs: {s1: '*'}, from: 1100ms}, do: {quick: s3}}",
     );
     assert!(fired_at_ms(&result, "f2") < 1700, "{result}");
-    assert!(fired_at_ms(&result, "f3") >= 2000, "{result}");
+    assert!(fired_at_ms(&result, "f3") >= 2600, "{result}");
 }
 
 #[apply(slow!)]

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::faults::Overrun;
-use super::{Run, RunAbort, SHORT_TICK, Task, TaskQueue};
+use super::{InjectionId, Run, RunAbort, SHORT_TICK, Task, TaskQueue};
 use crate::fault::FaultEffect;
 use crate::plan::{Activity, Fault};
 use crate::under_test::{ExitStatus, NodeChange, STOP_BLOCK_TIME};
@@ -23,6 +23,7 @@ pub(super) struct Shutdowns {
 struct Shutdown {
     node: String,
     begun: Duration,
+    blocks_until: Duration,
     task: Task,
     planned: Duration,
 }
@@ -44,11 +45,12 @@ impl Shutdowns {
             self.recent.push(Shutdown {
                 node,
                 begun,
+                blocks_until: begun + STOP_BLOCK_TIME,
                 task,
                 planned,
             });
         }
-        self.recent.retain(|it| now < it.begun + STOP_BLOCK_TIME);
+        self.recent.retain(|it| now < it.blocks_until);
     }
 }
 
@@ -112,9 +114,24 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// Restarts the wait for the server that was held for this injection, because its shutdown could not proceed meanwhile.
+    pub(super) fn restart_shutdown_wait(&mut self, injection: InjectionId) {
+        let server = self.held_server(injection);
+        for shutdown in &mut self.shutdowns.recent {
+            if server.as_ref() == Some(&shutdown.node) {
+                shutdown.blocks_until = self.backend.now() + STOP_BLOCK_TIME;
+            }
+        }
+    }
+
+    fn held_server(&self, injection: InjectionId) -> Option<String> {
+        self.trigger_target(injection)
+            .filter(|_| holds_server(&self.plan.faults[injection.fault]))
+    }
+
     fn pending_shutdown(&self) -> Option<&Shutdown> {
         self.shutdowns.recent.iter().find(|it| {
-            self.backend.now() < it.begun + STOP_BLOCK_TIME
+            self.backend.now() < it.blocks_until
                 && self.backend.exited_at(&it.node) <= Some(it.begun)
         })
     }
@@ -132,10 +149,8 @@ impl Run<'_> {
         let Task::Inject(injection) = task else {
             return false;
         };
-        holds_server(&self.plan.faults[injection.fault])
-            && self
-                .trigger_target(injection)
-                .is_some_and(|server| self.shutdowns.recent.iter().any(|it| it.node == server))
+        self.held_server(injection)
+            .is_some_and(|server| self.shutdowns.recent.iter().any(|it| it.node == server))
     }
 }
 

@@ -166,6 +166,7 @@ impl Run<'_> {
                 self.before_injection(injection);
                 let fired = self.with_traffic(queue, heals_at, fire);
                 self.after_injection(injection, fired, now + self.faults.probe_time);
+                self.restart_shutdown_wait(injection);
                 self.note_probe_delay(injection, planned, now, queue);
                 let Some(fired) = fired else {
                     // The tasks that a probe has held up come first.

@@ -126,7 +126,7 @@ impl ExternalBackend {
         let deadline = killed_at + SIGNAL_TIMEOUT;
         self.await_changes(nodes, known, deadline, |cluster, name, is_late| {
             let (node, process) = split_name(name);
-            let block_time = cluster.stop_block_time(node);
+            let block_time = cluster.stop_block_time(nodes);
             let server = cluster.server(node)?;
             let exited = |status| NodeChange::Exited {
                 node: name.to_owned(),
@@ -155,10 +155,11 @@ impl ExternalBackend {
         })
     }
 
-    fn stop_block_time(&self, node: &str) -> Duration {
+    fn stop_block_time(&self, nodes: &[String]) -> Duration {
         let is_heal_due = self.background.heal_due.is_some_and(|it| it <= self.now());
-        let is_held =
-            self.watches.holds_operation(node) || self.failpoints.holds_thread(node, self.now_us());
+        let is_held = nodes.iter().any(|node| {
+            self.watches.holds_operation(node) || self.failpoints.holds_thread(node, self.now_us())
+        });
         match is_heal_due || is_held {
             true => URGENT_STOP_BLOCK_TIME,
             false => STOP_BLOCK_TIME,
