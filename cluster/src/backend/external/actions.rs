@@ -192,14 +192,17 @@ impl ExternalBackend {
         if !server.is_up(process) {
             return Some(NodeChange::noop(name, "it is down"));
         }
+        // A process cannot exit while a trigger holds one of its file operations. But a hold that the shutdown itself causes must last.
+        let earlier_holds = self.watches.take_holds(node);
+        let server = self.server(node)?;
         match mode {
             StopMode::Kill => server.signal(process, Signal::SIGKILL),
             StopMode::Graceful | StopMode::Background => server.stop(process),
         }
-        // A process cannot exit while a trigger holds one of its file operations.
-        self.watches.release_server(node);
-        if !matches!(mode, StopMode::Kill) {
-            self.failpoints.release_server(node);
+        drop(earlier_holds);
+        match mode {
+            StopMode::Kill => drop(self.watches.take_holds(node)),
+            StopMode::Graceful | StopMode::Background => self.failpoints.release_server(node),
         }
         None
     }

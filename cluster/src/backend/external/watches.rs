@@ -89,13 +89,14 @@ impl Watches {
         fired.any(|it| it.server == server && it.hold.is_some())
     }
 
-    /// Lets the held file operations of a server proceed.
-    pub fn release_server(&self, server: &str) {
+    /// Takes the held file operations of a server. They proceed when they are dropped.
+    pub fn take_holds(&self, server: &str) -> Vec<HeldOperation> {
         let mut state = lock(&self.0);
         let fired = state.armed.values_mut().flat_map(|armed| &mut armed.fired);
-        for firing in fired.filter(|firing| firing.server == server) {
-            firing.hold = None;
-        }
+        fired
+            .filter(|it| it.server == server)
+            .filter_map(|it| it.hold.take())
+            .collect()
     }
 }
 
