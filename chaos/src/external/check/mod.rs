@@ -2,6 +2,7 @@
 
 mod agreement;
 mod assertions;
+mod blocked_reads;
 mod broadcast_cost;
 pub(crate) mod claimed;
 mod client_outages;
@@ -67,6 +68,7 @@ pub fn judge_context(context: &Context) -> RunResult {
         digests::mention_divergence(context, &mut checks);
         if checks.iter().all(|it| it.outcome != Outcome::Violated) {
             client_outages::qualify(context, &mut checks);
+            blocked_reads::qualify(context, &mut checks);
         }
         reject_vacuous_pass(context, &keys, &mut checks);
     } else if context.circumstances.failed_fast {

@@ -429,3 +429,28 @@ fn refused_connections_prove_no_outage() {
         }
     }
 }
+
+#[test]
+fn a_blocked_read_does_not_hide_an_outage() {
+    for (during, expected) in [
+        ("ann 450..1500 read [1]", Outcome::Inconclusive),
+        ("ann 450..1500! read [1]", Outcome::Inconclusive),
+        ("ann 450..700 read [1]", Outcome::Holds),
+        (
+            "ann 450..1500 read [1]\nbob 900..1000 read [1]",
+            Outcome::Holds,
+        ),
+    ] {
+        let script = format!(
+            "ann 10..11 add 1\n{during}\nann 1510..1511 add 2\nfinal 9000\nbob 9010..9020 read [1,2]"
+        );
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        kill(&mut run);
+        run.plan.expect.unavailable_max = Some(Duration::from_millis(900));
+        run.plan.expect.recovered_within = Some(Duration::from_millis(900));
+        let result = run.check();
+        for check in ["unavailable", "recovered"] {
+            assert_eq!(outcome(&result, check), Some(expected), "{check}: {during}");
+        }
+    }
+}
