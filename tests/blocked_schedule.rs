@@ -24,7 +24,7 @@ fn run_with_script(faults: &str, script: &str, expect: &str) -> Json {
     workdir.write_script(
         "server",
         "#!/bin/sh\n[ $1 = s3 ] && trap ': >exit; date; sleep 1.5; exit' TERM\n\
-        redis-server --protected-mode no --appendonly yes --appendfsync always &\nwait\n",
+        redis-server --protected-mode no --appendonly yes --appendfsync always &\nwait; exit 3\n",
     );
     workdir.write_file(
         "plan.yaml",
@@ -32,7 +32,7 @@ fn run_with_script(faults: &str, script: &str, expect: &str) -> Json {
             "version: 1\nsystem: {{servers: {{start: './server {{name}}', count: 3, ready: {{tcp: 6379}}}}, workloads: [register], \
             clients: {{speaks: redis, own: '{{s1.ip}}:6379'}}, do: {{scan: {{run: echo, safe: any}}, trim: {{run: echo, safe: any}}, quick: echo, brief: sleep 0.2, \
             remove: {{run: sleep 0.3, membership: remove}}, add: {{run: sleep 0.3, membership: add}}, \
-            slow: sleep 1.5, job: {{run: sleep 0.5, retry: true}}}}}}\n\
+            slow: sleep 1.5, quit: redis-cli shutdown, job: {{run: sleep 0.5, retry: true}}}}}}\n\
             traffic: [{{at: 0s, for: 5s, load: {{clients: 1, rate: 5/s, mix: {{write: 1}}}}}}, {script}]\nfaults: [{faults}]\nexpect: {{{expect}}}\n{cluster}"
         ),
     );
@@ -104,6 +104,16 @@ fn only_a_trigger_of_the_stopping_server_skips_its_shutdown() {
     );
     assert!(fired_at_ms(&result, "f2") < 1700, "{result}");
     assert!(fired_at_ms(&result, "f3") >= 2600, "{result}");
+}
+
+#[apply(slow!)]
+fn an_exit_that_a_prolonged_hold_may_have_caused_is_no_violation() {
+    for (action, expected) in [("slow", "inconclusive"), ("brief", "violated")] {
+        let result = run(&format!(
+            "{{at: 1s, do: {{{action}: s3}}}}, {{when: {{syncs: {{s1: '*'}}, from: 990ms}}, pause: s3, for: 100ms}}, {{at: 4s, do: {{quit: s2}}}}"
+        ));
+        assert_eq!(result["verdict"], expected, "{result}");
+    }
 }
 
 #[apply(slow!)]

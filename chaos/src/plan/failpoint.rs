@@ -58,6 +58,15 @@ impl Fault {
         *self.spec.kind == STALL
     }
 
+    /// Whether the trigger holds a file operation or a thread until the run loop injects the fault.
+    pub(crate) fn holds_server(&self) -> bool {
+        match self.when.as_ref().and_then(|it| it.activity()) {
+            Some(Activity::File(_)) => true,
+            Some(Activity::Failpoint(_)) => !self.is_stall(),
+            _ => false,
+        }
+    }
+
     pub fn failpoint(&self) -> Option<&Failpoint> {
         match self.when.as_ref()?.activity()? {
             Activity::Failpoint(failpoint) => Some(failpoint),

@@ -8,7 +8,6 @@ use std::time::Duration;
 use super::faults::Overrun;
 use super::{InjectionId, Run, RunAbort, SHORT_TICK, Task, TaskQueue};
 use crate::fault::FaultEffect;
-use crate::plan::{Activity, Fault};
 use crate::under_test::{ExitStatus, NodeChange, STOP_BLOCK_TIME};
 
 /// The shutdowns that have outlasted their action.
@@ -16,6 +15,7 @@ use crate::under_test::{ExitStatus, NodeChange, STOP_BLOCK_TIME};
 pub(super) struct Shutdowns {
     /// The nodes that the current task has left stopping, each with the time of its signal.
     signalled: Vec<(String, Duration)>,
+    /// The last shutdown of each node.
     recent: Vec<Shutdown>,
 }
 
@@ -40,8 +40,9 @@ impl Shutdowns {
     }
 
     /// Attributes the observed shutdowns to the task that has just ended.
-    pub fn end_task(&mut self, task: Task, planned: Duration, now: Duration) {
+    pub fn end_task(&mut self, task: Task, planned: Duration) {
         for (node, begun) in self.signalled.drain(..) {
+            self.recent.retain(|it| it.node != node);
             self.recent.push(Shutdown {
                 node,
                 begun,
@@ -50,7 +51,6 @@ impl Shutdowns {
                 planned,
             });
         }
-        self.recent.retain(|it| now < it.blocks_until);
     }
 }
 
@@ -102,7 +102,7 @@ impl Run<'_> {
         loop {
             self.poll(self.backend.now() + SHORT_TICK, false)?;
             let has_fired = self.waiting.iter().any(|it| {
-                holds_server(&self.plan.faults[*it]) && self.backend.watch_fired_on(*it).is_some()
+                self.plan.faults[*it].holds_server() && self.backend.watch_fired_on(*it).is_some()
             });
             let is_due = self.urgent_injection(queue, self.backend.now()).is_some();
             if has_fired || is_due || self.pending_shutdown().is_none() {
@@ -126,14 +126,17 @@ impl Run<'_> {
 
     fn held_server(&self, injection: InjectionId) -> Option<String> {
         self.trigger_target(injection)
-            .filter(|_| holds_server(&self.plan.faults[injection.fault]))
+            .filter(|_| self.plan.faults[injection.fault].holds_server())
+    }
+
+    fn ongoing_shutdowns(&self) -> impl Iterator<Item = &Shutdown> {
+        let recent = self.shutdowns.recent.iter();
+        recent.filter(|it| self.backend.exited_at(&it.node) <= Some(it.begun))
     }
 
     fn pending_shutdown(&self) -> Option<&Shutdown> {
-        self.shutdowns.recent.iter().find(|it| {
-            self.backend.now() < it.blocks_until
-                && self.backend.exited_at(&it.node) <= Some(it.begun)
-        })
+        self.ongoing_shutdowns()
+            .find(|it| self.backend.now() < it.blocks_until)
     }
 
     fn is_urgent_heal(&self, task: Task) -> bool {
@@ -150,13 +153,6 @@ impl Run<'_> {
             return false;
         };
         self.held_server(injection)
-            .is_some_and(|server| self.shutdowns.recent.iter().any(|it| it.node == server))
+            .is_some_and(|server| self.ongoing_shutdowns().any(|it| it.node == server))
     }
-}
-
-/// Whether the trigger holds a file operation or a thread until the run loop injects the fault.
-fn holds_server(fault: &Fault) -> bool {
-    let activity = fault.when.as_ref().and_then(|it| it.activity());
-    matches!(activity, Some(Activity::File(_)))
-        || (fault.failpoint().is_some() && !fault.is_stall())
 }

@@ -86,7 +86,7 @@ impl Run<'_> {
                     if let Some(planned) = queue.remove(&(at, task)) {
                         self.run_task(task, planned, &mut queue)?;
                         self.blockages.record(task, now..self.backend.now());
-                        self.shutdowns.end_task(task, planned, now);
+                        self.shutdowns.end_task(task, planned);
                         self.note_overrun(&mut overrun, task, planned, now);
                     }
                 }

@@ -6,12 +6,14 @@
 use paxosctl_tables::link::LinkFault;
 use paxosctl_text::sanitize;
 
+use super::displacement::TOLERANCE;
 use super::shifts::Shift;
 use super::{Delays, FAILOVER_US};
 use crate::check::presuppositions::unsafe_action;
+use crate::check_spec::Timing;
 use crate::fault::FaultEffect;
 use crate::history::micros;
-use crate::record::StepDelay;
+use crate::record::{PlanStep, StepDelay};
 use crate::result::CheckResult;
 use crate::under_test::ExitStatus;
 
@@ -30,6 +32,13 @@ impl Delays<'_> {
             .and_then(|it| it.to_us)
             .unwrap_or(0);
         if let Some(cause) = self.changed_duration(observed_us, last_write_us) {
+            return Some(cause);
+        }
+        let mut deaths = self.base.record.deaths.iter();
+        if check.spec().timing == Timing::Readiness
+            && deaths.any(|it| self.prolonged_hold(it.at_us).is_some())
+            && let Some(cause) = self.excuse_exits()
+        {
             return Some(cause);
         }
         let shifts = || self.shifts.iter().filter(|it| it.injection.was_attempted());
@@ -55,6 +64,7 @@ impl Delays<'_> {
             let is_deliberate =
                 matches!(status, ExitStatus::Code(_)) && status.crash(&death.last_lines).is_none();
             self.changed_duration(death.at_us, death.at_us)
+                .or_else(|| self.prolonged_hold(death.at_us))
                 .filter(|_| is_deliberate)
         });
         let cause = causes.collect::<Option<Vec<_>>>()?.into_iter().next()?;
@@ -63,6 +73,18 @@ impl Delays<'_> {
             .shutdown_crashes
             .is_empty()
             .then_some(cause)
+    }
+
+    /// Describes a recent wait during which a trigger held its server, like a disk stall that nobody planned.
+    fn prolonged_hold(&self, at_us: u64) -> Option<String> {
+        let shifts = self.shifts.iter().filter(|it| it.fault.holds_server());
+        let wait = shifts.flat_map(|it| &it.waits).find(|it| {
+            matches!(it.step, PlanStep::Injection { .. })
+                && it.blocked_by.injection().is_some()
+                && it.delay_us >= micros(TOLERANCE)
+                && (it.due_us..it.begun_us().saturating_add(FAILOVER_US)).contains(&at_us)
+        });
+        wait.map(|it| format!("{it}, and its trigger held a server meanwhile"))
     }
 
     /// Describes the delay of a step that was due by `due_us`, and has made a planned fault much longer or shorter. The fault's effect must last until `until_us`.
