@@ -293,9 +293,19 @@ impl Connectivity {
     /// Sorted, disjoint spans in which this client may have been unable to reach a serving server, under some possible
     /// leader. Its requests need no response in them.
     pub(crate) fn unavailable_spans(&self, client: &str) -> Vec<(u64, u64)> {
+        self.unavailable_spans_via(client, |_| true)
+    }
+
+    /// The same for a client that uses only some of the servers.
+    pub(crate) fn unavailable_spans_via(
+        &self,
+        client: &str,
+        uses: impl Fn(&str) -> bool,
+    ) -> Vec<(u64, u64)> {
         self.spans_where(|at_us| {
             let serving = self.serving(at_us);
-            let is_connected = |server: &&str| self.surely_connected(client, server, at_us);
+            let is_connected =
+                |server: &&str| uses(server) && self.surely_connected(client, server, at_us);
             let is_reachable = |servers: &Vec<&str>| servers.iter().any(is_connected);
             serving.is_empty()
                 || !serving.iter().all(is_reachable)

@@ -96,6 +96,17 @@ pub fn derive_seed(seed: u64, name: &str, number: u64) -> u64 {
     fnv1a(bytes)
 }
 
+/// The server of a client's process, unless the plan names one. Consecutive processes get consecutive servers.
+pub fn assigned_server<'a, T>(
+    servers: &'a [T],
+    seed: u64,
+    client: &str,
+    process: u32,
+) -> Option<&'a T> {
+    let first = (derive_seed(seed, client, 0) as usize).checked_rem(servers.len())?;
+    servers.get((first + process as usize) % servers.len())
+}
+
 /// All clients of the plan, including loads and those that join later.
 pub fn clients(plan: &Plan) -> Vec<String> {
     let mut clients = plan.cluster.clients.clone();

@@ -20,15 +20,6 @@ use crate::workload::{OpKind, Outcome};
 /// the client is retrying.
 pub(super) const RETRY_WINDOW_US: u64 = 1_000_000;
 
-/// The operations that measure availability.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Measured {
-    /// Those of [`Context::service_ops`].
-    Writes,
-    /// Also reads, and each cas that changed nothing.
-    ReadsToo,
-}
-
 /// The history and the plan, with derived data, shared by the checks and the report.
 pub struct Context<'a> {
     pub(crate) history: &'a OpHistory,
@@ -45,16 +36,16 @@ pub struct Context<'a> {
 impl<'a> Context<'a> {
     /// Computes the derived data.
     pub fn new(history: &'a OpHistory, plan: &'a Plan) -> Context<'a> {
-        Context::with_sidecar_outages(history, plan, &[])
+        Context::with_exempt_spans(history, plan, &[])
     }
 
     /// Like [`Context::new`], but requires no response in these spans.
-    pub(super) fn with_sidecar_outages(
+    pub(super) fn with_exempt_spans(
         history: &'a OpHistory,
         plan: &'a Plan,
         outages: &[(u64, u64)],
     ) -> Context<'a> {
-        Context::build(history, plan, outages, &[], Measured::Writes)
+        Context::build(history, plan, outages, &[])
     }
 
     fn build(
@@ -62,27 +53,23 @@ impl<'a> Context<'a> {
         plan: &'a Plan,
         outages: &[(u64, u64)],
         unsent: &[OpenRequest],
-        measured: Measured,
     ) -> Context<'a> {
         let mut reach = history.reach(plan.layout());
         reach.add_sidecar_outages(outages);
         let end = history.end(&reach);
-        let with_window = |window_us| {
-            gaps(
-                history,
-                &reach,
-                end.last_reads_us,
-                unsent,
-                window_us,
-                measured,
-            )
-        };
+        let with_window = |window_us| gaps(history, &reach, end.last_reads_us, unsent, window_us);
         let mut gaps = with_window(RETRY_WINDOW_US);
         gaps.attempts = plan.expect.recovered_within.map(|_| {
-            let all = service_ops(&history.asked, end.last_reads_us, measured).map(|it| it.1);
+            let all = service_ops(&history.asked, end.last_reads_us).map(|it| it.1);
             let mut acked = Vec::from_iter(
-                all.filter(|it| is_served(it))
+                all.filter(|it| it.is_ok())
                     .map(|it| (it.returned_us, it.called_us)),
+            );
+            acked.extend(
+                unsent
+                    .iter()
+                    .filter(|it| it.acked)
+                    .map(|it| (it.to_us, it.from_us)),
             );
             acked.sort_unstable();
             Attempts {
@@ -123,12 +110,7 @@ impl<'a> Context<'a> {
 
     /// The same run, if these further requests had been outstanding.
     pub(super) fn with_unsent(&self, unsent: &[OpenRequest]) -> Context<'a> {
-        Context::build(self.history, self.plan, &[], unsent, Measured::Writes)
-    }
-
-    /// The same run, if reads counted for availability.
-    pub(super) fn with_reads(&self) -> Context<'a> {
-        Context::build(self.history, self.plan, &[], &[], Measured::ReadsToo)
+        Context::build(self.history, self.plan, &[], unsent)
     }
 
     /// The skipped check, if the plan expects only other violations. A check that is newer than its workload must not change
@@ -243,11 +225,7 @@ impl<'a> Context<'a> {
     /// The operations that measure availability, without the final reads. Reads count only if there is nothing else,
     /// because a server may serve them although it cannot store anything.
     pub(crate) fn service_ops(&self) -> impl DoubleEndedIterator<Item = (usize, &'a Operation)> {
-        service_ops(
-            &self.history.asked,
-            self.workload.end.last_reads_us,
-            Measured::Writes,
-        )
+        service_ops(&self.history.asked, self.workload.end.last_reads_us)
     }
 
     /// All requests before the final reads, including reads. A request that ended without a response was open until
@@ -329,7 +307,6 @@ impl<'a> Deref for Context<'a> {
 fn service_ops(
     history: &History,
     last_reads_us: u64,
-    measured: Measured,
 ) -> impl DoubleEndedIterator<Item = (usize, &Operation)> + Clone {
     let before = history.operations.iter().enumerate();
     let before = before.filter(move |(_, operation)| operation.called_us < last_reads_us);
@@ -337,20 +314,11 @@ fn service_ops(
         op.function.is_read_only() || workloads::kafka::is_availability_neutral(history, op)
     };
     let changes = before.clone().any(|(_, op)| !is_passive(op));
+    // A failed cas observed a different value: it was served, although it had no effect.
     before.filter(move |(_, operation)| {
-        let compared = is_failed_cas(operation);
-        (measured == Measured::ReadsToo && (compared || operation.function.is_read_only()))
-            || (!compared && (!changes || !is_passive(operation)))
+        let compared = operation.function == OpKind::Cas && operation.outcome == Outcome::Fail;
+        !compared && (!changes || !is_passive(operation))
     })
-}
-
-fn is_failed_cas(operation: &Operation) -> bool {
-    operation.function == OpKind::Cas && operation.outcome == Outcome::Fail
-}
-
-/// A failed cas observed a different value: it was served, although it had no effect.
-fn is_served(operation: &Operation) -> bool {
-    operation.is_ok() || is_failed_cas(operation)
 }
 
 fn gaps(
@@ -359,17 +327,15 @@ fn gaps(
     last_reads_us: u64,
     unsent: &[OpenRequest],
     retry_window_us: u64,
-    measured: Measured,
 ) -> AckGaps {
-    let wanted =
-        || service_ops(&history.asked, last_reads_us, measured).map(|(_, operation)| operation);
+    let wanted = || service_ops(&history.asked, last_reads_us).map(|(_, operation)| operation);
     let mut called_us: Vec<u64> = wanted().map(|operation| operation.called_us).collect();
     called_us.extend(unsent.iter().map(|it| it.from_us));
     called_us.sort_unstable();
     let end_us = history.end_us.min(last_reads_us);
     let until_us = |operation: &Operation| {
         let returned_us = operation.returned_us.min(end_us).max(operation.called_us);
-        if is_served(operation) {
+        if operation.is_ok() {
             return returned_us;
         }
         // In a simulation, a failure may take no time.
@@ -381,10 +347,7 @@ fn gaps(
             false => returned_us,
         }
     };
-    let requests = wanted().map(|operation| OpenRequest {
-        acked: is_served(operation),
-        ..history.open_request(operation, until_us(operation))
-    });
+    let requests = wanted().map(|operation| history.open_request(operation, until_us(operation)));
     let clients = history.asked.clients.iter();
     let exemptions = clients
         .map(|client| connectivity.unavailable_spans(client))

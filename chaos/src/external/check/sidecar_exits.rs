@@ -45,7 +45,7 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
         return;
     }
     let spans: Vec<(u64, u64)> = outages.iter().map(|it| (it.from_us, it.to_us)).collect();
-    let excused = Context::with_sidecar_outages(history, context.plan, &spans);
+    let excused = Context::with_exempt_spans(history, context.plan, &spans);
     let excused = super::availability_checks(&excused, &KeyAvailability::new(&excused));
     let phase_us = |phase| history.phase(phase).unwrap_or(history.end_us);
     for check in checks.iter_mut().filter(|check| is_violated(check)) {

@@ -294,8 +294,9 @@ impl NodeMap {
             return self.servers.iter().find(|entry| entry.name == name);
         }
         let servers = self.layout.client_servers();
-        let first = schedule::derive_seed(self.seed, client, 0) as usize % servers.len().max(1);
-        self.node(servers.get((first + process as usize) % servers.len().max(1))?)
+        self.node(schedule::assigned_server(
+            &servers, self.seed, client, process,
+        )?)
     }
 
     /// The parent of the nodes' directories.
