@@ -11,7 +11,7 @@ use crate::history::micros;
 use crate::result::{CheckResult, Violation};
 
 /// A loss of quorum is brief if it is shorter than one part in this many of the limit.
-const BRIEF_ONE_IN: u64 = 10;
+pub(crate) const BRIEF_ONE_IN: u64 = 10;
 
 pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
     let limit_us = micros(base.plan.expect.unavailable_max?);

@@ -5,8 +5,9 @@ use std::time::Duration;
 use paxosctl_judge::workloads::Operation;
 
 use super::Context;
+use super::client_routes::ClientRoutes;
 use super::context::RETRY_WINDOW_US;
-use super::pinned_clients::{PinnedOutages, is_slow};
+use super::pinned_clients::is_slow;
 use crate::check::{CheckBase, Gap, OpenRequest, recovery, unavailable};
 use crate::history::micros;
 use crate::result::{CheckResult, Outcome};
@@ -63,7 +64,7 @@ fn as_requests(context: &Context, limit_us: u64) -> Vec<OpenRequest> {
         .history
         .end_us
         .min(context.workload.end.last_reads_us);
-    let mut outages = PinnedOutages::new(context);
+    let mut routes = ClientRoutes::new(context);
     let mut requests = Vec::new();
     for read in reads {
         let returned_us = read.returned_us.min(end_us);
@@ -74,19 +75,30 @@ fn as_requests(context: &Context, limit_us: u64) -> Vec<OpenRequest> {
             from_us: read.called_us,
             to_us: *next_us.unwrap_or(&returned_us),
         };
-        // The checks exempt a missing quorum themselves, and add up the parts around it.
-        let cuts = outages
-            .of(read)
-            .iter()
-            .flat_map(|&(from_us, to_us)| Gap { from_us, to_us }.without(&context.gaps.no_quorum));
-        let cuts = Vec::from_iter(cuts.map(|it| (it.from_us, it.to_us)));
-        requests.extend(wait.without(&cuts).into_iter().map(|part| OpenRequest {
+        let (cuts, own) = routes.cuts(read);
+        let parts = unexplained_parts(context, wait, own.unwrap_or(&cuts.from_all), limit_us);
+        requests.extend(parts.into_iter().map(|part| OpenRequest {
             from_us: part.from_us,
             acked: is_served(read) && next_us.is_none() && part.to_us == returned_us,
             ..context.history.open_request(read, part.to_us)
         }));
     }
     requests
+}
+
+/// A wait without the times at which its client was cut off from its server, unless those would split one outage.
+fn unexplained_parts(context: &Context, wait: Gap, cuts: &[(u64, u64)], limit_us: u64) -> Vec<Gap> {
+    // The checks exempt a missing quorum themselves, and add up the parts around it.
+    let cuts = cuts
+        .iter()
+        .flat_map(|&(from_us, to_us)| Gap { from_us, to_us }.without(&context.gaps.no_quorum))
+        .filter(|it| it.length_us() >= limit_us / unavailable::BRIEF_ONE_IN);
+    let parts = wait.without(&Vec::from_iter(cuts.map(|it| (it.from_us, it.to_us))));
+    if parts.len() > 1 && Gap::total_us(&parts) > limit_us {
+        vec![wait]
+    } else {
+        parts
+    }
 }
 
 /// A cas that changes nothing counts as a read.

@@ -6,6 +6,7 @@ mod blocked_reads;
 mod broadcast_cost;
 pub(crate) mod claimed;
 mod client_outages;
+mod client_routes;
 mod clock_skew;
 mod context;
 mod convergence;

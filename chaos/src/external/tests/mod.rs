@@ -1,6 +1,7 @@
 //! Tests of the checks on synthetic runs of external systems.
 
 mod attribution;
+mod blocked_clients;
 mod calibration;
 mod checks;
 mod counts;

@@ -319,11 +319,6 @@ fn brief_or_repeated_exemptions_hide_no_outage() {
 fn a_client_outage_neither_violates_nor_satisfies_recovered() {
     let slow_start = "ann 510..511! add 3\nann 3000..3001 add 4";
     for rest in [slow_start, "ann 510..511 add 4"] {
-        let all = if during.contains("add 3") {
-            "1,2,3"
-        } else {
-            "1,2"
-        };
         let script = format!(
             "ann 10..11 add 1\nann 390..391 add 2\n{rest}\nfinal 9000\nbob 9010..9020 read [1,2,4]"
         );
@@ -431,40 +426,6 @@ fn refused_connections_prove_no_outage() {
         ) = (limit, limit);
         for check in ["recovered", "unavailable"] {
             assert_eq!(outcome(&run.check(), check), Some(expected), "{check}");
-        }
-    }
-}
-
-#[test]
-fn a_blocked_read_does_not_hide_an_outage() {
-    for (during, expected) in [
-        ("ann 450..1500 read [1]", Outcome::Inconclusive),
-        ("ann 450..1500! read [1]", Outcome::Inconclusive),
-        ("ann 450..700 read [1]", Outcome::Holds),
-        (
-            "ann 450..1000 read [1]\nann 1010..1500 add 3",
-            Outcome::Inconclusive,
-        ),
-        (
-            "ann 450..1500 read [1]\nbob 900..1000 add 3",
-            Outcome::Holds,
-        ),
-    ] {
-        let all = if during.contains("add 3") {
-            "1,2,3"
-        } else {
-            "1,2"
-        };
-        let script = format!(
-            "ann 10..11 add 1\n{during}\nann 1510..1511 add 2\nfinal 9000\nbob 9010..9020 read [{all}]"
-        );
-        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
-        kill(&mut run);
-        run.plan.expect.unavailable_max = Some(Duration::from_millis(900));
-        run.plan.expect.recovered_within = Some(Duration::from_millis(900));
-        let result = run.check();
-        for check in ["unavailable", "recovered"] {
-            assert_eq!(outcome(&result, check), Some(expected), "{check}: {during}");
         }
     }
 }

@@ -1,0 +1,88 @@
+//! Tests of limits on outages while clients wait for reads, or for the server that they are pinned to.
+
+use std::time::Duration;
+
+use super::faults::kill;
+use super::{SyntheticRun, outcome, synthetic_run};
+use crate::result::Outcome;
+use crate::system::Claim;
+use crate::workload::Model;
+
+#[test]
+fn a_blocked_read_does_not_hide_an_outage() {
+    for (during, expected) in [
+        ("ann 450..1500 read [1]", Outcome::Inconclusive),
+        ("ann 450..1500! read [1]", Outcome::Inconclusive),
+        ("ann 450..700 read [1]", Outcome::Holds),
+        (
+            "ann 450..1000 read [1]\nann 1010..1500 add 3",
+            Outcome::Inconclusive,
+        ),
+        (
+            "ann 450..1500 read [1]\nbob 900..1000 add 3",
+            Outcome::Holds,
+        ),
+    ] {
+        let all = if during.contains("add 3") {
+            "1,2,3"
+        } else {
+            "1,2"
+        };
+        let script = format!(
+            "ann 10..11 add 1\n{during}\nann 1510..1511 add 2\nfinal 9000\nbob 9010..9020 read [{all}]"
+        );
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        kill(&mut run);
+        run.plan.expect.unavailable_max = Some(Duration::from_millis(900));
+        run.plan.expect.recovered_within = Some(Duration::from_millis(900));
+        let result = run.check();
+        for check in ["unavailable", "recovered"] {
+            assert_eq!(outcome(&result, check), Some(expected), "{check}: {during}");
+        }
+    }
+}
+
+#[test]
+fn only_a_wait_for_a_healthy_server_proves_an_outage() {
+    // The responses come from s2, s3 and s1 in turn, and s1 is killed at 300 ms.
+    for (witness_ms, expected) in [(310, Outcome::Violated), (1_000, Outcome::Inconclusive)] {
+        let script = format!(
+            "cy 10..11 add 1\nbob {witness_ms}..1500 add 2\nann 310..1500 add 3\nfinal 9000\ncy 9010..9020 read [1,2,3]"
+        );
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        kill(&mut run);
+        pin_to_s1(&mut run);
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{witness_ms}"
+        );
+    }
+}
+
+#[test]
+fn a_fault_on_its_server_does_not_split_a_blocked_read() {
+    for (end_ms, expected) in [(1_300, Outcome::Inconclusive), (1_050, Outcome::Holds)] {
+        let script = format!(
+            "cy 10..11 add 1\ncy 2000..2001 add 2\nann 50..{end_ms} read [1]\nfinal 9000\ncy 9010..9020 read [1,2]"
+        );
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        kill(&mut run);
+        pin_to_s1(&mut run);
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{end_ms}"
+        );
+    }
+}
+
+/// Gives the clients only the address of s1, and limits outages to 900 ms.
+fn pin_to_s1(run: &mut SyntheticRun) {
+    let text = "version: 1\nsystem: {servers: {start: kv, count: 3, ready: {tcp: 1}}, clients: {run: 'client {s1.ip}'}}\n\
+        traffic: [{at: 0s, for: 1s, load: {clients: 1}}]";
+    run.plan.system = crate::plan::parse("test.yaml".as_ref(), text)
+        .expect("a plan")
+        .system;
+    run.plan.expect.unavailable_max = Some(Duration::from_millis(900));
+}
