@@ -7,7 +7,6 @@ use paxosctl_judge::workloads::Operation;
 use super::Context;
 use super::client_routes::ClientRoutes;
 use super::context::RETRY_WINDOW_US;
-use super::pinned_clients::is_slow;
 use crate::check::{CheckBase, Gap, OpenRequest, recovery, unavailable};
 use crate::history::micros;
 use crate::result::{CheckResult, Outcome};
@@ -44,16 +43,26 @@ fn redo(
     limit: Option<Duration>,
     check: fn(&CheckBase) -> Option<CheckResult>,
 ) -> Option<CheckResult> {
-    let requests = as_requests(context, micros(limit?));
-    if requests.is_empty() {
+    let limit_us = micros(limit?);
+    let reads = blocked_reads(context, limit_us);
+    if reads.is_empty() {
         return None;
     }
-    check(&context.with_unsent(&requests))
+    let requests = as_requests(context, &reads, limit_us);
+    let whole = context.with_unsent(&requests);
+    let reachable = context.with_unsent(&without_cuts(context, &reads, &requests, limit_us));
+    // A cut must not split one long outage into short ones.
+    let is_long = |gap: &Gap| {
+        gap.length_us() - Gap::total_us(&gap.without(&reachable.gaps.ack_required)) > limit_us
+    };
+    match whole.gaps.longer_than(limit_us).iter().any(is_long) {
+        true => check(&whole),
+        false => check(&reachable),
+    }
 }
 
 /// Reads may recover before writes, so a blocked read stays open until the next request, if that follows soon.
-fn as_requests(context: &Context, limit_us: u64) -> Vec<OpenRequest> {
-    let reads = blocked_reads(context, limit_us);
+fn as_requests(context: &Context, reads: &[&Operation], limit_us: u64) -> Vec<OpenRequest> {
     let all = context
         .service_ops()
         .map(|it| it.1)
@@ -64,41 +73,46 @@ fn as_requests(context: &Context, limit_us: u64) -> Vec<OpenRequest> {
         .history
         .end_us
         .min(context.workload.end.last_reads_us);
-    let mut routes = ClientRoutes::new(context);
-    let mut requests = Vec::new();
-    for read in reads {
+    let requests = reads.iter().map(|read| {
         let returned_us = read.returned_us.min(end_us);
         let next_us = calls_us
             .get(calls_us.partition_point(|it| *it < returned_us))
             .filter(|it| **it - returned_us <= RETRY_WINDOW_US.min(limit_us / 4));
-        let wait = Gap {
-            from_us: read.called_us,
-            to_us: *next_us.unwrap_or(&returned_us),
-        };
-        let (cuts, own) = routes.cuts(read);
-        let parts = unexplained_parts(context, wait, own.unwrap_or(&cuts.from_all), limit_us);
-        requests.extend(parts.into_iter().map(|part| OpenRequest {
-            from_us: part.from_us,
-            acked: is_served(read) && next_us.is_none() && part.to_us == returned_us,
-            ..context.history.open_request(read, part.to_us)
-        }));
-    }
-    requests
+        OpenRequest {
+            acked: is_served(read) && next_us.is_none(),
+            ..context
+                .history
+                .open_request(read, *next_us.unwrap_or(&returned_us))
+        }
+    });
+    requests.collect()
 }
 
-/// A wait without the times at which its client was cut off from its server, unless those would split one outage.
-fn unexplained_parts(context: &Context, wait: Gap, cuts: &[(u64, u64)], limit_us: u64) -> Vec<Gap> {
-    // The checks exempt a missing quorum themselves, and add up the parts around it.
-    let cuts = cuts
-        .iter()
-        .flat_map(|&(from_us, to_us)| Gap { from_us, to_us }.without(&context.gaps.no_quorum))
-        .filter(|it| it.length_us() >= limit_us / unavailable::BRIEF_ONE_IN);
-    let parts = wait.without(&Vec::from_iter(cuts.map(|it| (it.from_us, it.to_us))));
-    if parts.len() > 1 && Gap::total_us(&parts) > limit_us {
-        vec![wait]
-    } else {
-        parts
+/// The requests of these reads, without the times at which each client was cut off from its server.
+fn without_cuts(
+    context: &Context,
+    reads: &[&Operation],
+    requests: &[OpenRequest],
+    limit_us: u64,
+) -> Vec<OpenRequest> {
+    let mut routes = ClientRoutes::new(context);
+    let mut parts = Vec::new();
+    for (read, request) in reads.iter().zip(requests) {
+        let (cuts, own) = routes.cuts(read);
+        let mut spans = own.unwrap_or(&cuts.from_all).clone();
+        spans.retain(|(from_us, to_us)| to_us - from_us >= limit_us / unavailable::BRIEF_ONE_IN);
+        let wait = Gap {
+            from_us: request.from_us,
+            to_us: request.to_us,
+        };
+        parts.extend(wait.without(&spans).into_iter().map(|part| OpenRequest {
+            from_us: part.from_us,
+            to_us: part.to_us,
+            acked: request.acked && part.to_us == request.to_us,
+            ..*request
+        }));
     }
+    parts
 }
 
 /// A cas that changes nothing counts as a read.
@@ -119,6 +133,11 @@ fn blocked_reads<'a>(context: &Context<'a>, limit_us: u64) -> Vec<&'a Operation>
         .collect()
 }
 
-fn is_served(read: &Operation) -> bool {
+/// Whether an operation took a quarter of the limit.
+pub(super) fn is_slow(operation: &Operation, limit_us: u64) -> bool {
+    operation.returned_us.saturating_sub(operation.called_us) >= limit_us / 4
+}
+
+pub(super) fn is_served(read: &Operation) -> bool {
     read.is_ok() || (read.function == OpKind::Cas && read.outcome == workload::Outcome::Fail)
 }

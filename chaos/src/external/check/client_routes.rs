@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use paxosctl_judge::workloads::Operation;
 
 use super::Context;
+use crate::check::Gap;
 use crate::plan::TrafficAction;
 use crate::schedule::assigned_server;
 use crate::system::ProtocolSpec;
@@ -12,7 +13,7 @@ use crate::system::ProtocolSpec;
 /// Sorted by their start.
 type Spans = Vec<(u64, u64)>;
 
-/// The times at which one client may have been cut off. All are empty if it can fail over.
+/// The times at which one client may have been cut off while a quorum existed. All are empty if it can fail over.
 #[derive(Default)]
 pub(super) struct Cuts {
     pub by_server: BTreeMap<String, Spans>,
@@ -63,13 +64,20 @@ fn client_cuts(context: &Context, index: u32) -> Option<Cuts> {
     if has_failed_over {
         return None;
     }
-    let connectivity = &context.connectivity;
+    let via = |uses: &dyn Fn(&str) -> bool| -> Spans {
+        let spans = context.connectivity.unavailable_spans_via(client, uses);
+        spans
+            .into_iter()
+            .flat_map(|(from_us, to_us)| Gap { from_us, to_us }.without(&context.gaps.no_quorum))
+            .map(|it| (it.from_us, it.to_us))
+            .collect()
+    };
     let mut cuts = Cuts {
-        from_all: connectivity.unavailable_spans_via(client, |it| servers.contains(it)),
+        from_all: via(&|it| servers.contains(it)),
         ..Cuts::default()
     };
     for server in servers {
-        let spans = connectivity.unavailable_spans_via(client, |it| it == server);
+        let spans = via(&|it| it == server);
         cuts.from_any.extend(&spans);
         cuts.by_server.insert(server, spans);
     }

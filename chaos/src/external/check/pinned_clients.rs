@@ -6,11 +6,15 @@ use paxosctl_judge::workloads::Operation;
 use paxosctl_text::timestamp;
 
 use super::Context;
+use super::blocked_reads::{is_served, is_slow};
 use super::client_routes::ClientRoutes;
 use super::key_outages::KeyAvailability;
 use crate::check::Gap;
 use crate::history::micros;
 use crate::result::{CheckResult, Outcome};
+
+/// So many writes of a load have reached all of its servers, even with reads between them.
+const MIN_SPREAD: usize = 20;
 
 /// What a client's wait shows once its server is back.
 #[derive(Clone, Copy)]
@@ -57,17 +61,21 @@ fn stranded_spans(context: &Context, limit_us: u64, after_cut: AfterCut) -> Vec<
         let (mut witnessed, mut is_cut) = (Vec::new(), false);
         for writes in waiters.values() {
             let mut servers = BTreeSet::new();
-            for write in writes.iter().filter(|it| servers.insert(it.server)) {
+            let are_spread = writes.len() >= MIN_SPREAD || !enclose_response(context, writes);
+            for write in writes {
                 let (cuts, own) = routes.cuts(write);
-                // A load uses its servers in turn.
-                let has_tried_all = writes.len() >= cuts.by_server.len();
+                let has_tried_all = are_spread && writes.len() >= cuts.by_server.len();
                 let spans = own.unwrap_or(if has_tried_all {
                     &cuts.from_all
                 } else {
                     &cuts.from_any
                 });
+                // The first write to a server stands for the later ones. One from before the gap may be stuck on its own.
+                if write.called_us >= gap.from_us && !servers.insert(write.server) {
+                    continue;
+                }
                 let wait = Gap {
-                    from_us: write.called_us.max(gap.from_us),
+                    from_us: write.called_us,
                     ..*gap
                 };
                 let mut parts = wait.without(spans);
@@ -84,6 +92,24 @@ fn stranded_spans(context: &Context, limit_us: u64, after_cut: AfterCut) -> Vec<
         }
     }
     stranded
+}
+
+/// Whether the client got a prompt response between these writes. A load uses its servers in turn, so the writes may then all have gone to one.
+fn enclose_response(context: &Context, writes: &[&Operation]) -> bool {
+    let (history, [first, .., last]) = (&context.history.asked, writes) else {
+        return false;
+    };
+    let later = history
+        .operations
+        .partition_point(|it| it.called_us < first.called_us);
+    history.operations[later..]
+        .iter()
+        .take_while(|it| it.called_us < last.called_us)
+        .any(|it| {
+            is_served(it)
+                && it.returned_us <= last.called_us
+                && history.client_index(it) == history.client_index(first)
+        })
 }
 
 /// For each gap, the writes that waited or failed in it, by client.
@@ -107,11 +133,6 @@ fn waiters<'a>(
         }
     }
     waiters
-}
-
-/// Whether an operation took a quarter of the limit.
-pub(super) fn is_slow(operation: &Operation, limit_us: u64) -> bool {
-    operation.returned_us.saturating_sub(operation.called_us) >= limit_us / 4
 }
 
 fn span(gap: Gap) -> (u64, u64) {

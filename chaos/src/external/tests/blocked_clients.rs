@@ -77,6 +77,24 @@ fn a_fault_on_its_server_does_not_split_a_blocked_read() {
     }
 }
 
+#[test]
+fn a_wait_is_judged_across_a_timeout_and_across_another_clients_ack() {
+    for waits in [
+        "ann 50..400! read [1]\nann 410..1300 read [1]\ncy 2000..2001 add 2\ncy 2010..2011 add 3",
+        "cy 600..601 add 2\nann 310..1600 add 3",
+    ] {
+        let script = format!("cy 10..11 add 1\n{waits}\nfinal 9000\ncy 9010..9020 read [1,2,3]");
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        kill(&mut run);
+        pin_to_s1(&mut run);
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(Outcome::Inconclusive),
+            "{waits}"
+        );
+    }
+}
+
 /// Gives the clients only the address of s1, and limits outages to 900 ms.
 fn pin_to_s1(run: &mut SyntheticRun) {
     let text = "version: 1\nsystem: {servers: {start: kv, count: 3, ready: {tcp: 1}}, clients: {run: 'client {s1.ip}'}}\n\
