@@ -61,7 +61,9 @@ fn stranded_spans(context: &Context, limit_us: u64, after_cut: AfterCut) -> Vec<
         let (mut witnessed, mut is_cut) = (Vec::new(), false);
         for writes in waiters.values() {
             let mut servers = BTreeSet::new();
-            let are_spread = writes.len() >= MIN_SPREAD || !enclose_response(context, writes);
+            // Earlier writes may have piled up at one server.
+            let fresh = writes.iter().filter(|it| it.called_us >= gap.from_us);
+            let are_spread = fresh.count() >= MIN_SPREAD || !enclose_response(context, writes);
             for write in writes {
                 let (cuts, own) = routes.cuts(write);
                 let has_tried_all = are_spread && writes.len() >= cuts.by_server.len();

@@ -51,7 +51,7 @@ fn only_a_wait_for_a_healthy_server_proves_an_outage() {
         );
         let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
         kill(&mut run);
-        pin_to_s1(&mut run);
+        pin(&mut run, "{s1.ip}");
         assert_eq!(
             outcome(&run.check(), "unavailable"),
             Some(expected),
@@ -68,7 +68,7 @@ fn a_fault_on_its_server_does_not_split_a_blocked_read() {
         );
         let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
         kill(&mut run);
-        pin_to_s1(&mut run);
+        pin(&mut run, "{s1.ip}");
         assert_eq!(
             outcome(&run.check(), "unavailable"),
             Some(expected),
@@ -86,7 +86,7 @@ fn a_wait_is_judged_across_a_timeout_and_across_another_clients_ack() {
         let script = format!("cy 10..11 add 1\n{waits}\nfinal 9000\ncy 9010..9020 read [1,2,3]");
         let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
         kill(&mut run);
-        pin_to_s1(&mut run);
+        pin(&mut run, "{s1.ip}");
         assert_eq!(
             outcome(&run.check(), "unavailable"),
             Some(Outcome::Inconclusive),
@@ -95,12 +95,29 @@ fn a_wait_is_judged_across_a_timeout_and_across_another_clients_ack() {
     }
 }
 
-/// Gives the clients only the address of s1, and limits outages to 900 ms.
-fn pin_to_s1(run: &mut SyntheticRun) {
-    let text = "version: 1\nsystem: {servers: {start: kv, count: 3, ready: {tcp: 1}}, clients: {run: 'client {s1.ip}'}}\n\
+#[test]
+fn writes_that_pile_up_at_one_server_prove_no_outage() {
+    let stuck = String::from_iter((310..340).map(|at| format!("ann {at}..490? add {at}\n")));
+    let script = format!(
+        "{stuck}ann 320..321 add 1\nann 345..346 add 2\nfinal 9000\ncy 9010..9020 read [1,2]"
+    );
+    let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+    kill(&mut run);
+    pin(&mut run, "{s1.ip} {s2.ip} {s3.ip}");
+    run.plan.expect.unavailable_max = Some(Duration::from_millis(100));
+    assert_eq!(
+        outcome(&run.check(), "unavailable"),
+        Some(Outcome::Inconclusive)
+    );
+}
+
+/// Gives the clients only these addresses, and limits outages to 900 ms.
+fn pin(run: &mut SyntheticRun, addresses: &str) {
+    let text = "version: 1\nsystem: {servers: {start: kv, count: 3, ready: {tcp: 1}}, clients: {run: 'client ADDRESSES'}}\n\
         traffic: [{at: 0s, for: 1s, load: {clients: 1}}]";
-    run.plan.system = crate::plan::parse("test.yaml".as_ref(), text)
-        .expect("a plan")
-        .system;
+    run.plan.system =
+        crate::plan::parse("test.yaml".as_ref(), &text.replace("ADDRESSES", addresses))
+            .expect("a plan")
+            .system;
     run.plan.expect.unavailable_max = Some(Duration::from_millis(900));
 }
