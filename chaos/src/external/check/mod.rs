@@ -21,11 +21,11 @@ mod ignored_keys;
 mod key_outages;
 mod loss;
 mod omitted_faults;
-mod pinned_clients;
 mod reads_observed;
 mod rows;
 mod sidecar_exits;
 mod storage;
+mod stranded_writes;
 mod transactions;
 mod watch;
 mod write_stall;
@@ -66,7 +66,7 @@ pub fn judge_context(context: &Context) -> RunResult {
         let keys = KeyAvailability::new(context);
         checks.extend(liveness_checks(context, &keys));
         sidecar_exits::withdraw_violations(context, &mut checks);
-        pinned_clients::withdraw_violations(context, &mut checks);
+        stranded_writes::withdraw_violations(context, &mut checks);
         delays.withdraw_violations(&mut checks);
         digests::mention_divergence(context, &mut checks);
         if checks.iter().all(|it| it.outcome != Outcome::Violated) {

@@ -81,7 +81,7 @@ fn a_fault_on_its_server_does_not_split_a_blocked_read() {
 fn a_wait_is_judged_across_a_timeout_and_across_another_clients_ack() {
     for waits in [
         "ann 50..400! read [1]\nann 410..1300 read [1]\ncy 2000..2001 add 2\ncy 2010..2011 add 3",
-        "cy 600..601 add 2\nann 310..1600 add 3",
+        "cy 305..601 add 2\nann 310..1600 add 3",
     ] {
         let script = format!("cy 10..11 add 1\n{waits}\nfinal 9000\ncy 9010..9020 read [1,2,3]");
         let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
@@ -97,9 +97,9 @@ fn a_wait_is_judged_across_a_timeout_and_across_another_clients_ack() {
 
 #[test]
 fn writes_that_pile_up_at_one_server_prove_no_outage() {
-    let stuck = String::from_iter((310..340).map(|at| format!("ann {at}..490? add {at}\n")));
+    let stuck = String::from_iter((310..340).map(|at| format!("ann {at}.. add {at}\n")));
     let script = format!(
-        "{stuck}ann 320..321 add 1\nann 345..346 add 2\nfinal 9000\ncy 9010..9020 read [1,2]"
+        "{stuck}ann 320..321 add 1\nann 345..346 add 2\nann 350.. add 3\nfinal 9000\ncy 9010..9020 read [1,2]"
     );
     let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
     kill(&mut run);
@@ -109,6 +109,22 @@ fn writes_that_pile_up_at_one_server_prove_no_outage() {
         outcome(&run.check(), "unavailable"),
         Some(Outcome::Inconclusive)
     );
+}
+
+#[test]
+fn an_overtaken_write_proves_no_outage() {
+    for (at_ms, expected) in [(50, Outcome::Inconclusive), (150, Outcome::Violated)] {
+        let script = format!(
+            "ann {at_ms}..4000? add 1\nbob 100..101 add 2\nfinal 9000\ncy 9010..9020 read [2]"
+        );
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{at_ms}"
+        );
+    }
 }
 
 /// Gives the clients only these addresses, and limits outages to 900 ms.

@@ -1,4 +1,5 @@
-//! Keeps the cluster from being blamed for clients that cannot fail over, and whose servers a fault has taken.
+//! Keeps single stranded writes from proving an outage of the cluster: those of a client that cannot fail over from a faulty server, and
+//! those that later writes have overtaken.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,7 +45,7 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
         let excused = super::availability_checks(&excused, &KeyAvailability::new(&excused));
         if !excused.iter().flatten().any(is_violated) {
             let reason = format!(
-                "the limit was missed, but the waiting clients may have been cut off from their assigned servers at {}",
+                "the limit was missed, but the writes that waited at {} had been overtaken by later ones, or may have been cut off from their assigned servers",
                 timestamp(*from_us)
             );
             crate::check::starvation::withdraw(check, Outcome::Inconclusive, reason);
@@ -52,12 +53,24 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
     }
 }
 
-/// The parts of the long gaps in which every waiting client may have been cut off.
+/// The parts of the long gaps in which every waiting write had been overtaken, or may have been cut off.
 fn stranded_spans(context: &Context, limit_us: u64, after_cut: AfterCut) -> Vec<(u64, u64)> {
     let gaps = context.gaps.longer_than(limit_us);
     let mut routes = ClientRoutes::new(context);
     let mut stranded = Vec::new();
+    let acked = context.service_ops().filter(|(_, it)| it.is_ok());
+    let mut acks = Vec::from_iter(acked.map(|(_, it)| (it.returned_us, it.called_us)));
+    acks.sort_unstable();
+    let (mut acks, mut latest_call_us) = (acks.into_iter().peekable(), 0);
     for (gap, waiters) in gaps.iter().zip(waiters(context, &gaps, limit_us)) {
+        while let Some((_, called_us)) = acks.next_if(|it| it.0 <= gap.from_us) {
+            latest_call_us = latest_call_us.max(called_us);
+        }
+        let newest_us = waiters.values().flatten().map(|it| it.called_us).max();
+        if newest_us.is_some_and(|it| it < latest_call_us) {
+            stranded.push(span(*gap));
+            continue;
+        }
         let (mut witnessed, mut is_cut) = (Vec::new(), false);
         for writes in waiters.values() {
             let mut servers = BTreeSet::new();
