@@ -66,18 +66,17 @@ fn stranded_spans(context: &Context, limit_us: u64, after_cut: AfterCut) -> Vec<
         while let Some((_, called_us)) = acks.next_if(|it| it.0 <= gap.from_us) {
             latest_call_us = latest_call_us.max(called_us);
         }
-        let newest_us = waiters.values().flatten().map(|it| it.called_us).max();
-        if newest_us.is_some_and(|it| it < latest_call_us) {
-            stranded.push(span(*gap));
-            continue;
-        }
-        let (mut witnessed, mut is_cut) = (Vec::new(), false);
+        let (mut witnessed, mut is_in_doubt) = (Vec::new(), false);
         for writes in waiters.values() {
             let mut servers = BTreeSet::new();
             // Earlier writes may have piled up at one server.
             let fresh = writes.iter().filter(|it| it.called_us >= gap.from_us);
             let are_spread = fresh.count() >= MIN_SPREAD || !enclose_response(context, writes);
             for write in writes {
+                if write.called_us < latest_call_us {
+                    is_in_doubt = true;
+                    continue;
+                }
                 let (cuts, own) = routes.cuts(write);
                 let has_tried_all = are_spread && writes.len() >= cuts.by_server.len();
                 let spans = own.unwrap_or(if has_tried_all {
@@ -94,14 +93,14 @@ fn stranded_spans(context: &Context, limit_us: u64, after_cut: AfterCut) -> Vec<
                     ..*gap
                 };
                 let mut parts = wait.without(spans);
-                is_cut |= parts != [wait];
+                is_in_doubt |= parts != [wait];
                 if let AfterCut::IsExempt = after_cut {
                     parts.retain(|it| it.from_us == wait.from_us);
                 }
                 witnessed.extend(parts.into_iter().map(span));
             }
         }
-        if is_cut {
+        if is_in_doubt {
             witnessed.sort_unstable();
             stranded.extend(gap.without(&witnessed).into_iter().map(span));
         }
