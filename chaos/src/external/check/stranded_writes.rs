@@ -1,7 +1,7 @@
 //! Keeps single stranded writes from proving an outage of the cluster: those of a client that cannot fail over from a faulty server, and
 //! those that later writes have overtaken.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use paxosctl_judge::workloads::Operation;
 use paxosctl_text::timestamp;
@@ -9,6 +9,7 @@ use paxosctl_text::timestamp;
 use super::Context;
 use super::blocked_reads::{is_served, is_slow};
 use super::client_routes::ClientRoutes;
+use super::context::RETRY_WINDOW_US;
 use super::key_outages::KeyAvailability;
 use crate::check::Gap;
 use crate::history::micros;
@@ -58,6 +59,7 @@ fn stranded_spans(context: &Context, limit_us: u64, after_cut: AfterCut) -> Vec<
     let gaps = context.gaps.longer_than(limit_us);
     let mut routes = ClientRoutes::new(context);
     let mut stranded = Vec::new();
+    let calls_us = Vec::from_iter(context.service_ops().map(|(_, it)| it.called_us));
     let acked = context.service_ops().filter(|(_, it)| it.is_ok());
     let mut acks = Vec::from_iter(acked.map(|(_, it)| (it.returned_us, it.called_us)));
     acks.sort_unstable();
@@ -68,7 +70,7 @@ fn stranded_spans(context: &Context, limit_us: u64, after_cut: AfterCut) -> Vec<
         }
         let (mut witnessed, mut is_in_doubt) = (Vec::new(), false);
         for writes in waiters.values() {
-            let mut servers = BTreeSet::new();
+            let mut first_calls_us = BTreeMap::new();
             // Earlier writes may have piled up at one server.
             let fresh = writes.iter().filter(|it| it.called_us >= gap.from_us);
             let are_spread = fresh.count() >= MIN_SPREAD || !enclose_response(context, writes);
@@ -84,19 +86,24 @@ fn stranded_spans(context: &Context, limit_us: u64, after_cut: AfterCut) -> Vec<
                 } else {
                     &cuts.from_any
                 });
-                // The first write to a server stands for the later ones. One from before the gap may be stuck on its own.
-                if write.called_us >= gap.from_us && !servers.insert(write.server) {
-                    continue;
-                }
-                let wait = Gap {
+                let mut wait = Gap {
                     from_us: write.called_us,
-                    ..*gap
+                    to_us: wait_end_us(write, &calls_us).min(gap.to_us),
                 };
-                let mut parts = wait.without(spans);
-                is_in_doubt |= parts != [wait];
+                let whole = [wait];
                 if let AfterCut::IsExempt = after_cut {
-                    parts.retain(|it| it.from_us == wait.from_us);
+                    // A write from before the gap may be stuck on its own, and so says nothing about the later ones.
+                    let since_us = match write.called_us >= gap.from_us {
+                        true => *first_calls_us
+                            .entry(write.server)
+                            .or_insert(write.called_us),
+                        false => write.called_us,
+                    };
+                    let cut = spans.iter().find(|it| it.1 > since_us);
+                    wait.to_us = cut.map_or(wait.to_us, |it| it.0.min(wait.to_us));
                 }
+                let parts = wait.without(spans);
+                is_in_doubt |= parts != whole;
                 witnessed.extend(parts.into_iter().map(span));
             }
         }
@@ -106,6 +113,15 @@ fn stranded_spans(context: &Context, limit_us: u64, after_cut: AfterCut) -> Vec<
         }
     }
     stranded
+}
+
+/// A failed write stands until the last of the attempts that soon follow it, because those may go to other servers.
+fn wait_end_us(write: &Operation, calls_us: &[u64]) -> u64 {
+    let returned_us = write.returned_us.max(write.called_us + 1);
+    let soon = calls_us.partition_point(|it| *it <= returned_us.saturating_add(RETRY_WINDOW_US));
+    calls_us[..soon]
+        .last()
+        .map_or(returned_us, |it| returned_us.max(*it))
 }
 
 /// Whether the client got a prompt response between these writes. A load uses its servers in turn, so the writes may then all have gone to one.

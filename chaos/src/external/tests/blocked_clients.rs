@@ -115,7 +115,7 @@ fn writes_that_pile_up_at_one_server_prove_no_outage() {
 fn an_overtaken_write_proves_no_outage() {
     for (at_ms, expected) in [(50, Outcome::Inconclusive), (150, Outcome::Violated)] {
         let script = format!(
-            "ann {at_ms}..4000? add 1\nbob 100..101 add 2\nbob 3500..4000? add 3\nfinal 9000\ncy 9010..9020 read [2]"
+            "ann {at_ms}..4000? add 1\nbob 100..101 add 2\nbob 200..210! add 4\nbob 3500..4000? add 3\nfinal 9000\ncy 9010..9020 read [2]"
         );
         let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
         run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
