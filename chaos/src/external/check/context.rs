@@ -7,6 +7,7 @@ use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::{self, Checked, History, NEVER, Operation};
 use paxosctl_text::sanitize;
 
+use super::overtakers::Overtakers;
 use crate::check::{self, AckGaps, Attempts, CheckBase, OpenRequest};
 use crate::external::history::OpHistory;
 use crate::history::Connectivity;
@@ -45,7 +46,7 @@ impl<'a> Context<'a> {
         plan: &'a Plan,
         outages: &[(u64, u64)],
     ) -> Context<'a> {
-        Context::build(history, plan, outages, &[])
+        Context::build(history, plan, outages, &[], &Overtakers::default())
     }
 
     fn build(
@@ -53,11 +54,21 @@ impl<'a> Context<'a> {
         plan: &'a Plan,
         outages: &[(u64, u64)],
         unsent: &[OpenRequest],
+        overtakers: &Overtakers,
     ) -> Context<'a> {
         let mut reach = history.reach(plan.layout());
         reach.add_sidecar_outages(outages);
         let end = history.end(&reach);
-        let with_window = |window_us| gaps(history, &reach, end.last_reads_us, unsent, window_us);
+        let with_window = |window_us| {
+            gaps(
+                history,
+                &reach,
+                end.last_reads_us,
+                unsent,
+                overtakers,
+                window_us,
+            )
+        };
         let mut gaps = with_window(RETRY_WINDOW_US);
         gaps.attempts = plan.expect.recovered_within.map(|_| {
             let all = service_ops(&history.asked, end.last_reads_us).map(|it| it.1);
@@ -110,7 +121,13 @@ impl<'a> Context<'a> {
 
     /// The same run, if these further requests had been outstanding.
     pub(super) fn with_unsent(&self, unsent: &[OpenRequest]) -> Context<'a> {
-        Context::build(self.history, self.plan, &[], unsent)
+        Context::build(self.history, self.plan, &[], unsent, &Overtakers::default())
+    }
+
+    /// The same run, if writes stopped waiting once they were overtaken, and these spans required no response.
+    pub(super) fn without_overtaken(&self, exempt: &[(u64, u64)]) -> Context<'a> {
+        let overtakers = Overtakers::new(self.service_ops().map(|it| it.1));
+        Context::build(self.history, self.plan, exempt, &[], &overtakers)
     }
 
     /// The skipped check, if the plan expects only other violations. A check that is newer than its workload must not change
@@ -326,6 +343,7 @@ fn gaps(
     connectivity: &Connectivity,
     last_reads_us: u64,
     unsent: &[OpenRequest],
+    overtakers: &Overtakers,
     retry_window_us: u64,
 ) -> AckGaps {
     let wanted = || service_ops(&history.asked, last_reads_us).map(|(_, operation)| operation);
@@ -347,7 +365,10 @@ fn gaps(
             false => returned_us,
         }
     };
-    let requests = wanted().map(|operation| history.open_request(operation, until_us(operation)));
+    let requests = wanted()
+        .map(|operation| history.open_request(operation, until_us(operation)))
+        .flat_map(|it| overtakers.shorten(it))
+        .flatten();
     let clients = history.asked.clients.iter();
     let exemptions = clients
         .map(|client| connectivity.unavailable_spans(client))

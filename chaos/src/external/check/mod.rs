@@ -21,6 +21,7 @@ mod ignored_keys;
 mod key_outages;
 mod loss;
 mod omitted_faults;
+mod overtakers;
 mod reads_observed;
 mod rows;
 mod sidecar_exits;

@@ -11,6 +11,7 @@ use super::blocked_reads::{is_served, is_slow};
 use super::client_routes::ClientRoutes;
 use super::context::RETRY_WINDOW_US;
 use super::key_outages::KeyAvailability;
+use super::overtakers::Overtakers;
 use crate::check::Gap;
 use crate::history::micros;
 use crate::result::{CheckResult, Outcome};
@@ -38,47 +39,45 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
         let Some((check, limit)) = checks.iter_mut().find(|it| is_violated(it)).zip(limit) else {
             continue;
         };
-        let spans = stranded_spans(context, micros(limit), after_cut);
-        let Some((from_us, _)) = spans.first() else {
-            continue;
+        let stands = |view: &Context| {
+            let checks = super::availability_checks(view, &KeyAvailability::new(view));
+            checks.iter().flatten().any(is_violated)
         };
-        let excused = Context::with_exempt_spans(context.history, context.plan, &spans);
-        let excused = super::availability_checks(&excused, &KeyAvailability::new(&excused));
-        if !excused.iter().flatten().any(is_violated) {
-            let reason = format!(
-                "the limit was missed, but the writes that waited at {} had been overtaken by later ones, or may have been cut off from their assigned servers",
+        let view = context.without_overtaken(&[]);
+        let spans = stranded_spans(&view, micros(limit), after_cut);
+        let cause = match spans.first() {
+            _ if !stands(&view) => Some("later writes had overtaken those that waited".to_owned()),
+            Some((from_us, _)) if !stands(&context.without_overtaken(&spans)) => Some(format!(
+                "the waiting clients may have been cut off from their assigned servers at {}",
                 timestamp(*from_us)
-            );
+            )),
+            _ => None,
+        };
+        if let Some(cause) = cause {
+            let reason = format!("the limit was missed, but {cause}");
             crate::check::starvation::withdraw(check, Outcome::Inconclusive, reason);
         }
     }
 }
 
-/// The parts of the long gaps in which every waiting write had been overtaken, or may have been cut off.
+/// The parts of the long gaps in which every waiting write may have been cut off.
 fn stranded_spans(context: &Context, limit_us: u64, after_cut: AfterCut) -> Vec<(u64, u64)> {
     let gaps = context.gaps.longer_than(limit_us);
     let mut routes = ClientRoutes::new(context);
     let mut stranded = Vec::new();
     let calls_us = Vec::from_iter(context.service_ops().map(|(_, it)| it.called_us));
-    let acked = context.service_ops().filter(|(_, it)| it.is_ok());
-    let mut acks = Vec::from_iter(acked.map(|(_, it)| (it.returned_us, it.called_us)));
-    acks.sort_unstable();
-    let (mut acks, mut latest_call_us) = (acks.into_iter().peekable(), 0);
+    let overtakers = Overtakers::new(context.service_ops().map(|it| it.1));
     for (gap, waiters) in gaps.iter().zip(waiters(context, &gaps, limit_us)) {
-        while let Some((_, called_us)) = acks.next_if(|it| it.0 <= gap.from_us) {
-            latest_call_us = latest_call_us.max(called_us);
-        }
-        let (mut witnessed, mut is_in_doubt) = (Vec::new(), false);
+        let (mut witnessed, mut is_cut) = (Vec::new(), false);
         for writes in waiters.values() {
             let mut first_calls_us = BTreeMap::new();
             // Earlier writes may have piled up at one server.
             let fresh = writes.iter().filter(|it| it.called_us >= gap.from_us);
             let are_spread = fresh.count() >= MIN_SPREAD || !enclose_response(context, writes);
-            for write in writes {
-                if write.called_us < latest_call_us {
-                    is_in_doubt = true;
-                    continue;
-                }
+            for write in writes
+                .iter()
+                .filter(|it| overtakers.first_ack_after(it.called_us) > gap.from_us)
+            {
                 let (cuts, own) = routes.cuts(write);
                 let has_tried_all = are_spread && writes.len() >= cuts.by_server.len();
                 let spans = own.unwrap_or(if has_tried_all {
@@ -103,11 +102,11 @@ fn stranded_spans(context: &Context, limit_us: u64, after_cut: AfterCut) -> Vec<
                     wait.to_us = cut.map_or(wait.to_us, |it| it.0.min(wait.to_us));
                 }
                 let parts = wait.without(spans);
-                is_in_doubt |= parts != whole;
+                is_cut |= parts != whole;
                 witnessed.extend(parts.into_iter().map(span));
             }
         }
-        if is_in_doubt {
+        if is_cut {
             witnessed.sort_unstable();
             stranded.extend(gap.without(&witnessed).into_iter().map(span));
         }

@@ -127,6 +127,32 @@ fn an_overtaken_write_proves_no_outage() {
     }
 }
 
+#[test]
+fn an_overtaken_write_does_not_decide_a_recovery() {
+    for (later, expected) in [
+        (
+            "bob 450..451! add 3\nbob 1400..1401 add 4",
+            Outcome::Inconclusive,
+        ),
+        (
+            "bob 510..511! add 3\nbob 1700..1701! add 5\nbob 2900..2901! add 6\nbob 3000..3001 add 4",
+            Outcome::Violated,
+        ),
+    ] {
+        let script = format!(
+            "ann 50..4000? add 1\nbob 100..101 add 2\n{later}\nfinal 9000\ncy 9010..9020 read [2,4]"
+        );
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        kill(&mut run);
+        run.plan.expect.recovered_within = Some(Duration::from_millis(700));
+        assert_eq!(
+            outcome(&run.check(), "recovered"),
+            Some(expected),
+            "{later}"
+        );
+    }
+}
+
 /// Gives the clients only these addresses, and limits outages to 900 ms.
 fn pin(run: &mut SyntheticRun, addresses: &str) {
     let text = "version: 1\nsystem: {servers: {start: kv, count: 3, ready: {tcp: 1}}, clients: {run: 'client ADDRESSES'}}\n\
