@@ -54,8 +54,8 @@ struct Actor<'a> {
     process: Option<Pid>,
     mailbox: &'a Mailbox,
     wait: Option<Wait>,
-    /// The descriptor of its last step, if that was `poll` or `select`.
-    polled: Option<i32>,
+    /// The descriptor of its last step, if closing it during that step would make the result unpredictable.
+    kept_open: Option<i32>,
 }
 
 impl Actor<'_> {
@@ -120,7 +120,7 @@ fn start<'a>(program: &Program, mailboxes: &'a [Mailbox]) -> Vec<Actor<'a>> {
             process: Some(process),
             mailbox,
             wait: None,
-            polled: None,
+            kept_open: None,
         }));
     }
     call!(close_range, FDS[0], 99).expect("Linux 5.9");
@@ -170,17 +170,19 @@ pub fn run(program: &Program, is_simulated: bool) -> String {
             {
                 continue;
             }
-            // select(2) leaves the result of this unspecified.
+            // select(2) leaves the result of this unspecified. A `drain` would hold the last reference to its pipe, and the writer that it
+            // wakes would race with the release of that reference.
             Action::Call(operation, it)
                 if matches!(operation.0, "close" | "dup2" | "socket")
                     && actors
                         .iter()
-                        .any(|other| other.wait.is_some() && other.polled == Some(it.fd)) =>
+                        .any(|other| other.wait.is_some() && other.kept_open == Some(it.fd)) =>
             {
                 continue;
             }
             Action::Call(operation, it) => {
-                actors[id].polled = matches!(operation.0, "poll" | "select").then_some(it.fd);
+                actors[id].kept_open =
+                    matches!(operation.0, "poll" | "select" | "drain").then_some(it.fd);
                 actors[id].wait = Some(operation.2);
                 mailbox.set_step(index + 1);
                 if operation.2 == Wait::Never && !is_simulated {
