@@ -303,7 +303,11 @@ impl Connectivity {
         uses: impl Fn(&str) -> bool,
     ) -> Vec<(u64, u64)> {
         self.spans_where(|at_us| {
-            let serving = self.serving(at_us);
+            let mut serving = self.serving(at_us);
+            // With roles, each server is a set of its own, and the unused ones do not matter.
+            if self.layout.is_structured {
+                serving.retain(|servers| servers.iter().any(|it| uses(it)));
+            }
             let is_connected =
                 |server: &&str| uses(server) && self.surely_connected(client, server, at_us);
             let is_reachable = |servers: &Vec<&str>| servers.iter().any(is_connected);

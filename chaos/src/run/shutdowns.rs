@@ -72,8 +72,8 @@ impl Run<'_> {
     }
 
     pub(super) fn awaits_shutdown(&self, task: Task) -> bool {
-        self.pending_shutdown().is_some()
-            && task.injection().is_some()
+        task.injection().is_some()
+            && self.pending_shutdown().is_some()
             && !self.is_urgent_heal(task)
             && !self.is_urgent_injection(task)
     }

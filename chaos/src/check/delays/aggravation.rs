@@ -75,7 +75,7 @@ impl Delays<'_> {
             .then_some(cause)
     }
 
-    /// Describes a recent wait during which a trigger held its server, like a disk stall that nobody planned.
+    /// Describes a recent wait during which a trigger held its server, like an unplanned disk stall.
     fn prolonged_hold(&self, at_us: u64) -> Option<String> {
         let shifts = self.shifts.iter().filter(|it| it.fault.holds_server());
         let wait = shifts.flat_map(|it| &it.waits).find(|it| {

@@ -1,85 +1,75 @@
-//! Keeps a limit on outages from holding only because every client was waiting for a read, and so sent no write.
-
-use std::time::Duration;
+//! Finds the reads that kept their clients from writing, and counts them as writes. A failed `cas` is treated as a read.
 
 use paxosctl_judge::workloads::Operation;
 
-use super::Context;
 use super::client_routes::ClientRoutes;
-use super::context::RETRY_WINDOW_US;
-use crate::check::{CheckBase, Gap, OpenRequest, recovery, unavailable};
-use crate::history::micros;
-use crate::result::{CheckResult, Outcome};
-use crate::workload::{self, OpKind};
+use super::context::{RETRY_WINDOW_US, is_failed_cas};
+use super::{Context, error_rate};
+use crate::check::{Gap, OpenRequest, unavailable};
+use crate::workload::OpKind;
 
 /// A read that fails sooner does not keep its client from writing.
 const MIN_FAILURE_US: u64 = 100_000;
+/// A wait is significant from one part in this many of the limit.
+const SLOW_ONE_IN: u64 = 4;
 
-/// Makes the checks inconclusive that would not hold if blocked reads were writes. A write might have succeeded, so they prove no violation.
-pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
-    let expect = &context.plan.expect;
-    let redone = [
-        redo(context, expect.unavailable_max, unavailable::check),
-        redo(context, expect.recovered_within, recovery::check),
-    ];
-    let passes = |check: &CheckResult| super::would_pass(std::slice::from_ref(check));
-    for redone in redone.iter().flatten().filter(|it| !passes(it)) {
-        if let Some(check) = checks
-            .iter_mut()
-            .find(|it| it.property == redone.property && passes(it))
-        {
-            let detail = redone
-                .violations
-                .first()
-                .map_or(&redone.evidence, |it| &it.message);
-            let reason = format!("unanswered reads may hide an outage of writes: {detail}");
-            check.downgrade(Outcome::Inconclusive, reason);
-        }
-    }
-}
-
-fn redo(
-    context: &Context,
-    limit: Option<Duration>,
-    check: fn(&CheckBase) -> Option<CheckResult>,
-) -> Option<CheckResult> {
-    let limit_us = micros(limit?);
+/// The same run, if the blocked reads were writes and the `unsent` requests were outstanding. `None` if no read was blocked.
+pub(super) fn worst_case<'a>(
+    context: &Context<'a>,
+    unsent: &[OpenRequest],
+    limit_us: u64,
+) -> Option<Context<'a>> {
     let reads = blocked_reads(context, limit_us);
     if reads.is_empty() {
         return None;
     }
-    let requests = as_requests(context, &reads, limit_us);
-    let whole = context.with_unsent(&requests);
-    let reachable = context.with_unsent(&without_cuts(context, &reads, &requests, limit_us));
+    let requests = as_requests(context, &reads, unsent, limit_us);
+    let whole = context.with_unsent(&[&requests, unsent].concat());
+    let parts = without_cuts(context, &reads, &requests, limit_us);
+    let reachable = context.with_unsent(&[&parts, unsent].concat());
     // A cut must not split one long outage into short ones.
     let is_long = |gap: &Gap| {
-        gap.length_us() - Gap::total_us(&gap.without(&reachable.gaps.ack_required)) > limit_us
+        let spans = &reachable.gaps.ack_required;
+        let overlapping = spans.partition_point(|it| it.1 <= gap.from_us)
+            ..spans.partition_point(|it| it.0 < gap.to_us);
+        gap.length_us() - Gap::total_us(&gap.without(&spans[overlapping])) > limit_us
     };
     match whole.gaps.longer_than(limit_us).iter().any(is_long) {
-        true => check(&whole),
-        false => check(&reachable),
+        true => Some(whole),
+        false => Some(reachable),
     }
 }
 
 /// Reads may recover before writes, so a blocked read stays open until the next request, if that follows soon.
-fn as_requests(context: &Context, reads: &[&Operation], limit_us: u64) -> Vec<OpenRequest> {
+fn as_requests(
+    context: &Context,
+    reads: &[&Operation],
+    unsent: &[OpenRequest],
+    limit_us: u64,
+) -> Vec<OpenRequest> {
     let all = context
         .service_ops()
         .map(|it| it.1)
         .chain(reads.iter().copied());
     let mut calls_us = Vec::from_iter(all.map(|it| it.called_us));
+    calls_us.extend(unsent.iter().map(|it| it.from_us));
     calls_us.sort_unstable();
     let end_us = context
         .history
         .end_us
         .min(context.workload.end.last_reads_us);
     let requests = reads.iter().map(|read| {
-        let returned_us = read.returned_us.min(end_us);
+        // In a simulation, a failure may take no time.
+        let returned_us = read.returned_us.max(read.called_us + 1).min(end_us);
+        let window_us = match is_cas_error(context, read) {
+            true => RETRY_WINDOW_US,
+            false => RETRY_WINDOW_US.min(limit_us / SLOW_ONE_IN),
+        };
         let next_us = calls_us
             .get(calls_us.partition_point(|it| *it < returned_us))
-            .filter(|it| **it - returned_us <= RETRY_WINDOW_US.min(limit_us / 4));
+            .filter(|it| **it - returned_us <= window_us);
         OpenRequest {
-            acked: is_served(read) && next_us.is_none(),
+            acked: is_served(context, read) && next_us.is_none(),
             ..context
                 .history
                 .open_request(read, *next_us.unwrap_or(&returned_us))
@@ -115,7 +105,6 @@ fn without_cuts(
     parts
 }
 
-/// A cas that changes nothing counts as a read.
 fn blocked_reads<'a>(context: &Context<'a>, limit_us: u64) -> Vec<&'a Operation> {
     let mut measured = context.service_ops().map(|it| it.0).peekable();
     let operations = context.history.asked.operations.iter().enumerate();
@@ -128,16 +117,22 @@ fn blocked_reads<'a>(context: &Context<'a>, limit_us: u64) -> Vec<&'a Operation>
         })
         .filter(|it| {
             is_slow(it, limit_us)
-                || (!is_served(it) && it.returned_us.saturating_sub(it.called_us) >= MIN_FAILURE_US)
+                || is_cas_error(context, it)
+                || (!is_served(context, it)
+                    && it.returned_us.saturating_sub(it.called_us) >= MIN_FAILURE_US)
         })
         .collect()
 }
 
-/// Whether an operation took a quarter of the limit.
 pub(super) fn is_slow(operation: &Operation, limit_us: u64) -> bool {
-    operation.returned_us.saturating_sub(operation.called_us) >= limit_us / 4
+    operation.returned_us.saturating_sub(operation.called_us) >= limit_us / SLOW_ONE_IN
 }
 
-pub(super) fn is_served(read: &Operation) -> bool {
-    read.is_ok() || (read.function == OpKind::Cas && read.outcome == workload::Outcome::Fail)
+pub(super) fn is_served(context: &Context, read: &Operation) -> bool {
+    read.is_ok() || (is_failed_cas(read) && !is_cas_error(context, read))
+}
+
+/// Only the text of the error distinguishes this from a mismatch, so it is no proof of an outage.
+fn is_cas_error(context: &Context, operation: &Operation) -> bool {
+    is_failed_cas(operation) && error_rate::is_error(context, operation)
 }

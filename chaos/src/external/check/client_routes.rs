@@ -87,12 +87,7 @@ fn client_cuts(context: &Context, index: u32) -> Option<Cuts> {
 
 /// The only servers that a client's command lets it use.
 fn pinned_servers(context: &Context, client: &str) -> Option<BTreeSet<String>> {
-    let command = &context
-        .plan
-        .system
-        .description()
-        .filter(|it| !it.is_sharded())?
-        .client;
+    let command = &context.plan.system.description()?.client;
     let option = |flag| command.0.iter().skip_while(|it| *it != flag).nth(1);
     let addresses = match ProtocolSpec::from_command(command) {
         Some(_) if option("--talk-to").is_some_and(|it| it == "leader") => return None,

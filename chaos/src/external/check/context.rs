@@ -333,9 +333,12 @@ fn service_ops(
     let changes = before.clone().any(|(_, op)| !is_passive(op));
     // A failed cas observed a different value: it was served, although it had no effect.
     before.filter(move |(_, operation)| {
-        let compared = operation.function == OpKind::Cas && operation.outcome == Outcome::Fail;
-        !compared && (!changes || !is_passive(operation))
+        !is_failed_cas(operation) && (!changes || !is_passive(operation))
     })
+}
+
+pub(super) fn is_failed_cas(operation: &Operation) -> bool {
+    operation.function == OpKind::Cas && operation.outcome == Outcome::Fail
 }
 
 fn gaps(

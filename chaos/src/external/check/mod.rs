@@ -5,7 +5,6 @@ mod assertions;
 mod blocked_reads;
 mod broadcast_cost;
 pub(crate) mod claimed;
-mod client_outages;
 mod client_routes;
 mod clock_skew;
 mod context;
@@ -17,6 +16,7 @@ mod error_rate;
 mod events;
 mod expected_read;
 mod fault_impact;
+mod hidden_outages;
 mod ignored_keys;
 mod key_outages;
 mod loss;
@@ -71,8 +71,7 @@ pub fn judge_context(context: &Context) -> RunResult {
         delays.withdraw_violations(&mut checks);
         digests::mention_divergence(context, &mut checks);
         if checks.iter().all(|it| it.outcome != Outcome::Violated) {
-            client_outages::qualify(context, &mut checks);
-            blocked_reads::qualify(context, &mut checks);
+            hidden_outages::qualify(context, &mut checks);
         }
         reject_vacuous_pass(context, &keys, &mut checks);
     } else if context.circumstances.failed_fast {
@@ -155,7 +154,8 @@ fn reject_vacuous_pass(context: &Context, keys: &KeyAvailability, checks: &mut [
         })
         .or_else(|| reads_observed::unread_registers(context).map(without_cause))
         .or_else(|| keys.never_written().map(without_cause))
-        .or_else(|| write_stall::after_fault(context).map(without_cause));
+        .or_else(|| write_stall::after_fault(context).map(without_cause))
+        .or_else(|| write_stall::final_hang(context).map(without_cause));
     if let Some((traffic, (reason, cause))) = traffic.zip(shortfall) {
         traffic.downgrade(Outcome::Inconclusive, reason);
         traffic.cause = cause;

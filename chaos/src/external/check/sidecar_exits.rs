@@ -36,6 +36,10 @@ fn outages(history: &OpHistory) -> Vec<Outage<'_>> {
     outages
 }
 
+pub(super) fn spans(history: &OpHistory) -> Vec<(u64, u64)> {
+    Vec::from_iter(outages(history).iter().map(|it| (it.from_us, it.to_us)))
+}
+
 /// Makes inconclusive the violated liveness `checks` that an outage can explain.
 pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult]) {
     let history = context.history;
@@ -44,8 +48,7 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
     if outages.is_empty() || !checks.iter().any(is_violated) {
         return;
     }
-    let spans: Vec<(u64, u64)> = outages.iter().map(|it| (it.from_us, it.to_us)).collect();
-    let excused = Context::with_exempt_spans(history, context.plan, &spans);
+    let excused = Context::with_exempt_spans(history, context.plan, &spans(history));
     let excused = super::availability_checks(&excused, &KeyAvailability::new(&excused));
     let phase_us = |phase| history.phase(phase).unwrap_or(history.end_us);
     for check in checks.iter_mut().filter(|check| is_violated(check)) {

@@ -19,12 +19,12 @@ use crate::result::{CheckResult, Outcome};
 /// So many writes of a load have reached all of its servers, even with reads between them.
 const MIN_SPREAD: usize = 20;
 
-/// What a client's wait shows once its server is back.
+/// Whether a wait after the heal counts towards the limit.
 #[derive(Clone, Copy)]
 enum AfterCut {
-    /// The recovery of that server and connection, which `recovered_within` limits.
+    /// It shows the recovery of that server and connection, which `recovered_within` limits.
     Counts,
-    /// Nothing about the rest of the cluster.
+    /// It shows nothing about the rest of the cluster.
     IsExempt,
 }
 
@@ -43,16 +43,22 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
             let checks = super::availability_checks(view, &KeyAvailability::new(view));
             checks.iter().flatten().any(is_violated)
         };
-        let view = context.without_overtaken(&[]);
-        let spans = stranded_spans(&view, micros(limit), after_cut);
-        let cause = match spans.first() {
-            _ if !stands(&view) => Some("later writes had overtaken those that waited".to_owned()),
-            Some((from_us, _)) if !stands(&context.without_overtaken(&spans)) => Some(format!(
+        let sidecar_spans = super::sidecar_exits::spans(context.history);
+        let view = context.without_overtaken(&sidecar_spans);
+        let cause =
+            if stands(&view) {
+                let spans = stranded_spans(&view, micros(limit), after_cut);
+                let exempt = [&spans[..], &sidecar_spans].concat();
+                let first = spans
+                    .first()
+                    .filter(|_| !stands(&context.without_overtaken(&exempt)));
+                first.map(|(from_us, _)| format!(
                 "the waiting clients may have been cut off from their assigned servers at {}",
                 timestamp(*from_us)
-            )),
-            _ => None,
-        };
+            ))
+            } else {
+                Some("later writes had overtaken those that waited".to_owned())
+            };
         if let Some(cause) = cause {
             let reason = format!("the limit was missed, but {cause}");
             crate::check::starvation::withdraw(check, Outcome::Inconclusive, reason);
@@ -135,7 +141,7 @@ fn enclose_response(context: &Context, writes: &[&Operation]) -> bool {
         .iter()
         .take_while(|it| it.called_us < last.called_us)
         .any(|it| {
-            is_served(it)
+            is_served(context, it)
                 && it.returned_us <= last.called_us
                 && history.client_index(it) == history.client_index(first)
         })

@@ -8,7 +8,7 @@ use paxosctl_text::{count, time, timestamp};
 
 use super::context::Context;
 use super::{error_rate, rows};
-use crate::check::Findings;
+use crate::check::{Findings, Gap};
 use crate::history::{Injection, Phase, micros};
 use crate::result::{CheckResult, Outcome, WriteStall};
 use crate::workload::{Model, OpKind};
@@ -99,6 +99,44 @@ pub(super) fn after_fault(context: &Context) -> Option<String> {
                 format!("no write was acknowledged from {from} on, although {fault} had ended")
             })
         })
+}
+
+/// The outage with which the traffic ends, if it is longer than the limit on recoveries.
+pub(super) fn final_outage(context: &Context) -> Option<Gap> {
+    let limit_us = micros(context.plan.expect.recovered_within?);
+    let last = context.gaps.longer_than(limit_us).pop()?;
+    let to_us = last.to_us.min(context.history.phase(Phase::Heal)?);
+    let is_final = context.gaps.next_ack_us(last.to_us).is_none();
+    (is_final && to_us.saturating_sub(last.from_us) > limit_us).then_some(Gap { to_us, ..last })
+}
+
+pub(super) fn describe_final_outage(gap: Gap) -> String {
+    format!(
+        "no write was acknowledged from {} on, in the last {} of the traffic",
+        timestamp(gap.from_us),
+        time(gap.length_us())
+    )
+}
+
+/// Describes a [`final_outage`] that no fault explains. Writes that hang are too few for the rules that count failures.
+pub(super) fn final_hang(context: &Context) -> Option<String> {
+    let limit_us = micros(context.plan.expect.recovered_within?);
+    let gap = final_outage(context)?;
+    let mut faults_us = context.history.fault_intervals_us();
+    faults_us.sort_unstable();
+    let is_unexplained = gap
+        .without(&faults_us)
+        .iter()
+        .any(|it| it.length_us() > limit_us);
+    let mut unacked = context
+        .service_ops()
+        .rev()
+        .map(|it| it.1)
+        .take_while(|it| !it.is_ok());
+    let has_failed = unacked.any(|it| {
+        (it.function == OpKind::Cas || is_write(context, it)) && error_rate::is_error(context, it)
+    });
+    (is_unexplained && has_failed).then(|| describe_final_outage(gap))
 }
 
 /// Replaces a `recovered` check that is not violated if writes then failed, with no fault active, for longer than its limit.

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use super::faults::kill;
 use super::{SyntheticRun, outcome, synthetic_run};
-use crate::result::Outcome;
+use crate::history::Line;
+use crate::record::{ClientOutage, SidecarState};
+use crate::result::{Outcome, Verdict};
 use crate::system::Claim;
-use crate::workload::Model;
+use crate::workload::{Model, Return};
 
 #[test]
 fn a_blocked_read_does_not_hide_an_outage() {
@@ -49,9 +51,7 @@ fn only_a_wait_for_a_healthy_server_proves_an_outage() {
         let script = format!(
             "cy 10..11 add 1\nbob {witness_ms}..1500 add 2\nann 310..1500 add 3\nfinal 9000\ncy 9010..9020 read [1,2,3]"
         );
-        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
-        kill(&mut run);
-        pin(&mut run, "{s1.ip}");
+        let run = pinned_run(&script, "{s1.ip}");
         assert_eq!(
             outcome(&run.check(), "unavailable"),
             Some(expected),
@@ -66,9 +66,7 @@ fn a_fault_on_its_server_does_not_split_a_blocked_read() {
         let script = format!(
             "cy 10..11 add 1\ncy 2000..2001 add 2\nann 50..{end_ms} read [1]\nfinal 9000\ncy 9010..9020 read [1,2]"
         );
-        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
-        kill(&mut run);
-        pin(&mut run, "{s1.ip}");
+        let run = pinned_run(&script, "{s1.ip}");
         assert_eq!(
             outcome(&run.check(), "unavailable"),
             Some(expected),
@@ -84,9 +82,7 @@ fn a_wait_is_judged_across_a_timeout_and_across_another_clients_ack() {
         "cy 305..601 add 2\nann 310..1600 add 3",
     ] {
         let script = format!("cy 10..11 add 1\n{waits}\nfinal 9000\ncy 9010..9020 read [1,2,3]");
-        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
-        kill(&mut run);
-        pin(&mut run, "{s1.ip}");
+        let run = pinned_run(&script, "{s1.ip}");
         assert_eq!(
             outcome(&run.check(), "unavailable"),
             Some(Outcome::Inconclusive),
@@ -101,9 +97,7 @@ fn writes_that_pile_up_at_one_server_prove_no_outage() {
     let script = format!(
         "{stuck}ann 320..321 add 1\nann 345..346 add 2\nann 350.. add 3\nfinal 9000\ncy 9010..9020 read [1,2]"
     );
-    let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
-    kill(&mut run);
-    pin(&mut run, "{s1.ip} {s2.ip} {s3.ip}");
+    let mut run = pinned_run(&script, "{s1.ip} {s2.ip} {s3.ip}");
     run.plan.expect.unavailable_max = Some(Duration::from_millis(100));
     assert_eq!(
         outcome(&run.check(), "unavailable"),
@@ -153,13 +147,137 @@ fn an_overtaken_write_does_not_decide_a_recovery() {
     }
 }
 
-/// Gives the clients only these addresses, and limits outages to 900 ms.
-fn pin(run: &mut SyntheticRun, addresses: &str) {
-    let text = "version: 1\nsystem: {servers: {start: kv, count: 3, ready: {tcp: 1}}, clients: {run: 'client ADDRESSES'}}\n\
-        traffic: [{at: 0s, for: 1s, load: {clients: 1}}]";
-    run.plan.system =
-        crate::plan::parse("test.yaml".as_ref(), &text.replace("ADDRESSES", addresses))
-            .expect("a plan")
-            .system;
+#[test]
+fn a_hang_after_the_first_recovery_does_not_pass() {
+    for (last, expected) in [
+        ("ann 700.. read [1]", Verdict::Inconclusive),
+        ("ann 700.. add 3", Verdict::Inconclusive),
+        ("ann 700.. read [1]\nbob 8800..8801 add 4", Verdict::Pass),
+        ("ann 8800.. add 3", Verdict::Pass),
+    ] {
+        let all = if last.contains("add 4") {
+            "1,2,4,5"
+        } else {
+            "1,2,5"
+        };
+        let reads = format!("cy 9010..9020 read [{all}]\n").repeat(3);
+        let script = format!(
+            "ann 10..11 add 1\nann 400..401 add 5\nann 600..601 add 2\n{last}\nfinal 9000\n{reads}"
+        );
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        kill(&mut run);
+        run.plan.expect.recovered_within = Some(Duration::from_secs(1));
+        let result = run.check();
+        assert_eq!(result.verdict, expected, "{last}: {:?}", result.reasons);
+    }
+}
+
+#[test]
+fn a_blocked_read_and_a_clients_exit_add_up() {
+    for (to_ms, expected) in [(900, Outcome::Holds), (1_400, Outcome::Inconclusive)] {
+        let script = "ann 10..11 add 1\nann 100..700? read [1]\nann 3000..3001 add 2\nfinal 9000\ncy 9010..9020 read [1,2]";
+        let mut run = synthetic_run(Model::Set, Claim::Durable, script);
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
+        run.circumstances.client_outages.push(ClientOutage {
+            client: "ann".to_owned(),
+            from_us: 705_000,
+            to_us: to_ms * 1_000,
+        });
+        assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
+    }
+}
+
+#[test]
+fn a_sidecars_exit_and_an_overtaken_write_each_explain_an_outage() {
+    let script = "ann 50..6000? add 1\nbob 100..2000 add 2\nfinal 9000\ncy 9010..9020 read [2]";
+    for (up_us, expected) in [
+        (1_900_000, Outcome::Inconclusive),
+        (200_000, Outcome::Violated),
+    ] {
+        let mut run = synthetic_run(Model::Set, Claim::Durable, script);
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
+        let states = [(90_000, false), (up_us, true)].map(|(at_us, is_up)| SidecarState {
+            at_us,
+            sidecar: "zk".to_owned(),
+            is_up,
+        });
+        run.circumstances.sidecar_states.extend(states);
+        assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
+    }
+}
+
+#[test]
+fn a_cas_that_ends_in_an_error_is_not_served() {
+    let failures = String::from_iter(
+        (100..2_000)
+            .step_by(300)
+            .map(|at| format!("ann {at}..{}! cas x [7,8]\n", at + 1)),
+    );
+    let script = format!(
+        "ann 10..11 write x 1\n{failures}ann 2000..2001 write x 2\nfinal 9000\ncy 9010..9020 read x 2"
+    );
+    for (error, expected) in [
+        ("no leader", Outcome::Inconclusive),
+        ("mismatch", Outcome::Holds),
+    ] {
+        let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
+        for line in &mut run.lines {
+            if let Line::Return(Return {
+                error: Some(text), ..
+            }) = line
+            {
+                *text = error.to_owned();
+            }
+        }
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
+        assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
+    }
+}
+
+#[test]
+fn roles_and_shards_exempt_a_pinned_client_only_while_its_server_is_faulty() {
+    for servers in [
+        "servers: {start: kv, count: 3, ready: {tcp: 1}, tolerates: 1}",
+        "servers: {start: kv, count: 3, ready: {tcp: 1}, shard_size: 3}",
+        "servers: {start: kv, count: 3, ready: {tcp: 1}}, leader: {run: 'leader {key}'}",
+    ] {
+        for (wait, all, expected) in [
+            ("2000..3500 read [1,2]", "1,2", Outcome::Inconclusive),
+            ("2000..3500 add 3", "1,2,3", Outcome::Violated),
+            ("310..1500 add 3", "1,2,3", Outcome::Inconclusive),
+        ] {
+            let script = format!(
+                "cy 10..11 add 1\ncy 20..21 add 2\nann {wait}\nfinal 9000\ncy 9010..9020 read [{all}]"
+            );
+            let run = pinned_run_on(servers, &script, "{s1.ip}");
+            assert_eq!(
+                outcome(&run.check(), "unavailable"),
+                Some(expected),
+                "{servers}: {wait}"
+            );
+        }
+    }
+}
+
+/// Gives the clients only these addresses, kills s1, and limits outages to 900 ms.
+fn pinned_run(script: &str, addresses: &str) -> SyntheticRun {
+    pinned_run_on(
+        "servers: {start: kv, count: 3, ready: {tcp: 1}}",
+        script,
+        addresses,
+    )
+}
+
+fn pinned_run_on(servers: &str, script: &str, addresses: &str) -> SyntheticRun {
+    let mut run = synthetic_run(Model::Set, Claim::Durable, script);
+    kill(&mut run);
+    let traffic = "traffic: [{at: 0s, for: 1s, load: {clients: 1}}]";
+    let text = format!(
+        "version: 1\nsystem: {{{servers}, clients: {{run: 'client {addresses}'}}}}\n{traffic}"
+    );
+    run.plan.system = crate::plan::parse("test.yaml".as_ref(), &text)
+        .expect("a plan")
+        .system;
     run.plan.expect.unavailable_max = Some(Duration::from_millis(900));
+    run
 }
