@@ -2,16 +2,17 @@
 
 use paxosctl_judge::workloads::Operation;
 
+use super::Context;
+use super::cas_errors::is_cas_error;
 use super::client_routes::ClientRoutes;
 use super::context::{RETRY_WINDOW_US, is_failed_cas};
-use super::{Context, error_rate};
 use crate::check::{Gap, OpenRequest, unavailable};
 use crate::workload::OpKind;
 
 /// A read that fails sooner does not keep its client from writing.
 const MIN_FAILURE_US: u64 = 100_000;
 /// A wait is significant from one part in this many of the limit.
-const SLOW_ONE_IN: u64 = 4;
+pub(super) const SLOW_ONE_IN: u64 = 4;
 
 /// The same run, if the blocked reads were writes and the `unsent` requests were outstanding. `None` if no read was blocked.
 pub(super) fn worst_case<'a>(
@@ -89,6 +90,10 @@ fn without_cuts(
     let mut parts = Vec::new();
     for (read, request) in reads.iter().zip(requests) {
         let (cuts, own) = routes.cuts(read);
+        if cuts.is_redirected {
+            parts.push(*request);
+            continue;
+        }
         let mut spans = own.unwrap_or(&cuts.from_all).clone();
         spans.retain(|(from_us, to_us)| to_us - from_us >= limit_us / unavailable::BRIEF_ONE_IN);
         let wait = Gap {
@@ -130,9 +135,4 @@ pub(super) fn is_slow(operation: &Operation, limit_us: u64) -> bool {
 
 pub(super) fn is_served(context: &Context, read: &Operation) -> bool {
     read.is_ok() || (is_failed_cas(read) && !is_cas_error(context, read))
-}
-
-/// Only the text of the error distinguishes this from a mismatch, so it is no proof of an outage.
-fn is_cas_error(context: &Context, operation: &Operation) -> bool {
-    is_failed_cas(operation) && error_rate::is_error(context, operation)
 }

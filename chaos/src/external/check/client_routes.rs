@@ -19,6 +19,8 @@ pub(super) struct Cuts {
     pub by_server: BTreeMap<String, Spans>,
     pub from_all: Spans,
     pub from_any: Spans,
+    /// Other servers may answer the client. It is then unknown which server a request went to first, and whether the client needs its own.
+    pub is_redirected: bool,
 }
 
 /// Computes each client's cuts when they are first needed.
@@ -45,6 +47,7 @@ impl<'a> ClientRoutes<'a> {
             cuts,
             history
                 .server(operation)
+                .filter(|_| !cuts.is_redirected)
                 .and_then(|it| cuts.by_server.get(it)),
         )
     }
@@ -58,12 +61,10 @@ fn client_cuts(context: &Context, index: u32) -> Option<Cuts> {
         .operations
         .iter()
         .filter(|it| history.client_index(it) == index);
-    let has_failed_over = own
-        .filter_map(|it| history.server(it))
-        .any(|it| !servers.contains(it));
-    if has_failed_over {
-        return None;
-    }
+    let is_redirected = context.is_sharded()
+        || own
+            .filter_map(|it| history.server(it))
+            .any(|it| !servers.contains(it));
     let via = |uses: &dyn Fn(&str) -> bool| -> Spans {
         let spans = context.connectivity.unavailable_spans_via(client, uses);
         spans
@@ -74,6 +75,7 @@ fn client_cuts(context: &Context, index: u32) -> Option<Cuts> {
     };
     let mut cuts = Cuts {
         from_all: via(&|it| servers.contains(it)),
+        is_redirected,
         ..Cuts::default()
     };
     for server in servers {

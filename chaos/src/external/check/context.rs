@@ -1,7 +1,8 @@
 //! State shared by the checks of an external system, computed once per run.
 
+use std::collections::HashSet;
 use std::ops::Deref;
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 
 use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::{self, Checked, History, NEVER, Operation};
@@ -15,6 +16,7 @@ use crate::plan::Plan;
 use crate::result::{CheckResult, InconclusiveCause, OpDamage, OperationRow, Violation};
 use crate::system::{Claim, Description};
 use crate::workload::Model;
+use crate::workload::interner::ValueId;
 use crate::workload::{OpKind, Outcome};
 
 /// If an unacknowledged operation is followed by another within this time, the interval between them counts as waiting:
@@ -32,6 +34,8 @@ pub struct Context<'a> {
     pub(crate) exported_faults_us: Option<Vec<(u64, u64)>>,
     /// The damage of each operation, once a check has found any.
     pub(super) marks: Mutex<Option<Vec<OpDamage>>>,
+    /// The error texts of a `cas` that are no mismatch, once a check has needed them.
+    pub(super) cas_errors: OnceLock<HashSet<ValueId>>,
 }
 
 impl<'a> Context<'a> {
@@ -116,6 +120,7 @@ impl<'a> Context<'a> {
             claim,
             exported_faults_us: None,
             marks: Mutex::default(),
+            cas_errors: OnceLock::new(),
         }
     }
 

@@ -36,7 +36,7 @@ const ABORTS: [&str; 9] = [
 ];
 
 /// Lower-case fragments of errors that mean that no server evaluated the operation, whatever it was.
-const UNSERVED: [&str; 31] = [
+const UNSERVED: [&str; 35] = [
     "connect",
     "econn",
     "broken pipe",
@@ -45,6 +45,10 @@ const UNSERVED: [&str; 31] = [
     "unavailable",
     "no leader",
     "not leader",
+    "not the leader",
+    "notleader",
+    "not_leader",
+    "no quorum",
     "no such operation",
     "not supported",
     "internal error",

@@ -2,6 +2,8 @@
 
 use paxosctl_text::{sanitize, time, timestamp};
 
+use super::context::RETRY_WINDOW_US;
+use super::key_outages::KeyAvailability;
 use super::{Context, blocked_reads, write_stall};
 use crate::check::{OpenRequest, recovery, unavailable};
 use crate::history::micros;
@@ -14,7 +16,6 @@ type Recheck = fn(&Context, &Context) -> Option<String>;
 /// this proves no violation.
 pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
     let expect = &context.plan.expect;
-    let unsent = unsent_requests(context);
     for (name, limit, recheck) in [
         (
             "unavailable",
@@ -29,11 +30,12 @@ pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
         let Some((check, limit)) = check.zip(limit) else {
             continue;
         };
+        let unsent = unsent_requests(context, micros(limit));
         let reason = describe_exits(context)
             .filter(|_| recheck(context, &context.with_unsent(&unsent)).is_some())
             .or_else(|| {
                 let worst_case = blocked_reads::worst_case(context, &unsent, micros(limit))?;
-                let detail = recheck(context, &worst_case)?;
+                let detail = recheck(context, &worst_case).or_else(|| recheck_keys(&worst_case, name))?;
                 Some(format!("unanswered reads or failed cas operations may hide an outage of writes: {detail}"))
             });
         if let Some(reason) = reason {
@@ -55,6 +57,16 @@ fn recheck_recovered(context: &Context, worst_case: &Context) -> Option<String> 
     })
 }
 
+fn recheck_keys(worst_case: &Context, name: &str) -> Option<String> {
+    let checks =
+        super::availability_checks(worst_case, &KeyAvailability::with_cas_errors(worst_case));
+    checks
+        .into_iter()
+        .flatten()
+        .find(|it| it.property == name)
+        .and_then(failure)
+}
+
 fn passes(check: &CheckResult) -> bool {
     super::would_pass(std::slice::from_ref(check))
 }
@@ -67,16 +79,32 @@ fn failure(check: CheckResult) -> Option<String> {
     (!passes(&check)).then(|| detail.clone())
 }
 
-/// One request for each period in which a load had no client process.
-fn unsent_requests(context: &Context) -> Vec<OpenRequest> {
-    let clients = &context.history.asked.clients;
-    let outages = context.circumstances.client_outages.iter();
-    let requests = outages.filter_map(|outage| {
+/// One request for each period in which a load had no client process. It stays open until the next exit or request, if that follows soon.
+fn unsent_requests(context: &Context, limit_us: u64) -> Vec<OpenRequest> {
+    let (history, outages) = (
+        &context.history.asked,
+        &context.circumstances.client_outages,
+    );
+    let mut exits_us = Vec::from_iter(outages.iter().map(|it| it.from_us));
+    exits_us.sort_unstable();
+    let requests = outages.iter().filter_map(|outage| {
+        let next_exit_us = exits_us
+            .get(exits_us.partition_point(|it| *it < outage.to_us))
+            .copied()
+            .filter(|it| it - outage.to_us <= RETRY_WINDOW_US);
+        let later = history
+            .operations
+            .partition_point(|it| it.called_us < outage.to_us);
+        let next_call_us = history
+            .operations
+            .get(later)
+            .map(|it| it.called_us)
+            .filter(|it| it.saturating_sub(outage.to_us) <= limit_us / blocked_reads::SLOW_ONE_IN);
         Some(OpenRequest {
             from_us: outage.from_us,
-            to_us: outage.to_us,
+            to_us: next_exit_us.or(next_call_us).unwrap_or(outage.to_us),
             acked: false,
-            requester: clients.iter().position(|it| *it == outage.client)? as u32,
+            requester: history.clients.iter().position(|it| *it == outage.client)? as u32,
         })
     });
     requests.collect()

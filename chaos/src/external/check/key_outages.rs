@@ -10,6 +10,7 @@ use std::collections::HashMap;
 use paxosctl_judge::workloads::{Operation, steps};
 use paxosctl_text::{count, sanitize, time, timestamp};
 
+use super::cas_errors::is_cas_error;
 use super::context::{Context, RETRY_WINDOW_US};
 use super::error_rate::{self, MAX_CHARS};
 use crate::check::Findings;
@@ -63,13 +64,31 @@ pub(super) struct KeyAvailability<'a> {
 
 impl<'a> KeyAvailability<'a> {
     pub fn new(context: &'a Context<'a>) -> KeyAvailability<'a> {
+        Self::of_writes(context, context.service_ops().map(|it| it.1))
+    }
+
+    /// Also counts the `cas` operations that seem to have ended in an error.
+    pub fn with_cas_errors(context: &'a Context<'a>) -> KeyAvailability<'a> {
+        let mut measured = context.service_ops().map(|it| it.0).peekable();
+        let operations = context.history.asked.operations.iter().enumerate();
+        let writes = operations.filter(|(index, it)| {
+            measured.next_if_eq(index).is_some() || is_cas_error(context, it)
+        });
+        Self::of_writes(context, writes.map(|it| it.1))
+    }
+
+    fn of_writes(
+        context: &'a Context<'a>,
+        writes: impl Iterator<Item = &'a Operation>,
+    ) -> KeyAvailability<'a> {
         let mut keys: Vec<KeyWrites> = Vec::new();
         let mut index_of: HashMap<ValueId, usize> = HashMap::new();
         let is_sharded = context.is_sharded();
-        for (_, operation) in context.service_ops().take_while(|_| is_sharded) {
+        for operation in writes.take_while(|_| is_sharded) {
             let at_call = (context.history).open_request(operation, operation.called_us + 1);
-            let is_failure =
-                error_rate::is_error(context, operation) && context.gaps.required_ack(&at_call);
+            let is_failure = (error_rate::is_error(context, operation)
+                || is_cas_error(context, operation))
+                && context.gaps.required_ack(&at_call);
             for key in written_keys(context, operation) {
                 let index = *index_of.entry(key).or_insert(keys.len());
                 if index == keys.len() {

@@ -4,6 +4,7 @@ mod agreement;
 mod assertions;
 mod blocked_reads;
 mod broadcast_cost;
+mod cas_errors;
 pub(crate) mod claimed;
 mod client_routes;
 mod clock_skew;

@@ -104,10 +104,27 @@ pub(super) fn after_fault(context: &Context) -> Option<String> {
 /// The outage with which the traffic ends, if it is longer than the limit on recoveries.
 pub(super) fn final_outage(context: &Context) -> Option<Gap> {
     let limit_us = micros(context.plan.expect.recovered_within?);
-    let last = context.gaps.longer_than(limit_us).pop()?;
-    let to_us = last.to_us.min(context.history.phase(Phase::Heal)?);
-    let is_final = context.gaps.next_ack_us(last.to_us).is_none();
-    (is_final && to_us.saturating_sub(last.from_us) > limit_us).then_some(Gap { to_us, ..last })
+    let end_us = context.history.phase(Phase::Heal)?;
+    let mut gaps = context.gaps.longer_than(limit_us).into_iter();
+    let last = gaps.rfind(|it| end_us.saturating_sub(it.from_us) > limit_us)?;
+    let gap = Gap {
+        to_us: last.to_us.min(end_us),
+        ..last
+    };
+    let next_ack_us = context.gaps.next_ack_us(last.to_us);
+    // An acknowledgement after the traffic is a recovery only if the final heal had something to end.
+    next_ack_us
+        .is_none_or(|at_us| at_us >= end_us && outlasts_faults(context, gap, limit_us))
+        .then_some(gap)
+}
+
+/// Whether a gap exceeds the limit with no fault active.
+fn outlasts_faults(context: &Context, gap: Gap, limit_us: u64) -> bool {
+    let mut faults_us = context.history.fault_intervals_us();
+    faults_us.sort_unstable();
+    gap.without(&faults_us)
+        .iter()
+        .any(|it| it.length_us() > limit_us)
 }
 
 pub(super) fn describe_final_outage(gap: Gap) -> String {
@@ -121,22 +138,16 @@ pub(super) fn describe_final_outage(gap: Gap) -> String {
 /// Describes a [`final_outage`] that no fault explains. Writes that hang are too few for the rules that count failures.
 pub(super) fn final_hang(context: &Context) -> Option<String> {
     let limit_us = micros(context.plan.expect.recovered_within?);
-    let gap = final_outage(context)?;
-    let mut faults_us = context.history.fault_intervals_us();
-    faults_us.sort_unstable();
-    let is_unexplained = gap
-        .without(&faults_us)
-        .iter()
-        .any(|it| it.length_us() > limit_us);
-    let mut unacked = context
-        .service_ops()
-        .rev()
-        .map(|it| it.1)
-        .take_while(|it| !it.is_ok());
-    let has_failed = unacked.any(|it| {
-        (it.function == OpKind::Cas || is_write(context, it)) && error_rate::is_error(context, it)
-    });
-    (is_unexplained && has_failed).then(|| describe_final_outage(gap))
+    let gap = final_outage(context).filter(|it| outlasts_faults(context, *it, limit_us))?;
+    let requests = context.service_ops().rev().map(|it| it.1);
+    let unacked = requests.take_while(|it| !it.is_ok() || it.returned_us >= gap.to_us);
+    // A lock that stays taken, or an empty queue, still answers the last request.
+    let mut decisive = unacked
+        .enumerate()
+        .filter(|(age, it)| *age == 0 || it.function == OpKind::Cas || is_write(context, it));
+    decisive
+        .any(|(_, it)| it.is_ok() || error_rate::is_error(context, it))
+        .then(|| describe_final_outage(gap))
 }
 
 /// Replaces a `recovered` check that is not violated if writes then failed, with no fault active, for longer than its limit.

@@ -10,6 +10,8 @@ use crate::result::{Outcome, Verdict};
 use crate::system::Claim;
 use crate::workload::{Model, Return};
 
+const SERVERS: &str = "servers: {start: kv, count: 3, ready: {tcp: 1}}";
+
 #[test]
 fn a_blocked_read_does_not_hide_an_outage() {
     for (during, expected) in [
@@ -51,7 +53,7 @@ fn only_a_wait_for_a_healthy_server_proves_an_outage() {
         let script = format!(
             "cy 10..11 add 1\nbob {witness_ms}..1500 add 2\nann 310..1500 add 3\nfinal 9000\ncy 9010..9020 read [1,2,3]"
         );
-        let run = pinned_run(&script, "{s1.ip}");
+        let run = pinned_run(&script, "{s1.ip} {s3.ip}");
         assert_eq!(
             outcome(&run.check(), "unavailable"),
             Some(expected),
@@ -153,6 +155,7 @@ fn a_hang_after_the_first_recovery_does_not_pass() {
         ("ann 700.. read [1]", Verdict::Inconclusive),
         ("ann 700.. add 3", Verdict::Inconclusive),
         ("ann 700.. read [1]\nbob 8800..8801 add 4", Verdict::Pass),
+        ("ann 700..9000 add 4", Verdict::Inconclusive),
         ("ann 8800.. add 3", Verdict::Pass),
     ] {
         let all = if last.contains("add 4") {
@@ -208,29 +211,76 @@ fn a_sidecars_exit_and_an_overtaken_write_each_explain_an_outage() {
 
 #[test]
 fn a_cas_that_ends_in_an_error_is_not_served() {
-    let failures = String::from_iter(
-        (100..2_000)
-            .step_by(300)
-            .map(|at| format!("ann {at}..{}! cas x [7,8]\n", at + 1)),
-    );
-    let script = format!(
-        "ann 10..11 write x 1\n{failures}ann 2000..2001 write x 2\nfinal 9000\ncy 9010..9020 read x 2"
-    );
-    for (error, expected) in [
-        ("no leader", Outcome::Inconclusive),
-        ("mismatch", Outcome::Holds),
-    ] {
-        let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
-        for line in &mut run.lines {
-            if let Line::Return(Return {
-                error: Some(text), ..
-            }) = line
-            {
-                *text = error.to_owned();
+    // In a sharded system, the writes to another key hide nothing.
+    for (leader, other) in [("leader", "read x 1"), ("leader {key}", "write y 1")] {
+        let failures = String::from_iter((100..2_000).step_by(300).map(|at| {
+            format!(
+                "ann {at}..{0}! cas x [7,8]\nbob {at}..{0} {other}\n",
+                at + 1
+            )
+        }));
+        let script = format!(
+            "ann 10..11 write x 1\n{failures}ann 2000..2001 write x 2\nfinal 9000\ncy 9010..9020 read x 2"
+        );
+        for (before, after, expected) in [
+            ("no leader", "no leader", Outcome::Inconclusive),
+            ("found 1", "try later", Outcome::Inconclusive),
+            ("found 1", "found 2", Outcome::Holds),
+        ] {
+            let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
+            kill(&mut run);
+            set_system(
+                &mut run,
+                &format!("{SERVERS}, leader: {{run: '{leader}'}}"),
+                "",
+            );
+            for line in &mut run.lines {
+                if let Line::Return(Return {
+                    error: Some(text),
+                    at_us,
+                    ..
+                }) = line
+                {
+                    *text = if *at_us < 300_000 { before } else { after }.to_owned();
+                }
             }
+            assert_eq!(
+                outcome(&run.check(), "unavailable"),
+                Some(expected),
+                "{leader}: {after}"
+            );
         }
-        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
+    }
+}
+
+#[test]
+fn repeated_exits_of_a_client_add_up() {
+    for (exits, expected) in [(5, Outcome::Holds), (15, Outcome::Inconclusive)] {
+        let script = "ann 10..11 add 1\nann 3000..3001 add 2\nfinal 9000\ncy 9010..9020 read [1,2]";
+        let mut run = pinned_run(script, "");
+        let outages = (1..=exits).map(|it| ClientOutage {
+            client: "ann".to_owned(),
+            from_us: it * 110_000,
+            to_us: it * 110_000 + 100_000,
+        });
+        run.circumstances.client_outages.extend(outages);
         assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
+    }
+}
+
+#[test]
+fn a_redirected_client_neither_proves_nor_hides_an_outage() {
+    // s3 answers the second request.
+    for (wait, all) in [("add 2", "1,2"), ("read [1]", "1")] {
+        let script = format!(
+            "cy 10..11 add 1\nann 310..1300 {wait}\nfinal 9000\ncy 9010..9020 read [{all}]"
+        );
+        let result = pinned_run(&script, "{s1.ip}").check();
+        assert_eq!(
+            outcome(&result, "unavailable"),
+            Some(Outcome::Inconclusive),
+            "{wait}"
+        );
     }
 }
 
@@ -249,7 +299,8 @@ fn roles_and_shards_exempt_a_pinned_client_only_while_its_server_is_faulty() {
             let script = format!(
                 "cy 10..11 add 1\ncy 20..21 add 2\nann {wait}\nfinal 9000\ncy 9010..9020 read [{all}]"
             );
-            let run = pinned_run_on(servers, &script, "{s1.ip}");
+            let mut run = pinned_run(&script, "");
+            set_system(&mut run, servers, "{s1.ip}");
             assert_eq!(
                 outcome(&run.check(), "unavailable"),
                 Some(expected),
@@ -259,18 +310,16 @@ fn roles_and_shards_exempt_a_pinned_client_only_while_its_server_is_faulty() {
     }
 }
 
-/// Gives the clients only these addresses, kills s1, and limits outages to 900 ms.
+/// A run of the `set` workload in which s1 is killed.
 fn pinned_run(script: &str, addresses: &str) -> SyntheticRun {
-    pinned_run_on(
-        "servers: {start: kv, count: 3, ready: {tcp: 1}}",
-        script,
-        addresses,
-    )
-}
-
-fn pinned_run_on(servers: &str, script: &str, addresses: &str) -> SyntheticRun {
     let mut run = synthetic_run(Model::Set, Claim::Durable, script);
     kill(&mut run);
+    set_system(&mut run, SERVERS, addresses);
+    run
+}
+
+/// Gives the clients only these addresses, and limits outages to 900 ms.
+fn set_system(run: &mut SyntheticRun, servers: &str, addresses: &str) {
     let traffic = "traffic: [{at: 0s, for: 1s, load: {clients: 1}}]";
     let text = format!(
         "version: 1\nsystem: {{{servers}, clients: {{run: 'client {addresses}'}}}}\n{traffic}"
@@ -279,5 +328,4 @@ fn pinned_run_on(servers: &str, script: &str, addresses: &str) -> SyntheticRun {
         .expect("a plan")
         .system;
     run.plan.expect.unavailable_max = Some(Duration::from_millis(900));
-    run
 }
