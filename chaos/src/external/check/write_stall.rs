@@ -6,6 +6,7 @@
 use paxosctl_judge::workloads::{Operation, steps};
 use paxosctl_text::{count, time, timestamp};
 
+use super::blocked_reads::is_slow;
 use super::context::Context;
 use super::{error_rate, rows};
 use crate::check::{Findings, Gap};
@@ -141,13 +142,13 @@ pub(super) fn final_hang(context: &Context) -> Option<String> {
     let gap = final_outage(context).filter(|it| outlasts_faults(context, *it, limit_us))?;
     let requests = context.service_ops().rev().map(|it| it.1);
     let unacked = requests.take_while(|it| !it.is_ok() || it.returned_us >= gap.to_us);
-    // A lock that stays taken, or an empty queue, still answers the last request.
-    let mut decisive = unacked
-        .enumerate()
-        .filter(|(age, it)| *age == 0 || it.function == OpKind::Cas || is_write(context, it));
-    decisive
-        .any(|(_, it)| it.is_ok() || error_rate::is_error(context, it))
-        .then(|| describe_final_outage(gap))
+    let has_hung = unacked.enumerate().any(|(age, it)| {
+        // A lock that stays taken, or an empty queue, still refuses the last request promptly.
+        let is_decisive = age == 0 || it.function == OpKind::Cas || is_write(context, it);
+        let is_overdue = it.returned_us >= gap.to_us && is_slow(it, limit_us);
+        is_overdue || (is_decisive && (it.is_ok() || error_rate::is_error(context, it)))
+    });
+    has_hung.then(|| describe_final_outage(gap))
 }
 
 /// Replaces a `recovered` check that is not violated if writes then failed, with no fault active, for longer than its limit.

@@ -156,6 +156,7 @@ fn a_hang_after_the_first_recovery_does_not_pass() {
         ("ann 700.. add 3", Verdict::Inconclusive),
         ("ann 700.. read [1]\nbob 8800..8801 add 4", Verdict::Pass),
         ("ann 700..9000 add 4", Verdict::Inconclusive),
+        ("ann 700..9000! add 3", Verdict::Inconclusive),
         ("ann 8800.. add 3", Verdict::Pass),
     ] {
         let all = if last.contains("add 4") {
@@ -170,6 +171,7 @@ fn a_hang_after_the_first_recovery_does_not_pass() {
         let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
         kill(&mut run);
         run.plan.expect.recovered_within = Some(Duration::from_secs(1));
+        set_errors(&mut run, |_| "aborted".to_owned());
         let result = run.check();
         assert_eq!(result.verdict, expected, "{last}: {:?}", result.reasons);
     }
@@ -225,7 +227,12 @@ fn a_cas_that_ends_in_an_error_is_not_served() {
         for (before, after, expected) in [
             ("no leader", "no leader", Outcome::Inconclusive),
             ("found 1", "try later", Outcome::Inconclusive),
-            ("found 1", "found 2", Outcome::Holds),
+            (
+                "status 412, found #",
+                "status 503, found #",
+                Outcome::Inconclusive,
+            ),
+            ("found #", "found #", Outcome::Holds),
         ] {
             let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
             kill(&mut run);
@@ -234,16 +241,9 @@ fn a_cas_that_ends_in_an_error_is_not_served() {
                 &format!("{SERVERS}, leader: {{run: '{leader}'}}"),
                 "",
             );
-            for line in &mut run.lines {
-                if let Line::Return(Return {
-                    error: Some(text),
-                    at_us,
-                    ..
-                }) = line
-                {
-                    *text = if *at_us < 300_000 { before } else { after }.to_owned();
-                }
-            }
+            set_errors(&mut run, |at_us| {
+                if at_us < 300_000 { before } else { after }.replace('#', &at_us.to_string())
+            });
             assert_eq!(
                 outcome(&run.check(), "unavailable"),
                 Some(expected),
@@ -328,4 +328,18 @@ fn set_system(run: &mut SyntheticRun, servers: &str, addresses: &str) {
         .expect("a plan")
         .system;
     run.plan.expect.unavailable_max = Some(Duration::from_millis(900));
+}
+
+/// Sets the text of each error by its time.
+fn set_errors(run: &mut SyntheticRun, text_at: impl Fn(u64) -> String) {
+    for line in &mut run.lines {
+        if let Line::Return(Return {
+            error: Some(text),
+            at_us,
+            ..
+        }) = line
+        {
+            *text = text_at(*at_us);
+        }
+    }
 }
