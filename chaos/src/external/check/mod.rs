@@ -156,7 +156,7 @@ fn reject_vacuous_pass(context: &Context, keys: &KeyAvailability, checks: &mut [
         .or_else(|| reads_observed::unread_registers(context).map(without_cause))
         .or_else(|| keys.never_written().map(without_cause))
         .or_else(|| write_stall::after_fault(context).map(without_cause))
-        .or_else(|| write_stall::final_hang(context).map(without_cause));
+        .or_else(|| write_stall::unexplained_final_outage(context).map(without_cause));
     if let Some((traffic, (reason, cause))) = traffic.zip(shortfall) {
         traffic.downgrade(Outcome::Inconclusive, reason);
         traffic.cause = cause;

@@ -136,19 +136,23 @@ pub(super) fn describe_final_outage(gap: Gap) -> String {
     )
 }
 
-/// Describes a [`final_outage`] that no fault explains. Writes that hang are too few for the rules that count failures.
-pub(super) fn final_hang(context: &Context) -> Option<String> {
+/// Describes a [`final_outage`] that no fault explains. The rules that count errors miss requests that hang or abort.
+pub(super) fn unexplained_final_outage(context: &Context) -> Option<String> {
     let limit_us = micros(context.plan.expect.recovered_within?);
     let gap = final_outage(context).filter(|it| outlasts_faults(context, *it, limit_us))?;
-    let requests = context.service_ops().rev().map(|it| it.1);
-    let unacked = requests.take_while(|it| !it.is_ok() || it.returned_us >= gap.to_us);
-    let has_hung = unacked.enumerate().any(|(age, it)| {
-        // A lock that stays taken, or an empty queue, still refuses the last request promptly.
-        let is_decisive = age == 0 || it.function == OpKind::Cas || is_write(context, it);
-        let is_overdue = it.returned_us >= gap.to_us && is_slow(it, limit_us);
-        is_overdue || (is_decisive && (it.is_ok() || error_rate::is_error(context, it)))
+    let mut requests = context
+        .service_ops()
+        .map(|it| it.1)
+        .filter(|it| it.returned_us > gap.from_us);
+    // A lock may stay taken, and a queue empty.
+    let is_ordinary = requests.all(|it| {
+        matches!(
+            it.function,
+            OpKind::Acquire | OpKind::Release | OpKind::Dequeue
+        ) && !is_slow(it, limit_us)
+            && !error_rate::is_error(context, it)
     });
-    has_hung.then(|| describe_final_outage(gap))
+    (!is_ordinary).then(|| describe_final_outage(gap))
 }
 
 /// Replaces a `recovered` check that is not violated if writes then failed, with no fault active, for longer than its limit.

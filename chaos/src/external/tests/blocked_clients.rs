@@ -157,6 +157,10 @@ fn a_hang_after_the_first_recovery_does_not_pass() {
         ("ann 700.. read [1]\nbob 8800..8801 add 4", Verdict::Pass),
         ("ann 700..9000 add 4", Verdict::Inconclusive),
         ("ann 700..9000! add 3", Verdict::Inconclusive),
+        (
+            "ann 7000..7001! add 3\nann 7900..7901! add 6\nann 8800..8801! add 7",
+            Verdict::Inconclusive,
+        ),
         ("ann 8800.. add 3", Verdict::Pass),
     ] {
         let all = if last.contains("add 4") {
