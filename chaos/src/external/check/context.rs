@@ -38,6 +38,22 @@ pub struct Context<'a> {
     pub(super) cas_errors: OnceLock<HashSet<ValueId>>,
 }
 
+/// How a recheck departs from the recorded run when it measures outages.
+#[derive(Default)]
+struct Assumptions<'a> {
+    /// The spans that required no response.
+    exempt: &'a [(u64, u64)],
+    unsent: &'a [OpenRequest],
+    overtakers: Overtakers,
+    only: Option<&'a dyn Fn(&Operation) -> bool>,
+}
+
+impl Assumptions<'_> {
+    fn counts(&self, operation: &Operation) -> bool {
+        self.only.is_none_or(|selects| selects(operation))
+    }
+}
+
 impl<'a> Context<'a> {
     /// Computes the derived data.
     pub fn new(history: &'a OpHistory, plan: &'a Plan) -> Context<'a> {
@@ -50,38 +66,32 @@ impl<'a> Context<'a> {
         plan: &'a Plan,
         outages: &[(u64, u64)],
     ) -> Context<'a> {
-        Context::build(history, plan, outages, &[], &Overtakers::default())
+        Context::build(
+            history,
+            plan,
+            &Assumptions {
+                exempt: outages,
+                ..Default::default()
+            },
+        )
     }
 
-    fn build(
-        history: &'a OpHistory,
-        plan: &'a Plan,
-        outages: &[(u64, u64)],
-        unsent: &[OpenRequest],
-        overtakers: &Overtakers,
-    ) -> Context<'a> {
+    fn build(history: &'a OpHistory, plan: &'a Plan, assumptions: &Assumptions) -> Context<'a> {
         let mut reach = history.reach(plan.layout());
-        reach.add_sidecar_outages(outages);
+        reach.add_sidecar_outages(assumptions.exempt);
         let end = history.end(&reach);
-        let with_window = |window_us| {
-            gaps(
-                history,
-                &reach,
-                end.last_reads_us,
-                unsent,
-                overtakers,
-                window_us,
-            )
-        };
+        let with_window =
+            |window_us| gaps(history, &reach, end.last_reads_us, assumptions, window_us);
         let mut gaps = with_window(RETRY_WINDOW_US);
         gaps.attempts = plan.expect.recovered_within.map(|_| {
             let all = service_ops(&history.asked, end.last_reads_us).map(|it| it.1);
             let mut acked = Vec::from_iter(
-                all.filter(|it| it.is_ok())
+                all.filter(|it| it.is_ok() && assumptions.counts(it))
                     .map(|it| (it.returned_us, it.called_us)),
             );
             acked.extend(
-                unsent
+                assumptions
+                    .unsent
                     .iter()
                     .filter(|it| it.acked)
                     .map(|it| (it.to_us, it.from_us)),
@@ -126,13 +136,40 @@ impl<'a> Context<'a> {
 
     /// The same run, if these further requests had been outstanding.
     pub(super) fn with_unsent(&self, unsent: &[OpenRequest]) -> Context<'a> {
-        Context::build(self.history, self.plan, &[], unsent, &Overtakers::default())
+        Context::build(
+            self.history,
+            self.plan,
+            &Assumptions {
+                unsent,
+                ..Default::default()
+            },
+        )
+    }
+
+    /// The same run, if only the selected requests began or ended an outage.
+    pub(super) fn with_only(&self, selects: &dyn Fn(&Operation) -> bool) -> Context<'a> {
+        Context::build(
+            self.history,
+            self.plan,
+            &Assumptions {
+                only: Some(selects),
+                ..Default::default()
+            },
+        )
     }
 
     /// The same run, if writes stopped waiting once they were overtaken, and these spans required no response.
     pub(super) fn without_overtaken(&self, exempt: &[(u64, u64)]) -> Context<'a> {
         let overtakers = Overtakers::new(self.service_ops().map(|it| it.1));
-        Context::build(self.history, self.plan, exempt, &[], &overtakers)
+        Context::build(
+            self.history,
+            self.plan,
+            &Assumptions {
+                exempt,
+                overtakers,
+                ..Default::default()
+            },
+        )
     }
 
     /// The skipped check, if the plan expects only other violations. A check that is newer than its workload must not change
@@ -350,13 +387,16 @@ fn gaps(
     history: &OpHistory,
     connectivity: &Connectivity,
     last_reads_us: u64,
-    unsent: &[OpenRequest],
-    overtakers: &Overtakers,
+    assumptions: &Assumptions,
     retry_window_us: u64,
 ) -> AckGaps {
-    let wanted = || service_ops(&history.asked, last_reads_us).map(|(_, operation)| operation);
+    let wanted = || {
+        service_ops(&history.asked, last_reads_us)
+            .map(|it| it.1)
+            .filter(|it| assumptions.counts(it))
+    };
     let mut called_us: Vec<u64> = wanted().map(|operation| operation.called_us).collect();
-    called_us.extend(unsent.iter().map(|it| it.from_us));
+    called_us.extend(assumptions.unsent.iter().map(|it| it.from_us));
     called_us.sort_unstable();
     let end_us = history.end_us.min(last_reads_us);
     let until_us = |operation: &Operation| {
@@ -375,14 +415,14 @@ fn gaps(
     };
     let requests = wanted()
         .map(|operation| history.open_request(operation, until_us(operation)))
-        .flat_map(|it| overtakers.shorten(it))
+        .flat_map(|it| assumptions.overtakers.shorten(it))
         .flatten();
     let clients = history.asked.clients.iter();
     let exemptions = clients
         .map(|client| connectivity.unavailable_spans(client))
         .collect();
     AckGaps::new(
-        requests.chain(unsent.iter().copied()),
+        requests.chain(assumptions.unsent.iter().copied()),
         connectivity.maybe_no_majority(),
         exemptions,
     )

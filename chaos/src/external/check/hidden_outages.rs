@@ -1,13 +1,16 @@
-//! Keeps a limit on outages from holding only because no write was sent: the clients had exited, or were waiting for reads.
+//! Keeps a limit on outages from holding only because no write was sent: the clients had exited, or were waiting for reads. Nor may it hold
+//! only because requests that store nothing were acknowledged.
 
+use paxosctl_judge::workloads::Operation;
 use paxosctl_text::{sanitize, time, timestamp};
 
 use super::context::RETRY_WINDOW_US;
 use super::key_outages::KeyAvailability;
-use super::{Context, blocked_reads, write_stall};
+use super::{Context, blocked_reads, final_outage, write_stall};
 use crate::check::{OpenRequest, recovery, unavailable};
 use crate::history::micros;
 use crate::result::{CheckResult, Outcome};
+use crate::workload::OpKind;
 
 /// Says why a check would not hold in the worst case, which is the second context.
 type Recheck = fn(&Context, &Context) -> Option<String>;
@@ -37,7 +40,7 @@ pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
                 let worst_case = blocked_reads::worst_case(context, &unsent, micros(limit))?;
                 let detail = recheck(context, &worst_case).or_else(|| recheck_keys(&worst_case, name))?;
                 Some(format!("unanswered reads or failed cas operations may hide an outage of writes: {detail}"))
-            });
+            }).or_else(|| recheck_stores(context, name));
         if let Some(reason) = reason {
             check.downgrade(Outcome::Inconclusive, reason);
         }
@@ -50,10 +53,10 @@ fn recheck_unavailable(_: &Context, worst_case: &Context) -> Option<String> {
 
 fn recheck_recovered(context: &Context, worst_case: &Context) -> Option<String> {
     recovery::check(worst_case).and_then(failure).or_else(|| {
-        let gap = write_stall::final_outage(worst_case)?;
-        write_stall::final_outage(context)
+        let gap = final_outage::find(worst_case)?;
+        final_outage::find(context)
             .is_none()
-            .then(|| write_stall::describe_final_outage(gap))
+            .then(|| final_outage::describe(gap))
     })
 }
 
@@ -65,6 +68,27 @@ fn recheck_keys(worst_case: &Context, name: &str) -> Option<String> {
         .flatten()
         .find(|it| it.property == name)
         .and_then(failure)
+}
+
+/// Checks again without read-only transactions and dequeues, which a server may answer although it cannot store anything.
+fn recheck_stores(context: &Context, name: &str) -> Option<String> {
+    let stores = |it: &Operation| {
+        !matches!(it.function, OpKind::Txn | OpKind::Dequeue) || write_stall::is_write(context, it)
+    };
+    context.service_ops().find(|(_, it)| !stores(it))?;
+    let view = context.with_only(&stores);
+    let checks = super::availability_checks(&view, &KeyAvailability::new(&view));
+    // The other requests may be too sparse for a result, as when a load only drains a queue.
+    let violated = checks
+        .into_iter()
+        .flatten()
+        .find(|it| it.property == name && it.outcome == Outcome::Violated);
+    let detail = violated
+        .and_then(failure)
+        .or_else(|| final_outage::unexplained(&view).filter(|_| name == "recovered"))?;
+    Some(format!(
+        "read-only transactions or dequeues may hide an outage of writes: without them, {detail}"
+    ))
 }
 
 fn passes(check: &CheckResult) -> bool {

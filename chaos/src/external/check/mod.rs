@@ -17,6 +17,7 @@ mod error_rate;
 mod events;
 mod expected_read;
 mod fault_impact;
+mod final_outage;
 mod hidden_outages;
 mod ignored_keys;
 mod key_outages;
@@ -156,7 +157,7 @@ fn reject_vacuous_pass(context: &Context, keys: &KeyAvailability, checks: &mut [
         .or_else(|| reads_observed::unread_registers(context).map(without_cause))
         .or_else(|| keys.never_written().map(without_cause))
         .or_else(|| write_stall::after_fault(context).map(without_cause))
-        .or_else(|| write_stall::unexplained_final_outage(context).map(without_cause));
+        .or_else(|| final_outage::unexplained(context).map(without_cause));
     if let Some((traffic, (reason, cause))) = traffic.zip(shortfall) {
         traffic.downgrade(Outcome::Inconclusive, reason);
         traffic.cause = cause;

@@ -6,10 +6,9 @@
 use paxosctl_judge::workloads::{Operation, steps};
 use paxosctl_text::{count, time, timestamp};
 
-use super::blocked_reads::is_slow;
 use super::context::Context;
 use super::{error_rate, rows};
-use crate::check::{Findings, Gap};
+use crate::check::Findings;
 use crate::history::{Injection, Phase, micros};
 use crate::result::{CheckResult, Outcome, WriteStall};
 use crate::workload::{Model, OpKind};
@@ -102,59 +101,6 @@ pub(super) fn after_fault(context: &Context) -> Option<String> {
         })
 }
 
-/// The outage with which the traffic ends, if it is longer than the limit on recoveries.
-pub(super) fn final_outage(context: &Context) -> Option<Gap> {
-    let limit_us = micros(context.plan.expect.recovered_within?);
-    let end_us = context.history.phase(Phase::Heal)?;
-    let mut gaps = context.gaps.longer_than(limit_us).into_iter();
-    let last = gaps.rfind(|it| end_us.saturating_sub(it.from_us) > limit_us)?;
-    let gap = Gap {
-        to_us: last.to_us.min(end_us),
-        ..last
-    };
-    let next_ack_us = context.gaps.next_ack_us(last.to_us);
-    // An acknowledgement after the traffic is a recovery only if the final heal had something to end.
-    next_ack_us
-        .is_none_or(|at_us| at_us >= end_us && outlasts_faults(context, gap, limit_us))
-        .then_some(gap)
-}
-
-/// Whether a gap exceeds the limit with no fault active.
-fn outlasts_faults(context: &Context, gap: Gap, limit_us: u64) -> bool {
-    let mut faults_us = context.history.fault_intervals_us();
-    faults_us.sort_unstable();
-    gap.without(&faults_us)
-        .iter()
-        .any(|it| it.length_us() > limit_us)
-}
-
-pub(super) fn describe_final_outage(gap: Gap) -> String {
-    format!(
-        "no write was acknowledged from {} on, in the last {} of the traffic",
-        timestamp(gap.from_us),
-        time(gap.length_us())
-    )
-}
-
-/// Describes a [`final_outage`] that no fault explains. The rules that count errors miss requests that hang or abort.
-pub(super) fn unexplained_final_outage(context: &Context) -> Option<String> {
-    let limit_us = micros(context.plan.expect.recovered_within?);
-    let gap = final_outage(context).filter(|it| outlasts_faults(context, *it, limit_us))?;
-    let mut requests = context
-        .service_ops()
-        .map(|it| it.1)
-        .filter(|it| it.returned_us > gap.from_us);
-    // A lock may stay taken, and a queue empty.
-    let is_ordinary = requests.all(|it| {
-        matches!(
-            it.function,
-            OpKind::Acquire | OpKind::Release | OpKind::Dequeue
-        ) && !is_slow(it, limit_us)
-            && !error_rate::is_error(context, it)
-    });
-    (!is_ordinary).then(|| describe_final_outage(gap))
-}
-
 /// Replaces a `recovered` check that is not violated if writes then failed, with no fault active, for longer than its limit.
 pub(super) fn refine_recovered(context: &Context, check: CheckResult) -> CheckResult {
     let limit_us = context.plan.expect.recovered_within.map(micros);
@@ -232,7 +178,7 @@ fn last_failures<'a>(context: &Context<'a>) -> Vec<&'a Operation> {
 
 /// Whether the operation stores new data. A lock does not count, because it may stay taken after an indeterminate
 /// acquisition. Nor does a `cas`, whose failures are ordinary.
-fn is_write(context: &Context, operation: &Operation) -> bool {
+pub(super) fn is_write(context: &Context, operation: &Operation) -> bool {
     let values = &context.history.asked.values;
     match operation.function {
         OpKind::Cas | OpKind::Dequeue | OpKind::Acquire | OpKind::Release => false,

@@ -258,6 +258,46 @@ fn a_cas_that_ends_in_an_error_is_not_served() {
 }
 
 #[test]
+fn dequeues_hide_no_outage_of_enqueues() {
+    for (end_ms, expected) in [(700, Outcome::Holds), (2_000, Outcome::Inconclusive)] {
+        let outage = String::from_iter((100..end_ms).step_by(100).map(|at| {
+            format!(
+                "ann {at}..{0}! enqueue {at}\nbob {at}..{0} dequeue null\n",
+                at + 1
+            )
+        }));
+        let mut run = synthetic_run(Model::Queue, Claim::Durable, &format!("{outage}final 9000"));
+        set_system(&mut run, SERVERS, "");
+        assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
+    }
+}
+
+#[test]
+fn only_an_empty_queue_may_refuse_until_the_end() {
+    let refusals = String::from_iter(
+        (7_000..9_000)
+            .step_by(100)
+            .map(|at| format!("bob {at}..{}! dequeue\n", at + 1)),
+    );
+    for (at_ms, expected) in [(700, Outcome::Holds), (9_010, Outcome::Inconclusive)] {
+        let script = format!(
+            "ann 10..11 enqueue 1\nann 400..401 enqueue 2\nbob 600..601 dequeue 1\n{refusals}final 9000\nbob {at_ms}..{} dequeue 2\nbob 9020..9021 dequeue null",
+            at_ms + 1
+        );
+        let mut run = synthetic_run(Model::Queue, Claim::Durable, &script);
+        kill(&mut run);
+        run.plan.expect.recovered_within = Some(Duration::from_secs(1));
+        let result = run.check();
+        assert_eq!(
+            outcome(&result, "traffic"),
+            Some(expected),
+            "{:?}",
+            result.reasons
+        );
+    }
+}
+
+#[test]
 fn repeated_exits_of_a_client_add_up() {
     for (exits, expected) in [(5, Outcome::Holds), (15, Outcome::Inconclusive)] {
         let script = "ann 10..11 add 1\nann 3000..3001 add 2\nfinal 9000\ncy 9010..9020 read [1,2]";

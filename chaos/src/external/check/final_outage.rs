@@ -1,0 +1,82 @@
+//! Finds an outage that lasts until the end of the traffic. The system may never have recovered from it.
+
+use std::collections::HashMap;
+
+use paxosctl_text::{time, timestamp};
+
+use super::blocked_reads::is_slow;
+use super::{Context, error_rate};
+use crate::check::Gap;
+use crate::history::{Phase, micros};
+use crate::workload::interner::ValueId;
+use crate::workload::{OpKind, Outcome};
+
+/// The outage with which the traffic ends, if it is longer than the limit on recoveries.
+pub(super) fn find(context: &Context) -> Option<Gap> {
+    let limit_us = micros(context.plan.expect.recovered_within?);
+    let end_us = context.history.phase(Phase::Heal)?;
+    let mut gaps = context.gaps.longer_than(limit_us).into_iter();
+    let last = gaps.rfind(|it| end_us.saturating_sub(it.from_us) > limit_us)?;
+    let gap = Gap {
+        to_us: last.to_us.min(end_us),
+        ..last
+    };
+    let next_ack_us = context.gaps.next_ack_us(last.to_us);
+    // An acknowledgement after the traffic is a recovery only if the final heal had something to end.
+    next_ack_us
+        .is_none_or(|at_us| at_us >= end_us && outlasts_faults(context, gap, limit_us))
+        .then_some(gap)
+}
+
+/// Whether a gap exceeds the limit with no fault active.
+fn outlasts_faults(context: &Context, gap: Gap, limit_us: u64) -> bool {
+    let mut faults_us = context.history.fault_intervals_us();
+    faults_us.sort_unstable();
+    gap.without(&faults_us)
+        .iter()
+        .any(|it| it.length_us() > limit_us)
+}
+
+pub(super) fn describe(gap: Gap) -> String {
+    format!(
+        "no write was acknowledged from {} on, in the last {} of the traffic",
+        timestamp(gap.from_us),
+        time(gap.length_us())
+    )
+}
+
+/// Describes a final outage that no fault explains. The rules that count errors miss requests that hang or abort.
+pub(super) fn unexplained(context: &Context) -> Option<String> {
+    let limit_us = micros(context.plan.expect.recovered_within?);
+    let gap = find(context).filter(|it| outlasts_faults(context, *it, limit_us))?;
+    let mut requests = context
+        .service_ops()
+        .map(|it| it.1)
+        .filter(|it| it.returned_us > gap.from_us);
+    let balances = balances(context);
+    let is_ordinary = requests.all(|it| {
+        let may_be_refused = match it.function {
+            OpKind::Acquire | OpKind::Release => balances[&it.key] > 0,
+            OpKind::Dequeue => balances[&it.key] <= 0,
+            _ => false,
+        };
+        may_be_refused && !is_slow(it, limit_us) && !error_rate::is_error(context, it)
+    });
+    (!is_ordinary).then(|| describe(gap))
+}
+
+/// At the end of the traffic, the most holders that each lock can have, or the fewest elements that each queue can have.
+fn balances(context: &Context) -> HashMap<ValueId, i64> {
+    let mut balances = HashMap::new();
+    for (_, operation) in context.service_ops() {
+        *balances.entry(operation.key).or_default() += match (operation.function, operation.outcome)
+        {
+            (_, Outcome::Fail) => 0,
+            (OpKind::Dequeue, Outcome::Ok) if operation.value.is_null() => 0,
+            (OpKind::Acquire, _) | (OpKind::Enqueue, Outcome::Ok) => 1,
+            (OpKind::Dequeue, _) | (OpKind::Release, Outcome::Ok) => -1,
+            _ => 0,
+        };
+    }
+    balances
+}
