@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use paxosctl_judge::OrderBy;
 use paxosctl_text::{time, timestamp};
 
 use super::blocked_reads::is_slow;
@@ -57,7 +58,7 @@ pub(super) fn unexplained(context: &Context) -> Option<String> {
     let is_ordinary = requests.all(|it| {
         let may_be_refused = match it.function {
             OpKind::Acquire | OpKind::Release => balances[&it.key] > 0,
-            OpKind::Dequeue => balances[&it.key] <= 0,
+            OpKind::Dequeue => balances[&it.key] == 0,
             _ => false,
         };
         may_be_refused && !is_slow(it, limit_us) && !error_rate::is_error(context, it)
@@ -65,18 +66,26 @@ pub(super) fn unexplained(context: &Context) -> Option<String> {
     (!is_ordinary).then(|| describe(gap))
 }
 
-/// At the end of the traffic, the most holders that each lock can have, or the fewest elements that each queue can have.
-fn balances(context: &Context) -> HashMap<ValueId, i64> {
-    let mut balances = HashMap::new();
-    for (_, operation) in context.service_ops() {
-        *balances.entry(operation.key).or_default() += match (operation.function, operation.outcome)
-        {
-            (_, Outcome::Fail) => 0,
-            (OpKind::Dequeue, Outcome::Ok) if operation.value.is_null() => 0,
-            (OpKind::Acquire, _) | (OpKind::Enqueue, Outcome::Ok) => 1,
-            (OpKind::Dequeue, _) | (OpKind::Release, Outcome::Ok) => -1,
-            _ => 0,
-        };
+/// The holders of each lock, or the elements of each queue, at the end of the traffic. An indeterminate operation takes effect when it
+/// returns, if that explains a refusal.
+fn balances(context: &Context) -> HashMap<ValueId, u64> {
+    let mut operations = Vec::from_iter(context.service_ops().map(|it| it.1));
+    operations.order_by(|it| match it.function {
+        OpKind::Release | OpKind::Enqueue => it.called_us,
+        _ => it.returned_us,
+    });
+    let mut balances = HashMap::<_, u64>::new();
+    for operation in operations {
+        let balance = balances.entry(operation.key).or_default();
+        match (operation.function, operation.outcome) {
+            (_, Outcome::Fail) => {}
+            (OpKind::Acquire, _) => *balance = 1,
+            (OpKind::Release, Outcome::Ok) => *balance = 0,
+            (OpKind::Enqueue, Outcome::Ok) => *balance += 1,
+            (OpKind::Dequeue, Outcome::Ok) if operation.value.is_null() => {}
+            (OpKind::Dequeue, _) => *balance = balance.saturating_sub(1),
+            _ => {}
+        }
     }
     balances
 }

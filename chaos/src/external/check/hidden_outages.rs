@@ -7,7 +7,7 @@ use paxosctl_text::{sanitize, time, timestamp};
 use super::context::RETRY_WINDOW_US;
 use super::key_outages::KeyAvailability;
 use super::{Context, blocked_reads, final_outage, write_stall};
-use crate::check::{OpenRequest, recovery, unavailable};
+use crate::check::{Gap, OpenRequest, recovery, unavailable};
 use crate::history::micros;
 use crate::result::{CheckResult, Outcome};
 use crate::workload::OpKind;
@@ -40,7 +40,7 @@ pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
                 let worst_case = blocked_reads::worst_case(context, &unsent, micros(limit))?;
                 let detail = recheck(context, &worst_case).or_else(|| recheck_keys(&worst_case, name))?;
                 Some(format!("unanswered reads or failed cas operations may hide an outage of writes: {detail}"))
-            }).or_else(|| recheck_stores(context, name));
+            }).or_else(|| recheck_stores(context, name, micros(limit)));
         if let Some(reason) = reason {
             check.downgrade(Outcome::Inconclusive, reason);
         }
@@ -71,7 +71,7 @@ fn recheck_keys(worst_case: &Context, name: &str) -> Option<String> {
 }
 
 /// Checks again without read-only transactions and dequeues, which a server may answer although it cannot store anything.
-fn recheck_stores(context: &Context, name: &str) -> Option<String> {
+fn recheck_stores(context: &Context, name: &str, limit_us: u64) -> Option<String> {
     let stores = |it: &Operation| {
         !matches!(it.function, OpKind::Txn | OpKind::Dequeue) || write_stall::is_write(context, it)
     };
@@ -79,11 +79,17 @@ fn recheck_stores(context: &Context, name: &str) -> Option<String> {
     let view = context.with_only(&stores);
     let checks = super::availability_checks(&view, &KeyAvailability::new(&view));
     // The other requests may be too sparse for a result, as when a load only drains a queue.
-    let violated = checks
+    let has_outage = !view.gaps.longer_than(limit_us).is_empty()
+        || view
+            .gaps
+            .interrupted
+            .iter()
+            .any(|it| Gap::total_us(it) > limit_us);
+    let redone = checks
         .into_iter()
         .flatten()
-        .find(|it| it.property == name && it.outcome == Outcome::Violated);
-    let detail = violated
+        .find(|it| it.property == name && (has_outage || it.outcome == Outcome::Violated));
+    let detail = redone
         .and_then(failure)
         .or_else(|| final_outage::unexplained(&view).filter(|_| name == "recovered"))?;
     Some(format!(

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::faults::kill;
+use super::recoveries::lose_quorum;
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::history::Line;
 use crate::record::{ClientOutage, SidecarState};
@@ -259,7 +260,11 @@ fn a_cas_that_ends_in_an_error_is_not_served() {
 
 #[test]
 fn dequeues_hide_no_outage_of_enqueues() {
-    for (end_ms, expected) in [(700, Outcome::Holds), (2_000, Outcome::Inconclusive)] {
+    for (end_ms, expected) in [
+        (700, Outcome::Holds),
+        (1_500, Outcome::Inconclusive),
+        (2_000, Outcome::Inconclusive),
+    ] {
         let outage = String::from_iter((100..end_ms).step_by(100).map(|at| {
             format!(
                 "ann {at}..{0}! enqueue {at}\nbob {at}..{0} dequeue null\n",
@@ -268,6 +273,7 @@ fn dequeues_hide_no_outage_of_enqueues() {
         }));
         let mut run = synthetic_run(Model::Queue, Claim::Durable, &format!("{outage}final 9000"));
         set_system(&mut run, SERVERS, "");
+        lose_quorum(&mut run, &(720..750));
         assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
     }
 }
@@ -281,7 +287,7 @@ fn only_an_empty_queue_may_refuse_until_the_end() {
     );
     for (at_ms, expected) in [(700, Outcome::Holds), (9_010, Outcome::Inconclusive)] {
         let script = format!(
-            "ann 10..11 enqueue 1\nann 400..401 enqueue 2\nbob 600..601 dequeue 1\n{refusals}final 9000\nbob {at_ms}..{} dequeue 2\nbob 9020..9021 dequeue null",
+            "cy 2..3? dequeue\nann 10..11 enqueue 1\nann 400..401 enqueue 2\nbob 600..601 dequeue 1\n{refusals}final 9000\nbob {at_ms}..{} dequeue 2\nbob 9020..9021 dequeue null",
             at_ms + 1
         );
         let mut run = synthetic_run(Model::Queue, Claim::Durable, &script);

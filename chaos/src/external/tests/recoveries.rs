@@ -283,7 +283,7 @@ fn a_later_loss_of_quorum_excuses_only_its_own_time() {
     }
 }
 
-fn lose_quorum(run: &mut SyntheticRun, ms: &Range<u64>) {
+pub(super) fn lose_quorum(run: &mut SyntheticRun, ms: &Range<u64>) {
     run.circumstances
         .thread_holds
         .extend(["s1", "s2", "s3"].map(|server| ThreadHold {
