@@ -1,6 +1,6 @@
 //! Finds an outage that lasts until the end of the traffic. The system may never have recovered from it.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use paxosctl_judge::OrderBy;
 use paxosctl_text::{time, timestamp};
@@ -75,14 +75,17 @@ fn balances(context: &Context) -> HashMap<ValueId, u64> {
         _ => it.returned_us,
     });
     let mut balances = HashMap::<_, u64>::new();
+    let mut undelivered = HashSet::new();
     for operation in operations {
+        let element = (operation.key, operation.value);
         let balance = balances.entry(operation.key).or_default();
         match (operation.function, operation.outcome) {
             (_, Outcome::Fail) => {}
             (OpKind::Acquire, _) => *balance = 1,
             (OpKind::Release, Outcome::Ok) => *balance = 0,
-            (OpKind::Enqueue, Outcome::Ok) => *balance += 1,
-            (OpKind::Dequeue, Outcome::Ok) if operation.value.is_null() => {}
+            (OpKind::Enqueue, Outcome::Ok) => *balance += u64::from(undelivered.insert(element)),
+            // An empty response, a duplicate, or an element that was never acknowledged.
+            (OpKind::Dequeue, Outcome::Ok) if !undelivered.remove(&element) => {}
             (OpKind::Dequeue, _) => *balance = balance.saturating_sub(1),
             _ => {}
         }

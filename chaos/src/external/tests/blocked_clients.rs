@@ -287,7 +287,8 @@ fn only_an_empty_queue_may_refuse_until_the_end() {
     );
     for (at_ms, expected) in [(700, Outcome::Holds), (9_010, Outcome::Inconclusive)] {
         let script = format!(
-            "cy 2..3? dequeue\nann 10..11 enqueue 1\nann 400..401 enqueue 2\nbob 600..601 dequeue 1\n{refusals}final 9000\nbob {at_ms}..{} dequeue 2\nbob 9020..9021 dequeue null",
+            "cy 2..3? dequeue\nann 10..11 enqueue 1\nann 400..401 enqueue 2\nann 410..411? enqueue 3\nbob 590..591 dequeue 3\n\
+             bob 600..601 dequeue 1\n{refusals}final 9000\nbob {at_ms}..{} dequeue 2\nbob 9020..9021 dequeue null",
             at_ms + 1
         );
         let mut run = synthetic_run(Model::Queue, Claim::Durable, &script);
