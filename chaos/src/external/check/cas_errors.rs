@@ -1,19 +1,20 @@
-//! Distinguishes a `cas` that no server evaluated from one that found another value. Clients report both as `fail`, so only the error
-//! text differs. Such a failure can therefore prevent a pass, but proves no outage.
+//! Finds the `cas` operations that probably failed because no server evaluated them. Clients report a mismatch as `fail` too, so such a
+//! failure can prevent a pass, but proves no outage.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
+use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::Operation;
 
-use super::Context;
 use super::context::is_failed_cas;
-use super::error_rate::{self, MAX_CHARS};
+use super::{Context, error_rate};
 use crate::workload::interner::ValueId;
 use crate::workload::{OpKind, Outcome};
 
-/// A number in an error text that takes more values than this is no status code.
-const MAX_CODES: usize = 4;
+/// A healthy register rarely has more consecutive mismatches.
+const MAX_MISMATCHES: usize = 4;
 
+/// Whether a `cas` failed with a known error, or with the text of a failed read or write.
 pub(super) fn is_cas_error(context: &Context, operation: &Operation) -> bool {
     is_failed_cas(operation)
         && context
@@ -22,70 +23,61 @@ pub(super) fn is_cas_error(context: &Context, operation: &Operation) -> bool {
             .contains(&operation.error)
 }
 
-/// The texts that are known errors, that reads or writes fail with too, or that differ from all mismatches before the first fault.
 fn error_texts(context: &Context) -> HashSet<ValueId> {
-    let history = &context.history.asked;
-    let (mut firsts, mut general) = (HashMap::new(), HashSet::new());
-    for failure in history
-        .operations
-        .iter()
-        .filter(|it| it.outcome == Outcome::Fail)
-    {
-        if failure.function == OpKind::Cas {
-            firsts.entry(failure.error).or_insert(failure);
-        } else if !failure.error.is_null() {
-            general.insert(failure.error);
-        }
-    }
-    let (errors, others): (Vec<&Operation>, Vec<_>) = firsts
-        .into_values()
-        .partition(|it| general.contains(&it.error) || error_rate::is_error(context, it));
-    let texts = Vec::from_iter(
-        others
-            .iter()
-            .map(|it| history.values.display_plain(it.error, MAX_CHARS)),
-    );
-    let patterns = patterns(&texts);
-    let others = others.iter().zip(&patterns);
-    let first_fault_us = context
-        .history
-        .fault_intervals_us()
-        .iter()
-        .map(|it| it.0)
-        .min();
-    let early = others
-        .clone()
-        .filter(|(it, _)| Some(it.returned_us) < first_fault_us);
-    let mismatches: HashSet<_> = early.map(|it| it.1).collect();
-    let new = others.filter(|(_, pattern)| !mismatches.is_empty() && !mismatches.contains(pattern));
-    errors
-        .iter()
-        .chain(new.map(|it| it.0))
-        .map(|it| it.error)
-        .collect()
+    let operations = context.history.asked.operations.iter();
+    let mut failures =
+        Vec::from_iter(operations.filter(|it| it.outcome == Outcome::Fail && !it.error.is_null()));
+    let mut seen = HashSet::new();
+    failures.retain(|it| seen.insert((it.error, is_failed_cas(it))));
+    failures.retain(|it| !is_failed_cas(it) || error_rate::is_error(context, it));
+    failures.iter().map(|it| it.error).collect()
 }
 
-/// Splits each text into its wording and its status codes. Numbers that quote keys or values are dropped.
-fn patterns(texts: &[String]) -> Vec<(String, Vec<&str>)> {
-    let wording = |text: &str| text.replace(char::is_numeric, "");
-    let mut seen: HashMap<_, HashSet<&str>> = HashMap::new();
-    for text in texts {
-        for (position, number) in numbers(text).enumerate() {
-            seen.entry((wording(text), position))
-                .or_default()
-                .insert(number);
-        }
-    }
-    let patterns = texts.iter().map(|text| {
-        let codes = numbers(text)
-            .enumerate()
-            .filter(|(position, _)| seen[&(wording(text), *position)].len() <= MAX_CODES);
-        (wording(text), codes.map(|it| it.1).collect())
-    });
-    patterns.collect()
+/// The failed `cas` operations on one key since its last acknowledged write.
+#[derive(Default)]
+struct Series<'a> {
+    failures: Vec<&'a Operation>,
+    /// Whether one of them expected the key's last observed value.
+    should_have_matched: bool,
 }
 
-fn numbers(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|it: char| !it.is_numeric())
-        .filter(|it| !it.is_empty())
+/// The failed `cas` operations that mismatches hardly explain.
+pub(super) fn suspects<'a>(context: &Context<'a>) -> Vec<&'a Operation> {
+    let mut operations = Vec::from_iter(&context.history.asked.operations);
+    operations.order_by(|it| it.returned_us);
+    let (mut values, mut open, mut closed) =
+        (HashMap::new(), BTreeMap::<_, Series>::new(), Vec::new());
+    for operation in operations {
+        let elements = context
+            .history
+            .asked
+            .values
+            .list(operation.value)
+            .unwrap_or_default();
+        let (expected, new) = match (operation.function, elements) {
+            (OpKind::Cas, &[from, to]) => (from, to),
+            _ => (operation.value, operation.value),
+        };
+        if is_failed_cas(operation) {
+            let series = open.entry(operation.key).or_default();
+            series.failures.push(operation);
+            series.should_have_matched |= values
+                .get(&operation.key)
+                .map_or(expected.is_null(), |it| *it == expected);
+        } else if operation.is_ok() {
+            values.insert(operation.key, new);
+            if operation.function != OpKind::Read {
+                closed.extend(open.remove(&operation.key));
+            }
+        }
+    }
+    let all = closed.into_iter().chain(open.into_values());
+    all.flat_map(|series| {
+        let is_unlikely = series.should_have_matched || series.failures.len() > MAX_MISMATCHES;
+        series
+            .failures
+            .into_iter()
+            .filter(move |it| is_unlikely || is_cas_error(context, it))
+    })
+    .collect()
 }

@@ -38,14 +38,17 @@ pub struct Context<'a> {
     pub(super) cas_errors: OnceLock<HashSet<ValueId>>,
 }
 
-/// How a recheck departs from the recorded run when it measures outages.
+/// Selects the requests that begin or end an outage.
+pub(super) type Selection<'a> = &'a dyn Fn(&Operation) -> bool;
+
+/// Overrides for measuring outages in a recheck.
 #[derive(Default)]
 struct Assumptions<'a> {
     /// The spans that required no response.
     exempt: &'a [(u64, u64)],
     unsent: &'a [OpenRequest],
     overtakers: Overtakers,
-    only: Option<&'a dyn Fn(&Operation) -> bool>,
+    only: Option<Selection<'a>>,
 }
 
 impl Assumptions<'_> {
@@ -134,28 +137,17 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// The same run, if these further requests had been outstanding.
-    pub(super) fn with_unsent(&self, unsent: &[OpenRequest]) -> Context<'a> {
-        Context::build(
-            self.history,
-            self.plan,
-            &Assumptions {
-                unsent,
-                ..Default::default()
-            },
-        )
-    }
-
-    /// The same run, if only the selected requests began or ended an outage.
-    pub(super) fn with_only(&self, selects: &dyn Fn(&Operation) -> bool) -> Context<'a> {
-        Context::build(
-            self.history,
-            self.plan,
-            &Assumptions {
-                only: Some(selects),
-                ..Default::default()
-            },
-        )
+    /// The same run with only the selected requests, if the `unsent` ones had been outstanding too.
+    pub(super) fn with_requests(&self, selects: Selection, unsent: &[OpenRequest]) -> Context<'a> {
+        let assumptions = Assumptions {
+            unsent,
+            only: Some(selects),
+            ..Default::default()
+        };
+        Context {
+            cas_errors: self.cas_errors.clone(),
+            ..Context::build(self.history, self.plan, &assumptions)
+        }
     }
 
     /// The same run, if writes stopped waiting once they were overtaken, and these spans required no response.
@@ -373,7 +365,7 @@ fn service_ops(
         op.function.is_read_only() || workloads::kafka::is_availability_neutral(history, op)
     };
     let changes = before.clone().any(|(_, op)| !is_passive(op));
-    // A failed cas observed a different value: it was served, although it had no effect.
+    // A failed cas may have observed a different value, so it proves no outage.
     before.filter(move |(_, operation)| {
         !is_failed_cas(operation) && (!changes || !is_passive(operation))
     })

@@ -3,9 +3,10 @@
 use std::collections::{HashMap, HashSet};
 
 use paxosctl_judge::OrderBy;
+use paxosctl_judge::workloads::Operation;
 use paxosctl_text::{time, timestamp};
 
-use super::blocked_reads::is_slow;
+use super::blocked_clients::is_slow;
 use super::{Context, error_rate};
 use crate::check::Gap;
 use crate::history::{Phase, micros};
@@ -29,6 +30,12 @@ pub(super) fn find(context: &Context) -> Option<Gap> {
         .then_some(gap)
 }
 
+/// The final outage, if it also exceeds the limit with no fault active.
+pub(super) fn outside_faults(context: &Context) -> Option<Gap> {
+    let limit_us = micros(context.plan.expect.recovered_within?);
+    find(context).filter(|it| outlasts_faults(context, *it, limit_us))
+}
+
 /// Whether a gap exceeds the limit with no fault active.
 fn outlasts_faults(context: &Context, gap: Gap, limit_us: u64) -> bool {
     let mut faults_us = context.history.fault_intervals_us();
@@ -49,16 +56,17 @@ pub(super) fn describe(gap: Gap) -> String {
 /// Describes a final outage that no fault explains. The rules that count errors miss requests that hang or abort.
 pub(super) fn unexplained(context: &Context) -> Option<String> {
     let limit_us = micros(context.plan.expect.recovered_within?);
-    let gap = find(context).filter(|it| outlasts_faults(context, *it, limit_us))?;
+    let gap = outside_faults(context)?;
     let mut requests = context
         .service_ops()
         .map(|it| it.1)
         .filter(|it| it.returned_us > gap.from_us);
-    let balances = balances(context);
+    let operations = in_effect_order(context);
+    let (held, lengths) = (held_locks(&operations), queue_lengths(&operations));
     let is_ordinary = requests.all(|it| {
         let may_be_refused = match it.function {
-            OpKind::Acquire | OpKind::Release => balances[&it.key] > 0,
-            OpKind::Dequeue => balances[&it.key] == 0,
+            OpKind::Acquire | OpKind::Release => held.contains(&it.key),
+            OpKind::Dequeue => lengths[&it.key] == 0,
             _ => false,
         };
         may_be_refused && !is_slow(it, limit_us) && !error_rate::is_error(context, it)
@@ -66,29 +74,47 @@ pub(super) fn unexplained(context: &Context) -> Option<String> {
     (!is_ordinary).then(|| describe(gap))
 }
 
-/// The holders of each lock, or the elements of each queue, at the end of the traffic. An indeterminate operation takes effect when it
-/// returns, if that explains a refusal.
-fn balances(context: &Context) -> HashMap<ValueId, u64> {
+/// The requests in the order that explains the most refusals. An indeterminate operation takes effect when it returns.
+fn in_effect_order<'a>(context: &Context<'a>) -> Vec<&'a Operation> {
     let mut operations = Vec::from_iter(context.service_ops().map(|it| it.1));
     operations.order_by(|it| match it.function {
         OpKind::Release | OpKind::Enqueue => it.called_us,
         _ => it.returned_us,
     });
-    let mut balances = HashMap::<_, u64>::new();
+    operations
+}
+
+/// The locks that may be held after these operations.
+fn held_locks(operations: &[&Operation]) -> HashSet<ValueId> {
+    let mut held = HashSet::new();
+    for operation in operations {
+        if operation.function == OpKind::Acquire && operation.outcome != Outcome::Fail {
+            held.insert(operation.key);
+        } else if operation.function == OpKind::Release && operation.is_ok() {
+            held.remove(&operation.key);
+        }
+    }
+    held
+}
+
+/// The least number of elements in each queue after these operations.
+fn queue_lengths(operations: &[&Operation]) -> HashMap<ValueId, u64> {
+    let mut lengths = HashMap::<_, u64>::new();
     let mut undelivered = HashSet::new();
     for operation in operations {
         let element = (operation.key, operation.value);
-        let balance = balances.entry(operation.key).or_default();
+        let length = lengths.entry(operation.key).or_default();
         match (operation.function, operation.outcome) {
             (_, Outcome::Fail) => {}
-            (OpKind::Acquire, _) => *balance = 1,
-            (OpKind::Release, Outcome::Ok) => *balance = 0,
-            (OpKind::Enqueue, Outcome::Ok) => *balance += u64::from(undelivered.insert(element)),
-            // An empty response, a duplicate, or an element that was never acknowledged.
-            (OpKind::Dequeue, Outcome::Ok) if !undelivered.remove(&element) => {}
-            (OpKind::Dequeue, _) => *balance = balance.saturating_sub(1),
+            (OpKind::Enqueue, Outcome::Ok) => *length += u64::from(undelivered.insert(element)),
+            (OpKind::Dequeue, Outcome::Ok) => {
+                // An empty response, a duplicate, or an element that was never acknowledged takes nothing.
+                let taken = u64::from(undelivered.remove(&element));
+                *length = length.saturating_sub(taken);
+            }
+            (OpKind::Dequeue, _) => *length = length.saturating_sub(1),
             _ => {}
         }
     }
-    balances
+    lengths
 }

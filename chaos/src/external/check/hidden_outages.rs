@@ -4,97 +4,111 @@
 use paxosctl_judge::workloads::Operation;
 use paxosctl_text::{sanitize, time, timestamp};
 
-use super::context::RETRY_WINDOW_US;
 use super::key_outages::KeyAvailability;
-use super::{Context, blocked_reads, final_outage, write_stall};
-use crate::check::{Gap, OpenRequest, recovery, unavailable};
-use crate::history::micros;
+use super::outage_limits::OutageLimit;
+use super::{Context, blocked_clients, final_outage, write_stall};
+use crate::check::Gap;
 use crate::result::{CheckResult, Outcome};
 use crate::workload::OpKind;
-
-/// Says why a check would not hold in the worst case, which is the second context.
-type Recheck = fn(&Context, &Context) -> Option<String>;
 
 /// Makes the checks inconclusive that would not hold if those clients had been waiting for writes. A write might have succeeded, so
 /// this proves no violation.
 pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
-    let expect = &context.plan.expect;
-    for (name, limit, recheck) in [
-        (
-            "unavailable",
-            expect.unavailable_max,
-            recheck_unavailable as Recheck,
-        ),
-        ("recovered", expect.recovered_within, recheck_recovered),
-    ] {
-        let check = checks
-            .iter_mut()
-            .find(|it| it.property == name && passes(it));
-        let Some((check, limit)) = check.zip(limit) else {
+    for check in checks.iter_mut().filter(|it| passes(it)) {
+        let Some((limit, limit_us)) = OutageLimit::of(context, check) else {
             continue;
         };
-        let unsent = unsent_requests(context, micros(limit));
-        let reason = describe_exits(context)
-            .filter(|_| recheck(context, &context.with_unsent(&unsent)).is_some())
-            .or_else(|| {
-                let worst_case = blocked_reads::worst_case(context, &unsent, micros(limit))?;
-                let detail = recheck(context, &worst_case).or_else(|| recheck_keys(&worst_case, name))?;
-                Some(format!("unanswered reads or failed cas operations may hide an outage of writes: {detail}"))
-            }).or_else(|| recheck_stores(context, name, micros(limit)));
+        let recheck = Recheck {
+            context,
+            limit,
+            limit_us,
+        };
+        let reason = recheck
+            .with_exits()
+            .or_else(|| recheck.with_blocked_reads())
+            .or_else(|| recheck.with_only_stores());
         if let Some(reason) = reason {
             check.downgrade(Outcome::Inconclusive, reason);
         }
     }
 }
 
-fn recheck_unavailable(_: &Context, worst_case: &Context) -> Option<String> {
-    unavailable::check(worst_case).and_then(failure)
+/// A check that holds in the recorded run. Each method says why it would not hold under some assumption.
+struct Recheck<'a> {
+    context: &'a Context<'a>,
+    limit: OutageLimit,
+    limit_us: u64,
 }
 
-fn recheck_recovered(context: &Context, worst_case: &Context) -> Option<String> {
-    recovery::check(worst_case).and_then(failure).or_else(|| {
-        let gap = final_outage::find(worst_case)?;
-        final_outage::find(context)
-            .is_none()
-            .then(|| final_outage::describe(gap))
-    })
-}
+impl Recheck<'_> {
+    fn with_exits(&self) -> Option<String> {
+        let reason = describe_exits(self.context)?;
+        let view = blocked_clients::with_exits(self.context, &|_| true, self.limit_us);
+        self.on_view(&view, &KeyAvailability::new(&view))
+            .map(|_| reason)
+    }
 
-fn recheck_keys(worst_case: &Context, name: &str) -> Option<String> {
-    let checks =
-        super::availability_checks(worst_case, &KeyAvailability::with_cas_errors(worst_case));
-    checks
-        .into_iter()
-        .flatten()
-        .find(|it| it.property == name)
-        .and_then(failure)
-}
+    fn with_blocked_reads(&self) -> Option<String> {
+        let view = blocked_clients::worst_case(self.context, &|_| true, self.limit_us)?;
+        let detail = self.on_view(&view, &KeyAvailability::with_cas_errors(&view))?;
+        Some(format!(
+            "unanswered reads or failed cas operations may hide an outage of writes: {detail}"
+        ))
+    }
 
-/// Checks again without read-only transactions and dequeues, which a server may answer although it cannot store anything.
-fn recheck_stores(context: &Context, name: &str, limit_us: u64) -> Option<String> {
-    let stores = |it: &Operation| {
-        !matches!(it.function, OpKind::Txn | OpKind::Dequeue) || write_stall::is_write(context, it)
-    };
-    context.service_ops().find(|(_, it)| !stores(it))?;
-    let view = context.with_only(&stores);
-    let checks = super::availability_checks(&view, &KeyAvailability::new(&view));
-    // The other requests may be too sparse for a result, as when a load only drains a queue.
-    let has_outage = !view.gaps.longer_than(limit_us).is_empty()
-        || view
-            .gaps
-            .interrupted
-            .iter()
-            .any(|it| Gap::total_us(it) > limit_us);
-    let redone = checks
-        .into_iter()
-        .flatten()
-        .find(|it| it.property == name && (has_outage || it.outcome == Outcome::Violated));
-    let detail = redone
-        .and_then(failure)
-        .or_else(|| final_outage::unexplained(&view).filter(|_| name == "recovered"))?;
-    Some(format!(
-        "read-only transactions or dequeues may hide an outage of writes: without them, {detail}"
-    ))
+    /// A server may answer read-only transactions and dequeues although it cannot store anything.
+    fn with_only_stores(&self) -> Option<String> {
+        let context = self.context;
+        let stores = |it: &Operation| {
+            !matches!(it.function, OpKind::Txn | OpKind::Dequeue)
+                || write_stall::is_write(context, it)
+        };
+        context.service_ops().find(|(_, it)| !stores(it))?;
+        let detail = self
+            .on_stores(&blocked_clients::with_exits(
+                context,
+                &stores,
+                self.limit_us,
+            ))
+            .or_else(|| {
+                self.on_stores(&blocked_clients::worst_case(
+                    context,
+                    &stores,
+                    self.limit_us,
+                )?)
+            })?;
+        Some(format!(
+            "read-only transactions or dequeues may hide an outage of writes: without them, {detail}"
+        ))
+    }
+
+    fn on_view(&self, view: &Context, keys: &KeyAvailability) -> Option<String> {
+        self.limit.check(view, keys).and_then(failure).or_else(|| {
+            let gap = final_outage::find(view).filter(|_| self.limit == OutageLimit::Recovered)?;
+            final_outage::find(self.context)
+                .is_none()
+                .then(|| final_outage::describe(gap))
+        })
+    }
+
+    fn on_stores(&self, view: &Context) -> Option<String> {
+        // The requests may be too sparse for a result, as when a load only drains a queue.
+        let has_outage = !view.gaps.longer_than(self.limit_us).is_empty()
+            || view
+                .gaps
+                .interrupted
+                .iter()
+                .any(|it| Gap::total_us(it) > self.limit_us);
+        self.limit
+            .check(view, &KeyAvailability::new(view))
+            .filter(|it| has_outage || it.outcome == Outcome::Violated)
+            .and_then(failure)
+            .or_else(|| {
+                final_outage::outside_faults(view)
+                    .map(final_outage::describe)
+                    .filter(|_| self.limit == OutageLimit::Recovered)
+            })
+    }
 }
 
 fn passes(check: &CheckResult) -> bool {
@@ -107,37 +121,6 @@ fn failure(check: CheckResult) -> Option<String> {
         .first()
         .map_or(&check.evidence, |it| &it.message);
     (!passes(&check)).then(|| detail.clone())
-}
-
-/// One request for each period in which a load had no client process. It stays open until the next exit or request, if that follows soon.
-fn unsent_requests(context: &Context, limit_us: u64) -> Vec<OpenRequest> {
-    let (history, outages) = (
-        &context.history.asked,
-        &context.circumstances.client_outages,
-    );
-    let mut exits_us = Vec::from_iter(outages.iter().map(|it| it.from_us));
-    exits_us.sort_unstable();
-    let requests = outages.iter().filter_map(|outage| {
-        let next_exit_us = exits_us
-            .get(exits_us.partition_point(|it| *it < outage.to_us))
-            .copied()
-            .filter(|it| it - outage.to_us <= RETRY_WINDOW_US);
-        let later = history
-            .operations
-            .partition_point(|it| it.called_us < outage.to_us);
-        let next_call_us = history
-            .operations
-            .get(later)
-            .map(|it| it.called_us)
-            .filter(|it| it.saturating_sub(outage.to_us) <= limit_us / blocked_reads::SLOW_ONE_IN);
-        Some(OpenRequest {
-            from_us: outage.from_us,
-            to_us: next_exit_us.or(next_call_us).unwrap_or(outage.to_us),
-            acked: false,
-            requester: history.clients.iter().position(|it| *it == outage.client)? as u32,
-        })
-    });
-    requests.collect()
 }
 
 fn describe_exits(context: &Context) -> Option<String> {

@@ -7,11 +7,12 @@
 
 use std::collections::HashMap;
 
+use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::{Operation, steps};
 use paxosctl_text::{count, sanitize, time, timestamp};
 
-use super::cas_errors::is_cas_error;
-use super::context::{Context, RETRY_WINDOW_US};
+use super::cas_errors;
+use super::context::{Context, RETRY_WINDOW_US, is_failed_cas};
 use super::error_rate::{self, MAX_CHARS};
 use crate::check::Findings;
 use crate::history::micros;
@@ -69,12 +70,13 @@ impl<'a> KeyAvailability<'a> {
 
     /// Also counts the `cas` operations that seem to have ended in an error.
     pub fn with_cas_errors(context: &'a Context<'a>) -> KeyAvailability<'a> {
-        let mut measured = context.service_ops().map(|it| it.0).peekable();
-        let operations = context.history.asked.operations.iter().enumerate();
-        let writes = operations.filter(|(index, it)| {
-            measured.next_if_eq(index).is_some() || is_cas_error(context, it)
-        });
-        Self::of_writes(context, writes.map(|it| it.1))
+        if !context.is_sharded() {
+            return Self::new(context);
+        }
+        let mut writes = cas_errors::suspects(context);
+        writes.extend(context.service_ops().map(|it| it.1));
+        writes.order_by(|it| it.called_us);
+        Self::of_writes(context, writes.into_iter())
     }
 
     fn of_writes(
@@ -86,8 +88,7 @@ impl<'a> KeyAvailability<'a> {
         let is_sharded = context.is_sharded();
         for operation in writes.take_while(|_| is_sharded) {
             let at_call = (context.history).open_request(operation, operation.called_us + 1);
-            let is_failure = (error_rate::is_error(context, operation)
-                || is_cas_error(context, operation))
+            let is_failure = (error_rate::is_error(context, operation) || is_failed_cas(operation))
                 && context.gaps.required_ack(&at_call);
             for key in written_keys(context, operation) {
                 let index = *index_of.entry(key).or_insert(keys.len());

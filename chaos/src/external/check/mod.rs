@@ -2,7 +2,7 @@
 
 mod agreement;
 mod assertions;
-mod blocked_reads;
+mod blocked_clients;
 mod broadcast_cost;
 mod cas_errors;
 pub(crate) mod claimed;
@@ -23,6 +23,7 @@ mod ignored_keys;
 mod key_outages;
 mod loss;
 mod omitted_faults;
+mod outage_limits;
 mod overtakers;
 mod reads_observed;
 mod rows;
@@ -39,10 +40,11 @@ use paxosctl_judge::workloads;
 use paxosctl_text::{count, timestamp};
 
 use self::key_outages::KeyAvailability;
+use self::outage_limits::OutageLimit;
 use super::OpHistory;
 use crate::check::{
     self, ack_latency, acked_share, decide_verdict, empty_result, fault_effective, nodes_alive,
-    recovery, traffic, unavailable,
+    traffic,
 };
 use crate::history::HistoryEnding;
 use crate::plan::{Plan, TrafficAction};
@@ -308,15 +310,14 @@ fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
 }
 
 fn liveness_checks(context: &Context, keys: &KeyAvailability) -> Vec<CheckResult> {
-    let [unavailable, recovered] = availability_checks(context, keys);
     let mut checks = vec![convergence::check(context)];
     checks.extend(digests::check(context));
     checks.extend(expected_read::check(context));
     checks.extend(check_acked_share(context));
-    checks.extend(unavailable);
+    checks.extend(OutageLimit::Unavailable.check(context, keys));
     checks.extend(ack_latency::check(context, &context.latencies()));
     checks.extend(broadcast_cost::check(context));
-    checks.extend(recovered);
+    checks.extend(OutageLimit::Recovered.check(context, keys));
 
     checks.extend(no_ack_during(context));
     checks.push(fault_effective::check(context, context));
@@ -326,15 +327,6 @@ fn liveness_checks(context: &Context, keys: &KeyAvailability) -> Vec<CheckResult
     let requests = context.all_requests();
     checks.push(traffic::check(context, requests, &unanswered, reasons));
     checks
-}
-
-/// `unavailable` and `recovered`, which excuse the periods in which no response was required.
-fn availability_checks(context: &Context, keys: &KeyAvailability) -> [Option<CheckResult>; 2] {
-    [
-        unavailable::check(context).map(|check| keys.refine_unavailable(check)),
-        recovery::check(context)
-            .map(|check| write_stall::refine_recovered(context, keys.refine_recovered(check))),
-    ]
 }
 
 fn check_acked_share(context: &Context) -> Option<CheckResult> {

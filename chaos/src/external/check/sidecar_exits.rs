@@ -6,7 +6,7 @@
 use paxosctl_text::{sanitize, timestamp};
 
 use super::context::Context;
-use super::key_outages::KeyAvailability;
+use super::outage_limits::OutageLimit;
 use crate::check_spec::Timing;
 use crate::external::OpHistory;
 use crate::history::Phase;
@@ -49,12 +49,10 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
         return;
     }
     let excused = Context::with_exempt_spans(history, context.plan, &spans(history));
-    let excused = super::availability_checks(&excused, &KeyAvailability::new(&excused));
     let phase_us = |phase| history.phase(phase).unwrap_or(history.end_us);
     for check in checks.iter_mut().filter(|check| is_violated(check)) {
-        let is_same = |other: &&CheckResult| other.property == check.property;
-        let is_explained = match excused.iter().flatten().find(is_same) {
-            Some(excused) => !is_violated(excused),
+        let is_explained = match OutageLimit::of(context, check) {
+            Some((limit, _)) => !limit.is_violated(&excused),
             // These checks excuse no period.
             None => {
                 matches!(check.spec().timing, Timing::Service | Timing::AckLatency)

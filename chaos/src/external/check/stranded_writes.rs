@@ -7,67 +7,49 @@ use paxosctl_judge::workloads::Operation;
 use paxosctl_text::timestamp;
 
 use super::Context;
-use super::blocked_reads::{is_served, is_slow};
+use super::blocked_clients::is_slow;
+use super::cas_errors::is_cas_error;
 use super::client_routes::ClientRoutes;
-use super::context::RETRY_WINDOW_US;
-use super::key_outages::KeyAvailability;
+use super::context::{RETRY_WINDOW_US, is_failed_cas};
+use super::outage_limits::OutageLimit;
 use super::overtakers::Overtakers;
 use crate::check::Gap;
-use crate::history::micros;
 use crate::result::{CheckResult, Outcome};
 
 /// So many writes of a load have reached all of its servers, even with reads between them.
 const MIN_SPREAD: usize = 20;
 
-/// Whether a wait after the heal counts towards the limit.
-#[derive(Clone, Copy)]
-enum AfterCut {
-    /// It shows the recovery of that server and connection, which `recovered_within` limits.
-    Counts,
-    /// It shows nothing about the rest of the cluster.
-    IsExempt,
-}
-
 /// Makes a missed limit inconclusive if no client was waiting for a server that could have answered.
 pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult]) {
-    let expect = &context.plan.expect;
-    for (name, limit, after_cut) in [
-        ("unavailable", expect.unavailable_max, AfterCut::IsExempt),
-        ("recovered", expect.recovered_within, AfterCut::Counts),
-    ] {
-        let is_violated = |it: &CheckResult| it.property == name && it.outcome == Outcome::Violated;
-        let Some((check, limit)) = checks.iter_mut().find(|it| is_violated(it)).zip(limit) else {
-            continue;
-        };
-        let stands = |view: &Context| {
-            let checks = super::availability_checks(view, &KeyAvailability::new(view));
-            checks.iter().flatten().any(is_violated)
-        };
-        let sidecar_spans = super::sidecar_exits::spans(context.history);
-        let view = context.without_overtaken(&sidecar_spans);
-        let cause =
-            if stands(&view) {
-                let spans = stranded_spans(&view, micros(limit), after_cut);
-                let exempt = [&spans[..], &sidecar_spans].concat();
-                let first = spans
-                    .first()
-                    .filter(|_| !stands(&context.without_overtaken(&exempt)));
-                first.map(|(from_us, _)| format!(
-                "the waiting clients may have been cut off from their assigned servers at {}",
-                timestamp(*from_us)
-            ))
-            } else {
-                Some("later writes had overtaken those that waited".to_owned())
-            };
-        if let Some(cause) = cause {
+    for check in checks
+        .iter_mut()
+        .filter(|it| it.outcome == Outcome::Violated)
+    {
+        if let Some((limit, limit_us)) = OutageLimit::of(context, check)
+            && let Some(cause) = find_cause(context, limit, limit_us)
+        {
             let reason = format!("the limit was missed, but {cause}");
             crate::check::starvation::withdraw(check, Outcome::Inconclusive, reason);
         }
     }
 }
 
+fn find_cause(context: &Context, limit: OutageLimit, limit_us: u64) -> Option<String> {
+    let sidecar_spans = super::sidecar_exits::spans(context.history);
+    let view = context.without_overtaken(&sidecar_spans);
+    if !limit.is_violated(&view) {
+        return Some("later writes had overtaken those that waited".to_owned());
+    }
+    let spans = stranded_spans(&view, limit, limit_us);
+    let at = timestamp(spans.first()?.0);
+    let view = context.without_overtaken(&[spans, sidecar_spans].concat());
+    (!limit.is_violated(&view)).then(|| {
+        format!("the waiting clients may have been cut off from their assigned servers at {at}")
+    })
+}
+
 /// The parts of the long gaps in which every waiting write may have been cut off.
-fn stranded_spans(context: &Context, limit_us: u64, after_cut: AfterCut) -> Vec<(u64, u64)> {
+fn stranded_spans(context: &Context, limit: OutageLimit, limit_us: u64) -> Vec<(u64, u64)> {
     let gaps = context.gaps.longer_than(limit_us);
     let mut routes = ClientRoutes::new(context);
     let mut stranded = Vec::new();
@@ -96,7 +78,8 @@ fn stranded_spans(context: &Context, limit_us: u64, after_cut: AfterCut) -> Vec<
                     to_us: wait_end_us(write, &calls_us).min(gap.to_us),
                 };
                 let whole = [wait];
-                if let AfterCut::IsExempt = after_cut {
+                // A wait after the heal shows the recovery of that server and connection, but nothing about the rest of the cluster.
+                if limit == OutageLimit::Unavailable {
                     // A write from before the gap may be stuck on its own, and so says nothing about the later ones.
                     let since_us = match write.called_us >= gap.from_us {
                         true => *first_calls_us
@@ -141,7 +124,7 @@ fn enclose_response(context: &Context, writes: &[&Operation]) -> bool {
         .iter()
         .take_while(|it| it.called_us < last.called_us)
         .any(|it| {
-            is_served(context, it)
+            (it.is_ok() || (is_failed_cas(it) && !is_cas_error(context, it)))
                 && it.returned_us <= last.called_us
                 && history.client_index(it) == history.client_index(first)
         })

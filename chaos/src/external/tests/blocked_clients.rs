@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::faults::kill;
-use super::recoveries::lose_quorum;
+use super::recoveries::{exit_client, lose_quorum};
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::history::Line;
-use crate::record::{ClientOutage, SidecarState};
+use crate::record::SidecarState;
 use crate::result::{Outcome, Verdict};
 use crate::system::Claim;
 use crate::workload::{Model, Return};
@@ -176,7 +176,7 @@ fn a_hang_after_the_first_recovery_does_not_pass() {
         let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
         kill(&mut run);
         run.plan.expect.recovered_within = Some(Duration::from_secs(1));
-        set_errors(&mut run, |_| "aborted".to_owned());
+        set_errors(&mut run, "aborted");
         let result = run.check();
         assert_eq!(result.verdict, expected, "{last}: {:?}", result.reasons);
     }
@@ -188,11 +188,7 @@ fn a_blocked_read_and_a_clients_exit_add_up() {
         let script = "ann 10..11 add 1\nann 100..700? read [1]\nann 3000..3001 add 2\nfinal 9000\ncy 9010..9020 read [1,2]";
         let mut run = synthetic_run(Model::Set, Claim::Durable, script);
         run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
-        run.circumstances.client_outages.push(ClientOutage {
-            client: "ann".to_owned(),
-            from_us: 705_000,
-            to_us: to_ms * 1_000,
-        });
+        exit_client(&mut run, 705..to_ms);
         assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
     }
 }
@@ -217,44 +213,94 @@ fn a_sidecars_exit_and_an_overtaken_write_each_explain_an_outage() {
 }
 
 #[test]
-fn a_cas_that_ends_in_an_error_is_not_served() {
+fn failed_cas_operations_show_no_availability() {
     // In a sharded system, the writes to another key hide nothing.
-    for (leader, other) in [("leader", "read x 1"), ("leader {key}", "write y 1")] {
-        let failures = String::from_iter((100..2_000).step_by(300).map(|at| {
+    let (single, sharded) = (("leader", "read x 1"), ("leader {key}", "write y 1"));
+    for ((leader, other), (count, interval_ms), from, error, expected) in [
+        (single, (7, 300), 7, "overloaded", Outcome::Inconclusive),
+        (single, (2, 950), 7, "overloaded", Outcome::Inconclusive),
+        (single, (2, 500), 7, "mismatch", Outcome::Holds),
+        (single, (1, 950), 7, "mismatch", Outcome::Holds),
+        (single, (1, 950), 7, "no leader", Outcome::Inconclusive),
+        (sharded, (7, 300), 7, "overloaded", Outcome::Inconclusive),
+        (sharded, (3, 500), 1, "overloaded", Outcome::Inconclusive),
+        (sharded, (3, 500), 7, "no leader", Outcome::Inconclusive),
+        (sharded, (3, 500), 7, "mismatch", Outcome::Holds),
+    ] {
+        let end = 100 + count * interval_ms;
+        let failures = String::from_iter((100..end).step_by(interval_ms).map(|at| {
             format!(
-                "ann {at}..{0}! cas x [7,8]\nbob {at}..{0} {other}\n",
+                "ann {at}..{0}! cas x [{from},8]\nbob {at}..{0} {other}\n",
                 at + 1
             )
         }));
         let script = format!(
-            "ann 10..11 write x 1\n{failures}ann 2000..2001 write x 2\nfinal 9000\ncy 9010..9020 read x 2"
+            "ann 10..11 write x 1\n{failures}ann {end}..{} write x 2\nfinal 9000\ncy 9010..9020 read x 2",
+            end + 1
         );
-        for (before, after, expected) in [
-            ("no leader", "no leader", Outcome::Inconclusive),
-            ("found 1", "try later", Outcome::Inconclusive),
-            (
-                "status 412, found #",
-                "status 503, found #",
-                Outcome::Inconclusive,
-            ),
-            ("found #", "found #", Outcome::Holds),
-        ] {
-            let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
-            kill(&mut run);
-            set_system(
-                &mut run,
-                &format!("{SERVERS}, leader: {{run: '{leader}'}}"),
-                "",
-            );
-            set_errors(&mut run, |at_us| {
-                if at_us < 300_000 { before } else { after }.replace('#', &at_us.to_string())
-            });
+        let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
+        set_system(
+            &mut run,
+            &format!("{SERVERS}, leader: {{run: '{leader}'}}"),
+            "",
+        );
+        set_errors(&mut run, error);
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{leader}: {count} of {error}"
+        );
+    }
+}
+
+#[test]
+fn a_clients_exit_and_failed_writes_add_up_across_other_responses() {
+    for (model, write, other) in [
+        (Model::Queue, "enqueue", "dequeue null"),
+        (Model::Set, "add", "read []"),
+    ] {
+        for (end_ms, expected) in [(900, Outcome::Holds), (1_400, Outcome::Inconclusive)] {
+            let outage = String::from_iter((710..end_ms).step_by(100).map(|at| {
+                format!(
+                    "ann {at}..{} {other}\nann {}..{}! {write} {at}\n",
+                    at + 1,
+                    at + 10,
+                    at + 11
+                )
+            }));
+            let mut run = synthetic_run(model, Claim::Durable, &format!("{outage}final 9000"));
+            set_system(&mut run, SERVERS, "");
+            exit_client(&mut run, 100..700);
             assert_eq!(
                 outcome(&run.check(), "unavailable"),
                 Some(expected),
-                "{leader}: {after}"
+                "{write} until {end_ms}"
             );
         }
+    }
+}
+
+#[test]
+fn only_a_held_lock_may_refuse_until_the_end() {
+    let refusals = String::from_iter(
+        (7_000..9_000)
+            .step_by(100)
+            .map(|at| format!("ann {at}..{}! acquire x\n", at + 1)),
+    );
+    for (mark, expected) in [("?", Outcome::Holds), ("", Outcome::Inconclusive)] {
+        let script = format!(
+            "ann 10..11 acquire x\nbob 20..21! acquire x\nann 400..401 release x\nann 600..601 acquire x\nann 700..701{mark} release x\n{refusals}final 9000"
+        );
+        let mut run = super::workloads::run(Model::Mutex, Claim::Linearizable, &script);
+        kill(&mut run);
+        run.plan.expect.recovered_within = Some(Duration::from_secs(1));
+        let result = run.check();
+        assert_eq!(
+            outcome(&result, "traffic"),
+            Some(expected),
+            "{:?}",
+            result.reasons
+        );
     }
 }
 
@@ -309,12 +355,9 @@ fn repeated_exits_of_a_client_add_up() {
     for (exits, expected) in [(5, Outcome::Holds), (15, Outcome::Inconclusive)] {
         let script = "ann 10..11 add 1\nann 3000..3001 add 2\nfinal 9000\ncy 9010..9020 read [1,2]";
         let mut run = pinned_run(script, "");
-        let outages = (1..=exits).map(|it| ClientOutage {
-            client: "ann".to_owned(),
-            from_us: it * 110_000,
-            to_us: it * 110_000 + 100_000,
-        });
-        run.circumstances.client_outages.extend(outages);
+        for exit in 1..=exits {
+            exit_client(&mut run, exit * 110..exit * 110 + 100);
+        }
         assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
     }
 }
@@ -381,16 +424,13 @@ fn set_system(run: &mut SyntheticRun, servers: &str, addresses: &str) {
     run.plan.expect.unavailable_max = Some(Duration::from_millis(900));
 }
 
-/// Sets the text of each error by its time.
-fn set_errors(run: &mut SyntheticRun, text_at: impl Fn(u64) -> String) {
+fn set_errors(run: &mut SyntheticRun, error: &str) {
     for line in &mut run.lines {
         if let Line::Return(Return {
-            error: Some(text),
-            at_us,
-            ..
+            error: Some(text), ..
         }) = line
         {
-            *text = text_at(*at_us);
+            *text = error.to_owned();
         }
     }
 }

@@ -16,6 +16,15 @@ use crate::system::Claim;
 use crate::under_test::{Action, NodeChange, Readiness};
 use crate::workload::Model;
 
+/// Leaves ann without a client process.
+pub(super) fn exit_client(run: &mut SyntheticRun, during_ms: Range<u64>) {
+    run.circumstances.client_outages.push(ClientOutage {
+        client: "ann".to_owned(),
+        from_us: during_ms.start * 1_000,
+        to_us: during_ms.end * 1_000,
+    });
+}
+
 /// Adds an element every 10 ms until `end`. The adds fail during `outage`.
 pub(super) fn adds(outage: Range<u64>, end: u64) -> SyntheticRun {
     let times = (10..end).step_by(10);
@@ -254,11 +263,7 @@ fn a_load_without_a_process_shows_no_availability() {
         let script = "ann 10..11 add 1\nann 390..391 add 2\nann 3000..3001 add 3\nfinal 9000\nbob 9010..9020 read [1,2,3]";
         let mut run = synthetic_run(Model::Set, Claim::Durable, script);
         run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
-        run.circumstances.client_outages.push(ClientOutage {
-            client: "ann".to_owned(),
-            from_us: 400_000,
-            to_us: to_ms * 1_000,
-        });
+        exit_client(&mut run, 400..to_ms);
         assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
     }
 }
@@ -325,11 +330,7 @@ fn a_client_outage_neither_violates_nor_satisfies_recovered() {
         let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
         kill(&mut run);
         run.plan.expect.recovered_within = Some(Duration::from_secs(1));
-        run.circumstances.client_outages.push(ClientOutage {
-            client: "ann".to_owned(),
-            from_us: 512_000,
-            to_us: 3_000_000,
-        });
+        exit_client(&mut run, 512..3_000);
         assert_eq!(
             outcome(&run.check(), "recovered"),
             Some(Outcome::Inconclusive),

@@ -11,7 +11,7 @@ use crate::system::Claim::{self, AtLeastOnce, Durable, Fenced, Linearizable};
 use crate::workload::Model::{self, Bank, LongFork, Mutex, Queue, Set, UniqueIds};
 
 /// Lines are separated by `;`, and each client is one process.
-fn run(model: Model, claim: Claim, script: &str) -> SyntheticRun {
+pub(super) fn run(model: Model, claim: Claim, script: &str) -> SyntheticRun {
     let mut synthetic = synthetic_run(model, claim, &script.replace(';', "\n"));
     for line in &mut synthetic.lines {
         if let Line::Call(call) = line {
