@@ -55,7 +55,7 @@ pub(crate) struct AckGaps {
     pub reported: Vec<(Gap, bool)>,
     /// Sorted, disjoint spans in which some pending request required an acknowledgement.
     pub ack_required: Vec<(u64, u64)>,
-    /// Present if requests can fail, and the plan limits recoveries.
+    /// Present if requests can fail, and the plan limits outages or recoveries.
     pub attempts: Option<Attempts>,
     /// The gaps that exempt periods interrupted, each as the parts in which an acknowledgement was required.
     pub interrupted: Vec<Vec<Gap>>,
@@ -200,6 +200,13 @@ impl AckGaps {
             + later
                 .first()
                 .map_or(0, |span| gap.to_us.saturating_sub(span.0.max(gap.from_us)))
+    }
+
+    /// The length of a stall, without the idle time after its last failure.
+    pub fn proven_us(&self, stall: Gap) -> u64 {
+        // A request that failed just as the stall ended is its last failure.
+        let to_us = stall.to_us + u64::from(self.acks.binary_search(&stall.to_us).is_err());
+        self.outage_end_us(Gap { to_us, ..stall }).min(stall.to_us) - stall.from_us
     }
 
     /// The parts of a gap that required no acknowledgement, because of an exemption that began in it. They are sorted and disjoint.

@@ -39,6 +39,13 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
             timestamp(gap.from_us)
         ));
     }
+    for gap in outages.extract_if(.., |it| base.gaps.proven_us(*it) <= limit_us) {
+        findings.undecided(format!(
+            "nothing was acknowledged for {} from {} on, but the traffic was too sparse to time the recovery",
+            time(gap.length_us()),
+            timestamp(gap.from_us)
+        ));
+    }
     if let Some(gap) = outages.iter().rev().max_by_key(|it| it.length_us()) {
         let interval_us = (gap.from_us, gap.to_us);
         findings.violate_during((gap.from_us, None), interval_us, || Violation {

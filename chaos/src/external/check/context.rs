@@ -86,7 +86,8 @@ impl<'a> Context<'a> {
         let with_window =
             |window_us| gaps(history, &reach, end.last_reads_us, assumptions, window_us);
         let mut gaps = with_window(RETRY_WINDOW_US);
-        gaps.attempts = plan.expect.recovered_within.map(|_| {
+        let limit = plan.expect.recovered_within.or(plan.expect.unavailable_max);
+        gaps.attempts = limit.map(|_| {
             let all = service_ops(&history.asked, end.last_reads_us).map(|it| it.1);
             let mut acked = Vec::from_iter(
                 all.filter(|it| it.is_ok() && assumptions.counts(it))

@@ -37,7 +37,7 @@ pub(super) fn outside_faults(context: &Context) -> Option<Gap> {
 }
 
 /// Whether a gap exceeds the limit with no fault active.
-fn outlasts_faults(context: &Context, gap: Gap, limit_us: u64) -> bool {
+pub(super) fn outlasts_faults(context: &Context, gap: Gap, limit_us: u64) -> bool {
     let mut faults_us = context.history.fault_intervals_us();
     faults_us.sort_unstable();
     gap.without(&faults_us)

@@ -11,11 +11,11 @@ use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::{Operation, steps};
 use paxosctl_text::{count, sanitize, time, timestamp};
 
-use super::cas_errors;
 use super::context::{Context, RETRY_WINDOW_US, is_failed_cas};
 use super::error_rate::{self, MAX_CHARS};
-use crate::check::Findings;
-use crate::history::micros;
+use super::{cas_errors, final_outage};
+use crate::check::{Findings, Gap};
+use crate::history::{Phase, micros};
 use crate::result::{CheckResult, Outcome};
 use crate::workload::OpKind;
 use crate::workload::interner::ValueId;
@@ -43,6 +43,8 @@ struct Outage<'a> {
     /// Time of the key's last acknowledgement before the outage.
     last_ack_us: Option<u64>,
     failures: &'a [&'a Operation],
+    /// Whether the key acknowledged nothing afterwards, until the end of the traffic.
+    is_final: bool,
 }
 
 impl Outage<'_> {
@@ -210,18 +212,54 @@ impl<'a> KeyAvailability<'a> {
                 self.report(&mut findings, outage, (from_us, &since), limit_us);
             }
         }
+        if findings.is_silent()
+            && let Some(reason) = outages
+                .iter()
+                .find_map(|it| self.describe_final(it, limit_us))
+        {
+            findings.undecided(reason);
+        }
         let predicate = format!("left a key unavailable for over {}", time(limit_us));
         findings.count_as(attempted, "fault", &predicate);
         replace(check, findings)
     }
 
+    /// Describes a long outage that never ended. It proves no violation, because the load may have retired the key.
+    fn describe_final(&self, outage: &Outage, limit_us: u64) -> Option<String> {
+        if !outage.is_final || outage.failures.len() < MIN_SUSPICIOUS {
+            return None;
+        }
+        let returned_us = outage.failures.iter().map(|it| it.returned_us).max()?;
+        let gap = Gap {
+            from_us: outage.start_us(),
+            to_us: returned_us.min(self.traffic_end_us()),
+        };
+        let values = &self.context.history.asked.values;
+        final_outage::outlasts_faults(self.context, gap, limit_us).then(|| {
+            format!(
+                "no write was acknowledged from {} on for the key {}, in {} over {}",
+                timestamp(gap.from_us),
+                sanitize(&values.display_plain(outage.key, MAX_CHARS)),
+                count(outage.failures.len() as u64, "attempt"),
+                time(gap.length_us())
+            )
+        })
+    }
+
+    fn traffic_end_us(&self) -> u64 {
+        let history = self.context.history;
+        history.phase(Phase::Heal).unwrap_or(history.end_us)
+    }
+
     fn outages(&self) -> Vec<Outage<'_>> {
+        let end_us = self.traffic_end_us();
         let mut outages = Vec::new();
         for writes in &self.keys {
             let last_ack_us = |write: &Operation| {
                 let earlier = (writes.acks_us).partition_point(|&at_us| at_us <= write.called_us);
                 writes.acks_us[..earlier].last().copied()
             };
+            let final_ack_us = writes.acks_us.iter().copied().rfind(|it| *it < end_us);
             let runs = writes.failures.chunk_by(|write, next| {
                 last_ack_us(write) == last_ack_us(next)
                     && !self.is_interrupted(write.called_us, next.called_us)
@@ -229,6 +267,7 @@ impl<'a> KeyAvailability<'a> {
             outages.extend(runs.map(|failures| Outage {
                 key: writes.key,
                 last_ack_us: last_ack_us(failures[0]),
+                is_final: final_ack_us <= last_ack_us(failures[0]),
                 failures,
             }));
         }

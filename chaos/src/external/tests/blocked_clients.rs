@@ -404,6 +404,62 @@ fn roles_and_shards_exempt_a_pinned_client_only_while_its_server_is_faulty() {
     }
 }
 
+#[test]
+fn idle_time_after_the_last_failure_proves_no_outage() {
+    for (failed_ms, acked_ms, expected) in [
+        (400, 900, Outcome::Holds),
+        (400, 1_300, Outcome::Inconclusive),
+        (1_050, 1_300, Outcome::Violated),
+        (1_050, 5_000, Outcome::Violated),
+    ] {
+        let script = format!(
+            "ann 100..101! add 1\nann {failed_ms}..{}! add 2\nann {acked_ms}..{} add 3\nfinal 9000\ncy 9010..9020 read [3]",
+            failed_ms + 1,
+            acked_ms + 1
+        );
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        set_system(&mut run, SERVERS, "");
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{script}"
+        );
+    }
+}
+
+#[test]
+fn a_key_that_fails_until_the_end_has_not_recovered() {
+    for (from_ms, request, last, expected) in [
+        (7_000, "write x 9", "y", Outcome::Inconclusive),
+        (7_000, "cas x [1,9]", "y", Outcome::Inconclusive),
+        (7_000, "write x 9", "x", Outcome::Holds),
+        (8_500, "write x 9", "y", Outcome::Holds),
+    ] {
+        let failures = String::from_iter((from_ms..8_900).step_by(100).map(|at| {
+            format!(
+                "ann {at}..{0}! {request}\nbob {at}..{0} write y 1\n",
+                at + 1
+            )
+        }));
+        let script = format!(
+            "ann 510..511 write x 1\n{failures}ann 8950..8951 write {last} 1\nfinal 9000\ncy 9010..9020 read x 1"
+        );
+        let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
+        kill(&mut run);
+        set_system(
+            &mut run,
+            &format!("{SERVERS}, leader: {{run: 'leader {{key}}'}}"),
+            "",
+        );
+        run.plan.expect.recovered_within = run.plan.expect.unavailable_max.take();
+        assert_eq!(
+            outcome(&run.check(), "recovered"),
+            Some(expected),
+            "{request} from {from_ms}"
+        );
+    }
+}
+
 /// A run of the `set` workload in which s1 is killed.
 fn pinned_run(script: &str, addresses: &str) -> SyntheticRun {
     let mut run = synthetic_run(Model::Set, Claim::Durable, script);
