@@ -33,7 +33,7 @@ pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
     }
 }
 
-/// A check that holds in the recorded run. Each method says why it would not hold under some assumption.
+/// A check that holds in the recorded run. Its methods say why it would not hold under some assumption.
 struct Recheck<'a> {
     context: &'a Context<'a>,
     limit: OutageLimit,

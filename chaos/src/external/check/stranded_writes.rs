@@ -11,6 +11,7 @@ use super::blocked_clients::is_slow;
 use super::cas_errors::is_cas_error;
 use super::client_routes::ClientRoutes;
 use super::context::{RETRY_WINDOW_US, is_failed_cas};
+use super::key_outages::KeyAvailability;
 use super::outage_limits::OutageLimit;
 use super::overtakers::Overtakers;
 use crate::check::Gap;
@@ -25,27 +26,64 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
         .iter_mut()
         .filter(|it| it.outcome == Outcome::Violated)
     {
-        if let Some((limit, limit_us)) = OutageLimit::of(context, check)
-            && let Some(cause) = find_cause(context, limit, limit_us)
-        {
-            let reason = format!("the limit was missed, but {cause}");
-            crate::check::starvation::withdraw(check, Outcome::Inconclusive, reason);
+        let Some((limit, limit_us)) = OutageLimit::of(context, check) else {
+            continue;
+        };
+        match proving_view(context, limit, limit_us) {
+            Ok(view) => {
+                if limit == OutageLimit::Unavailable
+                    && cites_exempt_stall(context, &view, check, limit_us)
+                    && let Some(proven) = limit.check(&view, &KeyAvailability::new(&view))
+                {
+                    *check = proven;
+                }
+            }
+            Err(cause) => {
+                let reason = format!("the limit was missed, but {cause}");
+                crate::check::starvation::withdraw(check, Outcome::Inconclusive, reason);
+            }
         }
     }
 }
 
-fn find_cause(context: &Context, limit: OutageLimit, limit_us: u64) -> Option<String> {
+/// The run without its stranded writes, if it still violates the limit. Otherwise, what stranded them.
+fn proving_view<'a>(
+    context: &Context<'a>,
+    limit: OutageLimit,
+    limit_us: u64,
+) -> Result<Context<'a>, String> {
     let sidecar_spans = super::sidecar_exits::spans(context.history);
     let view = context.without_overtaken(&sidecar_spans);
     if !limit.is_violated(&view) {
-        return Some("later writes had overtaken those that waited".to_owned());
+        return Err("later writes had overtaken those that waited".to_owned());
     }
     let spans = stranded_spans(&view, limit, limit_us);
-    let at = timestamp(spans.first()?.0);
+    let Some(at) = spans.first().map(|it| timestamp(it.0)) else {
+        return Ok(view);
+    };
     let view = context.without_overtaken(&[spans, sidecar_spans].concat());
-    (!limit.is_violated(&view)).then(|| {
+    limit.is_violated(&view).then_some(view).ok_or_else(|| {
         format!("the waiting clients may have been cut off from their assigned servers at {at}")
     })
+}
+
+fn cites_exempt_stall(
+    context: &Context,
+    view: &Context,
+    check: &CheckResult,
+    limit_us: u64,
+) -> bool {
+    let cited_us = check.violations.first().and_then(|it| it.at_us);
+    let mut stalls = context.gaps.longer_than(limit_us).into_iter();
+    stalls
+        .find(|it| Some(it.from_us) == cited_us)
+        .is_some_and(|cited| {
+            let mut remaining = view.gaps.longer_than(limit_us).into_iter();
+            !remaining.any(|it| {
+                (cited.from_us..cited.to_us).contains(&it.from_us)
+                    && view.gaps.proven_us(it) > limit_us
+            })
+        })
 }
 
 /// The parts of the long gaps in which every waiting write may have been cut off.

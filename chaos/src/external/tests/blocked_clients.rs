@@ -125,6 +125,16 @@ fn an_overtaken_write_proves_no_outage() {
 }
 
 #[test]
+fn a_violation_cites_an_outage_that_is_not_exempt() {
+    let script = "ann 50..6000? add 1\nbob 100..101 add 2\nbob 200..1500 add 3\nfinal 9000\ncy 9010..9020 read [2,3]";
+    let mut run = synthetic_run(Model::Set, Claim::Durable, script);
+    set_system(&mut run, SERVERS, "");
+    let result = run.check();
+    let check = result.checks.iter().find(|it| it.property == "unavailable");
+    assert_eq!(check.expect("a limit").violations[0].at_us, Some(200_000));
+}
+
+#[test]
 fn an_overtaken_write_does_not_decide_a_recovery() {
     for (later, expected) in [
         (
@@ -289,7 +299,8 @@ fn only_a_held_lock_may_refuse_until_the_end() {
     );
     for (mark, expected) in [("?", Outcome::Holds), ("", Outcome::Inconclusive)] {
         let script = format!(
-            "ann 10..11 acquire x\nbob 20..21! acquire x\nann 400..401 release x\nann 600..601 acquire x\nann 700..701{mark} release x\n{refusals}final 9000"
+            "ann 10..11 acquire x\nbob 20..21! acquire x\nann 400..401 release x\n\
+             ann 600..601 acquire x\nann 700..701{mark} release x\n{refusals}final 9000"
         );
         let mut run = super::workloads::run(Model::Mutex, Claim::Linearizable, &script);
         kill(&mut run);
