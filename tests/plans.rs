@@ -42,9 +42,11 @@ inventory::submit!(Tests(|| {
             FAST => Kind::Fast,
             // Its load has no rate, and would starve the other plans.
             "load" => Kind::Alone,
-            // Its faults are due together, and delay each other on a busy machine.
-            "links" => Kind::Alone,
-            _ => Kind::Paced,
+            // Their faults are due close together, and delay each other on a busy machine.
+            "disk" | "links" => Kind::Alone,
+            _ if SAMPLE.contains(&name.as_str()) || name.starts_with("seed/") => Kind::Paced,
+            // Together, their loads would saturate the processors.
+            _ => Kind::Slow,
         };
         // The original system's tests wait for half a minute. The scale also shortens their one-second deadlines, and
         // a busy machine misses a deadline of 100 ms.
