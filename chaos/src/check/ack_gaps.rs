@@ -32,7 +32,7 @@ impl Gap {
 }
 
 /// A request to the cluster that awaits an acknowledgement.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct OpenRequest {
     pub from_us: u64,
     /// Time of the acknowledgement, or at which the client stopped waiting.

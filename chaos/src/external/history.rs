@@ -102,9 +102,11 @@ impl OpHistory {
             .injections()
             .into_iter()
             .filter(|injection| injection.was_attempted());
-        injected
+        let mut intervals_us: Vec<_> = injected
             .map(|injection| (injection.begun_us(), injection.healed_us().unwrap_or(NEVER)))
-            .collect()
+            .collect();
+        intervals_us.sort_by_key(|it| it.0);
+        intervals_us
     }
 
     /// The intervals during which a server was observed to lead its role or shard, if that has a probe, or else the system.

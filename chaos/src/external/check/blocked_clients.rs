@@ -40,7 +40,11 @@ pub(super) fn worst_case<'a>(
         |requests: &[OpenRequest]| context.with_requests(selects, &[requests, &unsent].concat());
     let requests = Vec::from_iter(reads.iter().map(|it| as_request(context, it, &calls)));
     let whole = view(&requests);
-    let reachable = view(&without_cuts(context, &reads, &requests, limit_us));
+    let parts = without_cuts(context, &reads, &requests, limit_us);
+    if parts == requests {
+        return Some(whole);
+    }
+    let reachable = view(&parts);
     // A cut must not split one long outage into short ones.
     let is_long = |gap: &Gap| {
         let spans = &reachable.gaps.ack_required;
@@ -80,7 +84,7 @@ impl Calls {
         times_us.sort_unstable();
         Calls {
             times_us,
-            brief_us: RETRY_WINDOW_US.min(limit_us / SLOW_ONE_IN),
+            brief_us: limit_us / SLOW_ONE_IN,
         }
     }
 
@@ -89,18 +93,19 @@ impl Calls {
         let next = self.times_us.partition_point(|it| it.0 < at_us);
         let &(next_us, is_prompt) = self.times_us.get(next)?;
         let window_us = match (end, is_prompt) {
-            (WaitEnd::Error, _) | (WaitEnd::Unclear, false) => RETRY_WINDOW_US,
+            (WaitEnd::Error, _) | (WaitEnd::Unclear, false) => RETRY_WINDOW_US.max(self.brief_us),
             _ => self.brief_us,
         };
         (next_us - at_us <= window_us).then_some(next_us)
     }
 }
 
-/// What the end of a wait says about writes.
+/// The outcome of a blocked request.
 #[derive(Clone, Copy)]
 enum WaitEnd {
     /// A read was answered. Writes may recover a little later.
     Response,
+    /// The request or its client failed, or a `cas` may have found another value.
     Unclear,
     /// A `cas` ended in an error.
     Error,

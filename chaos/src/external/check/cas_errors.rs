@@ -7,12 +7,15 @@ use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::Operation;
 
 use super::context::is_failed_cas;
+use super::error_rate::MAX_CHARS;
 use super::{Context, error_rate};
 use crate::workload::interner::ValueId;
 use crate::workload::{OpKind, Outcome};
 
 /// A healthy register rarely has more consecutive mismatches.
 const MAX_MISMATCHES: usize = 4;
+/// A number in an error text that takes more values than this is no status code.
+const MAX_CODES: usize = 4;
 
 /// Whether a `cas` failed with a known error, or with the text of a failed read or write.
 pub(super) fn is_cas_error(context: &Context, operation: &Operation) -> bool {
@@ -39,21 +42,32 @@ struct Series<'a> {
     failures: Vec<&'a Operation>,
     /// Whether one of them expected the key's last observed value.
     should_have_matched: bool,
+    /// The time between the acknowledged writes before and after the series, if both exist.
+    ack_interval_us: Option<u64>,
 }
 
 /// The failed `cas` operations that mismatches hardly explain.
-pub(super) fn suspects<'a>(context: &Context<'a>) -> Vec<&'a Operation> {
-    let mut operations = Vec::from_iter(&context.history.asked.operations);
+pub(super) fn suspects<'a>(context: &Context<'a>, limit_us: u64) -> Vec<&'a Operation> {
+    let all = series(context);
+    let mismatches = mismatch_texts(context, &all, limit_us);
+    let mut suspects = Vec::new();
+    for series in all {
+        let is_unlikely = series.should_have_matched || series.failures.len() > MAX_MISMATCHES;
+        suspects.extend(series.failures.into_iter().filter(|it| {
+            is_unlikely || is_cas_error(context, it) || !mismatches.contains(&it.error)
+        }));
+    }
+    suspects
+}
+
+fn series<'a>(context: &Context<'a>) -> Vec<Series<'a>> {
+    let history = &context.history.asked;
+    let mut operations = Vec::from_iter(&history.operations);
     operations.order_by(|it| it.returned_us);
-    let (mut values, mut open, mut closed) =
-        (HashMap::new(), BTreeMap::<_, Series>::new(), Vec::new());
+    let (mut values, mut acks_us) = (HashMap::new(), HashMap::new());
+    let (mut open, mut closed) = (BTreeMap::<_, Series>::new(), Vec::new());
     for operation in operations {
-        let elements = context
-            .history
-            .asked
-            .values
-            .list(operation.value)
-            .unwrap_or_default();
+        let elements = history.values.list(operation.value).unwrap_or_default();
         let (expected, new) = match (operation.function, elements) {
             (OpKind::Cas, &[from, to]) => (from, to),
             _ => (operation.value, operation.value),
@@ -67,17 +81,64 @@ pub(super) fn suspects<'a>(context: &Context<'a>) -> Vec<&'a Operation> {
         } else if operation.is_ok() {
             values.insert(operation.key, new);
             if operation.function != OpKind::Read {
-                closed.extend(open.remove(&operation.key));
+                let previous_us = acks_us.insert(operation.key, operation.returned_us);
+                closed.extend(open.remove(&operation.key).map(|series| Series {
+                    ack_interval_us: previous_us.map(|it| operation.returned_us - it),
+                    ..series
+                }));
             }
         }
     }
-    let all = closed.into_iter().chain(open.into_values());
-    all.flat_map(|series| {
-        let is_unlikely = series.should_have_matched || series.failures.len() > MAX_MISMATCHES;
-        series
-            .failures
-            .into_iter()
-            .filter(move |it| is_unlikely || is_cas_error(context, it))
-    })
-    .collect()
+    closed.extend(open.into_values());
+    closed
+}
+
+/// The texts that say `mismatch`, or that have the pattern of a failure on a healthy key: one before the first fault, between
+/// two acknowledged writes within the limit. No outage above the limit can produce such a failure.
+fn mismatch_texts(context: &Context, all: &[Series], limit_us: u64) -> HashSet<ValueId> {
+    let values = &context.history.asked.values;
+    let texts: HashMap<_, _> = (all.iter().flat_map(|it| &it.failures))
+        .map(|it| (it.error, values.display_plain(it.error, MAX_CHARS)))
+        .collect();
+    let patterns = patterns(&texts);
+    let faults_us = context.history.fault_intervals_us();
+    let first_fault_us = faults_us.first().map_or(u64::MAX, |it| it.0);
+    let healthy: HashSet<_> = all
+        .iter()
+        .filter(|it| it.ack_interval_us.is_some_and(|it| it <= limit_us))
+        .flat_map(|it| &it.failures)
+        .filter(|it| it.returned_us < first_fault_us)
+        .map(|it| &patterns[&it.error])
+        .collect();
+    texts
+        .iter()
+        .filter(|(id, text)| {
+            text.to_lowercase().contains("mismatch") || healthy.contains(&patterns[id])
+        })
+        .map(|it| *it.0)
+        .collect()
+}
+
+/// Splits each text into its wording and its status codes. Numbers that quote keys or values are dropped.
+fn patterns(texts: &HashMap<ValueId, String>) -> HashMap<ValueId, (String, Vec<&str>)> {
+    let wording = |text: &str| text.replace(char::is_numeric, "");
+    let mut seen: HashMap<_, HashSet<&str>> = HashMap::new();
+    for text in texts.values() {
+        for (position, number) in numbers(text).enumerate() {
+            let key = (wording(text), position);
+            seen.entry(key).or_default().insert(number);
+        }
+    }
+    let patterns = texts.iter().map(|(id, text)| {
+        let codes = numbers(text)
+            .enumerate()
+            .filter(|(position, _)| seen[&(wording(text), *position)].len() <= MAX_CODES);
+        (*id, (wording(text), codes.map(|it| it.1).collect()))
+    });
+    patterns.collect()
+}
+
+fn numbers(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|it: char| !it.is_numeric())
+        .filter(|it| !it.is_empty())
 }

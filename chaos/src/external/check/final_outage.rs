@@ -24,23 +24,22 @@ pub(super) fn find(context: &Context) -> Option<Gap> {
         ..last
     };
     let next_ack_us = context.gaps.next_ack_us(last.to_us);
+    let faults_us = context.history.fault_intervals_us();
     // An acknowledgement after the traffic is a recovery only if the final heal had something to end.
     next_ack_us
-        .is_none_or(|at_us| at_us >= end_us && outlasts_faults(context, gap, limit_us))
+        .is_none_or(|at_us| at_us >= end_us && outlasts_faults(&faults_us, gap, limit_us))
         .then_some(gap)
 }
 
 /// The final outage, if it also exceeds the limit with no fault active.
 pub(super) fn outside_faults(context: &Context) -> Option<Gap> {
     let limit_us = micros(context.plan.expect.recovered_within?);
-    find(context).filter(|it| outlasts_faults(context, *it, limit_us))
+    find(context).filter(|it| outlasts_faults(&context.history.fault_intervals_us(), *it, limit_us))
 }
 
-/// Whether a gap exceeds the limit with no fault active.
-pub(super) fn outlasts_faults(context: &Context, gap: Gap, limit_us: u64) -> bool {
-    let mut faults_us = context.history.fault_intervals_us();
-    faults_us.sort_unstable();
-    gap.without(&faults_us)
+/// Whether a gap exceeds the limit with no fault active. The faults must be sorted by their start.
+pub(super) fn outlasts_faults(faults_us: &[(u64, u64)], gap: Gap, limit_us: u64) -> bool {
+    gap.without(faults_us)
         .iter()
         .any(|it| it.length_us() > limit_us)
 }

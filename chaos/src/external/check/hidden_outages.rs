@@ -50,7 +50,8 @@ impl Recheck<'_> {
 
     fn with_blocked_reads(&self) -> Option<String> {
         let view = blocked_clients::worst_case(self.context, &|_| true, self.limit_us)?;
-        let detail = self.on_view(&view, &KeyAvailability::with_cas_errors(&view))?;
+        let keys = KeyAvailability::with_cas_errors(&view, self.limit_us);
+        let detail = self.on_view(&view, &keys)?;
         Some(format!(
             "unanswered reads or failed cas operations may hide an outage of writes: {detail}"
         ))

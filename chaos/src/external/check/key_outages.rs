@@ -71,11 +71,11 @@ impl<'a> KeyAvailability<'a> {
     }
 
     /// Also counts the `cas` operations that seem to have ended in an error.
-    pub fn with_cas_errors(context: &'a Context<'a>) -> KeyAvailability<'a> {
+    pub fn with_cas_errors(context: &'a Context<'a>, limit_us: u64) -> KeyAvailability<'a> {
         if !context.is_sharded() {
             return Self::new(context);
         }
-        let mut writes = cas_errors::suspects(context);
+        let mut writes = cas_errors::suspects(context, limit_us);
         writes.extend(context.service_ops().map(|it| it.1));
         writes.order_by(|it| it.called_us);
         Self::of_writes(context, writes.into_iter())
@@ -235,7 +235,7 @@ impl<'a> KeyAvailability<'a> {
             to_us: returned_us.min(self.traffic_end_us()),
         };
         let values = &self.context.history.asked.values;
-        final_outage::outlasts_faults(self.context, gap, limit_us).then(|| {
+        final_outage::outlasts_faults(&self.faults_us, gap, limit_us).then(|| {
             format!(
                 "no write was acknowledged from {} on for the key {}, in {} over {}",
                 timestamp(gap.from_us),

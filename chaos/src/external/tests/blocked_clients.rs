@@ -235,6 +235,7 @@ fn failed_cas_operations_show_no_availability() {
         (sharded, (7, 300), 7, "overloaded", Outcome::Inconclusive),
         (sharded, (3, 500), 1, "overloaded", Outcome::Inconclusive),
         (sharded, (3, 500), 7, "no leader", Outcome::Inconclusive),
+        (sharded, (3, 500), 7, "overloaded", Outcome::Inconclusive),
         (sharded, (3, 500), 7, "mismatch", Outcome::Holds),
     ] {
         let end = 100 + count * interval_ms;
@@ -259,6 +260,71 @@ fn failed_cas_operations_show_no_availability() {
             outcome(&run.check(), "unavailable"),
             Some(expected),
             "{leader}: {count} of {error}"
+        );
+    }
+}
+
+#[test]
+fn only_the_text_of_an_earlier_mismatch_excuses_a_stale_cas() {
+    // The key is written at 10 ms, and again after the two early failures. s1 is killed at 300 ms.
+    for (early_ms, next_write_ms, early, late, expected) in [
+        (20, 30, "it is #", "it is #", Outcome::Holds),
+        (20, 30, "it is #", "overloaded", Outcome::Inconclusive),
+        (20, 30, "status 409", "status 409", Outcome::Holds),
+        (20, 30, "status 409", "status 429", Outcome::Inconclusive),
+        (20, 910, "overloaded", "overloaded", Outcome::Holds),
+        (20, 911, "overloaded", "overloaded", Outcome::Inconclusive),
+        (600, 610, "overloaded", "overloaded", Outcome::Inconclusive),
+    ] {
+        let stale = |at: u64| format!("ann {at}..{}! cas x [7,8]\n", at + 1);
+        let failures = String::from_iter(
+            [early_ms, early_ms + 2, 2_000, 2_500, 3_000]
+                .into_iter()
+                .map(stale),
+        );
+        let others = String::from_iter(
+            (100..3_500)
+                .step_by(100)
+                .map(|at| format!("bob {at}..{} write y 1\n", at + 1)),
+        );
+        let script = format!(
+            "ann 10..11 write x 1\nann {next_write_ms}..{} write x 2\n{failures}{others}\
+             ann 3500..3501 write x 3\nfinal 9000\ncy 9010..9020 read x 3",
+            next_write_ms + 1
+        );
+        let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
+        kill(&mut run);
+        set_system(&mut run, &sharded_servers(), "");
+        set_errors_by_time(&mut run, |at_us| {
+            let text = if at_us < 2_000_000 { early } else { late };
+            text.replace('#', &at_us.to_string())
+        });
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{early} at {early_ms}, a write at {next_write_ms}, then {late}"
+        );
+    }
+}
+
+#[test]
+fn a_pause_within_a_quarter_of_a_long_limit_continues_a_wait() {
+    for (next, expected) in [
+        ("ann 6000..9000 add 2", Outcome::Inconclusive),
+        ("ann 6001..9000 add 2", Outcome::Holds),
+        (
+            "ann 5500..9000 read [1]\nann 9010..9011 add 2",
+            Outcome::Inconclusive,
+        ),
+    ] {
+        let script = format!("ann 10..11 add 1\n{next}\nfinal 19000\ncy 19010..19020 read [1,2]");
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(8));
+        exit_client(&mut run, 100..4_000);
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{next}"
         );
     }
 }
@@ -457,11 +523,7 @@ fn a_key_that_fails_until_the_end_has_not_recovered() {
         );
         let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
         kill(&mut run);
-        set_system(
-            &mut run,
-            &format!("{SERVERS}, leader: {{run: 'leader {{key}}'}}"),
-            "",
-        );
+        set_system(&mut run, &sharded_servers(), "");
         run.plan.expect.recovered_within = run.plan.expect.unavailable_max.take();
         assert_eq!(
             outcome(&run.check(), "recovered"),
@@ -469,6 +531,10 @@ fn a_key_that_fails_until_the_end_has_not_recovered() {
             "{request} from {from_ms}"
         );
     }
+}
+
+fn sharded_servers() -> String {
+    format!("{SERVERS}, leader: {{run: 'leader {{key}}'}}")
 }
 
 /// A run of the `set` workload in which s1 is killed.
@@ -492,12 +558,18 @@ fn set_system(run: &mut SyntheticRun, servers: &str, addresses: &str) {
 }
 
 fn set_errors(run: &mut SyntheticRun, error: &str) {
+    set_errors_by_time(run, |_| error.to_owned());
+}
+
+fn set_errors_by_time(run: &mut SyntheticRun, error: impl Fn(u64) -> String) {
     for line in &mut run.lines {
         if let Line::Return(Return {
-            error: Some(text), ..
+            at_us,
+            error: Some(text),
+            ..
         }) = line
         {
-            *text = error.to_owned();
+            *text = error(*at_us);
         }
     }
 }
