@@ -38,13 +38,14 @@ inventory::submit!(Tests(|| {
     let plans = [plans_in(""), plans_in("seed")].concat();
     assert!(plans.len() >= 12, "only {} plans", plans.len());
     let tests = plans.into_iter().map(|(name, path)| {
+        let is_sampled = SAMPLE.contains(&name.as_str());
         let kind = match name.as_str() {
             FAST => Kind::Fast,
             // Its load has no rate, and would starve the other plans.
             "load" => Kind::Alone,
             // Their faults are due close together, and delay each other on a busy machine.
             "disk" | "links" => Kind::Alone,
-            _ if SAMPLE.contains(&name.as_str()) || name.starts_with("seed/") => Kind::Paced,
+            _ if is_sampled || name.starts_with("seed/") => Kind::Paced,
             // Together, their loads would saturate the processors.
             _ => Kind::Slow,
         };
@@ -55,7 +56,6 @@ inventory::submit!(Tests(|| {
         } else {
             "1"
         };
-        let is_sampled = SAMPLE.contains(&name.as_str());
         Test::new(module_path!(), &name, kind, move || {
             if !is_sampled {
                 require(&[Need::AllTests]);

@@ -34,8 +34,9 @@ impl OutageLimit {
         })
     }
 
-    pub fn is_violated(self, context: &Context) -> bool {
+    /// The check, if it is violated.
+    pub fn violation(self, context: &Context) -> Option<CheckResult> {
         self.check(context, &KeyAvailability::new(context))
-            .is_some_and(|it| it.outcome == Outcome::Violated)
+            .filter(|it| it.outcome == Outcome::Violated)
     }
 }

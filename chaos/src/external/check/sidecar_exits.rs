@@ -52,7 +52,7 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
     let phase_us = |phase| history.phase(phase).unwrap_or(history.end_us);
     for check in checks.iter_mut().filter(|check| is_violated(check)) {
         let is_explained = match OutageLimit::of(context, check) {
-            Some((limit, _)) => !limit.is_violated(&excused),
+            Some((limit, _)) => limit.violation(&excused).is_none(),
             // These checks excuse no period.
             None => {
                 matches!(check.spec().timing, Timing::Service | Timing::AckLatency)

@@ -11,7 +11,6 @@ use super::blocked_clients::is_slow;
 use super::cas_errors::is_cas_error;
 use super::client_routes::ClientRoutes;
 use super::context::{RETRY_WINDOW_US, is_failed_cas};
-use super::key_outages::KeyAvailability;
 use super::outage_limits::OutageLimit;
 use super::overtakers::Overtakers;
 use crate::check::Gap;
@@ -30,10 +29,9 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
             continue;
         };
         match proving_view(context, limit, limit_us) {
-            Ok(view) => {
+            Ok((view, proven)) => {
                 if limit == OutageLimit::Unavailable
                     && cites_exempt_stall(context, &view, check, limit_us)
-                    && let Some(proven) = limit.check(&view, &KeyAvailability::new(&view))
                 {
                     *check = proven;
                 }
@@ -46,25 +44,26 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
     }
 }
 
-/// The run without its stranded writes, if it still violates the limit. Otherwise, what stranded them.
+/// The run without its stranded writes, and its check, if that is still violated. Otherwise, what stranded them.
 fn proving_view<'a>(
     context: &Context<'a>,
     limit: OutageLimit,
     limit_us: u64,
-) -> Result<Context<'a>, String> {
+) -> Result<(Context<'a>, CheckResult), String> {
     let sidecar_spans = super::sidecar_exits::spans(context.history);
     let view = context.without_overtaken(&sidecar_spans);
-    if !limit.is_violated(&view) {
-        return Err("later writes had overtaken those that waited".to_owned());
-    }
+    let proven = limit
+        .violation(&view)
+        .ok_or("later writes had overtaken those that waited")?;
     let spans = stranded_spans(&view, limit, limit_us);
     let Some(at) = spans.first().map(|it| timestamp(it.0)) else {
-        return Ok(view);
+        return Ok((view, proven));
     };
     let view = context.without_overtaken(&[spans, sidecar_spans].concat());
-    limit.is_violated(&view).then_some(view).ok_or_else(|| {
+    let proven = limit.violation(&view).ok_or_else(|| {
         format!("the waiting clients may have been cut off from their assigned servers at {at}")
-    })
+    })?;
+    Ok((view, proven))
 }
 
 fn cites_exempt_stall(
