@@ -189,6 +189,9 @@ impl HttpApi {
             403 if self.has_login => refused(describe("")),
             // The server or a proxy timed out.
             408 | 499 => OpError::Indeterminate(describe("")),
+            404 | 409 | 412 if matches!(action, Action::Cas { .. }) => {
+                OpError::Rejected(describe(" (cas mismatch)"))
+            }
             400..=499 | 501 | 505 => OpError::Rejected(describe("")),
             _ if self.args.fails.contains(status) => OpError::Failed(describe("")),
             _ => OpError::Indeterminate(describe("")),
@@ -449,6 +452,27 @@ mod tests {
             outcome(&[], &Action::Read, 200, value),
             format!("ok {value}")
         );
+    }
+
+    #[test]
+    fn only_the_statuses_of_a_mismatch_declare_one() {
+        let api = HttpApi::new(api(&[])).expect("an API");
+        let cas = Action::Cas {
+            from: None,
+            to: None,
+        };
+        for status in [400, 403, 404, 409, 412, 429] {
+            let response = HttpResponse {
+                status,
+                location: None,
+                body: Default::default(),
+            };
+            let Err(OpError::Rejected(reason)) = api.outcome(&cas, &response) else {
+                panic!("{status} is a refusal");
+            };
+            let is_mismatch = [404, 409, 412].contains(&status);
+            assert_eq!(reason.contains("cas mismatch"), is_mismatch, "{reason}");
+        }
     }
 
     #[test]

@@ -212,7 +212,7 @@ class Client:
             # The last attempt changed nothing. MongoDB keeps no record of such an attempt, so
             # an earlier one may still take effect.
             outcome = "fail" if self.possible_writes() == 1 else "info"
-            response = {"type": outcome, "error": "the value differs"}
+            response = {"type": outcome, "error": "cas mismatch: the current value differs"}
         except PyMongoError as error:
             outcome = "info" if self.possible_writes() else "fail"
             # The driver appends the whole reply, the topology or its timeouts to the message.
