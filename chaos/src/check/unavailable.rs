@@ -85,7 +85,7 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
 }
 
 /// A loss of quorum may cause a second outage. A brief one, a series of them, or a fault on the clients must not hide a long outage.
-fn may_hide_outage(base: &CheckBase, parts: &[Gap], limit_us: u64) -> bool {
+pub(crate) fn may_hide_outage(base: &CheckBase, parts: &[Gap], limit_us: u64) -> bool {
     let is_one_outage = |one: &Gap, next: &Gap| {
         base.gaps.no_quorum.iter().all(|span| {
             span.1

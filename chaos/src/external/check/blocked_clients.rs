@@ -14,6 +14,11 @@ const MIN_FAILURE_US: u64 = 100_000;
 /// A wait is significant from one part in this many of the limit.
 const SLOW_ONE_IN: u64 = 4;
 
+/// The longest pause after a failure that a recheck counts as a wait.
+pub(super) fn retry_window_us(limit_us: u64) -> u64 {
+    RETRY_WINDOW_US.max(limit_us / SLOW_ONE_IN)
+}
+
 /// The same run, if the clients that had exited were waiting for writes.
 pub(super) fn with_exits<'a>(
     context: &Context<'a>,
@@ -21,7 +26,7 @@ pub(super) fn with_exits<'a>(
     limit_us: u64,
 ) -> Context<'a> {
     let calls = Calls::new(context, selects, &[], limit_us);
-    context.with_requests(selects, &unsent_requests(context, &calls))
+    context.with_requests(selects, &unsent_requests(context, &calls), calls.retry_us)
 }
 
 /// Like [`with_exits`], if the blocked reads were writes too. `None` if no read was blocked.
@@ -36,8 +41,9 @@ pub(super) fn worst_case<'a>(
     }
     let calls = Calls::new(context, selects, &reads, limit_us);
     let unsent = unsent_requests(context, &calls);
-    let view =
-        |requests: &[OpenRequest]| context.with_requests(selects, &[requests, &unsent].concat());
+    let view = |requests: &[OpenRequest]| {
+        context.with_requests(selects, &[requests, &unsent].concat(), calls.retry_us)
+    };
     let requests = Vec::from_iter(reads.iter().map(|it| as_request(context, it, &calls)));
     let whole = view(&requests);
     let parts = without_cuts(context, &reads, &requests, limit_us);
@@ -64,6 +70,7 @@ struct Calls {
     times_us: Vec<(u64, bool)>,
     /// A pause of this length is insignificant.
     brief_us: u64,
+    retry_us: u64,
 }
 
 impl Calls {
@@ -85,6 +92,7 @@ impl Calls {
         Calls {
             times_us,
             brief_us: limit_us / SLOW_ONE_IN,
+            retry_us: retry_window_us(limit_us),
         }
     }
 
@@ -93,7 +101,7 @@ impl Calls {
         let next = self.times_us.partition_point(|it| it.0 < at_us);
         let &(next_us, is_prompt) = self.times_us.get(next)?;
         let window_us = match (end, is_prompt) {
-            (WaitEnd::Error, _) | (WaitEnd::Unclear, false) => RETRY_WINDOW_US.max(self.brief_us),
+            (WaitEnd::Error, _) | (WaitEnd::Unclear, false) => self.retry_us,
             _ => self.brief_us,
         };
         (next_us - at_us <= window_us).then_some(next_us)

@@ -7,15 +7,16 @@ use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::Operation;
 
 use super::context::is_failed_cas;
-use super::error_rate::MAX_CHARS;
 use super::{Context, error_rate};
 use crate::workload::interner::ValueId;
 use crate::workload::{OpKind, Outcome};
 
 /// A healthy register rarely has more consecutive mismatches.
 const MAX_MISMATCHES: usize = 4;
-/// A number in an error text that takes more values than this is no status code.
+/// A number that takes more values than this in the texts of mismatches is no status code.
 const MAX_CODES: usize = 4;
+/// The phrase by which a client declares a mismatch.
+const MISMATCH: &str = "cas mismatch";
 
 /// Whether a `cas` failed with a known error, or with the text of a failed read or write.
 pub(super) fn is_cas_error(context: &Context, operation: &Operation) -> bool {
@@ -42,8 +43,8 @@ struct Series<'a> {
     failures: Vec<&'a Operation>,
     /// Whether one of them expected the key's last observed value.
     should_have_matched: bool,
-    /// The time between the acknowledged writes before and after the series, if both exist.
-    ack_interval_us: Option<u64>,
+    /// The times of the acknowledged writes before and after the series, if both exist.
+    acks_us: Option<(u64, u64)>,
 }
 
 /// The failed `cas` operations that mismatches hardly explain.
@@ -83,7 +84,7 @@ fn series<'a>(context: &Context<'a>) -> Vec<Series<'a>> {
             if operation.function != OpKind::Read {
                 let previous_us = acks_us.insert(operation.key, operation.returned_us);
                 closed.extend(open.remove(&operation.key).map(|series| Series {
-                    ack_interval_us: previous_us.map(|it| operation.returned_us - it),
+                    acks_us: previous_us.map(|it| (it, operation.returned_us)),
                     ..series
                 }));
             }
@@ -93,49 +94,66 @@ fn series<'a>(context: &Context<'a>) -> Vec<Series<'a>> {
     closed
 }
 
-/// The texts that say `mismatch`, or that have the pattern of a failure on a healthy key: one before the first fault, between
-/// two acknowledged writes within the limit. No outage above the limit can produce such a failure.
+/// The texts that declare a mismatch, or that resemble one on a healthy key: a failure between two acknowledged writes
+/// within the limit, with no fault active since the first. No outage above the limit can produce such a failure.
 fn mismatch_texts(context: &Context, all: &[Series], limit_us: u64) -> HashSet<ValueId> {
     let values = &context.history.asked.values;
-    let texts: HashMap<_, _> = (all.iter().flat_map(|it| &it.failures))
-        .map(|it| (it.error, values.display_plain(it.error, MAX_CHARS)))
-        .collect();
-    let patterns = patterns(&texts);
+    let mut texts = HashMap::new();
+    for failure in all.iter().flat_map(|it| &it.failures) {
+        texts
+            .entry(failure.error)
+            .or_insert_with(|| values.display_plain(failure.error, usize::MAX));
+    }
     let faults_us = context.history.fault_intervals_us();
-    let first_fault_us = faults_us.first().map_or(u64::MAX, |it| it.0);
-    let healthy: HashSet<_> = all
-        .iter()
-        .filter(|it| it.ack_interval_us.is_some_and(|it| it <= limit_us))
-        .flat_map(|it| &it.failures)
-        .filter(|it| it.returned_us < first_fault_us)
-        .map(|it| &patterns[&it.error])
-        .collect();
+    let mut healthy = Templates::default();
+    for series in all {
+        let Some((from_us, _)) = series.acks_us.filter(|it| it.1 - it.0 <= limit_us) else {
+            continue;
+        };
+        let next_fault = faults_us.iter().find(|it| it.1 >= from_us);
+        let next_fault_us = next_fault.map_or(u64::MAX, |it| it.0);
+        for failure in &series.failures {
+            if from_us <= failure.called_us && failure.returned_us < next_fault_us {
+                healthy.insert(&texts[&failure.error]);
+            }
+        }
+    }
     texts
         .iter()
-        .filter(|(id, text)| {
-            text.to_lowercase().contains("mismatch") || healthy.contains(&patterns[id])
-        })
+        .filter(|(_, text)| text.to_lowercase().contains(MISMATCH) || healthy.matches(text))
         .map(|it| *it.0)
         .collect()
 }
 
-/// Splits each text into its wording and its status codes. Numbers that quote keys or values are dropped.
-fn patterns(texts: &HashMap<ValueId, String>) -> HashMap<ValueId, (String, Vec<&str>)> {
-    let wording = |text: &str| text.replace(char::is_numeric, "");
-    let mut seen: HashMap<_, HashSet<&str>> = HashMap::new();
-    for text in texts.values() {
+/// Error texts by their wording, each with the values of its numbers.
+#[derive(Default)]
+struct Templates<'a>(HashMap<Vec<&'a str>, Vec<HashSet<&'a str>>>);
+
+impl<'a> Templates<'a> {
+    fn insert(&mut self, text: &'a str) {
+        let seen = self.0.entry(wording(text)).or_default();
         for (position, number) in numbers(text).enumerate() {
-            let key = (wording(text), position);
-            seen.entry(key).or_default().insert(number);
+            if position == seen.len() {
+                seen.push(HashSet::new());
+            }
+            seen[position].insert(number);
         }
     }
-    let patterns = texts.iter().map(|(id, text)| {
-        let codes = numbers(text)
-            .enumerate()
-            .filter(|(position, _)| seen[&(wording(text), *position)].len() <= MAX_CODES);
-        (*id, (wording(text), codes.map(|it| it.1).collect()))
-    });
-    patterns.collect()
+
+    /// Whether a text has a known wording and known status codes. Numbers that quote keys or values may differ.
+    fn matches(&self, text: &'a str) -> bool {
+        self.0.get(&wording(text)).is_some_and(|seen| {
+            numbers(text).enumerate().all(|(position, number)| {
+                seen.get(position)
+                    .is_some_and(|it| it.len() > MAX_CODES || it.contains(number))
+            })
+        })
+    }
+}
+
+fn wording(text: &str) -> Vec<&str> {
+    let words = text.split(char::is_numeric);
+    words.filter(|it| !it.is_empty()).collect()
 }
 
 fn numbers(text: &str) -> impl Iterator<Item = &str> {

@@ -49,6 +49,8 @@ struct Assumptions<'a> {
     unsent: &'a [OpenRequest],
     overtakers: Overtakers,
     only: Option<Selection<'a>>,
+    /// Replaces [`RETRY_WINDOW_US`].
+    retry_window_us: Option<u64>,
 }
 
 impl Assumptions<'_> {
@@ -85,7 +87,7 @@ impl<'a> Context<'a> {
         let end = history.end(&reach);
         let with_window =
             |window_us| gaps(history, &reach, end.last_reads_us, assumptions, window_us);
-        let mut gaps = with_window(RETRY_WINDOW_US);
+        let mut gaps = with_window(assumptions.retry_window_us.unwrap_or(RETRY_WINDOW_US));
         let limit = plan.expect.recovered_within.or(plan.expect.unavailable_max);
         gaps.attempts = limit.map(|_| {
             let all = service_ops(&history.asked, end.last_reads_us).map(|it| it.1);
@@ -139,10 +141,16 @@ impl<'a> Context<'a> {
     }
 
     /// The same run with only the selected requests, if the `unsent` ones had been outstanding too.
-    pub(super) fn with_requests(&self, selects: Selection, unsent: &[OpenRequest]) -> Context<'a> {
+    pub(super) fn with_requests(
+        &self,
+        selects: Selection,
+        unsent: &[OpenRequest],
+        retry_window_us: u64,
+    ) -> Context<'a> {
         let assumptions = Assumptions {
             unsent,
             only: Some(selects),
+            retry_window_us: Some(retry_window_us),
             ..Default::default()
         };
         Context {

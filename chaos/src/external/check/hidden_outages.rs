@@ -1,12 +1,12 @@
-//! Keeps a limit on outages from holding only because no write was sent: the clients had exited, or were waiting for reads. Nor may it hold
-//! only because requests that store nothing were acknowledged.
+//! Keeps a limit on outages from holding only because few writes were sent: the traffic was sparse, or the clients had exited or were
+//! waiting for reads. Nor may it hold only because requests that store nothing were acknowledged.
 
 use paxosctl_judge::workloads::Operation;
 use paxosctl_text::{sanitize, time, timestamp};
 
-use super::key_outages::KeyAvailability;
+use super::context::{RETRY_WINDOW_US, Selection};
 use super::outage_limits::OutageLimit;
-use super::{Context, blocked_clients, final_outage, write_stall};
+use super::{Context, blocked_clients, failure_series, final_outage, write_stall};
 use crate::check::Gap;
 use crate::result::{CheckResult, Outcome};
 use crate::workload::OpKind;
@@ -24,8 +24,9 @@ pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
             limit_us,
         };
         let reason = recheck
-            .with_exits()
+            .with_pauses()
             .or_else(|| recheck.with_blocked_reads())
+            .or_else(|| recheck.failure_series(&|_| true))
             .or_else(|| recheck.with_only_stores());
         if let Some(reason) = reason {
             check.downgrade(Outcome::Inconclusive, reason);
@@ -41,17 +42,24 @@ struct Recheck<'a> {
 }
 
 impl Recheck<'_> {
-    fn with_exits(&self) -> Option<String> {
-        let reason = describe_exits(self.context)?;
+    /// Counts the pauses after a client's exit or a failed write as waits.
+    fn with_pauses(&self) -> Option<String> {
+        let exits = describe_exits(self.context);
+        let joins_more_failures = blocked_clients::retry_window_us(self.limit_us) > RETRY_WINDOW_US
+            && self.context.service_ops().any(|(_, it)| !it.is_ok());
+        if exits.is_none() && !joins_more_failures {
+            return None;
+        }
         let view = blocked_clients::with_exits(self.context, &|_| true, self.limit_us);
-        self.on_view(&view, &KeyAvailability::new(&view))
-            .map(|_| reason)
+        let detail = self.on_view(&view)?;
+        Some(exits.unwrap_or_else(|| {
+            format!("pauses after failed writes may hide an outage of writes: with them, {detail}")
+        }))
     }
 
     fn with_blocked_reads(&self) -> Option<String> {
         let view = blocked_clients::worst_case(self.context, &|_| true, self.limit_us)?;
-        let keys = KeyAvailability::with_cas_errors(&view, self.limit_us);
-        let detail = self.on_view(&view, &keys)?;
+        let detail = self.on_view(&view)?;
         Some(format!(
             "unanswered reads or failed cas operations may hide an outage of writes: {detail}"
         ))
@@ -77,14 +85,19 @@ impl Recheck<'_> {
                     &stores,
                     self.limit_us,
                 )?)
-            })?;
+            })
+            .or_else(|| self.failure_series(&stores))?;
         Some(format!(
             "read-only transactions or dequeues may hide an outage of writes: without them, {detail}"
         ))
     }
 
-    fn on_view(&self, view: &Context, keys: &KeyAvailability) -> Option<String> {
-        self.limit.check(view, keys).and_then(failure).or_else(|| {
+    fn failure_series(&self, selects: Selection) -> Option<String> {
+        failure_series::find(self.context, selects, self.limit, self.limit_us)
+    }
+
+    fn on_view(&self, view: &Context) -> Option<String> {
+        self.limit.recheck(view).and_then(failure).or_else(|| {
             let gap = final_outage::find(view).filter(|_| self.limit == OutageLimit::Recovered)?;
             final_outage::find(self.context)
                 .is_none()
@@ -101,7 +114,7 @@ impl Recheck<'_> {
                 .iter()
                 .any(|it| Gap::total_us(it) > self.limit_us);
         self.limit
-            .check(view, &KeyAvailability::new(view))
+            .recheck(view)
             .filter(|it| has_outage || it.outcome == Outcome::Violated)
             .and_then(failure)
             .or_else(|| {

@@ -34,9 +34,14 @@ impl OutageLimit {
         })
     }
 
+    /// The check on a view of the run.
+    pub fn recheck(self, view: &Context) -> Option<CheckResult> {
+        self.check(view, &KeyAvailability::new(view))
+    }
+
     /// The check, if it is violated.
     pub fn violation(self, context: &Context) -> Option<CheckResult> {
-        self.check(context, &KeyAvailability::new(context))
+        self.recheck(context)
             .filter(|it| it.outcome == Outcome::Violated)
     }
 }

@@ -236,7 +236,14 @@ fn failed_cas_operations_show_no_availability() {
         (sharded, (3, 500), 1, "overloaded", Outcome::Inconclusive),
         (sharded, (3, 500), 7, "no leader", Outcome::Inconclusive),
         (sharded, (3, 500), 7, "overloaded", Outcome::Inconclusive),
-        (sharded, (3, 500), 7, "mismatch", Outcome::Holds),
+        (
+            sharded,
+            (3, 500),
+            7,
+            "version mismatch",
+            Outcome::Inconclusive,
+        ),
+        (sharded, (3, 500), 7, "cas mismatch", Outcome::Holds),
     ] {
         let end = 100 + count * interval_ms;
         let failures = String::from_iter((100..end).step_by(interval_ms).map(|at| {
@@ -266,7 +273,7 @@ fn failed_cas_operations_show_no_availability() {
 
 #[test]
 fn only_the_text_of_an_earlier_mismatch_excuses_a_stale_cas() {
-    // The key is written at 10 ms, and again after the two early failures. s1 is killed at 300 ms.
+    // The key is written at 10 ms, and again after the five early failures. s1 is killed at 300 ms.
     for (early_ms, next_write_ms, early, late, expected) in [
         (20, 30, "it is #", "it is #", Outcome::Holds),
         (20, 30, "it is #", "overloaded", Outcome::Inconclusive),
@@ -277,11 +284,8 @@ fn only_the_text_of_an_earlier_mismatch_excuses_a_stale_cas() {
         (600, 610, "overloaded", "overloaded", Outcome::Inconclusive),
     ] {
         let stale = |at: u64| format!("ann {at}..{}! cas x [7,8]\n", at + 1);
-        let failures = String::from_iter(
-            [early_ms, early_ms + 2, 2_000, 2_500, 3_000]
-                .into_iter()
-                .map(stale),
-        );
+        let early_times = (early_ms..early_ms + 10).step_by(2);
+        let failures = String::from_iter(early_times.chain([2_000, 2_500, 3_000]).map(stale));
         let others = String::from_iter(
             (100..3_500)
                 .step_by(100)
@@ -308,6 +312,23 @@ fn only_the_text_of_an_earlier_mismatch_excuses_a_stale_cas() {
 }
 
 #[test]
+fn a_mismatch_is_also_learned_between_faults() {
+    // s1 is down from 300 to 500 ms.
+    for (write_ms, expected) in [(510, Outcome::Holds), (490, Outcome::Inconclusive)] {
+        let script = format!(
+            "ann {write_ms}..{write_ms} write x 1\nann 600..601! cas x [7,8]\nann 700..701 write x 2\n\
+             ann 2000..2001! cas x [7,8]\nann 3500..3501! cas x [7,8]\nann 5000..5001! cas x [7,8]\n\
+             final 9000\ncy 9010..9020 read x 2"
+        );
+        let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
+        kill(&mut run);
+        set_system(&mut run, SERVERS, "");
+        set_errors(&mut run, "differs");
+        assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
+    }
+}
+
+#[test]
 fn a_pause_within_a_quarter_of_a_long_limit_continues_a_wait() {
     for (next, expected) in [
         ("ann 6000..9000 add 2", Outcome::Inconclusive),
@@ -325,6 +346,71 @@ fn a_pause_within_a_quarter_of_a_long_limit_continues_a_wait() {
             outcome(&run.check(), "unavailable"),
             Some(expected),
             "{next}"
+        );
+    }
+}
+
+#[test]
+fn a_failed_write_continues_a_wait_as_a_blocked_read_does() {
+    for (next, expected) in [
+        ("6000..9000 add 2", Outcome::Inconclusive),
+        ("6001..9000 add 2", Outcome::Holds),
+        (
+            "5500..9000 read [1]\nann 9010..9011 add 2",
+            Outcome::Inconclusive,
+        ),
+    ] {
+        let script = format!(
+            "ann 10..11 add 1\nann 100..4000! add 3\nann {next}\nfinal 19000\ncy 19010..19020 read [1,2]"
+        );
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(8));
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{next}"
+        );
+    }
+}
+
+#[test]
+fn an_outage_does_not_make_its_own_errors_mismatches() {
+    let long = |body: &str| format!("{0} {body} {0}", "x".repeat(200));
+    let spaced = "2000..2001 2500..2501 3000..3001 3100..3101";
+    for (times, early, late) in [
+        (spaced, "status 409".to_owned(), "status #".to_owned()),
+        (spaced, long("differs"), long("overloaded")),
+        // These return between two acknowledgements.
+        (
+            "2000..3550 2500..3550 3000..3550",
+            "differs".to_owned(),
+            "overloaded".to_owned(),
+        ),
+    ] {
+        let failures = String::from_iter(
+            times
+                .split(' ')
+                .map(|it| format!("ann {it}! cas x [7,8]\n")),
+        );
+        let others = String::from_iter(
+            (100..3_500)
+                .step_by(100)
+                .map(|at| format!("bob {at}..{} write y 1\n", at + 1)),
+        );
+        let script = format!(
+            "ann 10..11 write x 1\nann 20..21! cas x [7,8]\nann 30..31 write x 2\n{failures}{others}\
+             ann 3500..3501 write x 3\nann 3600..3601 write x 4\nfinal 9000\ncy 9010..9020 read x 4"
+        );
+        let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
+        set_system(&mut run, &sharded_servers(), "");
+        set_errors_by_time(&mut run, |at_us| {
+            let text = if at_us < 2_000_000 { &early } else { &late };
+            text.replace('#', &(at_us / 10_000).to_string())
+        });
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(Outcome::Inconclusive),
+            "{late}"
         );
     }
 }

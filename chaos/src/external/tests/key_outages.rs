@@ -11,7 +11,7 @@ use crate::system::{Claim, System};
 use crate::under_test::Readiness;
 use crate::workload::Model;
 
-fn make_sharded(run: &mut SyntheticRun) {
+pub(super) fn make_sharded(run: &mut SyntheticRun) {
     let system = "
 system: {servers: {start: kv, ready: {tcp: 1}}, clients: {run: client}, leader: {run: 'leader {key}'}}
 cluster: {servers: 3}";

@@ -8,6 +8,7 @@ mod counts;
 mod damage;
 mod data_spans_fault;
 mod export;
+mod failure_series;
 mod faults;
 mod imported;
 mod invariance;

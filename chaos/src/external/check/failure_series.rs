@@ -1,0 +1,151 @@
+//! Finds a series of failed writes that outlasts a limit, in the whole system or on one key of a sharded system.
+//!
+//! A violation needs failures that follow each other closely, and that no new fault explains. A pass needs more than their absence: if
+//! no write succeeded between sparse failures, the system may have been down throughout.
+
+use paxosctl_judge::OrderBy;
+use paxosctl_text::{count, sanitize, time, timestamp};
+
+use super::context::{Context, RETRY_WINDOW_US, Selection, is_failed_cas};
+use super::error_rate::MAX_CHARS;
+use super::key_writes::{
+    KeyWrites, MIN_CONCLUSIVE, MIN_SUSPICIOUS, Outage, has_start_between, outside_faults,
+};
+use super::outage_limits::OutageLimit;
+use super::{cas_errors, final_outage};
+use crate::check::{Gap, unavailable};
+use crate::history::Phase;
+
+/// Describes the first such series among the selected requests and the suspect `cas` operations.
+pub(super) fn find(
+    context: &Context,
+    selects: Selection,
+    limit: OutageLimit,
+    limit_us: u64,
+) -> Option<String> {
+    let mut writes = cas_errors::suspects(context, limit_us);
+    writes.extend((context.service_ops().map(|it| it.1)).filter(|it| selects(it)));
+    writes.order_by(|it| it.called_us);
+    let mut keys = KeyWrites::of_system(context, writes.iter().copied());
+    keys.extend(KeyWrites::by_key(context, writes.into_iter()));
+    let search = Search::new(context, limit_us);
+    let mut all = keys.iter().flat_map(KeyWrites::series);
+    let outage = all.find_map(|series| match limit {
+        OutageLimit::Unavailable => search.long_outage(series),
+        OutageLimit::Recovered => search
+            .late_recovery(series)
+            .or_else(|| search.final_outage(series)),
+    })?;
+    Some(describe(context, outage))
+}
+
+struct Search<'a> {
+    context: &'a Context<'a>,
+    limit_us: u64,
+    faults_us: Vec<(u64, u64)>,
+    /// For each fault, the time from which a recovery was required.
+    heals_us: Vec<u64>,
+}
+
+impl<'a> Search<'a> {
+    fn new(context: &'a Context<'a>, limit_us: u64) -> Search<'a> {
+        let attempted = context.injections.iter().filter(|it| it.was_attempted());
+        Search {
+            context,
+            limit_us,
+            faults_us: context.history.fault_intervals_us(),
+            heals_us: attempted
+                .filter_map(|it| context.ack_recovery(it)?.required_from_us)
+                .collect(),
+        }
+    }
+
+    fn long_outage<'b>(&self, series: Outage<'b>) -> Option<Outage<'b>> {
+        self.outages(series).find(|it| {
+            it.end_us() - it.start_us() > self.limit_us
+                && unavailable::may_hide_outage(
+                    self.context,
+                    &self.required_parts(it.start_us(), it.end_us()),
+                    self.limit_us,
+                )
+        })
+    }
+
+    fn late_recovery<'b>(&self, series: Outage<'b>) -> Option<Outage<'b>> {
+        self.outages(series).find_map(|outage| {
+            self.heals_us.iter().find_map(|&from_us| {
+                let is_ongoing = outage.last_ack_us < Some(from_us)
+                    && outage.end_us() > from_us.saturating_add(self.limit_us);
+                let rest = is_ongoing.then(|| outage.since(from_us))?;
+                let is_late = rest.failures.len() >= MIN_SUSPICIOUS
+                    && !self.is_new_outage(from_us, rest.start_us())
+                    && Gap::total_us(&self.required_parts(from_us, rest.end_us())) > self.limit_us;
+                is_late.then_some(rest)
+            })
+        })
+    }
+
+    /// An outage that never ended, and that outlasts the limit with no fault active.
+    fn final_outage<'b>(&self, series: Outage<'b>) -> Option<Outage<'b>> {
+        let history = self.context.history;
+        let end_us = history.phase(Phase::Heal).unwrap_or(history.end_us);
+        if series.next_ack_us.is_some_and(|it| it < end_us) {
+            return None;
+        }
+        self.outages(series).find(|outage| {
+            let returned_us = outage.failures.iter().map(|it| it.returned_us).max();
+            let gap = Gap {
+                from_us: outage.start_us(),
+                to_us: returned_us.unwrap_or(end_us).min(end_us),
+            };
+            final_outage::outlasts_faults(&self.faults_us, gap, self.limit_us)
+        })
+    }
+
+    /// The parts of a series that may each be one outage, if they have enough failures.
+    fn outages<'b>(&self, series: Outage<'b>) -> impl Iterator<Item = Outage<'b>> {
+        let is_persistent = series.failures.len() >= MIN_CONCLUSIVE
+            && outside_faults(series.failures, &self.faults_us)
+                .nth(MIN_CONCLUSIVE - 1)
+                .is_some();
+        series
+            .split(move |from_us, to_us| !is_persistent && self.is_new_outage(from_us, to_us))
+            .filter(|it| it.failures.len() >= MIN_SUSPICIOUS)
+    }
+
+    /// Whether a new fault explains a failure at `to_us`, after a pause that left time for an unobserved recovery.
+    fn is_new_outage(&self, from_us: u64, to_us: u64) -> bool {
+        to_us.saturating_sub(from_us) > RETRY_WINDOW_US.max(self.limit_us / 2)
+            && has_start_between(&self.faults_us, from_us, to_us)
+    }
+
+    /// The parts of a period that no exemption covers.
+    fn required_parts(&self, from_us: u64, to_us: u64) -> Vec<Gap> {
+        let gap = Gap { from_us, to_us };
+        let exempt = self.context.gaps.exempt_parts(gap).into_iter();
+        gap.without(&Vec::from_iter(exempt.map(|it| (it.from_us, it.to_us))))
+    }
+}
+
+fn describe(context: &Context, outage: Outage) -> String {
+    let display = |id| sanitize(&context.history.asked.values.display_plain(id, MAX_CHARS));
+    let mut text = format!(
+        "no write was acknowledged from {} on",
+        timestamp(outage.start_us())
+    );
+    if !outage.key.is_null() {
+        text += &format!(" for the key {}", display(outage.key));
+    }
+    text += &format!(
+        ", in {} over {}",
+        count(outage.failures.len() as u64, "attempt"),
+        time(outage.end_us() - outage.start_us())
+    );
+    if let Some(last) = outage.failures.iter().rfind(|it| !it.error.is_null()) {
+        text += &format!("; the last error: {}", display(last.error));
+    }
+    if outage.failures.iter().all(|it| is_failed_cas(it)) {
+        text += "; each attempt was a cas, which may have been a mismatch";
+    }
+    text
+}

@@ -1,0 +1,136 @@
+//! Tests that neither sparse traffic nor unrelated faults hide a long series of failed writes.
+
+use std::time::Duration;
+
+use super::faults::kill;
+use super::key_outages::make_sharded;
+use super::recoveries::lose_quorum;
+use super::{SyntheticRun, outcome, synthetic_run};
+use crate::history::Line;
+use crate::result::Outcome;
+use crate::system::Claim;
+use crate::workload::Model;
+
+const END_MS: u64 = 200_000;
+
+/// The key x acknowledges a write at 10 ms, fails writes at these times, and acknowledges another write a second later. In a sharded run,
+/// the key y is healthy. Both limits are 8 s.
+fn failing_run(failures_ms: &[u64], is_sharded: bool) -> SyntheticRun {
+    let mut script = "ann 10..11 write x 1\n".to_owned();
+    script.extend((failures_ms.iter()).map(|at| format!("ann {at}..{}! write x 9\n", at + 1)));
+    let recovered_ms = failures_ms[failures_ms.len() - 1] + 1_000;
+    let healthy = (100..recovered_ms).step_by(500).filter(|_| is_sharded);
+    script.extend(healthy.map(|at| format!("bob {at}..{} write y 1\n", at + 1)));
+    script += &format!(
+        "ann {recovered_ms}..{recovered_ms} write x 2\nfinal {END_MS}\ncy {0}..{0} read x 2",
+        END_MS + 10
+    );
+    let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
+    if is_sharded {
+        make_sharded(&mut run);
+    }
+    run.plan.expect.unavailable_max = Some(Duration::from_secs(8));
+    run.plan.expect.recovered_within = Some(Duration::from_secs(8));
+    run
+}
+
+fn every(interval_ms: u64, count: u64) -> Vec<u64> {
+    (0..count).map(|it| 600 + it * interval_ms).collect()
+}
+
+/// Kills s1 from 300 to 500 ms, and again after each interval.
+fn kill_repeatedly(run: &mut SyntheticRun, interval_ms: u64, times: u32) {
+    let first = run.lines.len();
+    kill(run);
+    let actions = run.lines[first..].to_vec();
+    for repetition in 1..times {
+        for mut line in actions.clone() {
+            if let Line::Action(action) = &mut line {
+                let offset_us = u64::from(repetition) * interval_ms * 1_000;
+                action.at_us += offset_us;
+                action.done_us += offset_us;
+                action.firing += repetition;
+            }
+            run.lines.push(line);
+        }
+    }
+}
+
+#[test]
+fn a_fault_between_failures_hides_no_dead_key() {
+    for (interval_ms, count, expected) in [
+        (2_000, 5, Outcome::Holds),
+        (2_001, 5, Outcome::Inconclusive),
+        (4_000, 4, Outcome::Inconclusive),
+        // Each failure may be a new outage, unless there are very many.
+        (4_001, 19, Outcome::Holds),
+        (4_001, 20, Outcome::Inconclusive),
+    ] {
+        let mut run = failing_run(&every(interval_ms, count), true);
+        kill_repeatedly(&mut run, interval_ms, count as u32);
+        let result = run.check();
+        let case = format!("{count} failures, every {interval_ms} ms");
+        assert_eq!(outcome(&result, "unavailable"), Some(expected), "{case}");
+        if count != 5 {
+            assert_eq!(outcome(&result, "recovered"), Some(expected), "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_recovery_of_a_key_is_timed_across_further_faults() {
+    for (last_ms, expected) in [(8_600, Outcome::Holds), (8_601, Outcome::Inconclusive)] {
+        let mut run = failing_run(&[600, 4_600, 5_000, last_ms], true);
+        kill_repeatedly(&mut run, 3_000, 3);
+        assert_eq!(outcome(&run.check(), "recovered"), Some(expected));
+    }
+}
+
+#[test]
+fn losses_of_quorum_hide_no_dead_key() {
+    for (length_ms, times, expected) in [
+        (100, 1, Outcome::Inconclusive),
+        (1_000, 1, Outcome::Holds),
+        (1_000, 3, Outcome::Inconclusive),
+    ] {
+        let mut run = failing_run(&every(2_000, 3 * times + 4), true);
+        for at_ms in (1..=times).map(|it| it * 6_000 + 1_000) {
+            lose_quorum(&mut run, &(at_ms..at_ms + length_ms));
+        }
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{times} of {length_ms} ms"
+        );
+    }
+}
+
+#[test]
+fn sparse_traffic_hides_no_outage() {
+    for (interval_ms, count, expected) in [
+        (1_250, 5, Outcome::Holds),
+        (1_250, 24, Outcome::Inconclusive),
+        (10_000, 2, Outcome::Holds),
+        (10_000, 3, Outcome::Inconclusive),
+    ] {
+        let run = failing_run(&every(interval_ms, count), false);
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{count} failures, every {interval_ms} ms"
+        );
+    }
+}
+
+#[test]
+fn sparse_failures_until_the_end_are_no_recovery() {
+    for (step_ms, expected) in [(400, Outcome::Holds), (1_500, Outcome::Inconclusive)] {
+        let times = (0..3).map(|it| 8_900 - (2 - it) * step_ms);
+        let failures = String::from_iter(times.map(|at| format!("ann {at}..{at}! add {at}\n")));
+        let script = format!("ann 510..511 add 1\n{failures}final 9000\ncy 9010..9020 read [1]");
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        kill(&mut run);
+        run.plan.expect.recovered_within = Some(Duration::from_secs(1));
+        assert_eq!(outcome(&run.check(), "recovered"), Some(expected));
+    }
+}
