@@ -11,7 +11,7 @@ use crate::result::{Outcome, Verdict};
 use crate::system::Claim;
 use crate::workload::{Model, Return};
 
-const SERVERS: &str = "servers: {start: kv, count: 3, ready: {tcp: 1}}";
+pub(super) const SERVERS: &str = "servers: {start: kv, count: 3, ready: {tcp: 1}}";
 
 #[test]
 fn a_blocked_read_does_not_hide_an_outage() {
@@ -223,112 +223,6 @@ fn a_sidecars_exit_and_an_overtaken_write_each_explain_an_outage() {
 }
 
 #[test]
-fn failed_cas_operations_show_no_availability() {
-    // In a sharded system, the writes to another key hide nothing.
-    let (single, sharded) = (("leader", "read x 1"), ("leader {key}", "write y 1"));
-    for ((leader, other), (count, interval_ms), from, error, expected) in [
-        (single, (7, 300), 7, "overloaded", Outcome::Inconclusive),
-        (single, (2, 950), 7, "overloaded", Outcome::Inconclusive),
-        (single, (2, 500), 7, "mismatch", Outcome::Holds),
-        (single, (1, 950), 7, "mismatch", Outcome::Holds),
-        (single, (1, 950), 7, "no leader", Outcome::Inconclusive),
-        (sharded, (7, 300), 7, "overloaded", Outcome::Inconclusive),
-        (sharded, (3, 500), 1, "overloaded", Outcome::Inconclusive),
-        (sharded, (3, 500), 7, "no leader", Outcome::Inconclusive),
-        (sharded, (3, 500), 7, "overloaded", Outcome::Inconclusive),
-        (
-            sharded,
-            (3, 500),
-            7,
-            "version mismatch",
-            Outcome::Inconclusive,
-        ),
-        (sharded, (3, 500), 7, "cas mismatch", Outcome::Holds),
-    ] {
-        let end = 100 + count * interval_ms;
-        let failures = String::from_iter((100..end).step_by(interval_ms).map(|at| {
-            format!(
-                "ann {at}..{0}! cas x [{from},8]\nbob {at}..{0} {other}\n",
-                at + 1
-            )
-        }));
-        let script = format!(
-            "ann 10..11 write x 1\n{failures}ann {end}..{} write x 2\nfinal 9000\ncy 9010..9020 read x 2",
-            end + 1
-        );
-        let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
-        set_system(
-            &mut run,
-            &format!("{SERVERS}, leader: {{run: '{leader}'}}"),
-            "",
-        );
-        set_errors(&mut run, error);
-        assert_eq!(
-            outcome(&run.check(), "unavailable"),
-            Some(expected),
-            "{leader}: {count} of {error}"
-        );
-    }
-}
-
-#[test]
-fn only_the_text_of_an_earlier_mismatch_excuses_a_stale_cas() {
-    // The key is written at 10 ms, and again after the five early failures. s1 is killed at 300 ms.
-    for (early_ms, next_write_ms, early, late, expected) in [
-        (20, 30, "it is #", "it is #", Outcome::Holds),
-        (20, 30, "it is #", "overloaded", Outcome::Inconclusive),
-        (20, 30, "status 409", "status 409", Outcome::Holds),
-        (20, 30, "status 409", "status 429", Outcome::Inconclusive),
-        (20, 910, "overloaded", "overloaded", Outcome::Holds),
-        (20, 911, "overloaded", "overloaded", Outcome::Inconclusive),
-        (600, 610, "overloaded", "overloaded", Outcome::Inconclusive),
-    ] {
-        let stale = |at: u64| format!("ann {at}..{}! cas x [7,8]\n", at + 1);
-        let early_times = (early_ms..early_ms + 10).step_by(2);
-        let failures = String::from_iter(early_times.chain([2_000, 2_500, 3_000]).map(stale));
-        let others = String::from_iter(
-            (100..3_500)
-                .step_by(100)
-                .map(|at| format!("bob {at}..{} write y 1\n", at + 1)),
-        );
-        let script = format!(
-            "ann 10..11 write x 1\nann {next_write_ms}..{} write x 2\n{failures}{others}\
-             ann 3500..3501 write x 3\nfinal 9000\ncy 9010..9020 read x 3",
-            next_write_ms + 1
-        );
-        let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
-        kill(&mut run);
-        set_system(&mut run, &sharded_servers(), "");
-        set_errors_by_time(&mut run, |at_us| {
-            let text = if at_us < 2_000_000 { early } else { late };
-            text.replace('#', &at_us.to_string())
-        });
-        assert_eq!(
-            outcome(&run.check(), "unavailable"),
-            Some(expected),
-            "{early} at {early_ms}, a write at {next_write_ms}, then {late}"
-        );
-    }
-}
-
-#[test]
-fn a_mismatch_is_also_learned_between_faults() {
-    // s1 is down from 300 to 500 ms.
-    for (write_ms, expected) in [(510, Outcome::Holds), (490, Outcome::Inconclusive)] {
-        let script = format!(
-            "ann {write_ms}..{write_ms} write x 1\nann 600..601! cas x [7,8]\nann 700..701 write x 2\n\
-             ann 2000..2001! cas x [7,8]\nann 3500..3501! cas x [7,8]\nann 5000..5001! cas x [7,8]\n\
-             final 9000\ncy 9010..9020 read x 2"
-        );
-        let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
-        kill(&mut run);
-        set_system(&mut run, SERVERS, "");
-        set_errors(&mut run, "differs");
-        assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
-    }
-}
-
-#[test]
 fn a_pause_within_a_quarter_of_a_long_limit_continues_a_wait() {
     for (next, expected) in [
         ("ann 6000..9000 add 2", Outcome::Inconclusive),
@@ -369,48 +263,6 @@ fn a_failed_write_continues_a_wait_as_a_blocked_read_does() {
             outcome(&run.check(), "unavailable"),
             Some(expected),
             "{next}"
-        );
-    }
-}
-
-#[test]
-fn an_outage_does_not_make_its_own_errors_mismatches() {
-    let long = |body: &str| format!("{0} {body} {0}", "x".repeat(200));
-    let spaced = "2000..2001 2500..2501 3000..3001 3100..3101";
-    for (times, early, late) in [
-        (spaced, "status 409".to_owned(), "status #".to_owned()),
-        (spaced, long("differs"), long("overloaded")),
-        // These return between two acknowledgements.
-        (
-            "2000..3550 2500..3550 3000..3550",
-            "differs".to_owned(),
-            "overloaded".to_owned(),
-        ),
-    ] {
-        let failures = String::from_iter(
-            times
-                .split(' ')
-                .map(|it| format!("ann {it}! cas x [7,8]\n")),
-        );
-        let others = String::from_iter(
-            (100..3_500)
-                .step_by(100)
-                .map(|at| format!("bob {at}..{} write y 1\n", at + 1)),
-        );
-        let script = format!(
-            "ann 10..11 write x 1\nann 20..21! cas x [7,8]\nann 30..31 write x 2\n{failures}{others}\
-             ann 3500..3501 write x 3\nann 3600..3601 write x 4\nfinal 9000\ncy 9010..9020 read x 4"
-        );
-        let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
-        set_system(&mut run, &sharded_servers(), "");
-        set_errors_by_time(&mut run, |at_us| {
-            let text = if at_us < 2_000_000 { &early } else { &late };
-            text.replace('#', &(at_us / 10_000).to_string())
-        });
-        assert_eq!(
-            outcome(&run.check(), "unavailable"),
-            Some(Outcome::Inconclusive),
-            "{late}"
         );
     }
 }
@@ -619,7 +471,7 @@ fn a_key_that_fails_until_the_end_has_not_recovered() {
     }
 }
 
-fn sharded_servers() -> String {
+pub(super) fn sharded_servers() -> String {
     format!("{SERVERS}, leader: {{run: 'leader {{key}}'}}")
 }
 
@@ -632,7 +484,7 @@ fn pinned_run(script: &str, addresses: &str) -> SyntheticRun {
 }
 
 /// Gives the clients only these addresses, and limits outages to 900 ms.
-fn set_system(run: &mut SyntheticRun, servers: &str, addresses: &str) {
+pub(super) fn set_system(run: &mut SyntheticRun, servers: &str, addresses: &str) {
     let traffic = "traffic: [{at: 0s, for: 1s, load: {clients: 1}}]";
     let text = format!(
         "version: 1\nsystem: {{{servers}, clients: {{run: 'client {addresses}'}}}}\n{traffic}"
@@ -643,11 +495,11 @@ fn set_system(run: &mut SyntheticRun, servers: &str, addresses: &str) {
     run.plan.expect.unavailable_max = Some(Duration::from_millis(900));
 }
 
-fn set_errors(run: &mut SyntheticRun, error: &str) {
+pub(super) fn set_errors(run: &mut SyntheticRun, error: &str) {
     set_errors_by_time(run, |_| error.to_owned());
 }
 
-fn set_errors_by_time(run: &mut SyntheticRun, error: impl Fn(u64) -> String) {
+pub(super) fn set_errors_by_time(run: &mut SyntheticRun, error: impl Fn(u64) -> String) {
     for line in &mut run.lines {
         if let Line::Return(Return {
             at_us,

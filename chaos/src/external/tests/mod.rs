@@ -3,6 +3,7 @@
 mod attribution;
 mod blocked_clients;
 mod calibration;
+mod cas_errors;
 mod checks;
 mod counts;
 mod damage;
