@@ -3,6 +3,8 @@
 //! No acknowledgement is required while a quorum was impossible, or while the requester was down or could not reach a
 //! serving server: the faults then exceeded what a cluster must survive.
 
+use std::collections::BTreeSet;
+
 /// A time interval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Gap {
@@ -229,6 +231,20 @@ impl AckGaps {
             covered_us = covered_us.max(to_us);
         }
         parts
+    }
+
+    /// The parts of a gap in which one of these requesters was not exempt. They are sorted and disjoint.
+    pub fn required_parts(&self, gap: Gap, requesters: &BTreeSet<u32>) -> Vec<Gap> {
+        let mut spans = Vec::new();
+        for &requester in requesters {
+            let exemptions = &self.exemptions[requester as usize];
+            owed(gap.from_us, gap.to_us, exemptions, |from_us, to_us| {
+                spans.push((from_us, to_us))
+            });
+        }
+        spans.sort_unstable();
+        let exempt = gap.without(&spans).into_iter();
+        gap.without(&Vec::from_iter(exempt.map(|it| (it.from_us, it.to_us))))
     }
 
     /// Whether an acknowledgement was required at any time while this request was pending.

@@ -94,8 +94,8 @@ fn series<'a>(context: &Context<'a>) -> Vec<Series<'a>> {
     closed
 }
 
-/// The texts that declare a mismatch, or that resemble one on a healthy key: a failure between two acknowledged writes
-/// within the limit, with no fault active since the first. No outage above the limit can produce such a failure.
+/// The texts that declare a mismatch. If there are none, the texts that resemble a failure on a healthy key: one between two acknowledged
+/// writes within the limit, outside faults and their recoveries. No outage above the limit can produce such a failure.
 fn mismatch_texts(context: &Context, all: &[Series], limit_us: u64) -> HashSet<ValueId> {
     let values = &context.history.asked.values;
     let mut texts = HashMap::new();
@@ -104,13 +104,23 @@ fn mismatch_texts(context: &Context, all: &[Series], limit_us: u64) -> HashSet<V
             .entry(failure.error)
             .or_insert_with(|| values.display_plain(failure.error, usize::MAX));
     }
+    let select = |is_mismatch: &dyn Fn(&str) -> bool| -> HashSet<ValueId> {
+        let mismatches = texts.iter().filter(|it| is_mismatch(it.1));
+        mismatches.map(|it| *it.0).collect()
+    };
+    let declared = select(&|it| it.to_lowercase().contains(MISMATCH));
+    if !declared.is_empty() {
+        return declared;
+    }
     let faults_us = context.history.fault_intervals_us();
     let mut healthy = Templates::default();
     for series in all {
         let Some((from_us, _)) = series.acks_us.filter(|it| it.1 - it.0 <= limit_us) else {
             continue;
         };
-        let next_fault = faults_us.iter().find(|it| it.1 >= from_us);
+        let next_fault = faults_us
+            .iter()
+            .find(|it| it.1.saturating_add(limit_us) >= from_us);
         let next_fault_us = next_fault.map_or(u64::MAX, |it| it.0);
         for failure in &series.failures {
             if from_us <= failure.called_us && failure.returned_us < next_fault_us {
@@ -118,11 +128,7 @@ fn mismatch_texts(context: &Context, all: &[Series], limit_us: u64) -> HashSet<V
             }
         }
     }
-    texts
-        .iter()
-        .filter(|(_, text)| text.to_lowercase().contains(MISMATCH) || healthy.matches(text))
-        .map(|it| *it.0)
-        .collect()
+    select(&|it| healthy.matches(it))
 }
 
 /// Error texts by their wording, each with the values of its numbers.
@@ -141,7 +147,7 @@ impl<'a> Templates<'a> {
     }
 
     /// Whether a text has a known wording and known status codes. Numbers that quote keys or values may differ.
-    fn matches(&self, text: &'a str) -> bool {
+    fn matches(&self, text: &str) -> bool {
         self.0.get(&wording(text)).is_some_and(|seen| {
             numbers(text).enumerate().all(|(position, number)| {
                 seen.get(position)

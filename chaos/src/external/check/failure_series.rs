@@ -4,10 +4,11 @@
 //! no write succeeded between sparse failures, the system may have been down throughout.
 
 use paxosctl_judge::OrderBy;
+use paxosctl_judge::workloads::Operation;
 use paxosctl_text::{count, sanitize, time, timestamp};
 
 use super::context::{Context, RETRY_WINDOW_US, Selection, is_failed_cas};
-use super::error_rate::MAX_CHARS;
+use super::error_rate::{self, MAX_CHARS};
 use super::key_writes::{
     KeyWrites, MIN_CONCLUSIVE, MIN_SUSPICIOUS, Outage, has_start_between, outside_faults,
 };
@@ -15,6 +16,7 @@ use super::outage_limits::OutageLimit;
 use super::{cas_errors, final_outage};
 use crate::check::{Gap, unavailable};
 use crate::history::Phase;
+use crate::workload::OpKind;
 
 /// Describes the first such series among the selected requests and the suspect `cas` operations.
 pub(super) fn find(
@@ -26,8 +28,13 @@ pub(super) fn find(
     let mut writes = cas_errors::suspects(context, limit_us);
     writes.extend((context.service_ops().map(|it| it.1)).filter(|it| selects(it)));
     writes.order_by(|it| it.called_us);
-    let mut keys = KeyWrites::of_system(context, writes.iter().copied());
-    keys.extend(KeyWrites::by_key(context, writes.into_iter()));
+    // A held lock or an empty queue may refuse requests for any length of time.
+    let is_failure = |it: &Operation| match it.function {
+        OpKind::Acquire | OpKind::Release | OpKind::Dequeue => error_rate::is_error(context, it),
+        _ => !it.is_ok(),
+    };
+    let mut keys = KeyWrites::of_system(context, writes.iter().copied(), &is_failure);
+    keys.extend(KeyWrites::by_key(context, writes.into_iter(), &is_failure));
     let search = Search::new(context, limit_us);
     let mut all = keys.iter().flat_map(KeyWrites::series);
     let outage = all.find_map(|series| match limit {
@@ -36,7 +43,7 @@ pub(super) fn find(
             .late_recovery(series)
             .or_else(|| search.final_outage(series)),
     })?;
-    Some(describe(context, outage))
+    Some(describe(context, outage, search.end_us(outage)))
 }
 
 struct Search<'a> {
@@ -61,11 +68,15 @@ impl<'a> Search<'a> {
     }
 
     fn long_outage<'b>(&self, series: Outage<'b>) -> Option<Outage<'b>> {
-        self.outages(series).find(|it| {
-            it.end_us() - it.start_us() > self.limit_us
+        self.outages(series).find(|&outage| {
+            let gap = Gap {
+                from_us: outage.start_us(),
+                to_us: self.end_us(outage),
+            };
+            gap.length_us() > self.limit_us
                 && unavailable::may_hide_outage(
                     self.context,
-                    &self.required_parts(it.start_us(), it.end_us()),
+                    &self.required_parts(outage, gap),
                     self.limit_us,
                 )
         })
@@ -73,13 +84,16 @@ impl<'a> Search<'a> {
 
     fn late_recovery<'b>(&self, series: Outage<'b>) -> Option<Outage<'b>> {
         self.outages(series).find_map(|outage| {
+            let to_us = self.end_us(outage);
             self.heals_us.iter().find_map(|&from_us| {
                 let is_ongoing = outage.last_ack_us < Some(from_us)
-                    && outage.end_us() > from_us.saturating_add(self.limit_us);
+                    && from_us <= outage.end_us()
+                    && to_us > from_us.saturating_add(self.limit_us);
                 let rest = is_ongoing.then(|| outage.since(from_us))?;
-                let is_late = rest.failures.len() >= MIN_SUSPICIOUS
+                let parts = self.required_parts(rest, Gap { from_us, to_us });
+                let is_late = self.is_suspicious(rest)
                     && !self.is_new_outage(from_us, rest.start_us())
-                    && Gap::total_us(&self.required_parts(from_us, rest.end_us())) > self.limit_us;
+                    && Gap::total_us(&parts) > self.limit_us;
                 is_late.then_some(rest)
             })
         })
@@ -93,10 +107,9 @@ impl<'a> Search<'a> {
             return None;
         }
         self.outages(series).find(|outage| {
-            let returned_us = outage.failures.iter().map(|it| it.returned_us).max();
             let gap = Gap {
                 from_us: outage.start_us(),
-                to_us: returned_us.unwrap_or(end_us).min(end_us),
+                to_us: outage.last_return_us().min(end_us),
             };
             final_outage::outlasts_faults(&self.faults_us, gap, self.limit_us)
         })
@@ -110,7 +123,28 @@ impl<'a> Search<'a> {
                 .is_some();
         series
             .split(move |from_us, to_us| !is_persistent && self.is_new_outage(from_us, to_us))
-            .filter(|it| it.failures.len() >= MIN_SUSPICIOUS)
+            .filter(|it| self.is_suspicious(*it))
+    }
+
+    /// Whether an outage has enough failures. A transaction may abort because of another of its keys, so one key needs many aborts.
+    fn is_suspicious(&self, outage: Outage) -> bool {
+        let errors = outage.failures.iter().filter(|it| {
+            outage.key.is_null()
+                || it.function != OpKind::Txn
+                || error_rate::is_error(self.context, it)
+        });
+        outage.failures.len() >= MIN_CONCLUSIVE || errors.count() >= MIN_SUSPICIOUS
+    }
+
+    /// The time until which an outage was observed. A load may stop using a key while its writes hang, so only their calls count for a key.
+    fn end_us(&self, outage: Outage) -> u64 {
+        if !outage.key.is_null() {
+            return outage.end_us();
+        }
+        let end_us = (self.context.history.end_us).min(self.context.workload.end.last_reads_us);
+        (outage.last_return_us().min(end_us))
+            .min(outage.next_ack_us.unwrap_or(u64::MAX))
+            .max(outage.end_us())
     }
 
     /// Whether a new fault explains a failure at `to_us`, after a pause that left time for an unobserved recovery.
@@ -119,15 +153,15 @@ impl<'a> Search<'a> {
             && has_start_between(&self.faults_us, from_us, to_us)
     }
 
-    /// The parts of a period that no exemption covers.
-    fn required_parts(&self, from_us: u64, to_us: u64) -> Vec<Gap> {
-        let gap = Gap { from_us, to_us };
-        let exempt = self.context.gaps.exempt_parts(gap).into_iter();
-        gap.without(&Vec::from_iter(exempt.map(|it| (it.from_us, it.to_us))))
+    /// The parts of a period that required a response to some client of this outage.
+    fn required_parts(&self, outage: Outage, gap: Gap) -> Vec<Gap> {
+        let history = &self.context.history.asked;
+        let clients = outage.failures.iter().map(|it| history.client_index(it));
+        self.context.gaps.required_parts(gap, &clients.collect())
     }
 }
 
-fn describe(context: &Context, outage: Outage) -> String {
+fn describe(context: &Context, outage: Outage, end_us: u64) -> String {
     let display = |id| sanitize(&context.history.asked.values.display_plain(id, MAX_CHARS));
     let mut text = format!(
         "no write was acknowledged from {} on",
@@ -139,7 +173,7 @@ fn describe(context: &Context, outage: Outage) -> String {
     text += &format!(
         ", in {} over {}",
         count(outage.failures.len() as u64, "attempt"),
-        time(outage.end_us() - outage.start_us())
+        time(end_us - outage.start_us())
     );
     if let Some(last) = outage.failures.iter().rfind(|it| !it.error.is_null()) {
         text += &format!("; the last error: {}", display(last.error));

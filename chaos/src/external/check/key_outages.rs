@@ -33,7 +33,9 @@ impl<'a> KeyAvailability<'a> {
         KeyAvailability {
             context,
             faults_us: context.history.fault_intervals_us(),
-            keys: KeyWrites::by_key(context, context.service_ops().map(|it| it.1)),
+            keys: KeyWrites::by_key(context, context.service_ops().map(|it| it.1), &|it| {
+                error_rate::is_error(context, it)
+            }),
         }
     }
 

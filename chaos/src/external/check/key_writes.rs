@@ -4,8 +4,7 @@ use std::collections::HashMap;
 
 use paxosctl_judge::workloads::{Operation, steps};
 
-use super::context::{Context, is_failed_cas};
-use super::error_rate;
+use super::context::{Context, Selection};
 use crate::workload::OpKind;
 use crate::workload::interner::ValueId;
 
@@ -21,7 +20,7 @@ pub(super) struct KeyWrites<'a> {
     pub key: ValueId,
     /// Times of the acknowledgements, ascending.
     pub acks_us: Vec<u64>,
-    /// The writes that ended in an error although a response was required, in call order.
+    /// The writes that failed although a response was required, in call order.
     pub failures: Vec<&'a Operation>,
 }
 
@@ -30,32 +29,34 @@ impl<'a> KeyWrites<'a> {
     pub fn by_key(
         context: &Context,
         writes: impl Iterator<Item = &'a Operation>,
+        is_failure: Selection,
     ) -> Vec<KeyWrites<'a>> {
         if !context.is_sharded() {
             return Vec::new();
         }
-        Self::group(context, writes, |it| written_keys(context, it))
+        Self::group(context, writes, is_failure, |it| written_keys(context, it))
     }
 
     /// Treats the whole system as one key.
     pub fn of_system(
         context: &Context,
         writes: impl Iterator<Item = &'a Operation>,
+        is_failure: Selection,
     ) -> Vec<KeyWrites<'a>> {
-        Self::group(context, writes, |_| [ValueId::default()])
+        Self::group(context, writes, is_failure, |_| [ValueId::default()])
     }
 
     fn group<Keys: IntoIterator<Item = ValueId>>(
         context: &Context,
         writes: impl Iterator<Item = &'a Operation>,
+        is_failure: Selection,
         keys_of: impl Fn(&Operation) -> Keys,
     ) -> Vec<KeyWrites<'a>> {
         let mut keys: Vec<KeyWrites> = Vec::new();
         let mut index_of: HashMap<ValueId, usize> = HashMap::new();
         for operation in writes {
             let at_call = (context.history).open_request(operation, operation.called_us + 1);
-            let is_failure = (error_rate::is_error(context, operation) || is_failed_cas(operation))
-                && context.gaps.required_ack(&at_call);
+            let is_failure = is_failure(operation) && context.gaps.required_ack(&at_call);
             for key in keys_of(operation) {
                 let index = *index_of.entry(key).or_insert(keys.len());
                 if index == keys.len() {
@@ -112,6 +113,11 @@ impl<'a> Outage<'a> {
 
     pub fn end_us(&self) -> u64 {
         self.failures[self.failures.len() - 1].called_us
+    }
+
+    pub fn last_return_us(&self) -> u64 {
+        let returns_us = self.failures.iter().map(|it| it.returned_us);
+        returns_us.fold(self.end_us(), u64::max)
     }
 
     /// Divides the outage wherever `is_split` holds for the call times of two consecutive failures.

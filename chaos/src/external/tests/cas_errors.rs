@@ -95,19 +95,29 @@ fn only_the_text_of_an_earlier_mismatch_excuses_a_stale_cas() {
 }
 
 #[test]
-fn a_mismatch_is_also_learned_between_faults() {
-    // s1 is down from 300 to 500 ms.
-    for (write_ms, expected) in [(510, Outcome::Holds), (490, Outcome::Inconclusive)] {
+fn a_mismatch_is_learned_only_after_a_recovery_and_if_none_is_declared() {
+    // s1 is down from 300 to 500 ms, and the limit is 900 ms.
+    for (write_ms, first, expected) in [
+        (1_401, "differs", Outcome::Holds),
+        (1_400, "differs", Outcome::Inconclusive),
+        (1_401, "cas mismatch", Outcome::Inconclusive),
+    ] {
         let script = format!(
-            "ann {write_ms}..{write_ms} write x 1\nann 600..601! cas x [7,8]\nann 700..701 write x 2\n\
-             ann 2000..2001! cas x [7,8]\nann 3500..3501! cas x [7,8]\nann 5000..5001! cas x [7,8]\n\
-             final 9000\ncy 9010..9020 read x 2"
+            "ann 10..11! cas x [7,8]\nann {write_ms}..{write_ms} write x 1\nann 1600..1601! cas x [7,8]\n\
+             ann 1700..1701 write x 2\nann 2000..2001! cas x [7,8]\nann 3500..3501! cas x [7,8]\n\
+             ann 5000..5001! cas x [7,8]\nfinal 9000\ncy 9010..9020 read x 2"
         );
         let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
         kill(&mut run);
         set_system(&mut run, SERVERS, "");
-        set_errors(&mut run, "differs");
-        assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
+        set_errors_by_time(&mut run, |at_us| {
+            if at_us < 20_000 { first } else { "differs" }.to_owned()
+        });
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{first}, and a write at {write_ms}"
+        );
     }
 }
 

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use serde_json::json;
+
+use super::blocked_clients::set_errors;
 use super::faults::kill;
 use super::key_outages::make_sharded;
 use super::recoveries::lose_quorum;
@@ -132,5 +135,86 @@ fn sparse_failures_until_the_end_are_no_recovery() {
         kill(&mut run);
         run.plan.expect.recovered_within = Some(Duration::from_secs(1));
         assert_eq!(outcome(&run.check(), "recovered"), Some(expected));
+    }
+}
+
+#[test]
+fn only_the_exemptions_of_the_failing_client_shorten_a_series() {
+    for (client, expected) in [("ann", Outcome::Holds), ("bob", Outcome::Inconclusive)] {
+        let mut run = failing_run(&[100, 4_100, 8_200], true);
+        let first = run.lines.len();
+        kill(&mut run);
+        for line in &mut run.lines[first..] {
+            let renamed = json!(line).to_string().replace("s1", client);
+            *line = serde_json::from_str(&renamed).expect("a line");
+        }
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{client}"
+        );
+    }
+}
+
+#[test]
+fn a_plain_write_that_aborts_is_a_failure() {
+    for is_sharded in [false, true] {
+        let mut run = failing_run(&every(5_000, 3), is_sharded);
+        set_errors(&mut run, "request aborted");
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(Outcome::Inconclusive)
+        );
+    }
+}
+
+#[test]
+fn a_key_needs_many_aborted_transactions_to_raise_a_doubt() {
+    for (count, is_sharded, expected) in [
+        (19, true, Outcome::Holds),
+        (20, true, Outcome::Inconclusive),
+        (3, false, Outcome::Inconclusive),
+    ] {
+        let txn = |at: u64, mark: &str, key: &str| {
+            format!("ann {at}..{at}{mark} txn [[\"append\",\"{key}\",{at}]]\n")
+        };
+        let mut script = txn(10, "", "x");
+        for at in every(5_000, count) {
+            script += &txn(at, "!", "x");
+            script.extend(is_sharded.then(|| txn(at + 1, "", "y")));
+        }
+        script += &format!("final {END_MS}");
+        let mut run = synthetic_run(Model::ListAppend, Claim::default(), &script);
+        if is_sharded {
+            make_sharded(&mut run);
+        }
+        set_errors(&mut run, "aborted");
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(8));
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{count}"
+        );
+    }
+}
+
+#[test]
+fn a_series_lasts_until_its_last_response_or_the_next_acknowledgement() {
+    for (failed_ms, acked_ms, expected) in [
+        (9_000, 20_000, Outcome::Holds),
+        (9_001, 20_000, Outcome::Inconclusive),
+        (11_500, 9_000, Outcome::Holds),
+    ] {
+        let script = format!(
+            "ann 1000..1001! add 1\nann 4000..4001! add 2\nann 7000..{failed_ms}! add 3\n\
+             bob {acked_ms}..{acked_ms} add 4\nfinal 30000\ncy 30010..30020 read [4]"
+        );
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(8));
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{failed_ms}"
+        );
     }
 }
