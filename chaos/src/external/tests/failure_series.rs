@@ -141,7 +141,7 @@ fn sparse_failures_until_the_end_are_no_recovery() {
 #[test]
 fn only_the_exemptions_of_the_failing_client_shorten_a_series() {
     for (client, expected) in [("ann", Outcome::Holds), ("bob", Outcome::Inconclusive)] {
-        let mut run = failing_run(&[100, 4_100, 8_200], true);
+        let mut run = failing_run(&[50, 4_050, 8_150], true);
         let first = run.lines.len();
         kill(&mut run);
         for line in &mut run.lines[first..] {
