@@ -83,18 +83,16 @@ impl<'a> Search<'a> {
     }
 
     fn late_recovery<'b>(&self, series: Outage<'b>) -> Option<Outage<'b>> {
-        self.outages(series).find_map(|outage| {
+        self.outages(series).find(|&outage| {
             let to_us = self.end_us(outage);
-            self.heals_us.iter().find_map(|&from_us| {
+            self.heals_us.iter().any(|&from_us| {
                 let is_ongoing = outage.last_ack_us < Some(from_us)
                     && from_us <= outage.end_us()
-                    && to_us > from_us.saturating_add(self.limit_us);
-                let rest = is_ongoing.then(|| outage.since(from_us))?;
-                let parts = self.required_parts(rest, Gap { from_us, to_us });
-                let is_late = self.is_suspicious(rest)
-                    && !self.is_new_outage(from_us, rest.start_us())
-                    && Gap::total_us(&parts) > self.limit_us;
-                is_late.then_some(rest)
+                    && to_us > from_us.saturating_add(self.limit_us)
+                    && !self.is_new_outage(from_us, outage.start_us());
+                is_ongoing
+                    && Gap::total_us(&self.required_parts(outage, Gap { from_us, to_us }))
+                        > self.limit_us
             })
         })
     }
@@ -121,8 +119,12 @@ impl<'a> Search<'a> {
             && outside_faults(series.failures, &self.faults_us)
                 .nth(MIN_CONCLUSIVE - 1)
                 .is_some();
+        let mut idle_from_us = 0;
         series
-            .split(move |from_us, to_us| !is_persistent && self.is_new_outage(from_us, to_us))
+            .split(move |write, next| {
+                idle_from_us = write.returned_us.max(idle_from_us);
+                !is_persistent && self.is_new_outage(idle_from_us, next.called_us)
+            })
             .filter(|it| self.is_suspicious(*it))
     }
 

@@ -136,7 +136,9 @@ impl<'a> KeyAvailability<'a> {
     fn outages(&self) -> Vec<Outage<'_>> {
         let series = self.keys.iter().flat_map(KeyWrites::series);
         series
-            .flat_map(|it| it.split(|from_us, to_us| self.is_interrupted(from_us, to_us)))
+            .flat_map(|it| {
+                it.split(|write, next| self.is_interrupted(write.called_us, next.called_us))
+            })
             .collect()
     }
 

@@ -120,10 +120,13 @@ impl<'a> Outage<'a> {
         returns_us.fold(self.end_us(), u64::max)
     }
 
-    /// Divides the outage wherever `is_split` holds for the call times of two consecutive failures.
-    pub fn split(self, is_split: impl Fn(u64, u64) -> bool) -> impl Iterator<Item = Outage<'a>> {
+    /// Divides the outage wherever `is_split` holds for two consecutive failures.
+    pub fn split(
+        self,
+        mut is_split: impl FnMut(&Operation, &Operation) -> bool,
+    ) -> impl Iterator<Item = Outage<'a>> {
         self.failures
-            .chunk_by(move |write, next| !is_split(write.called_us, next.called_us))
+            .chunk_by(move |write, next| !is_split(write, next))
             .map(move |failures| Outage { failures, ..self })
     }
 

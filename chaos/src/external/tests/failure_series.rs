@@ -64,10 +64,10 @@ fn a_fault_between_failures_hides_no_dead_key() {
     for (interval_ms, count, expected) in [
         (2_000, 5, Outcome::Holds),
         (2_001, 5, Outcome::Inconclusive),
-        (4_000, 4, Outcome::Inconclusive),
+        (4_001, 4, Outcome::Inconclusive),
         // Each failure may be a new outage, unless there are very many.
-        (4_001, 19, Outcome::Holds),
-        (4_001, 20, Outcome::Inconclusive),
+        (4_002, 19, Outcome::Holds),
+        (4_002, 20, Outcome::Inconclusive),
     ] {
         let mut run = failing_run(&every(interval_ms, count), true);
         kill_repeatedly(&mut run, interval_ms, count as u32);
@@ -216,5 +216,30 @@ fn a_series_lasts_until_its_last_response_or_the_next_acknowledgement() {
             Some(expected),
             "{failed_ms}"
         );
+    }
+}
+
+#[test]
+fn the_time_in_which_a_write_is_pending_is_no_pause() {
+    for (took_ms, expected) in [(499, Outcome::Holds), (500, Outcome::Inconclusive)] {
+        let failures = every(4_500, 4).into_iter();
+        let script =
+            String::from_iter(failures.map(|at| format!("ann {at}..{}! add {at}\n", at + took_ms)));
+        let mut run = synthetic_run(Model::Set, Claim::Durable, &format!("{script}final 30000"));
+        kill_repeatedly(&mut run, 4_500, 4);
+        run.plan.expect.unavailable_max = Some(Duration::from_secs(8));
+        assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
+    }
+}
+
+#[test]
+fn failures_before_a_heal_count_towards_a_late_recovery() {
+    for (failures_ms, expected) in [
+        (&[400, 10_000][..], Outcome::Holds),
+        (&[350, 400, 10_000], Outcome::Inconclusive),
+    ] {
+        let mut run = failing_run(failures_ms, true);
+        kill(&mut run);
+        assert_eq!(outcome(&run.check(), "recovered"), Some(expected));
     }
 }
