@@ -10,7 +10,8 @@ use paxosctl_text::{count, sanitize, time, timestamp};
 use super::context::{Context, RETRY_WINDOW_US, Selection, is_failed_cas};
 use super::error_rate::{self, MAX_CHARS};
 use super::key_writes::{
-    KeyWrites, MIN_CONCLUSIVE, MIN_SUSPICIOUS, Outage, has_start_between, outside_faults,
+    KeyWrites, MIN_CONCLUSIVE, MIN_SUSPICIOUS, Outage, has_start_between, is_required,
+    outside_faults,
 };
 use super::outage_limits::OutageLimit;
 use super::{cas_errors, final_outage};
@@ -33,7 +34,7 @@ pub(super) fn find(
         OpKind::Acquire | OpKind::Release | OpKind::Dequeue => error_rate::is_error(context, it),
         _ => !it.is_ok(),
     };
-    let mut keys = KeyWrites::of_system(context, writes.iter().copied(), &is_failure);
+    let mut keys = KeyWrites::of_system(writes.iter().copied(), &is_failure);
     keys.extend(KeyWrites::by_key(context, writes.into_iter(), &is_failure));
     let search = Search::new(context, limit_us);
     let mut all = keys.iter().flat_map(KeyWrites::series);
@@ -125,17 +126,30 @@ impl<'a> Search<'a> {
                 idle_from_us = write.returned_us.max(idle_from_us);
                 !is_persistent && self.is_new_outage(idle_from_us, next.called_us)
             })
+            .filter_map(|it| self.trim_exempt(it))
             .filter(|it| self.is_suspicious(*it))
+    }
+
+    /// Drops the exempt failures at both ends. Those in the middle stay, because no recovery was observed at their time.
+    fn trim_exempt<'b>(&self, outage: Outage<'b>) -> Option<Outage<'b>> {
+        let counts = |it: &&Operation| is_required(self.context, it);
+        let first = outage.failures.iter().position(counts)?;
+        let last = outage.failures.iter().rposition(counts)?;
+        Some(Outage {
+            failures: &outage.failures[first..=last],
+            ..outage
+        })
     }
 
     /// Whether an outage has enough failures. A transaction may abort because of another of its keys, so one key needs many aborts.
     fn is_suspicious(&self, outage: Outage) -> bool {
-        let errors = outage.failures.iter().filter(|it| {
+        let required = (outage.failures.iter()).filter(|it| is_required(self.context, it));
+        let errors = required.clone().filter(|it| {
             outage.key.is_null()
                 || it.function != OpKind::Txn
                 || error_rate::is_error(self.context, it)
         });
-        outage.failures.len() >= MIN_CONCLUSIVE || errors.count() >= MIN_SUSPICIOUS
+        required.count() >= MIN_CONCLUSIVE || errors.count() >= MIN_SUSPICIOUS
     }
 
     /// The time until which an outage was observed. A load may stop using a key while its writes hang, so only their calls count for a key.

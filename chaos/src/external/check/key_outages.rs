@@ -11,7 +11,8 @@ use paxosctl_text::{count, sanitize, time, timestamp};
 use super::context::{Context, RETRY_WINDOW_US};
 use super::error_rate::{self, MAX_CHARS};
 use super::key_writes::{
-    KeyWrites, MIN_CONCLUSIVE, MIN_SUSPICIOUS, Outage, has_start_between, outside_faults,
+    KeyWrites, MIN_CONCLUSIVE, MIN_SUSPICIOUS, Outage, has_start_between, is_required,
+    outside_faults,
 };
 use crate::check::Findings;
 use crate::history::micros;
@@ -34,7 +35,7 @@ impl<'a> KeyAvailability<'a> {
             context,
             faults_us: context.history.fault_intervals_us(),
             keys: KeyWrites::by_key(context, context.service_ops().map(|it| it.1), &|it| {
-                error_rate::is_error(context, it)
+                error_rate::is_error(context, it) && is_required(context, it)
             }),
         }
     }

@@ -20,7 +20,7 @@ pub(super) struct KeyWrites<'a> {
     pub key: ValueId,
     /// Times of the acknowledgements, ascending.
     pub acks_us: Vec<u64>,
-    /// The writes that failed although a response was required, in call order.
+    /// The failed writes, in call order.
     pub failures: Vec<&'a Operation>,
 }
 
@@ -34,20 +34,18 @@ impl<'a> KeyWrites<'a> {
         if !context.is_sharded() {
             return Vec::new();
         }
-        Self::group(context, writes, is_failure, |it| written_keys(context, it))
+        Self::group(writes, is_failure, |it| written_keys(context, it))
     }
 
     /// Treats the whole system as one key.
     pub fn of_system(
-        context: &Context,
         writes: impl Iterator<Item = &'a Operation>,
         is_failure: Selection,
     ) -> Vec<KeyWrites<'a>> {
-        Self::group(context, writes, is_failure, |_| [ValueId::default()])
+        Self::group(writes, is_failure, |_| [ValueId::default()])
     }
 
     fn group<Keys: IntoIterator<Item = ValueId>>(
-        context: &Context,
         writes: impl Iterator<Item = &'a Operation>,
         is_failure: Selection,
         keys_of: impl Fn(&Operation) -> Keys,
@@ -55,8 +53,7 @@ impl<'a> KeyWrites<'a> {
         let mut keys: Vec<KeyWrites> = Vec::new();
         let mut index_of: HashMap<ValueId, usize> = HashMap::new();
         for operation in writes {
-            let at_call = (context.history).open_request(operation, operation.called_us + 1);
-            let is_failure = is_failure(operation) && context.gaps.required_ack(&at_call);
+            let is_failure = is_failure(operation);
             for key in keys_of(operation) {
                 let index = *index_of.entry(key).or_insert(keys.len());
                 if index == keys.len() {
@@ -138,6 +135,12 @@ impl<'a> Outage<'a> {
             ..self
         }
     }
+}
+
+/// Whether the system had to respond to a write when it was invoked.
+pub(super) fn is_required(context: &Context, write: &Operation) -> bool {
+    let at_call = context.history.open_request(write, write.called_us + 1);
+    context.gaps.required_ack(&at_call)
 }
 
 /// Whether a span starts after `from_us`, and no later than `to_us`.

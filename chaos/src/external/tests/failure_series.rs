@@ -243,3 +243,23 @@ fn failures_before_a_heal_count_towards_a_late_recovery() {
         assert_eq!(outcome(&run.check(), "recovered"), Some(expected));
     }
 }
+
+#[test]
+fn an_exempt_failure_ends_a_pause_but_does_not_count() {
+    for (failures_ms, expected) in [
+        (&[1_000, 4_500, 8_000, 11_500][..], Outcome::Inconclusive),
+        (&[1_000, 4_500, 11_500], Outcome::Holds),
+        (&[1_000, 8_000, 11_500], Outcome::Holds),
+        (&[8_000, 11_500, 15_000, 18_500], Outcome::Holds),
+    ] {
+        let mut run = failing_run(failures_ms, true);
+        kill_repeatedly(&mut run, 7_600, 2);
+        lose_quorum(&mut run, &(7_900..8_100));
+        run.plan.expect.unavailable_max = Some(Duration::from_millis(7_100));
+        assert_eq!(
+            outcome(&run.check(), "unavailable"),
+            Some(expected),
+            "{failures_ms:?}"
+        );
+    }
+}
