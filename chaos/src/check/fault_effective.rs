@@ -13,7 +13,7 @@ use paxosctl_text::count;
 use super::fault_impact::{
     hit_only_idle_links, is_port_fault, killed_only_starting, why_ineffective,
 };
-use super::{CheckBase, Delays, FaultImpact, Findings};
+use super::{CheckBase, FaultImpact, Findings, deviation};
 use crate::history::Injection;
 use crate::result::CheckResult;
 
@@ -40,7 +40,6 @@ fn missed_ports(base: &CheckBase, impact: &dyn FaultImpact, random: &str) -> Opt
 
 pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
     let mut findings = Findings::new(base, "faults-bit");
-    let delays = Delays::new(base);
     let (mut planned, mut on_idle_links) = (0, 0);
     // Per `random` block: the number of generated faults, and the reason for each that had no effect.
     let mut generated: BTreeMap<&str, (u64, Vec<String>)> = BTreeMap::new();
@@ -64,8 +63,7 @@ pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
             }
             let problem = match injected {
                 None => Some("it never fired".to_string()),
-                Some(injection) => why_ineffective(base, injection, impact)
-                    .or_else(|| delays.displacement(injection)),
+                Some(injection) => why_ineffective(base, injection, impact),
             };
             let problem = problem.map(|problem| {
                 let label = if fault.times > 1 {
@@ -85,8 +83,8 @@ pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
             }
         }
     }
-    if let Some(problem) = delays.displaced_operation() {
-        findings.undecided(problem);
+    if let Some(deviation) = deviation::first(base) {
+        findings.undecided(deviation.description);
     }
     let mut total_ineffective = 0;
     for (random, (all, ineffective)) in &generated {

@@ -6,8 +6,7 @@ use paxosctl_judge::workloads::{self, Amount, Verdict};
 
 use super::CheckBase;
 use super::extent::{Extent, faults_between};
-use super::{Delays, starvation};
-use crate::check_spec::{CheckSpec, Timing};
+use super::starvation;
 use crate::result::{CheckResult, InconclusiveCause, Outcome, Violation};
 
 /// Number of reasons that the evidence of an inconclusive check lists.
@@ -107,21 +106,12 @@ impl<'c> Findings<'c> {
         self.inner.undecided(reason);
     }
 
-    /// Whether starvation or a delayed step explains that this period exceeded its limit. If so, the check can no longer pass.
+    /// Whether starvation explains that this period exceeded its limit. If so, the check can no longer pass.
     pub fn excuse_delay(&mut self, period_us: (u64, u64), limit_us: u64) -> bool {
         if self.base.plan.expect.accepts(self.inner.property) {
             return false;
         }
         let problem = format!("the limit of {} was missed", paxosctl_text::time(limit_us));
-        let allowed = period_us.0..period_us.0.saturating_add(limit_us);
-        let is_own =
-            |timing: &Timing| CheckSpec::timed_by(*timing).any(|it| it == self.inner.property);
-        if let Some(timing) = [Timing::Outage, Timing::Recovery].into_iter().find(is_own)
-            && let Some(cause) = Delays::new(self.base).excuse(timing, allowed)
-        {
-            self.inner.undecided(format!("{problem}, but {cause}"));
-            return true;
-        }
         let Some(lost) = starvation::within(self.base, period_us, limit_us) else {
             return false;
         };

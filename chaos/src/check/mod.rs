@@ -6,7 +6,7 @@
 mod ack_gaps;
 pub(crate) mod ack_latency;
 pub(crate) mod acked_share;
-mod delays;
+pub(crate) mod deviation;
 pub(crate) mod during_fault;
 mod extent;
 pub(crate) mod fault_effective;
@@ -27,7 +27,6 @@ pub(crate) mod unavailable;
 mod verdict;
 
 pub(crate) use ack_gaps::{AckGaps, Attempts, Gap, OpenRequest};
-pub(crate) use delays::Delays;
 pub(crate) use fault_impact::{FaultImpact, packets_hit, rows as fault_rows};
 pub(crate) use findings::Findings;
 pub(crate) use unavailability_windows::windows;

@@ -149,9 +149,8 @@ pub fn check_timed(context: &ChatContext, took: &mut dyn FnMut(&str, Duration)) 
         unreachable!("the rows are the first part");
     };
     let mut result = *rows;
-    let delays = check::Delays::new(context);
-    delays.annotate(&mut result.faults);
-    result.longest_delay = delays.longest();
+    check::deviation::annotate(context, &mut result.faults);
+    result.longest_delay = check::deviation::longest_delay(context);
     for (done, check_took) in parts {
         let TaskResult::Checks(mut results) = done else {
             unreachable!("only the first part makes rows");
@@ -159,7 +158,7 @@ pub fn check_timed(context: &ChatContext, took: &mut dyn FnMut(&str, Duration)) 
         if let Some(first) = results.first() {
             took(&first.property, check_took);
         }
-        delays.withdraw_violations(&mut results);
+        check::deviation::withdraw_violations(context, &mut results);
         result.extend(results);
     }
     took("the report's rows", rows_took);

@@ -61,7 +61,6 @@ pub fn judge(history: &OpHistory, plan: &Plan) -> RunResult {
 
 /// Like [`judge`], with a context that the caller can reuse.
 pub fn judge_context(context: &Context) -> RunResult {
-    let delays = check::Delays::new(context);
     let mut checks = workload(context);
     mention_recreation(context, &mut checks);
     let processes = context.history.header.servers.len() + context.history.asked.clients.len();
@@ -74,7 +73,6 @@ pub fn judge_context(context: &Context) -> RunResult {
         checks.extend(liveness_checks(context, &keys));
         sidecar_exits::withdraw_violations(context, &mut checks);
         stranded_writes::withdraw_violations(context, &mut checks);
-        delays.withdraw_violations(&mut checks);
         digests::mention_divergence(context, &mut checks);
         if checks.iter().all(|it| it.outcome != Outcome::Violated) {
             hidden_outages::qualify(context, &mut checks);
@@ -87,14 +85,14 @@ pub fn judge_context(context: &Context) -> RunResult {
             ..CheckResult::new("settled", Outcome::Inconclusive, reason.to_owned())
         });
     }
-    delays.withdraw_aggravated(&mut checks);
+    check::deviation::withdraw_violations(context, &mut checks);
     omitted_faults::withdraw_violations(context, &mut checks);
     checks.extend(storage::check(context, &checks));
     checks.extend(clock_skew::check(context, &checks));
     let mut faults = check::fault_rows(context, context);
     storage::annotate(context, &mut faults);
     clock_skew::annotate(context, &mut faults);
-    delays.annotate(&mut faults);
+    check::deviation::annotate(context, &mut faults);
     rows::add_presumed_leaders(context, &mut faults);
     let mut result = RunResult {
         replicas: rows::servers(context),
@@ -105,7 +103,7 @@ pub fn judge_context(context: &Context) -> RunResult {
         ..empty_result(context)
     };
     result.assertions = assertions;
-    result.longest_delay = delays.longest();
+    result.longest_delay = check::deviation::longest_delay(context);
     result.overrides = crate::plan::overrides(context.plan);
     result.write_stall = write_stall::find(context);
     result.groups = rows::groups(context);

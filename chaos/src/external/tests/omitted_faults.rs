@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use super::deviations::pause;
 use super::faults::add_action;
-use super::probe_delays::pause;
 use super::recoveries::adds;
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::history::{FaultStep, Line};
