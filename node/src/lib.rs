@@ -4,7 +4,7 @@
 //! and no clock, file, socket, thread or global random generator is touched. The thin tokio shell in [`io`] drives
 //! them from real sockets and real disks; a simulation can drive the same code from virtual ones.
 //!
-//! Time and seeds come in as arguments, and no map has a random order; `tests/lints.rs` checks it. There are no leases
+//! Time and seeds come in as arguments, and no map has a random order; `tests/project/lints.rs` checks it. There are no leases
 //! either: a linearizable read confirms leadership with a quorum, and no clock is trusted.
 
 #[cfg(test)]

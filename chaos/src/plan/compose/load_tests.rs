@@ -1,4 +1,4 @@
-//! Tests of the interplay of files, tags and variables, and of the limits. `tests/compose_differential.rs` compares
+//! Tests of the interplay of files, tags and variables, and of the limits. `tests/containers/compose_differential.rs` compares
 //! random combinations with Compose itself.
 
 use super::project_tests::{import, project, variables};

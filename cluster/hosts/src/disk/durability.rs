@@ -25,7 +25,7 @@
 //! are not modelled here, because the kernel does not forward them to a FUSE file system.
 //!
 //! The virtual machine's disk lost power at 190 random points in 3,400 file operations, in half of them also dropping
-//! part of its write cache. These rules allowed the resulting files each time. `tests/ext4.rs` repeats such a
+//! part of its write cache. These rules allowed the resulting files each time. `tests/hosts/ext4.rs` repeats such a
 //! comparison on the running kernel.
 
 mod crash_state;

@@ -9,7 +9,7 @@
 //! - `fsync` waits for the data before it commits the journal. A length that is ahead of the data therefore takes a commit
 //!   from elsewhere before the writes complete.
 //!
-//! `tests/ext4.rs` compares these rules with real ext4.
+//! `tests/hosts/ext4.rs` compares these rules with real ext4.
 
 use std::ops::Range;
 

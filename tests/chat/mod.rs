@@ -1,0 +1,14 @@
+//! The chat, on real processes and in simulation.
+
+mod chat_window;
+mod client_names;
+mod host_faults;
+mod isolated_chat;
+mod late_corruption;
+mod log_rollback;
+mod members;
+pub mod plans;
+mod processes;
+mod robustness;
+mod selftest;
+mod simulation;

@@ -1,0 +1,12 @@
+//! Workloads and their checkers, on real servers and on saved histories.
+
+mod exported_runs;
+mod imported_histories;
+mod kafka_workload;
+mod lock_models;
+mod maelstrom;
+mod planted_store;
+mod sessions;
+mod shards;
+mod tampered_history;
+mod watch_workload;

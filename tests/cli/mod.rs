@@ -1,0 +1,8 @@
+//! The command line: usage, installation, secrets, and the commands `bench` and `system`.
+
+mod bench;
+mod command_line;
+mod installed;
+#[cfg(debug_assertions)]
+mod secrets;
+mod system_command;

@@ -1,0 +1,8 @@
+//! The effects of faults, injected by a plan or interactively.
+
+pub mod clocks;
+mod fault_effects;
+mod interactive_disk_faults;
+mod interactive_faults;
+pub mod overlapping_faults;
+mod storage_location;

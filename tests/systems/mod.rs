@@ -1,0 +1,6 @@
+//! External systems: the built-in plans, real databases, and slow or starved servers.
+
+mod database_durability;
+pub mod external_systems;
+mod slow_systems;
+mod starvation;
