@@ -13,7 +13,7 @@ fn chat(workdir: &Workdir, name: &str) -> Child {
     child.expect("paxosctl starts")
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn unicode_names_work_in_chat_faults_and_export() {
     let workdir = Workdir::new();
     workdir.write_file(

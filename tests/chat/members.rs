@@ -91,7 +91,7 @@ fn applied(live: &mut LiveCluster, server: &str) -> Vec<(u64, u64)> {
     applied
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn reconfiguration_under_load_loses_and_duplicates_nothing() {
     let workdir = workdir();
     let mut live = LiveCluster::up(&workdir, "chat.yaml");
@@ -246,7 +246,7 @@ fn copy_dir(from: &Path, to: &Path) {
 }
 
 /// Kills the command once it has created a given file (or immediately), and then kills a server.
-#[apply(slow!)]
+#[apply(costly!)]
 fn killed_membership_change_completes_on_retry() {
     let workdir = workdir();
     let mut live = LiveCluster::up(&workdir, "chat.yaml");

@@ -20,6 +20,9 @@ const SAMPLE: [&str; 5] = [
     "split-brain",
 ];
 
+/// The sampled plans that are costly tests.
+const COSTLY: [&str; 2] = ["members", "power-off"];
+
 /// The plans in a directory below `plans/`, each with its name as `paxosctl run` takes it.
 pub fn plans_in(dir: &str) -> Vec<(String, PathBuf)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("plans");
@@ -62,6 +65,7 @@ inventory::submit!(Tests(|| {
             }
             assert_run_passes(&Workdir::new(), &path, scale);
         })
+        .costly_if(COSTLY.contains(&name.as_str()))
     });
     tests.collect()
 }));

@@ -67,7 +67,7 @@ fn common_log(live: &mut LiveCluster<'_>) -> Vec<Value> {
     })
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn fifty_kills_lose_no_acknowledged_message() {
     let place = workdir();
     let mut live = LiveCluster::up(&place, "plan.yaml");

@@ -146,7 +146,7 @@ fn saved_simulation_works_with_check_report_and_export() {
     );
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn every_plan_is_deterministic_across_processes() {
     let workdir = Workdir::new();
     let plans = plans();

@@ -49,6 +49,7 @@ inventory::submit!(Tests(|| {
         Test::new(module_path!(), &name, Kind::Paced, move || {
             assert_detects_buggy_node(workload, property)
         })
+        .costly_if(workload == "kafka")
     });
     tests.into()
 }));

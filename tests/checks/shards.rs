@@ -108,6 +108,7 @@ fn each_key_is_read_from_the_servers_of_its_shard() {
     assert_eq!(check(&result, "agreement")["evidence"], "20 final reads");
 }
 
+#[apply(costly!)]
 #[apply(simulated!)]
 fn a_loss_on_one_key_is_found_and_each_key_has_a_leader() {
     let faults =

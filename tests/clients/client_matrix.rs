@@ -99,6 +99,11 @@ impl Fixture {
         let is_optional = OPTIONAL.contains(&self.name);
         // Redis Cluster takes longest to start, and has the client of Redis.
         let is_sampled = self.name != "redis-cluster" || ["set", "bank"].contains(&name);
+        let is_costly = match self.name {
+            "postgres" => workload != Model::Register,
+            "redis-cluster" => workload == Model::Bank,
+            _ => false,
+        };
         let body = move || {
             if !is_sampled {
                 require(&[Need::AllTests]);
@@ -106,7 +111,7 @@ impl Fixture {
             assert_run_passes(&description, &plan, is_optional);
         };
         let name = format!("{}/{name}", self.name);
-        Test::new(module_path!(), &name, Kind::Slow, body)
+        Test::new(module_path!(), &name, Kind::Slow, body).costly_if(is_costly)
     }
 }
 

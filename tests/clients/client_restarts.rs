@@ -34,11 +34,13 @@ fn fragile_client() {
     }
 }
 
+#[apply(costly!)]
 #[apply(simulated!)]
 fn a_replacement_uses_the_same_server_even_after_failed_starts() {
     expect_replacement(2, 4, "process 6");
 }
 
+#[apply(costly!)]
 #[apply(simulated!)]
 fn a_dead_server_does_not_block_the_replacements_of_others() {
     expect_replacement(2, u8::MAX, "process 2");

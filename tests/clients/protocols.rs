@@ -209,8 +209,9 @@ fn check_outcomes_across_kill(workdir: &Workdir, system: &str, server: &mut Serv
     assert!(stored.len() >= 2 * OPS_PER_PHASE);
 }
 
+/// Declares the tests of each system. `$kill_test` is the attribute of the test that kills its server.
 macro_rules! systems {
-    ($($system:ident)*) => {$(
+    ($($system:ident: $kill_test:ident),*) => {$(
         mod $system {
             use super::*;
 
@@ -221,7 +222,7 @@ macro_rules! systems {
                     exercise_all_operations(&place, stringify!($system), &server);
             }
 
-            #[apply(slow!)]
+            #[apply($kill_test!)]
             fn says_what_happened_when_the_server_is_killed() {
                 let place = Workdir::new();
                 let mut server = systems::$system(&place);
@@ -231,7 +232,7 @@ macro_rules! systems {
     )*};
 }
 
-systems!(etcd redis nats postgres);
+systems!(etcd: slow, redis: slow, nats: slow, postgres: costly);
 
 #[apply(slow!)]
 fn transactions_are_atomic() {

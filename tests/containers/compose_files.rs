@@ -176,7 +176,7 @@ services:
     );
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn run_reaches_servers_on_different_ports_and_repeats_a_given_image() {
     require(&[Need::Hosts]);
     let fixture = Fixture::new(

@@ -254,7 +254,7 @@ fn disk_and_clock_faults_apply_to_images_and_volumes() {
     assert!((36_000..39_000).contains(&(now() - before)));
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn run_detects_power_loss_and_pins_the_digest() {
     let fixture = Fixture::new();
     let redis = TestImage::redis();

@@ -63,7 +63,7 @@ impl Fixture {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn file_filter_limits_a_fault_to_matching_files() {
     let fixture = Fixture::new();
     fixture.run("up counter.yaml -d --disk breakable", 0);

@@ -99,7 +99,7 @@ fn chat(workdir: &Workdir, line: &str) {
     wait_for_exit(client).expect_code(0);
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn injected_faults_export_as_a_runnable_plan() {
     let workdir = up();
     expect_stderr(&workdir, &["kill", "s2"], 0, "kill s2 → s2 (gone)");

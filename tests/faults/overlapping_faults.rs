@@ -212,7 +212,7 @@ fn every_survivable_kind_has_a_valid_fault() {
     workdir.run(&["validate", "plan.yaml"]).expect_code(0);
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_sample_of_overlapping_pairs_raises_no_false_alarm() {
     let kind = |name| FaultKind::by_name(name).expect("a kind");
     let mut cases = overlaps(kind("pause"), kind("kill")).to_vec();

@@ -155,7 +155,7 @@ fn data_in_a_shared_mount_makes_a_power_loss_inconclusive() {
     Site::compose(&keys, backup, POWER_OFF).expect(&["run"], INCONCLUSIVE, "data in /store");
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_file_that_looks_like_a_log_is_data_if_it_is_read_back_and_the_disk_is_unused() {
     let script = "cat /kv.log; (while :; do date >> /kv.log; sleep 0.1; done) & \
                   exec redis-server --protected-mode no";
@@ -200,7 +200,7 @@ fn a_failed_sync_that_meets_nothing_names_the_directory() {
     assert!(printed.contains("s1 wrote to /tmp (journal)"), "{printed}");
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn crash_names_the_directory_outside_the_recorded_disk() {
     let crash = ["crash", "--for", "3s"];
     let site = Site::plain("/tmp/journal", "kill: s1").linearizable();

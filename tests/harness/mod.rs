@@ -7,14 +7,18 @@
 //! |---|---|
 //! | `#[apply(fast!)]` | in both tiers |
 //! | `#[apply(slow!)]` | in the full tier: with `--include-ignored` or `--ignored` |
+//! | `#[apply(costly!)]` | in the full tier, unless `TEST_SKIP_COSTLY=1`, which `.ci/run` sets without `--all` |
 //! | `#[apply(simulated!)]` | in the full tier, with its plans in virtual time |
 //! | `#[apply(alone!)]` | in the full tier, with no other test in progress |
 //! | `#[apply(role!)]` | never as a test; `PROGRAM --role NAME` calls it in a child process |
+//!
+//! `costly!` may also stand directly above `simulated!` or `alone!`. A generated test uses [`Test::costly_if`].
 
 mod costs;
 mod pool;
 mod prerequisites;
 
+use std::collections::BTreeSet;
 use std::panic::resume_unwind;
 use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};
@@ -53,6 +57,7 @@ impl Kind {
 pub struct Test {
     name: String,
     kind: Kind,
+    is_costly: bool,
     body: Box<dyn FnOnce() + Send>,
 }
 
@@ -63,8 +68,19 @@ impl Test {
         Test {
             name: format!("{module}::{name}"),
             kind,
+            is_costly: false,
             body: Box::new(body),
         }
+    }
+
+    /// Marks a test of the full tier as too expensive for the time limit of `.ci/run`.
+    pub fn costly_if(self, is_costly: bool) -> Test {
+        assert!(
+            !is_costly || self.kind != Kind::Fast,
+            "{} is both fast and costly",
+            self.name
+        );
+        Test { is_costly, ..self }
     }
 }
 
@@ -76,13 +92,14 @@ pub struct Role(pub &'static str, pub fn());
 inventory::collect!(Role);
 
 macro_rules! register {
-    ($kind:ident $(#[$meta:meta])* fn $name:ident() $body:block) => {
+    ($kind:ident $([costly = $is_costly:literal])? $(#[$meta:meta])* fn $name:ident() $body:block) => {
         $(#[$meta])*
         fn $name() $body
 
         inventory::submit!($crate::harness::Tests(|| {
             let kind = $crate::harness::Kind::$kind;
-            vec![$crate::harness::Test::new(module_path!(), stringify!($name), kind, $name)]
+            let test = $crate::harness::Test::new(module_path!(), stringify!($name), kind, $name);
+            vec![test$(.costly_if($is_costly))?]
         }));
     };
 }
@@ -95,9 +112,18 @@ macro_rules! slow {
     ($($function:tt)*) => { register!(Slow $($function)*); };
 }
 
+macro_rules! costly {
+    ($(#[doc = $doc:literal])* #[apply($attribute:ident!)] $($function:tt)*) => {
+        $attribute!([costly = true] $(#[doc = $doc])* $($function)*);
+    };
+    ($($function:tt)*) => { slow!([costly = true] $($function)*); };
+}
+
 macro_rules! simulated {
-    ($(#[$meta:meta])* fn $name:ident() $body:block) => {
-        slow!($(#[$meta])* fn $name() { $crate::support::virtual_time::in_virtual_time(|| $body) });
+    ($([$($option:tt)*])? $(#[$meta:meta])* fn $name:ident() $body:block) => {
+        slow!($([$($option)*])? $(#[$meta])* fn $name() {
+            $crate::support::virtual_time::in_virtual_time(|| $body)
+        });
     };
 }
 
@@ -123,6 +149,10 @@ pub fn is_full_tier() -> bool {
     FULL_TIER.get().copied().unwrap_or_default()
 }
 
+fn skips_costly_tests() -> bool {
+    std::env::var("TEST_SKIP_COSTLY").is_ok_and(|value| value == "1")
+}
+
 pub fn main() -> ExitCode {
     let mut args = std::env::args().skip(1);
     if args.next().as_deref() == Some(ROLE_FLAG) {
@@ -134,6 +164,13 @@ pub fn main() -> ExitCode {
 
     let sources = inventory::iter::<Tests>.into_iter();
     let mut tests: Vec<Test> = sources.flat_map(|source| source.0()).collect();
+    let mut names = BTreeSet::new();
+    for Test { name, .. } in &tests {
+        assert!(
+            names.insert(name),
+            "{name} is registered twice; `costly!` must be the first of two attributes"
+        );
+    }
     // Long tests start first, so that no core idles at the end.
     tests.sort_by(|a, b| (a.kind, &a.name).cmp(&(b.kind, &b.name)));
 
@@ -157,10 +194,20 @@ fn run_role(name: &str) {
 }
 
 fn trial(test: Test, pool: Arc<Pool>) -> Trial {
-    let Test { name, kind, body } = test;
+    let Test {
+        name,
+        kind,
+        is_costly,
+        body,
+    } = test;
     if kind != Kind::Fast && !is_full_tier() {
         // The ignored flag would print no reason.
         return Trial::ignorable_test(name, || Ok(Completion::ignored_with("needs the full tier")));
+    }
+    if is_costly && skips_costly_tests() {
+        return Trial::ignorable_test(name, || {
+            Ok(Completion::ignored_with("costly, and TEST_SKIP_COSTLY=1"))
+        });
     }
     let trial = Trial::ignorable_test(name.clone(), move || {
         let _permit = pool.acquire(kind.weight());

@@ -55,6 +55,9 @@ const NOT_RUN: &[&str] = &[
     "image pull",
 ];
 
+/// The pages whose commands make a costly test.
+const COSTLY_PAGES: [&str; 4] = ["chat", "clusters", "reports", "simulation"];
+
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
@@ -124,10 +127,12 @@ inventory::submit!(Tests(|| {
         .filter(|page| !quick_commands(page).is_empty());
     let tests = runnable.map(|page| {
         let name = page.file_stem().expect("a name").to_string_lossy();
+        let is_costly = COSTLY_PAGES.contains(&&*name);
         let name = format!("commands_of_{name}_work");
         Test::new(module_path!(), &name, Kind::Slow, move || {
             run_commands(&page)
         })
+        .costly_if(is_costly)
     });
     tests.collect()
 }));

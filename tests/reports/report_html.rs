@@ -206,7 +206,7 @@ fn damaged_set_history() -> String {
     history
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn damage_comes_first_and_has_its_own_colours() {
     let chromium = chromium();
     let workdir = Workdir::new();
@@ -235,7 +235,7 @@ fn damage_comes_first_and_has_its_own_colours() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn expected_violation_is_red() {
     let chromium = chromium();
     let workdir = Workdir::new();
@@ -397,7 +397,7 @@ faults: [{at: 3s, power_off: "s1,s2", restart_after: 100ms}]
 settle: 60s
 "#;
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn key_events_lead_into_the_merged_log() {
     require(&[Need::Disks, Need::Program("redis-server")]);
     let workdir = Workdir::new();

@@ -116,7 +116,7 @@ fn an_exit_that_a_prolonged_hold_may_have_caused_is_no_violation() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn every_kind_of_trigger_is_timed_from_its_event() {
     for (trigger, expected) in [
         ("acked: 4", "inconclusive"),
@@ -135,7 +135,7 @@ fn every_kind_of_trigger_is_timed_from_its_event() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn an_outage_whose_planned_length_has_changed_is_in_doubt() {
     for (fault, expected, is_delayed) in [
         ("stop: 's2,s3', restart_after: 200ms", "inconclusive", true),
@@ -261,7 +261,7 @@ fn an_outage_whose_planned_length_has_changed_is_in_doubt() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_queued_action_raises_no_doubt_but_is_reported() {
     let result = run("{at: 300ms, do: {job: s2}}, {at: 400ms, do: {job: s3}}");
     assert_eq!(faults_check(&result)["outcome"], "holds", "{result}");
@@ -273,7 +273,7 @@ fn a_queued_action_raises_no_doubt_but_is_reported() {
     );
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_queued_removal_must_end_before_a_later_fault() {
     for (at, expected) in [("2200ms", "inconclusive"), ("4s", "holds")] {
         let result = run(&format!(

@@ -66,7 +66,7 @@ fn a_delayed_restart_excuses_only_the_load_that_it_meets() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_random_faults_probe_puts_the_planned_fault_that_it_holds_up_in_doubt() {
     // With this seed, the first random fault needs the leader. The pause of s5 then misses the short load.
     let plan = "cluster: {roles: {data: 5}}\n\
@@ -82,7 +82,7 @@ fn a_random_faults_probe_puts_the_planned_fault_that_it_holds_up_in_doubt() {
     );
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn an_action_that_is_queued_behind_a_delayed_action_inherits_the_delay() {
     // The second action ends at 3 s instead of 2.5 s, after the short load.
     let plan = "traffic: [{at: 0s, for: 4s, load: {clients: 1, rate: 10/s}}, {at: 2300ms, for: 400ms, load: {clients: 1, rate: 10/s}}]\n\

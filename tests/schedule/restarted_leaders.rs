@@ -86,7 +86,7 @@ fn has_caveat(result: &Json) -> bool {
         .contains("s1 was presumed to lead")
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_restarted_leader_must_name_itself_if_leaders_do() {
     // The second probe keeps running. While s1 starts, its outdated file still names it.
     for probe in ["cat $1/leader", "cat $1/leader && sleep 99"] {
@@ -107,7 +107,7 @@ fn a_restarted_leader_must_name_itself_if_leaders_do() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn without_a_write_the_fault_waits_for_the_election() {
     let election = "(sleep 0.5; redis-cli set leader s2) &";
     let ask = "sleep 0.05; redis-cli -h $1 get leader | grep . || echo s1";
@@ -144,7 +144,7 @@ fn a_fault_is_not_postponed_until_a_write() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn an_answer_from_before_the_restart_is_discarded() {
     // The probe's second run reads s1 before the kill, and prints it after s2 has acknowledged a write and s1 is ready.
     let first = "[ -e asked ] || { touch asked; exec echo s2; }";
@@ -158,7 +158,7 @@ fn an_answer_from_before_the_restart_is_discarded() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_followers_restart_does_not_delay_a_fault_on_the_leader() {
     let result = pause_in(SCOPES[0], "sleep 1; echo s2", "", "sleep 0.4", "0s", "1s");
     let fired_us = result["faults"][1]["fired_at_us"]
@@ -167,7 +167,7 @@ fn a_followers_restart_does_not_delay_a_fault_on_the_leader() {
     assert!(fired_us < 1_100_000, "{}", result["faults"]);
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_restart_hides_no_change_from_a_probe_that_keeps_running() {
     // Each run takes a second to start. s2 stops leading at 1.2 s, before a second run can answer.
     let probe = "sleep 1; [ -e asked ] || { touch asked; echo s2; sleep 1.2; }; echo -; sleep 99";
@@ -175,7 +175,7 @@ fn a_restart_hides_no_change_from_a_probe_that_keeps_running() {
     assert_eq!(result["faults"][1]["resolved"], json!([]));
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn the_start_of_a_new_run_does_not_override_a_newer_vote() {
     // The second run begins at 0.8 s, and would print its outdated view at 1.8 s. The first run is ahead of it.
     let probe = "[ -e elected ] && { sleep 1; echo s3; sleep 99; }; [ -e asked ] && { sleep 1; echo s2; sleep 99; }\n\
@@ -186,7 +186,7 @@ fn the_start_of_a_new_run_does_not_override_a_newer_vote() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_change_to_the_restarted_server_is_confirmed_by_a_later_run() {
     // The first run names s1 from 1.3 s on, between log lines. The second began at 0.8 s, and would still name s2 at 1.8 s.
     let probe = "[ -e elected ] && { sleep 1; echo s1; sleep 99; }; [ -e asked ] && { sleep 1; echo s2; sleep 99; }\n\
@@ -195,7 +195,7 @@ fn a_change_to_the_restarted_server_is_confirmed_by_a_later_run() {
     assert_eq!(result["faults"][1]["resolved"], json!(["s1"]));
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn the_start_of_a_new_run_does_not_restore_a_deposed_leader() {
     // The first run reports an election at 1.2 s. The second began at 0.8 s, and still names s2 at 1.8 s.
     for no_leader in ["-", "null"] {
@@ -212,7 +212,7 @@ fn is_disputed(result: &Json) -> bool {
     result["checks"].to_string().contains("probe disagreed")
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn no_fault_is_injected_while_the_runs_of_a_probe_disagree() {
     // The first run hangs after its vote. The second begins at 0.8 s, and names s3 from 1.8 s on.
     for (target, election, writes_at, at, expected) in [
@@ -233,7 +233,7 @@ fn no_fault_is_injected_while_the_runs_of_a_probe_disagree() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn quick_restarts_do_not_keep_a_hung_runs_vote() {
     require(&[Need::Disks, Need::Program("redis-server")]);
     let workdir = Workdir::new();
@@ -252,7 +252,7 @@ fn quick_restarts_do_not_keep_a_hung_runs_vote() {
     assert!(is_disputed(&result), "{}", result["faults"]);
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_hung_run_is_replaced_even_if_leaders_name_themselves() {
     // The first run for each server hangs after its vote.
     let probe = "[ -e asked-$1 ] && echo s3 || { touch asked-$1; echo s2; }; sleep 99";
@@ -260,7 +260,7 @@ fn a_hung_run_is_replaced_even_if_leaders_name_themselves() {
     assert_eq!(result["faults"][1]["resolved"], json!(["s3"]));
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_run_that_hangs_after_an_error_is_replaced() {
     // The second run begins at 0.8 s, and answers after the first has printed its error.
     let probe = "[ -e asked ] && { sleep 0.5; echo s3; sleep 99; }\n\
@@ -270,7 +270,7 @@ fn a_run_that_hangs_after_an_error_is_replaced() {
     assert!(!is_disputed(&result));
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_later_vote_for_the_restarted_server_counts_at_once() {
     // Each run of the probe takes a second to start, and s1 is elected 1.7 s after its restart.
     let probe = "ask() { redis-cli -h $1 get leader | grep .; }\n\
@@ -285,7 +285,7 @@ fn a_later_vote_for_the_restarted_server_counts_at_once() {
     );
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_probe_that_delays_its_fault_is_reported() {
     // The probe delays the fault past the beginning of the writes, or past their end.
     for at in ["1s", "2s"] {
@@ -303,7 +303,7 @@ fn a_probe_that_delays_its_fault_is_reported() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_lone_server_leads_again_once_its_probe_names_it() {
     require(&[Need::Disks, Need::Program("redis-server")]);
     let workdir = Workdir::new();

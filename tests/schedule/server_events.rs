@@ -57,7 +57,7 @@ fn a_missing_event_changes_only_a_pass() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_series_needs_an_event_in_one_run() {
     let workdir = project("require: [started]\n");
     plan(&workdir, "quiet.yaml", 1, "");
@@ -121,7 +121,7 @@ fn a_crash_after_an_upgrade_ends_the_run_early_and_replays() {
     workdir.run(&["check", "run"]).expect_code(1);
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn fail_fast_waits_for_a_recovery_only_while_the_operations_are_correct() {
     let workdir = project("claims: linearizable\n");
     server(&workdir, "old", "sleep 8");
@@ -217,7 +217,7 @@ fn a_simulated_server_may_use_its_disk_while_that_is_copied() {
     );
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_missed_trigger_gets_another_seed_but_a_failed_action_does_not() {
     let workdir = project("do: {backup: {run: \"false\", retry: false}}\n");
     for (fault, replaced) in [

@@ -61,7 +61,7 @@ fn has_problem(injection: &Json, text: &str) -> bool {
     injection["resolved"] == json!([]) && injection["problem"].to_string().contains(text)
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_trigger_that_doubt_has_delayed_injects_nothing() {
     // s1 is in doubt from its restart until s3 is elected or the writes begin. s1 and s2 print meanwhile.
     for (trigger, elected) in [
@@ -88,7 +88,7 @@ fn a_trigger_that_doubt_has_delayed_injects_nothing() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_doubt_after_the_match_does_not_withhold_the_fault() {
     // After the restart, s1 is in doubt until the next write, and the banner disputes the probe's vote.
     let probe = "echo asking; sleep 0.1; echo s1; sleep 99";
@@ -134,7 +134,7 @@ fn a_second_firing_that_doubt_may_have_hidden_is_reported() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn output_of_a_server_that_may_have_led_is_not_a_followers() {
     let others = [
         "at: 100ms, kill: s1, restart_after: 10ms",
@@ -150,7 +150,7 @@ fn output_of_a_server_that_may_have_led_is_not_a_followers() {
     );
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_fault_that_an_action_has_held_up_after_its_event_is_in_doubt() {
     for (trigger, action, is_late) in [
         ("prints: {s2: DB saved}", "slow_save", true),
@@ -184,7 +184,7 @@ fn a_fault_that_an_action_has_held_up_after_its_event_is_in_doubt() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_trigger_that_an_action_has_armed_late_keeps_to_the_planned_time() {
     for (trigger, action, problem) in [
         (
@@ -239,7 +239,7 @@ fn second_fault(script: &str, first: &str) -> Json {
         .clone()
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_trigger_is_armed_from_the_beginning_of_the_earlier_faults_action() {
     let during_shutdown = second_fault(
         "trap 'echo mark; sleep 0.5; exit' TERM",
@@ -258,7 +258,7 @@ fn a_trigger_is_armed_from_the_beginning_of_the_earlier_faults_action() {
     assert!(during_probe["fired_at_us"].as_u64() > Some(2_000_000));
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn an_assertion_counts_for_the_role_that_its_server_had() {
     for (watched, election, expected) in [
         ("leader: s1", "2s, do: {elect: s3}", json!(["s1"])),

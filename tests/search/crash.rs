@@ -163,7 +163,7 @@ fn kill_only_failure_is_not_blamed_on_power_loss() {
     );
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn plan_without_faults_is_recorded_in_full() {
     require(&[Need::Disks, Need::Python]);
     let workdir = Workdir::new();
@@ -253,7 +253,7 @@ fn chat_wal_with_few_writes_survives_every_crash_state() {
     assert_chat_wal_survives(1, "2500ms");
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn chat_wal_survives_every_crash_state() {
     assert_chat_wal_survives(5, "2s");
 }

@@ -429,7 +429,7 @@ fn a_server_crashes_between_two_writes() {
     assert!(output.contains("started with 7 ticks"), "{output}");
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_replay_stops_for_a_debugger_until_down() {
     require(&[Need::Disks]);
     let workdir = ticking_plan("{at: 0s, for: 1s, slow_disk: {node: s1, by: 1ms}}", "");
@@ -470,7 +470,7 @@ fn yielding_server() {
     listener.incoming().for_each(drop);
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn throttling_does_not_violate_a_time_limit() {
     require(&[Need::Hosts]);
     for (steps, settled) in [(1, "holds"), (1000, "inconclusive"), (0, "violated")] {

@@ -139,7 +139,7 @@ fn etcd_keeps_acknowledged_writes() {
     );
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn postgresql_keeps_committed_rows() {
     let system = Database {
         programs: &["psql", "initdb"],

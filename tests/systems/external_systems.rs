@@ -106,7 +106,7 @@ fn missing_local_program(plan: &Path) -> Option<String> {
 }
 
 /// Runs each operation of each workload once, before and after a restart.
-#[apply(slow!)]
+#[apply(costly!)]
 fn built_in_systems_support_all_their_workloads() {
     for (system, program) in [
         ("etcd", "etcd"),

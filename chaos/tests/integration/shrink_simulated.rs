@@ -35,7 +35,7 @@ fn violates(plan: &Plan, seed: u64, tamper: Tamper, property: &str) -> bool {
 
 #[test]
 #[ignore = "slow: full tier"]
-fn planted_bug_shrinks_to_very_few_faults() {
+fn costly_planted_bug_shrinks_to_very_few_faults() {
     let plan = read(PLAN);
     for (tamper, property) in [
         (Tamper::PromiseForgotten, "ballots"),

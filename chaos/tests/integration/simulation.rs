@@ -58,7 +58,7 @@ fn assert_passes(result: &RunResult) {
 
 #[test]
 #[ignore = "slow: full tier"]
-fn every_plan_passes_and_the_same_seed_makes_the_same_history() {
+fn costly_every_plan_passes_and_the_same_seed_makes_the_same_history() {
     for plan in plans() {
         for seed in 1..=test_settings::sample_or_all(1, 2) {
             let (first, result) = simulated(&plan, seed);

@@ -39,7 +39,7 @@ fn a_read_need_not_see_a_write_whose_client_was_still_starting() {
     );
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn an_operation_that_waits_for_its_client_is_in_doubt_unless_it_repeats_the_last() {
     for (next, expected, is_delayed) in [
         ("at: 1200ms, as: ann, read: x", "inconclusive", true),

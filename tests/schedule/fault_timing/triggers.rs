@@ -145,6 +145,7 @@ fn a_fault_strikes_exactly_before_or_after_a_file_operation() {
     assert_eq!(renames["times_us"].as_array().map(Vec::len), Some(1));
 }
 
+#[apply(costly!)]
 #[apply(alone!)]
 fn a_held_operation_delays_no_fault_and_triggers_repeat() {
     require(&[Need::Disks]);

@@ -155,7 +155,7 @@ fn a_block_that_is_overwritten_in_place_needs_a_torn_write() {
     assert_reports("overwrites", "needs a torn multi-page write\n");
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_kill_is_not_enough_where_the_boot_id_matters() {
     assert_reports("boot-id", "a plain kill did not reproduce it");
 }

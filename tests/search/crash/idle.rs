@@ -91,7 +91,7 @@ for request in map(json.loads, sys.stdin):
     print(json.dumps(response), flush=True)
 "#;
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn the_window_covers_a_kill_that_is_not_claimed() {
     require(&[Need::Disks, Need::Python]);
     let workdir = Workdir::new();

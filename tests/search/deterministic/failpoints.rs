@@ -92,7 +92,7 @@ fn a_stall_shows_a_race_only_inside_its_window() {
     fixed.run(&["run", "--sim", "plan.yaml"]).expect_code(0);
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_function_that_is_unknown_or_not_reached_prevents_a_pass() {
     let workdir = build("");
     let required = |function| format!("events: {{it: {{calls: {function}}}}}\nrequire: [it]");
@@ -191,7 +191,7 @@ fn a_search_finds_the_race_unasked() {
     assert_eq!(report["code_coverage"]["never_reached"][0], "restore");
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_hold_excuses_an_outage_and_ends_with_its_thread() {
     let workdir = build("-DFIXED");
     let when = "calls: {any: successor}, nth: 3";

@@ -80,7 +80,7 @@ fn synchronous_server() {
     listener.incoming().for_each(drop);
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn triggers_hold_a_synchronous_write_at_each_of_its_steps() {
     require(&[Need::Disks]);
     for (fault, expected) in [

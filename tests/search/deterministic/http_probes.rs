@@ -42,7 +42,7 @@ fn slow_http_server() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn an_http_probe_outlasts_slow_and_ignored_requests() {
     require(&[Need::Hosts]);
     for seconds in [0, 2, 4, 6] {

@@ -34,7 +34,7 @@ fn etcd_is_maintained_while_a_member_is_replaced() {
     assert!(report.contains("digests of 3 replicas"), "{report}");
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_redis_slot_moves_to_another_shard() {
     require(&[Need::Hosts, Need::Program("redis-server")]);
     let report = run_actions("redis-cluster", 6, &["{migrate-slot: s1}"]);
@@ -84,6 +84,7 @@ cluster: {servers: 3}
     workdir
 }
 
+#[apply(costly!)]
 #[apply(simulated!)]
 fn the_setup_after_a_wipe_survives_a_power_loss() {
     let rest = "traffic: [{at: 0s, for: 6s, load: {clients: 1, rate: 10/s}}]\n\

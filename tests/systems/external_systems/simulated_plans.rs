@@ -23,6 +23,16 @@ const SAMPLE: &[(&str, &[(&str, &str)])] = &[
     ("sqlite/power-loss", &[("200/s", "10/s")]),
 ];
 
+/// The plans of the sample that are costly tests.
+const COSTLY: [&str; 6] = [
+    "etcd/leader-kill",
+    "etcd/watch",
+    "nats/power-loss",
+    "postgres/serializable",
+    "postgres/write-skew",
+    "redis/lock",
+];
+
 inventory::submit!(Tests(|| {
     let tests = SAMPLE.iter().map(|&(name, replacements)| {
         Test::new(module_path!(), name, Kind::Slow, move || {
@@ -30,6 +40,7 @@ inventory::submit!(Tests(|| {
             let plan = workdir.write_file("plan.yaml", &edited(name, replacements));
             in_virtual_time(|| assert_run_passes(&plan, true));
         })
+        .costly_if(COSTLY.contains(&name))
     });
     tests.collect()
 }));

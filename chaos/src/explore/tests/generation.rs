@@ -62,7 +62,7 @@ fn an_order_ignores_names_times_and_mild_faults() {
 
 #[test]
 #[ignore = "slow: full tier"]
-fn generated_orders_cover_every_size_and_interleaving() {
+fn costly_generated_orders_cover_every_size_and_interleaving() {
     let explorer = calibrated(built_in("etcd"), 1);
     let trials = trials_of(&explorer, "orders", 1500);
     let orders = trials

@@ -169,7 +169,7 @@ fn a_violation_in_a_smaller_cluster_prevents_a_pass() {
 
 #[test]
 #[ignore = "slow: full tier"]
-fn saturating_runs_keep_their_share_of_the_cost_and_do_not_overlap() {
+fn costly_saturating_runs_keep_their_share_of_the_cost_and_do_not_overlap() {
     let (_, mut started) = explore(built_in("etcd"), [1, 3], 12, holds);
     let cost =
         |trials: &[(Duration, Trial)]| trials.iter().map(|it| it.1.candidate.effort()).sum::<f64>();
@@ -196,7 +196,7 @@ fn without_a_failover_the_pace_ignores_the_restart_time_until_one_is_seen() {
 
 #[test]
 #[ignore = "slow: full tier"]
-fn only_a_simulated_search_stalls_threads_and_tries_monotonic_clocks() {
+fn costly_only_a_simulated_search_stalls_threads_and_tries_monotonic_clocks() {
     for is_simulated in [false, true] {
         let mut subject = built_in("etcd");
         subject.is_simulated = is_simulated;
@@ -280,7 +280,7 @@ fn infrequent_notifications_are_checked_under_faults() {
 
 #[test]
 #[ignore = "slow: full tier"]
-fn a_search_combines_the_values_of_its_dimensions() {
+fn costly_a_search_combines_the_values_of_its_dimensions() {
     let (_, started) = explore(built_in("etcd"), [1, 3], 8, holds);
     let pairs = |dimensions: [&str; 2]| {
         let values = started.iter().map(|(_, trial)| {
@@ -357,7 +357,7 @@ fn only_a_run_that_decides_the_verdict_outlasts_the_time_limit() {
 
 #[test]
 #[ignore = "slow: full tier"]
-fn a_known_finding_takes_few_runs() {
+fn costly_a_known_finding_takes_few_runs() {
     let is_hit =
         |kinds: &BTreeSet<&str>| kinds.contains("power_off") && kinds.contains("partition");
     let [unknown, known] = [Outcome::Holds, Outcome::Violated].map(|outcome| {
@@ -404,7 +404,7 @@ fn a_machine_without_breakable_disks_searches_the_other_kinds() {
 
 #[test]
 #[ignore = "slow: full tier"]
-fn long_runs_leave_time_for_the_trial_of_progress() {
+fn costly_long_runs_leave_time_for_the_trial_of_progress() {
     for failover in 1..=12 {
         let mut subject = built_in("etcd");
         subject.workloads = vec![Model::Watch];

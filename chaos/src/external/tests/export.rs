@@ -149,7 +149,7 @@ proptest! {
 
     #[test]
     #[ignore = "slow: full tier"]
-    fn exported_register_gets_the_same_verdict(seed: u64, operations in 1..60_u64, is_stale: bool) {
+    fn costly_exported_register_gets_the_same_verdict(seed: u64, operations in 1..60_u64, is_stale: bool) {
         let flaw = if is_stale { StoreBug::Stale } else { StoreBug::None };
         let synthetic = run(Model::Register, Claim::Linearizable, seed, operations, flaw);
         let result = synthetic.check();

@@ -198,7 +198,7 @@ fn an_export_gets_the_verdict_of_its_run_in_a_sample() {
 
 #[test]
 #[ignore = "slow: full tier"]
-fn an_export_gets_the_verdict_of_its_run_for_every_workload_and_claim() {
+fn costly_an_export_gets_the_verdict_of_its_run_for_every_workload_and_claim() {
     for (model, claim) in cases() {
         let verdicts = (0..16).map(|seed| verdict_of_export(model, claim, seed));
         let verdicts: Vec<Verdict> = verdicts.collect();

@@ -128,7 +128,7 @@ fn missing_file_of_a_secret_or_config_is_an_error_if_it_is_used() {
 
 #[test]
 #[ignore = "slow: full tier"]
-fn every_kind_of_copy_counts_towards_the_size_limit() {
+fn costly_every_kind_of_copy_counts_towards_the_size_limit() {
     const LIMIT: &str = "more than the limit of 32 MiB";
     let doubling = numbered(60, |n| format!("KV_{}=x$KV_{n}$KV_{n}\n", n + 1));
     let compose = "services: {kv: {image: kv, env_file: kv.env}}";

@@ -256,7 +256,7 @@ fn successes(seeds: u64) -> Vec<u64> {
 
 #[test]
 #[ignore = "slow: full tier"]
-fn dense_plans_become_small_plans_that_usually_fail() {
+fn costly_dense_plans_become_small_plans_that_usually_fail() {
     let good = successes(1);
     assert!(good.iter().sum::<u64>() >= 4, "{good:?}");
 }

@@ -133,7 +133,7 @@ fn explore(model: Model, mut run: impl FnMut(&Plan, bool) -> RunResult) -> Explo
 
 #[test]
 #[ignore = "slow: full tier"]
-fn a_search_passes_each_correct_store_and_finds_each_bug() {
+fn costly_a_search_passes_each_correct_store_and_finds_each_bug() {
     for model in models() {
         let correct = correct(model);
         let report = explore(model, |_, _| correct.clone());

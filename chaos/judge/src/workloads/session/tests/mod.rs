@@ -435,7 +435,7 @@ fn register_guarantees_agree_with_their_definition() {
 
 #[test]
 #[ignore = "slow: full tier"]
-fn long_histories_are_decided_and_their_violations_are_small() {
+fn costly_long_histories_are_decided_and_their_violations_are_small() {
     for (model, count) in [(Model::Register, 30_000), (Model::Log, 2000)] {
         for order in [SessionOrder::Session, SessionOrder::Sequential] {
             let rng = &mut ChaCha8Rng::seed_from_u64(1);
