@@ -3,6 +3,7 @@
 
 mod release_49266763;
 mod release_819984cc;
+mod release_b47d6d88;
 mod round_trip;
 mod simulation;
 
