@@ -1,9 +1,25 @@
-//! Finds the first point at which a wait made a run deviate from its plan.
+//! Finds the first point at which a wait made a run deviate from its plan. docs/plans.md states the rule under "Deviations".
+//!
+//! The run loop records every wait. A step's actual time is its planned time plus its waits, so that the ordinary jitter of a
+//! machine changes no comparison. The rule has no exceptions: if it flags a harmless wait, remove the wait in `schedule::order`.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use paxosctl_text::time;
 
 use super::CheckBase;
 use super::starvation::withdraw_because;
+use crate::fault::FaultEffect;
+use crate::history::{FaultStep, HEAL, Injection, Phase, micros};
+use crate::plan::{Fault, Plan, unsafe_action};
+use crate::record::{PlanStep, StepDelay};
 use crate::result::{CheckResult, FaultRow, Outcome};
 use crate::under_test::ExitStatus;
+
+const MIN_SHIFT_US: u64 = StepDelay::MIN.as_micros() as u64;
+/// A duration that changes by this much, and by a quarter, is not the planned one.
+const MIN_DURATION_CHANGE_US: u64 = 500_000;
 
 /// A difference between a run and its plan that may change the verdict.
 pub(crate) struct Deviation {
@@ -11,30 +27,360 @@ pub(crate) struct Deviation {
     pub description: String,
 }
 
+/// The time of a step.
+#[derive(Clone, Copy)]
+struct Moment<'a> {
+    planned_us: u64,
+    actual_us: u64,
+    /// The longest of the waits that have moved it.
+    wait: Option<&'a StepDelay>,
+}
+
+impl<'a> Moment<'a> {
+    fn on_time(at_us: u64) -> Self {
+        Moment {
+            planned_us: at_us,
+            actual_us: at_us,
+            wait: None,
+        }
+    }
+
+    fn after_waits(mut self, waits: impl IntoIterator<Item = &'a StepDelay>) -> Self {
+        for wait in waits {
+            self.actual_us = self.actual_us.saturating_add(wait.delay_us);
+            self.wait = self
+                .wait
+                .into_iter()
+                .chain([wait])
+                .max_by_key(|wait| wait.delay_us);
+        }
+        self
+    }
+
+    fn plus(self, length_us: u64) -> Self {
+        Moment {
+            planned_us: self.planned_us.saturating_add(length_us),
+            actual_us: self.actual_us.saturating_add(length_us),
+            ..self
+        }
+    }
+
+    fn shift_us(self) -> u64 {
+        self.actual_us - self.planned_us
+    }
+}
+
+/// One injection, or one entry of the traffic. It ends where it starts if the plan gives it no duration.
+struct Span<'a> {
+    name: PlanStep,
+    start: Moment<'a>,
+    end: Moment<'a>,
+    /// `None` for traffic.
+    fault: Option<(&'a Fault, &'a Injection<'a>)>,
+}
+
+impl<'a> Span<'a> {
+    /// Its start and end, as the plan relates them to another span. A triggered fault is planned for its event, beside the steps
+    /// that had really begun by then.
+    fn beside(&self, other: &Span) -> [Moment<'a>; 2] {
+        let is_triggered = other.fault.is_some_and(|(fault, _)| fault.when.is_some());
+        let moments = [self.start, self.end];
+        if is_triggered && self.start.actual_us <= other.start.planned_us {
+            return moments.map(|moment| Moment::on_time(moment.actual_us));
+        }
+        moments
+    }
+}
+
 /// The run's first deviation.
 pub(crate) fn first(base: &CheckBase) -> Option<Deviation> {
-    let delays = base.circumstances.step_delays.iter();
-    let delay = delays.min_by_key(|delay| delay.due_us)?;
-    Some(Deviation {
-        at_us: delay.due_us,
-        description: delay.to_string(),
+    let waits = waits(base);
+    if waits.is_empty() {
+        return None;
+    }
+    let mut spans = fault_spans(base, &waits);
+    let mut found = Vec::from_iter(spans.iter().filter_map(changed_duration));
+    let faults = spans.len();
+    let is_ordered = depends_on_order(base.plan);
+    if is_ordered {
+        spans.extend(traffic_spans(base.plan, &waits));
+        found.extend(waits.iter().filter_map(overtaken_operation));
+    }
+    for (index, one) in spans[..faults].iter().enumerate() {
+        for other in spans[index + 1..].iter().filter(|other| {
+            one.end
+                .wait
+                .or(one.start.wait)
+                .or(other.end.wait)
+                .or(other.start.wait)
+                .is_some()
+        }) {
+            found.extend(changed_overlap(one, other));
+            if is_ordered {
+                found.extend(
+                    [reordering(one, other), reordering(other, one)]
+                        .into_iter()
+                        .flatten(),
+                );
+            }
+        }
+    }
+    found.into_iter().min_by_key(|deviation| deviation.at_us)
+}
+
+/// Whether a correct system may miss the plan's expectations if its steps run in another order.
+fn depends_on_order(plan: &Plan) -> bool {
+    let mut faults = plan.faults.iter();
+    plan.expects_reads()
+        || !plan.expect.no_ack_during.is_empty()
+        || faults.any(|fault| unsafe_action(plan, fault).is_some())
+}
+
+/// All waits. Older histories list the probes apart.
+fn waits(base: &CheckBase) -> Vec<StepDelay> {
+    let probes = base
+        .circumstances
+        .probe_delays
+        .iter()
+        .map(|probe| StepDelay {
+            step: PlanStep::Injection {
+                fault: probe.fault.clone(),
+                firing: probe.firing,
+            },
+            due_us: probe.from_us,
+            delay_us: probe.to_us.saturating_sub(probe.from_us),
+            blocked_by: PlanStep::TargetSelection,
+            overtaking_line: None,
+        });
+    let steps = base.circumstances.step_delays.iter().cloned();
+    steps.chain(probes).collect()
+}
+
+/// The injections of the planned faults. Random faults have no chosen time.
+fn fault_spans<'a>(base: &'a CheckBase, waits: &'a [StepDelay]) -> Vec<Span<'a>> {
+    let mut by_step: BTreeMap<_, Vec<&StepDelay>> = BTreeMap::new();
+    for wait in waits {
+        if let PlanStep::Injection { fault, firing } | PlanStep::Heal { fault, firing } = &wait.step
+        {
+            let is_heal = matches!(wait.step, PlanStep::Heal { .. });
+            by_step
+                .entry((fault.as_str(), *firing, is_heal))
+                .or_default()
+                .push(wait);
+        }
+    }
+    let waits_of = |injection: &'a Injection, is_heal| {
+        let found = by_step.get(&(injection.fault, injection.number, is_heal));
+        found.into_iter().flatten().copied()
+    };
+    let start_of = |fault: &Fault, injection: &'a Injection| {
+        let planned_us = match fault.when {
+            None => micros(fault.injection_time(injection.number)),
+            Some(_) => waits_of(injection, false)
+                .map(|wait| wait.due_us)
+                .fold(injection.begun_us(), u64::min),
+        };
+        Moment::on_time(planned_us).after_waits(waits_of(injection, false))
+    };
+    let heal_of = |fault: &Fault, injection: &'a Injection| {
+        let start = start_of(fault, injection);
+        let due = match fault.lasts {
+            Some(lasts) => start.plus(micros(lasts)),
+            None if fault.spec.effect().is_instantaneous() => start,
+            None => {
+                let healed_us = base.record.phase(Phase::Heal).unwrap_or(base.record.end_us);
+                Moment::on_time(
+                    waits_of(injection, true)
+                        .map(|wait| wait.due_us)
+                        .fold(healed_us, u64::min),
+                )
+            }
+        };
+        due.after_waits(waits_of(injection, true))
+    };
+    // A `restart`, or the heal of a kill, also ends the other faults on its nodes.
+    let ended_by_other = |injection: &Injection| {
+        let line = injection
+            .heals
+            .last()
+            .filter(|line| ![HEAL, injection.fault].contains(&line.fault.as_str()))?;
+        let mut others = base.injections.iter();
+        let other =
+            others.find(|other| other.fault == line.fault && other.number == line.firing)?;
+        let fault = base.fault_of(other)?;
+        Some(match line.step {
+            FaultStep::Break => start_of(fault, other),
+            FaultStep::Heal => heal_of(fault, other),
+        })
+    };
+    let spans = base.injections.iter().filter_map(|injection| {
+        let fault = base.fault_of(injection)?;
+        let is_action = matches!(fault.spec.effect(), FaultEffect::Step(_));
+        let end = ended_by_other(injection)
+            .filter(|_| !is_action && !fault.spec.effect().is_instantaneous());
+        (injection.was_attempted() && fault.drawn_by.is_none()).then(|| Span {
+            name: PlanStep::Injection {
+                fault: fault.id.clone(),
+                firing: injection.number,
+            },
+            start: start_of(fault, injection),
+            end: end.unwrap_or_else(|| heal_of(fault, injection)),
+            fault: Some((fault, injection)),
+        })
+    });
+    spans.collect()
+}
+
+fn traffic_spans<'a>(plan: &Plan, waits: &'a [StepDelay]) -> Vec<Span<'a>> {
+    let starts = plan
+        .traffic
+        .iter()
+        .map(|traffic| Moment::on_time(micros(traffic.at)));
+    let mut starts = Vec::from_iter(starts);
+    for wait in waits {
+        if let PlanStep::Traffic { index, .. } = wait.step
+            && let Some(start) = starts.get_mut(index)
+        {
+            // An operation that follows another is due only when that has completed.
+            *start = Moment::on_time(wait.due_us).after_waits([wait]);
+        }
+    }
+    let entries = plan.traffic.iter().zip(starts).enumerate();
+    let spans = entries.map(|(index, (traffic, start))| Span {
+        name: PlanStep::Traffic {
+            index,
+            line: traffic.line,
+        },
+        start,
+        end: start.plus(micros(traffic.ends() - traffic.at)),
+        fault: None,
+    });
+    spans.collect()
+}
+
+/// Describes the wait that has moved one of these moments furthest, and its consequence.
+fn deviation(moments: &[Moment], at_us: u64, consequence: String) -> Option<Deviation> {
+    let wait = moments
+        .iter()
+        .max_by_key(|moment| moment.shift_us())?
+        .wait?;
+    let description = format!("{wait}, so {consequence}");
+    Some(Deviation { at_us, description })
+}
+
+fn changed_duration(span: &Span) -> Option<Deviation> {
+    let (fault, injection) = span.fault?;
+    let Span { start, end, .. } = *span;
+    let planned_us = end.planned_us.saturating_sub(start.planned_us);
+    // A trigger that holds its server begins the fault. No fault can end before its own nodes have exited.
+    let from_us = if fault.holds_server() {
+        start.planned_us
+    } else {
+        start.actual_us
+    };
+    let onset_us = injection.in_force_us().saturating_sub(injection.begun_us());
+    let actual_us = end.actual_us.saturating_sub(from_us);
+    let gained_us = actual_us.saturating_sub(planned_us.max(onset_us));
+    let change_us = gained_us.max(planned_us.saturating_sub(actual_us));
+    let is_doubled = gained_us >= planned_us.max(MIN_SHIFT_US);
+    if !is_doubled && change_us < MIN_DURATION_CHANGE_US.max(planned_us / 4) {
+        return None;
+    }
+    let at_us = if gained_us > 0 {
+        end.actual_us - gained_us
+    } else {
+        start.planned_us
+    };
+    let (name, actual, planned) = (&span.name, time(actual_us), time(planned_us));
+    deviation(
+        &[start, end],
+        at_us,
+        format!("{name} lasted {actual} instead of {planned}"),
+    )
+}
+
+fn changed_overlap(one: &Span, other: &Span) -> Option<Deviation> {
+    other.fault?;
+    let ([start, end], [other_start, other_end]) = (one.beside(other), other.beside(one));
+    // A step without a duration overlaps a fault that surrounds it. At equal times, heals come first.
+    let common = |a: Range<u64>, b: Range<u64>| {
+        (a.start < b.end && b.start < a.end).then(|| a.start.max(b.start))
+    };
+    let planned = common(
+        start.planned_us..end.planned_us,
+        other_start.planned_us..other_end.planned_us,
+    );
+    let actual = common(
+        start.actual_us..end.actual_us,
+        other_start.actual_us..other_end.actual_us,
+    );
+    let moments = [start, end, other_start, other_end];
+    if moments
+        .iter()
+        .all(|moment| moment.shift_us() < MIN_SHIFT_US)
+    {
+        return None;
+    }
+    let verb = if actual.is_some() {
+        "overlapped"
+    } else {
+        "did not overlap"
+    };
+    let consequence = format!("{} and {} {verb}", one.name, other.name);
+    deviation(&moments, planned.xor(actual)?, consequence)
+}
+
+/// A step of `other` that ran before a step of `one` which the plan puts first. At equal times, traffic comes before faults.
+fn reordering(one: &Span, other: &Span) -> Option<Deviation> {
+    let others = other.beside(one);
+    one.beside(other).into_iter().find_map(|late| {
+        let overtaker = others.iter().find(|step| {
+            let is_later = late.planned_us < step.planned_us
+                || (late.planned_us == step.planned_us && one.fault.is_none());
+            is_later && step.actual_us < late.actual_us
+        })?;
+        deviation(
+            &[late],
+            overtaker.actual_us,
+            format!("a step of {} overtook it", other.name),
+        )
     })
 }
 
-/// Describes the longest wait of a step.
+/// The order of two operations matters only if they conflict, which the run loop has recorded.
+fn overtaken_operation(wait: &StepDelay) -> Option<Deviation> {
+    let line = wait.overtaking_line?;
+    Some(Deviation {
+        at_us: wait.due_us,
+        description: format!("{wait}, so the operation in line {line} may have overtaken it"),
+    })
+}
+
+/// Describes the longest notable wait of a planned fault or of traffic.
 pub(crate) fn longest_delay(base: &CheckBase) -> Option<String> {
-    let delays = base.circumstances.step_delays.iter();
-    let longest = delays.max_by_key(|delay| delay.delay_us);
+    let is_random = |id: &str| {
+        base.plan
+            .faults
+            .iter()
+            .any(|fault| fault.id == id && fault.drawn_by.is_some())
+    };
+    let mut waits = waits(base);
+    waits.retain(|wait| {
+        wait.delay_us >= MIN_SHIFT_US && wait.step.injection().is_none_or(|(id, _)| !is_random(id))
+    });
+    let longest = waits.iter().max_by_key(|wait| wait.delay_us);
     longest.map(ToString::to_string)
 }
 
-/// Adds the waits of each injection to its row.
+/// Adds the notable waits of each injection to its row.
 pub(crate) fn annotate(base: &CheckBase, rows: &mut [FaultRow]) {
-    for row in rows {
-        for delay in &base.circumstances.step_delays {
-            if delay.step.injection() == Some((&row.fault, row.firing)) {
-                row.effect += &format!("; {delay}");
-            }
+    for wait in waits(base)
+        .iter()
+        .filter(|wait| wait.delay_us >= MIN_SHIFT_US)
+    {
+        let is_own = |row: &&mut FaultRow| wait.step.injection() == Some((&row.fault, row.firing));
+        if let Some(row) = rows.iter_mut().find(is_own) {
+            row.effect += &format!("; {wait}");
         }
     }
 }

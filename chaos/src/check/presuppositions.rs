@@ -7,7 +7,7 @@ use paxosctl_text::sanitize;
 
 use crate::check_spec::{CheckSpec, Subject};
 use crate::fault::FaultEffect;
-use crate::plan::{AckLatency, Expect, Fault, Plan, TrafficAction};
+use crate::plan::{AckLatency, Expect, Fault, Plan, TrafficAction, unsafe_action};
 
 /// Removes the expectations of all checks but this one, and their entries in `expect.violated`.
 pub(crate) fn retain_only(plan: &mut Plan, check: &str) {
@@ -89,20 +89,6 @@ pub fn fault_dependency(plan: &Plan) -> Option<String> {
         "the action `{}` is not declared `safe`",
         sanitize(&name)
     ))
-}
-
-/// The fault's operator action, if it may be one step of a procedure, as a promotion is after the primary's death.
-pub(crate) fn unsafe_action(plan: &Plan, fault: &Fault) -> Option<String> {
-    let FaultEffect::Step(name) = fault.spec.effect() else {
-        return None;
-    };
-    let operator = &plan.system.description()?.operator;
-    let is_safe = operator
-        .actions
-        .get(&name)
-        .is_some_and(|it| it.safe.is_some())
-        && (fault.lasts.is_some() || !operator.removes(&name));
-    (!is_safe).then_some(name)
 }
 
 /// Whether one fault may end another, as `restart` ends a `kill` without `restart_after`.

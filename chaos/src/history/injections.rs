@@ -159,10 +159,17 @@ pub fn injections(actions: &[ActionLine]) -> Vec<Injection<'_>> {
     for injection in &mut injections {
         if injection.heals.is_empty() {
             let begun_us = injection.begun_us();
-            injection.heals = actions
+            let final_heal = actions
                 .iter()
-                .filter(|line| line.fault == HEAL && line.at_us >= begun_us)
-                .collect();
+                .filter(|line| line.fault == HEAL && line.at_us >= begun_us);
+            let (first, mut second): (Vec<_>, Vec<_>) =
+                final_heal.partition(|line| line.firing == 1);
+            // The second round starts the nodes that were still busy in the first.
+            second.retain(|start| {
+                let mut nodes = injection.breaks.iter().flat_map(|line| &line.resolved);
+                nodes.any(|node| start.resolved.contains(node))
+            });
+            injection.heals = if second.is_empty() { first } else { second };
         }
         let (mut restarts, is_complete) = restarts(injection, actions);
         if !is_complete {
@@ -194,7 +201,10 @@ fn restarts<'a>(injection: &Injection, actions: &'a [ActionLine]) -> (Vec<&'a Ac
                 matches!(change, NodeChange::Started { node: started, .. }
                     if started == node || started == name::server_of(node))
             };
-            let mut later = actions.iter().filter(|other| other.at_us >= line.done_us);
+            // A node can start again while the others of its action still shut down.
+            let mut later = actions
+                .iter()
+                .filter(|other| other.at_us > line.at_us || other.at_us == line.done_us);
             let restart = later.find(|other| other.changes.iter().any(starts_node));
             let restart = restart.filter(|restart| {
                 ![HEAL, injection.fault].contains(&&*restart.fault)

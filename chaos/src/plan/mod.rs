@@ -9,6 +9,7 @@
 //! are documented in the modules that parse them, and the letters of a mode in [`paxosctl_node::link::Mode`]'s module.
 //! The fault kinds are declared in [`crate::fault`].
 
+mod actions;
 mod capabilities;
 
 mod compose;
@@ -53,6 +54,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub(crate) use actions::{is_foreground_action, unsafe_action};
 pub use compose::{ComposeProject, Scaffold, resolve_secret};
 use error::{Diagnostics, FileId};
 pub use error::{PlanError, PlanErrors, error_message};

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::time::Duration;
 
 use paxosctl_text::{sanitize, timestamp};
 use serde::{Deserialize, Serialize};
@@ -53,7 +52,7 @@ pub struct Circumstances {
     pub failed_fast: bool,
 }
 
-/// An interval in which the schedule waited for one or more consecutive probes, each looking for a fault's target.
+/// An interval in which the schedule waited for consecutive probes for faults' targets. Only older histories have it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProbeDelay {
     /// The fault of the last probe.
@@ -61,15 +60,6 @@ pub struct ProbeDelay {
     pub firing: u32,
     pub from_us: u64,
     pub to_us: u64,
-}
-
-impl ProbeDelay {
-    /// Any probe takes some time, so shorter delays count as part of the schedule.
-    pub(crate) const MIN: Duration = Duration::from_millis(100);
-
-    pub(crate) fn is_for(&self, fault: &str, firing: u32) -> bool {
-        self.fault == fault && self.firing == firing
-    }
 }
 
 /// A restarted server that an injection took for a leader, although it had not named itself.

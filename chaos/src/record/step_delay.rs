@@ -1,14 +1,10 @@
-//! Steps of a plan that ran late, because the run loop executes one step at a time.
+//! Steps of a plan that began late, because they waited for something.
 
 use std::fmt;
 use std::time::Duration;
 
 use paxosctl_text::{sanitize, time};
 use serde::{Deserialize, Serialize};
-
-use super::ProbeDelay;
-use crate::fault::FaultEffect;
-use crate::plan::Fault;
 
 /// One step of a plan's schedule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,14 +36,14 @@ pub enum PlanStep {
     TargetSelection,
     /// A membership change in progress, for which the next must wait.
     MembershipChange,
-    /// The arming of the trigger for this injection.
+    /// The arming of the trigger for this injection. Only older histories have it.
     Arming {
         fault: String,
         firing: u32,
     },
 }
 
-/// The time for which a step waited for the steps of other injections, for its target, or for its client.
+/// The time for which a step waited for other steps, for its target, or for its client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepDelay {
     pub step: PlanStep,
@@ -78,17 +74,8 @@ impl PlanStep {
 }
 
 impl StepDelay {
-    /// Any step takes some time, so shorter delays count as part of the schedule.
+    /// Any step takes some time, so reports omit shorter delays, and they change no overlap and no duration.
     pub(crate) const MIN: Duration = Duration::from_millis(250);
-
-    /// The delay of a heal that doubles a pause or a network fault, which may be meant to stay below a timeout.
-    pub(crate) fn doubling(fault: &Fault, planned: Duration) -> Option<Duration> {
-        matches!(
-            fault.spec.effect(),
-            FaultEffect::Pause | FaultEffect::Links(_)
-        )
-        .then(|| planned.max(ProbeDelay::MIN))
-    }
 
     pub(crate) fn begun_us(&self) -> u64 {
         self.due_us.saturating_add(self.delay_us)
@@ -124,9 +111,7 @@ impl fmt::Display for StepDelay {
             PlanStep::Traffic { .. } | PlanStep::ClientStart { .. } => "starting",
             PlanStep::TargetSelection => "unknown",
             PlanStep::Operation { .. } => "pending",
-            _ if self.blocked_by.injection() == self.step.injection() => {
-                "stopping its slowest node"
-            }
+            _ if self.blocked_by.injection() == self.step.injection() => "stopping its nodes",
             _ => "in progress",
         };
         let (step, delay, other) = (&self.step, time(self.delay_us), &self.blocked_by);

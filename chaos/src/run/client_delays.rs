@@ -8,12 +8,16 @@ use std::time::Duration;
 use super::{Run, Task};
 use crate::history::micros;
 use crate::plan::TrafficAction;
-use crate::record::{PlanStep, ProbeDelay, StepDelay};
+use crate::record::{PlanStep, StepDelay};
 use crate::workload::{Call, OpKind, Operation, Return};
 
 /// The scripted operations so far. The id of each is its index in the traffic.
 #[derive(Debug, Default)]
 pub(super) struct ScriptProgress {
+    /// The traffic entries that wait for their client to stop, start or leave, each with the beginning of its wait.
+    pub held_back: BTreeMap<usize, Duration>,
+    /// The time from which a `join` no longer waits.
+    pub give_up_at: Option<Duration>,
     /// In time order.
     calls: Vec<Call>,
     /// For each call, the latest time at which it or an earlier call was due. It bounds the search for an overtaking call.
@@ -33,7 +37,7 @@ impl Run<'_> {
         if response.id >= self.plan.traffic.len() as u64 {
             return;
         }
-        let (index, script) = (response.id as usize, &mut self.blockages.script);
+        let (index, script) = (response.id as usize, &mut self.script);
         script
             .answered_at
             .insert(index, Duration::from_micros(response.at_us));
@@ -58,7 +62,7 @@ impl Run<'_> {
             return;
         }
         if let Some(wait) = self.total_wait(call) {
-            self.blockages.script.waits.insert(call.id as usize, wait);
+            self.script.waits.insert(call.id as usize, wait);
             self.record_client_wait(call);
         }
         self.remember_call(call);
@@ -66,7 +70,7 @@ impl Run<'_> {
 
     fn remember_call(&mut self, call: &Call) {
         let (index, due) = (call.id as usize, self.operation_due(call));
-        let (traffic, script) = (&self.plan.traffic, &mut self.blockages.script);
+        let (traffic, script) = (&self.plan.traffic, &mut self.script);
         let latest_due = script.latest_dues.last().map_or(due, |it| due.max(*it));
         script.latest_dues.push(latest_due);
         script.calls.push(call.clone());
@@ -79,7 +83,7 @@ impl Run<'_> {
 
     /// Records or updates the wait of an operation, if it is long or may have changed an order.
     fn record_client_wait(&mut self, call: &Call) {
-        let (period, blocked_by) = self.blockages.script.waits[&(call.id as usize)].clone();
+        let (period, blocked_by) = self.script.waits[&(call.id as usize)].clone();
         let delay = StepDelay {
             step: self.plan_step(Task::Traffic(call.id as usize)),
             due_us: micros(period.start),
@@ -88,13 +92,12 @@ impl Run<'_> {
             overtaking_line: self.overtaking_line(call, period.start),
         };
         let meets_fault = self.acted_at > Some(period.start);
-        if delay.delay_us >= micros(ProbeDelay::MIN)
+        if delay.delay_us >= micros(StepDelay::MIN)
             || meets_fault
             || delay.overtaking_line.is_some()
         {
-            let delays = &mut self.blockages.delays;
+            let delays = &mut self.steps.delays;
             let position = self
-                .blockages
                 .script
                 .recorded
                 .entry(call.id as usize)
@@ -113,7 +116,7 @@ impl Run<'_> {
             .filter(|(period, _)| !period.is_empty());
         let inherited = self
             .predecessor(call)
-            .and_then(|(index, _)| self.blockages.script.waits.get(index));
+            .and_then(|(index, _)| self.script.waits.get(index));
         let Some((earlier, cause)) = inherited else {
             return own;
         };
@@ -134,7 +137,7 @@ impl Run<'_> {
             ));
         }
         let index = self.operation_ahead(call)?;
-        let period = self.operation_due(call)..*self.blockages.script.answered_at.get(&index)?;
+        let period = self.operation_due(call)..*self.script.answered_at.get(&index)?;
         let line = self.plan.traffic[index].line;
         Some((period, PlanStep::Operation { index, line }))
     }
@@ -148,7 +151,7 @@ impl Run<'_> {
 
     /// The index and the response time of the operation that this one follows.
     fn predecessor(&self, call: &Call) -> Option<(&usize, &Duration)> {
-        let mut earlier = self.blockages.script.answered_at.range(..call.id as usize);
+        let mut earlier = self.script.answered_at.range(..call.id as usize);
         earlier.next_back().filter(|_| self.follows_previous(call))
     }
 
@@ -160,7 +163,7 @@ impl Run<'_> {
     /// The client's previous operation. Those with the same `at` do not count, because the plan puts them in sequence.
     fn operation_ahead(&self, call: &Call) -> Option<usize> {
         let at = |index: usize| self.plan.traffic[index].at;
-        let recent = *self.blockages.script.recent.get(&call.client)?;
+        let recent = *self.script.recent.get(&call.client)?;
         recent
             .into_iter()
             .flatten()
@@ -170,7 +173,7 @@ impl Run<'_> {
     /// The line of a conflicting operation that was due no earlier than this one, and has been invoked.
     fn overtaking_line(&self, call: &Call, due: Duration) -> Option<usize> {
         let at = |it: &Call| self.plan.traffic[it.id as usize].at;
-        let script = &self.blockages.script;
+        let script = &self.script;
         let first = script.latest_dues.partition_point(|it| *it < due);
         let calls = script.calls[first..].iter().rev();
         let other = calls

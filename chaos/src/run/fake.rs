@@ -17,12 +17,14 @@ use crate::fault::{LogRegion, UnsyncedPolicy};
 use crate::history::micros;
 use crate::plan::Plan;
 use crate::under_test::{
-    Action, Backend, BackendError, Effect, Flipped, LogSource, LostData, NodeChange, Observation,
-    Op, ReplicaLog, ServerDisks,
+    Action, Backend, BackendError, Effect, Flipped, JobId, JobTable, LogSource, LostData, NodeChange, Observation,
+    Op, ReplicaLog, ServerDisks, ServerQuery,
 };
 
 /// Time between two chosen messages of a backlog.
 const BACKLOG_INTERVAL: Duration = Duration::from_millis(100);
+
+const PROBE_TIME: Duration = Duration::from_millis(300);
 
 pub struct FakeBackend {
     now: Duration,
@@ -43,6 +45,10 @@ pub struct FakeBackend {
     pub ops: Vec<(Duration, Op)>,
     /// Duration of each action.
     pub apply_latency: Duration,
+    /// Duration of a stop of s3 and of an operator action. With one, these and the probes are jobs.
+    pub slow_job_time: Option<Duration>,
+    /// The end of each job, with its action unless it is a probe.
+    jobs: JobTable<(Duration, Option<Action>)>,
     /// Time from the start of a membership change to its completion.
     pub reconfig_latency: Duration,
     /// Zero-based indexes of the actions that fail.
@@ -80,6 +86,8 @@ impl FakeBackend {
             host_rules: Vec::new(),
             ops: Vec::new(),
             apply_latency: Duration::ZERO,
+            slow_job_time: None,
+jobs: JobTable::default(),
             reconfig_latency: Duration::ZERO,
             failing: BTreeSet::new(),
             applied: 0,
@@ -162,7 +170,8 @@ impl FakeBackend {
                 let from = Slot(self.log.len() as u64);
                 NodeChange::Left { node: name, from }
             }
-            Action::Upgrade { .. } | Action::Step { .. } | Action::DamageFiles { .. } => {
+            Action::Step { .. } => NodeChange::Stepped { node: name, printed: String::new() },
+            Action::Upgrade { .. } | Action::DamageFiles { .. } => {
                 nothing("it chats only")
             }
             Action::Kill { .. } | Action::Stop { .. } if is_down => nothing("it is down"),
@@ -439,6 +448,32 @@ impl Backend for FakeBackend {
             self.elect(self.now + Duration::from_millis(300));
         }
         Ok(Effect::new(changes))
+    }
+
+    fn begin_action(&mut self, action: &Action) -> Option<JobId> {
+        let slow = self.slow_job_time?;
+        let length = match action {
+            Action::Stop { nodes } if nodes == &["s3"] && !self.down.contains("s3") => slow,
+            Action::Step { .. } => slow,
+            _ => Duration::ZERO,
+        };
+        Some(self.jobs.insert((self.now + length, Some(action.clone()))))
+    }
+
+    fn poll_action(&mut self, job: JobId) -> Option<Vec<NodeChange>> {
+        let (ends_at, action) = self.jobs.jobs[&job].clone();
+        let action = action?;
+        let is_killed = matches!(&action, Action::Stop { nodes } if self.down.contains(&nodes[0]));
+        (is_killed || self.now >= ends_at).then(|| self.apply(&action).expect("it works").changes)
+    }
+
+    fn begin_probe(&mut self, _: Option<&ServerQuery>) -> Option<JobId> {
+        self.slow_job_time?;
+        Some(self.jobs.insert((self.now + PROBE_TIME, None)))
+    }
+
+    fn poll_probe(&mut self, job: JobId) -> Option<Result<String, String>> {
+        (self.now >= self.jobs.jobs[&job].0).then(|| Ok("s1".to_owned()))
     }
 
     fn submit(&mut self, op: Op) {

@@ -5,10 +5,10 @@
 //! still sending or waiting by then is stopped and the timeout restarts, because replicas cannot converge while
 //! messages flow. Last, every replica's log is read, repeatedly while replicas lag. The loop gives no verdict.
 //!
-//! The loop is the same for real processes and for the simulation, and uses only the backend's clock.
+//! No step blocks the loop: `tasks` begins each step when it is due, `steps` holds back those that `schedule::order` makes wait,
+//! and `faults::jobs` polls those in progress. The loop is the same for real processes and for the simulation, and uses only the backend's clock.
 
 mod assertion_matches;
-mod blockages;
 mod client_delays;
 mod convergence;
 mod crashes;
@@ -16,20 +16,17 @@ mod digests;
 mod faults;
 mod final_polls;
 mod final_reads;
-mod late_arming;
 mod leader_doubt;
 mod progress;
 mod record;
-mod rejoins;
-mod shutdowns;
 mod state_tracker;
+mod steps;
 mod tasks;
 mod time_limit;
 mod traffic;
 mod trigger_state;
 mod triggers;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::history::{self, Line, Phase, RunHeader, micros};
@@ -39,15 +36,15 @@ use crate::record::{Circumstances, Digests};
 use crate::result::RunResult;
 use crate::schedule;
 use crate::under_test::{Backend, BackendError, ExecutionMode, Observation, Op};
-use blockages::Blockages;
+use client_delays::ScriptProgress;
 use convergence::Convergence;
 use crashes::Crashes;
 pub use faults::rules;
-use faults::{ActiveFaults, InjectionId, OperatorState};
+use faults::{ActiveFaults, InjectionId, Job, OperatorState};
 pub use progress::Progress;
 use record::{leader_hint_time, trigger_event_time};
-use shutdowns::Shutdowns;
 pub use state_tracker::StateTracker;
+use steps::Steps;
 use tasks::{Task, TaskQueue};
 pub use time_limit::TimeLimit;
 use trigger_state::Triggers;
@@ -58,8 +55,8 @@ const TICK: Duration = Duration::from_millis(100);
 /// Polling interval while a fault waits for a trigger that raises no observation.
 const SHORT_TICK: Duration = Duration::from_millis(5);
 
-/// Maximum time that an injection waits for its selector to resolve, such as for a leader election.
-const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Polling interval while a job is in progress.
+const JOB_TICK: Duration = Duration::from_millis(1);
 
 /// Time for which replicas must stay caught up to count as converged.
 pub const QUIET_PERIOD: Duration = Duration::from_millis(200);
@@ -113,10 +110,11 @@ pub fn run(
         round: Vec::new(),
         acted_at: None,
         polled_at: Duration::ZERO,
-        blockages: Blockages::default(),
-        rejoins: BTreeSet::new(),
-        shutdowns: Shutdowns::default(),
-        fault_delay: Duration::ZERO,
+        queue: TaskQueue::new(),
+        steps: Steps::default(),
+        jobs: Vec::new(),
+        script: ScriptProgress::default(),
+        is_interrupted: false,
         backend,
         sink,
         progress,
@@ -190,12 +188,13 @@ struct Run<'a> {
     acted_at: Option<Duration>,
     /// Time at which the last poll ended.
     polled_at: Duration,
-    blockages: Blockages,
-    /// The traffic entries that wait for their client to finish leaving.
-    rejoins: BTreeSet<usize>,
-    shutdowns: Shutdowns,
-    /// The longest time by which an injection missed its planned time.
-    fault_delay: Duration,
+    queue: TaskQueue,
+    steps: Steps,
+    /// The actions in progress, except the commands of background actions.
+    jobs: Vec<Job>,
+    script: ScriptProgress,
+    /// Whether a stop was requested. The loop then polls no jobs.
+    is_interrupted: bool,
     /// Empty buffer, reused between polls.
     observed: Vec<Observation>,
     backend: &'a mut dyn Backend,
@@ -250,17 +249,18 @@ impl Run<'_> {
         let is_measured = !circumstances.cpu_waits.is_empty();
         (circumstances.cpu_waits).retain(|sample| sample.share() >= MIN_STORED_SHARE);
         circumstances.presumed_leaders = std::mem::take(&mut self.faults.presumed_leaders);
-        circumstances.probe_delays = std::mem::take(&mut self.faults.probe_delays);
-        circumstances.step_delays = std::mem::take(&mut self.blockages.delays);
+        circumstances.step_delays = std::mem::take(&mut self.steps.delays);
+        let lateness = self.steps.lateness;
         circumstances.fault_delay_us =
-            (is_measured && self.fault_delay >= MIN_STORED_DELAY).then(|| micros(self.fault_delay));
+            (is_measured && lateness >= MIN_STORED_DELAY).then(|| micros(lateness));
         circumstances
     }
 
     fn phases(&mut self) -> Result<(), RunAbort> {
         let ended = self.traffic_and_faults();
         self.end_watches();
-        self.final_heal(&ended?)?;
+        ended?;
+        self.final_heal()?;
         self.finish_actions()?;
         let mut limit = TimeLimit {
             from: self.backend.now(),
@@ -345,6 +345,10 @@ impl Run<'_> {
         for name in self.tracker.running_loads() {
             self.backend.submit(Op::EndLoad { name });
         }
+        self.is_interrupted = true;
+        self.queue.clear();
+        self.drop_steps(|_| true);
+        self.abandon_jobs();
         // A backend that fails now has nothing left to heal.
         let _ = self.heal_all();
         let now = self.backend.now();
@@ -379,12 +383,15 @@ impl Run<'_> {
         let now = self.backend.now();
         let awaits_trigger =
             self.backend.world() != ExecutionMode::Deterministic && self.needs_short_tick(now);
-        let tick = if awaits_trigger || self.operations.is_busy() {
+        let tick = if !self.jobs.is_empty() || self.steps.is_probing() {
+            JOB_TICK
+        } else if awaits_trigger || self.operations.is_busy() {
             SHORT_TICK
         } else {
             TICK
         };
         self.observe(until.min(now + tick), batch);
+        self.advance_jobs();
         self.advance_actions();
         let (sent, acked, open) = self.tracker.counts();
         let at = self.backend.now();
@@ -430,7 +437,6 @@ impl Run<'_> {
                 trigger_event_time(&observation).filter(|_| !self.waiting.is_empty())
             {
                 self.triggers.discount_early_acks(at_us, acks);
-                self.date_matches(Duration::from_micros(at_us));
             }
             self.record_observation(observation);
         }

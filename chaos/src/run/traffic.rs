@@ -1,51 +1,57 @@
-//! Submits the plan's traffic entries to clients at their scheduled times.
+//! Submits the plan's traffic entries to clients at their scheduled times, unless an entry waits for its own client.
 
 use std::time::Duration;
 
-use super::rejoins::{is_chat_rejoin, is_held_back};
-use super::{Run, StateTracker, Task, TaskQueue};
+use super::{Run, StateTracker, Task};
 use crate::plan::{Plan, TrafficAction};
+use crate::record::PlanStep;
 use crate::schedule;
-use crate::under_test::{Op, ScheduledOp};
+use crate::under_test::{Action, BackendError, Effect, Op, ScheduledOp};
 
-/// Polling interval of an operation that waits for the previous operation's response.
-pub(super) const RECHECK_INTERVAL: Duration = Duration::from_millis(1);
+/// Polling interval of an entry that waits.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(1);
 
 impl Run<'_> {
     /// Submits the traffic entry at this index, or requeues it if it must wait.
-    pub(super) fn submit(&mut self, index: usize, planned: Duration, queue: &mut TaskQueue) {
-        if awaited(self.plan, self.tracker.as_ref(), index).is_some() || self.awaits_rejoin(index) {
-            let soon = self.backend.now() + RECHECK_INTERVAL;
-            queue.insert((soon, Task::Traffic(index)), planned);
+    pub(super) fn submit(&mut self, index: usize) {
+        let (traffic, now) = (&self.plan.traffic[index], self.backend.now());
+        let task = Task::Traffic(index);
+        if awaited(self.plan, self.tracker.as_ref(), index).is_some() || self.awaits_client(index) {
+            self.queue
+                .insert((now + RECHECK_INTERVAL, task), traffic.at);
             return;
         }
-        self.submit_now(index);
-    }
-
-    pub(super) fn submit_now(&mut self, index: usize) {
-        let now = self.backend.now();
-        self.note_traffic_delay(index, now);
-        self.end_rejoin_wait(index, now);
+        if let Some(since) = self.script.held_back.remove(&index) {
+            let client = client(self.plan, index).clone();
+            self.record_wait(task, since..now, PlanStep::ClientStart { client });
+        } else if !matches!(traffic.what, TrafficAction::Do { follows: true, .. }) {
+            self.record_blocking(task, traffic.at);
+        }
         let op = op(self.plan, self.seed, index);
         self.tracker.submitted(&op);
         self.backend.submit(op);
     }
 
-    /// Runs an action that may block the backend for long, such as an operator step. Traffic continues meanwhile,
-    /// unless it is planned for after the next fault or after `until`.
-    pub(super) fn with_traffic<T>(
-        &mut self,
-        queue: &mut TaskQueue,
-        until: Option<Duration>,
-        act: impl FnOnce(&mut Self) -> T,
-    ) -> T {
+    /// Holds an entry back while its client stops, starts or has yet to leave, and behind the client's earlier entries.
+    fn awaits_client(&mut self, index: usize) -> bool {
+        let (name, now) = (client(self.plan, index), self.backend.now());
+        let mut earlier = self.script.held_back.range(..index);
+        let must_wait = earlier.any(|(other, _)| client(self.plan, *other) == name)
+            || self.is_busy(std::slice::from_ref(name))
+            || (matches!(self.plan.traffic[index].what, TrafficAction::Join { .. })
+                && self.script.give_up_at.is_none_or(|limit| now < limit)
+                && self.backend.is_leaving(name));
+        if must_wait {
+            self.script.held_back.entry(index).or_insert(now);
+        }
+        must_wait
+    }
+
+    /// Applies an action that is no job. A backend that blocks on it may submit the traffic that is due before the next fault.
+    pub(super) fn apply_with_traffic(&mut self, action: &Action) -> Result<Effect, BackendError> {
         let (plan, seed, tracker) = (self.plan, self.seed, self.tracker.as_ref());
-        let tasks = queue
-            .keys()
-            .filter(|(_, it)| !is_held_back(plan, &self.rejoins, *it));
-        let mut due = tasks.map_while(|&(at, ref task)| match *task {
-            Task::Traffic(index) if is_chat_rejoin(plan, index) => None,
-            Task::Traffic(index) if until.is_none_or(|until| at <= until) => Some(ScheduledOp {
+        let mut due = self.queue.keys().map_while(|&(at, task)| match task {
+            Task::Traffic(index) if self.script.held_back.is_empty() => Some(ScheduledOp {
                 index,
                 at,
                 after: awaited(plan, tracker, index),
@@ -54,23 +60,23 @@ impl Run<'_> {
             _ => None,
         });
         self.backend.begin_meanwhile(&mut due);
-        self.announce_heal(queue);
-        let begun = self.backend.now();
-        let done = act(self);
+        let effect = self.backend.apply(action);
         for due in self.backend.end_meanwhile() {
-            self.note_traffic_delay(due.index, begun);
             self.tracker.submitted(&due.op);
-            queue.remove(&(due.at, Task::Traffic(due.index)));
+            self.queue.remove(&(due.at, Task::Traffic(due.index)));
         }
-        done
+        effect
     }
+}
 
-    fn note_traffic_delay(&mut self, index: usize, begun: Duration) {
-        let traffic = &self.plan.traffic[index];
-        // An operation that follows another has no time of its own.
-        if !matches!(traffic.what, TrafficAction::Do { follows: true, .. }) {
-            self.note_delay(Task::Traffic(index), traffic.at, begun);
-        }
+fn client(plan: &Plan, index: usize) -> &String {
+    match &plan.traffic[index].what {
+        TrafficAction::Say { client, .. }
+        | TrafficAction::Join { client }
+        | TrafficAction::Leave { client }
+        | TrafficAction::Read { client }
+        | TrafficAction::Do { client, .. }
+        | TrafficAction::Load { name: client, .. } => client,
     }
 }
 

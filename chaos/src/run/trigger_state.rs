@@ -6,7 +6,6 @@ use std::time::Duration;
 use paxosctl_tables::ServerId;
 
 use super::assertion_matches::{AssertionMatches, Reached};
-use crate::history::ActionLine;
 use crate::name::server_of;
 use crate::plan::{Activity, Match, Trigger, TriggerEvent};
 use crate::record::{Fact, Record};
@@ -45,8 +44,6 @@ pub(super) struct TriggerState {
     pub server: Option<String>,
     /// The presumed leader on which its last match rests.
     pub presumed_leader: Option<String>,
-    /// The time of the event that has fired it since its last arming.
-    pub event_at: Option<Duration>,
 }
 
 impl TriggerState {
@@ -61,7 +58,7 @@ impl TriggerState {
 /// The counts when a trigger was armed, and the servers that were not ready at some time since.
 #[derive(Debug, Default)]
 pub(super) struct Baseline {
-    /// The planned time, which an action may have made the run loop miss.
+    /// The planned time.
     pub armed_at: Duration,
     pub acked: u64,
     pub leader_changes: u64,
@@ -70,29 +67,30 @@ pub(super) struct Baseline {
 }
 
 impl Triggers {
-    /// Records a fault action. `starts_ready` is for backends that report no readiness: a server is then ready once it
-    /// starts.
-    pub fn record_action(&mut self, line: &ActionLine, starts_ready: bool) {
-        let affected = self.affected.entry(line.fault.clone()).or_default();
-        affected.extend(line.resolved.iter().map(|node| server_of(node).to_owned()));
-        for change in &line.changes {
-            match change {
-                NodeChange::Exited { node, .. } => {
-                    self.down_until_us
-                        .insert(server_of(node).to_owned(), u64::MAX);
+    /// Records that a fault acts on these nodes.
+    pub fn record_targets(&mut self, fault: &str, nodes: &[String]) {
+        let affected = self.affected.entry(fault.to_owned()).or_default();
+        affected.extend(nodes.iter().map(|node| server_of(node).to_owned()));
+    }
+
+    /// Records the effect of an action that began at `at_us`. `starts_ready` is for backends that report no readiness: a server
+    /// is then ready once it starts.
+    pub fn record_change(&mut self, change: &NodeChange, at_us: u64, starts_ready: bool) {
+        match change {
+            NodeChange::Exited { node, .. } => {
+                self.down_until_us
+                    .insert(server_of(node).to_owned(), u64::MAX);
+                self.mark_unready(node);
+            }
+            NodeChange::Started { node, .. } => {
+                self.down_until_us.insert(server_of(node).to_owned(), at_us);
+                if starts_ready {
+                    self.unready.remove(node);
+                } else {
                     self.mark_unready(node);
                 }
-                NodeChange::Started { node, .. } => {
-                    self.down_until_us
-                        .insert(server_of(node).to_owned(), line.at_us);
-                    if starts_ready {
-                        self.unready.remove(node);
-                    } else {
-                        self.mark_unready(node);
-                    }
-                }
-                _ => {}
             }
+            _ => {}
         }
     }
 
@@ -147,7 +145,7 @@ impl Triggers {
         }
     }
 
-    /// The baselines to which an event at this time belongs. While an action blocks the run loop, observations queue up, so a trigger
+    /// The baselines to which an event at this time belongs. Observations arrive in batches, so a trigger
     /// may be armed before earlier events are processed.
     fn armed_after(&mut self, at_us: u64) -> impl Iterator<Item = &mut Baseline> {
         let baselines = self.states.values_mut().flat_map(|it| &mut it.baseline);

@@ -9,10 +9,9 @@ use super::assertion_matches::AssertionMatches;
 use super::faults::InjectionId;
 use super::leader_doubt::TriggerStatus;
 use super::trigger_state::{Baseline, TriggerState};
-use super::{Run, TICK, Task, TaskQueue};
+use super::{Run, TICK, Task};
 use crate::fault::FaultEffect;
 use crate::plan::{Activity, Arming, Match, TriggerEvent, Watch};
-use crate::record::StepDelay;
 use crate::schedule::injection_rng;
 
 /// The occurrence that fires: the nth, plus a geometrically distributed number of failed draws. `uniform` is in [0, 1).
@@ -31,23 +30,12 @@ impl Run<'_> {
             };
             // A trigger without an arming or a match counts everything since the start of the run.
             let is_armed = trigger.from.is_none() && trigger.activity().is_none();
-            if let TriggerEvent::Prints { server, text } = &trigger.event {
-                // Only a watch keeps the first match and its time while an action blocks the run loop.
-                let watch = Watch {
-                    server: server.to_string(),
-                    activity: Activity::Prints(text.clone()),
-                    occurrence: 1,
-                    delay: fault.at,
-                };
-                self.backend.watch(index, &watch);
-            }
             let state = TriggerState {
                 trigger,
                 number: 1,
                 baseline: is_armed.then(Baseline::default),
                 server: None,
                 presumed_leader: None,
-                event_at: None,
             };
             self.triggers.states.insert(index, state);
             self.waiting.push(index);
@@ -55,7 +43,7 @@ impl Run<'_> {
     }
 
     /// Arms the triggers that are due, and enqueues the faults whose trigger has occurred. The traffic ends at `end`.
-    pub(super) fn enqueue_triggered(&mut self, queue: &mut TaskQueue, end: Duration) {
+    pub(super) fn enqueue_triggered(&mut self, end: Duration) {
         if self.waiting.is_empty() {
             return;
         }
@@ -63,15 +51,7 @@ impl Run<'_> {
         for index in std::mem::take(&mut self.waiting) {
             let fault = &self.plan.faults[index];
             let first = self.triggers.states[&index].number;
-            let next = InjectionId {
-                fault: index,
-                number: first,
-            };
             if let Some(due) = self.arming_time(index, now) {
-                if self.omit_if_output_missed(next, due) {
-                    continue;
-                }
-                self.note_arming_delay(next, due);
                 self.arm(index, due);
             }
             // Faults that rearm could otherwise keep each other going long after the traffic.
@@ -91,23 +71,14 @@ impl Run<'_> {
                 continue;
             }
             self.record_match(index);
-            // `and` counts from the event, even if a long task kept the run loop from noticing it.
-            let was_blocked = |at: &Duration| {
-                !fault.is_stall()
-                    && self
-                        .blockages
-                        .wait_since(Task::Inject(next), *at, StepDelay::MIN)
-                        .is_some()
-            };
-            let event_at = self.triggers.states[&index].event_at.filter(was_blocked);
             let last = if fault.rearms() { first } else { fault.times };
             for number in first..=last {
                 let injection = InjectionId {
                     fault: index,
                     number,
                 };
-                let at = event_at.unwrap_or(now) + fault.injection_time(number);
-                queue.insert((at, Task::Inject(injection)), at);
+                let at = now + fault.injection_time(number);
+                self.queue.insert((at, Task::Inject(injection)), at);
             }
         }
     }
@@ -131,15 +102,9 @@ impl Run<'_> {
         let state = &self.triggers.states[&index];
         let leader = state.trigger.watched_role().and(self.tracker.leader());
         let presumed_leader = leader.filter(|it| self.backend.is_presumed_leader(it));
-        let reached = state.baseline.as_ref().and_then(|it| it.assertions.first());
-        let event_at = reached
-            .map(|it| it.at)
-            .or(state.event_at)
-            .or_else(|| self.backend.watch_fired_at(index));
-        (self.triggers.states.entry(index)).and_modify(|state| {
-            state.presumed_leader = presumed_leader.map(str::to_owned);
-            state.event_at = event_at;
-        });
+        let presumed_leader = presumed_leader.map(str::to_owned);
+        (self.triggers.states.entry(index))
+            .and_modify(|state| state.presumed_leader = presumed_leader);
     }
 
     /// The time at which a trigger was to be armed, if that is still to do.
@@ -162,7 +127,6 @@ impl Run<'_> {
         let Some(state) = triggers.states.get_mut(&index) else {
             return;
         };
-        state.event_at = None;
         state.baseline = Some(Baseline {
             armed_at,
             acked: self.tracker.counts().1,
@@ -201,7 +165,6 @@ impl Run<'_> {
             }
             TriggerEvent::Prints { server, text } => {
                 self.backend.has_printed(&server.to_string(), text)
-                    || self.backend.watch_fired_at(index).is_some()
             }
             _ => self.is_condition_met(index),
         }
@@ -226,16 +189,6 @@ impl Run<'_> {
         has_occurred && self.awaited_process(&self.plan.faults[index]).is_none()
     }
 
-    /// Gives the time of the event that was just processed to the triggers whose condition it has met.
-    pub(super) fn date_matches(&mut self, at: Duration) {
-        for index in &self.waiting {
-            let state = &self.triggers.states[index];
-            if state.event_at.is_none() && self.is_condition_met(*index) {
-                (self.triggers.states.entry(*index)).and_modify(|state| state.event_at = Some(at));
-            }
-        }
-    }
-
     /// The server that fired the fault's trigger, which `trigger()` selects.
     pub(super) fn trigger_target(&self, injection: InjectionId) -> Option<String> {
         self.triggers.states.get(&injection.fault)?.server.clone()
@@ -244,15 +197,6 @@ impl Run<'_> {
     pub(super) fn leader_presumed_by_trigger(&self, injection: InjectionId) -> Option<String> {
         let state = self.triggers.states.get(&injection.fault)?;
         state.presumed_leader.clone()
-    }
-
-    /// The time at which an injection was due. It precedes the `planned` time if the run loop noticed the trigger's event late.
-    pub(super) fn due_time(&self, injection: InjectionId, planned: Duration) -> Duration {
-        let state = self.triggers.states.get(&injection.fault);
-        let offset = self.plan.faults[injection.fault].injection_time(injection.number);
-        state
-            .and_then(|it| it.event_at)
-            .map_or(planned, |it| it + offset)
     }
 
     /// Releases a held file operation if the fault needs the server to run.
@@ -268,22 +212,20 @@ impl Run<'_> {
         }
     }
 
-    /// Releases a held file operation after an attempt to inject its fault. If the attempt must be repeated, the fault
-    /// may be waiting for something that the held server has to do, such as win an election. A failpoint keeps its
-    /// thread meanwhile, and throughout a stall.
+    /// Releases the thread or file operation that was held for an injection, unless that is still in progress. A stop needs its
+    /// server to run, and a stall holds the thread until its heal.
     pub(super) fn after_injection(
         &mut self,
         injection: InjectionId,
-        has_fired: Option<bool>,
+        is_injected: bool,
         begun: Duration,
     ) {
         let fault = &self.plan.faults[injection.fault];
-        let keeps_thread =
-            has_fired.map_or(fault.failpoint().is_some(), |it| it && fault.is_stall());
-        if !keeps_thread {
+        let is_in_progress = self.has_job(injection) && fault.spec.effect() != FaultEffect::Stop;
+        if !(is_injected && (is_in_progress || fault.is_stall())) {
             self.backend.end_watch(injection.fault);
         }
-        if has_fired == Some(true) {
+        if is_injected {
             self.triggers
                 .injected
                 .entry(fault.id.clone())
@@ -300,15 +242,22 @@ impl Run<'_> {
     }
 
     /// Drops the injections that are yet to come, and releases the threads and file operations that are held for them.
-    pub(super) fn cancel_injections(&mut self, queue: &mut TaskQueue) {
+    pub(super) fn cancel_injections(&mut self) {
         let mut cancelled = std::mem::take(&mut self.waiting);
-        queue.retain(|(_, task), _| {
-            let Task::Inject(injection) = task else {
-                return true;
-            };
-            cancelled.push(injection.fault);
-            false
-        });
+        let is_injection = |task: Task| matches!(task, Task::Inject(_));
+        let mut tasks = self.drop_steps(is_injection);
+        tasks.extend(
+            self.queue
+                .keys()
+                .map(|(_, task)| *task)
+                .filter(|task| is_injection(*task)),
+        );
+        self.queue.retain(|(_, task), _| !is_injection(*task));
+        cancelled.extend(
+            tasks
+                .iter()
+                .filter_map(|task| Some(task.injection()?.fault)),
+        );
         cancelled
             .into_iter()
             .for_each(|fault| self.backend.end_watch(fault));

@@ -5,11 +5,15 @@ use std::time::Duration;
 use paxosctl_judge::OrderBy;
 use paxosctl_tables::host::HostFault;
 
-use super::{ClusterView, ResolvedTarget, injection_rng, resolve_in, timeline};
+use super::order::{self, Stage, Step};
+use super::{
+    ClusterView, ResolvedTarget, TimelineStep, fault_steps, injection_rng, resolve_in, timeline,
+};
 use crate::fault::{FaultEffect, FaultSpec, NodeSelector};
 use crate::history::FaultStep;
 use crate::name;
-use crate::plan::{Burst, Fault, Plan, TrafficAction};
+use crate::plan::{Burst, Fault, Plan, TrafficAction, is_foreground_action};
+use crate::under_test::{ACTION_TIMEOUT, STOP_TIMEOUT, ServerQuery};
 
 /// A row with more than `MAX_LINKS` links shows only the first `SAMPLE_LINKS`: 50 servers have 2,450 links.
 const MAX_LINKS: usize = 100;
@@ -29,58 +33,148 @@ pub struct DryRunRow {
     pub on: String,
 }
 
-/// Lists traffic and faults in time order. Selectors that depend on the cluster's state stay unresolved; random
-/// selectors are resolved as in a run with all servers up.
+/// A row of the dry run, with what its step depends on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ForeseenStep {
+    /// With a trigger, its time counts from the event.
+    pub row: DryRunRow,
+    pub trigger: Option<String>,
+    /// What it may wait for, besides its trigger.
+    pub waits: Vec<String>,
+}
+
+/// The rows of the [`foreseen_steps`] that have no trigger.
 pub fn dry_run(plan: &Plan, seed: u64) -> Vec<DryRunRow> {
-    let mut rows: Vec<DryRunRow> = plan
-        .traffic
-        .iter()
-        .map(|traffic| {
-            let (subject, action) = traffic_text(&traffic.what);
-            DryRunRow {
+    let steps = foreseen_steps(plan, seed).into_iter();
+    steps
+        .filter(|step| step.trigger.is_none())
+        .map(|step| step.row)
+        .collect()
+}
+
+/// Lists traffic and faults in time order, and then the faults with a trigger. Selectors that depend on the cluster's state
+/// stay unresolved; random selectors are resolved as in a run with all servers up.
+pub fn foreseen_steps(plan: &Plan, seed: u64) -> Vec<ForeseenStep> {
+    let traffic = plan.traffic.iter().map(|traffic| {
+        let (subject, action) = traffic_text(&traffic.what);
+        let follows = matches!(traffic.what, TrafficAction::Do { follows: true, .. });
+        ForeseenStep {
+            row: DryRunRow {
                 at: traffic.at,
                 line: traffic.line,
                 subject,
                 action,
                 on: String::new(),
-            }
-        })
-        .collect();
-    let view = ClusterView::from_plan(plan);
-    let layout = plan.layout();
-    for step in timeline(plan).steps {
+            },
+            trigger: None,
+            waits: Vec::from_iter(follows.then(|| "the previous operation".to_owned())),
+        }
+    });
+    let mut rows = Vec::from_iter(traffic);
+    let (view, layout) = (ClusterView::from_plan(plan), plan.layout());
+    let mut slow_steps = Vec::new();
+    for step in timeline(plan)
+        .steps
+        .into_iter()
+        .chain(triggered_steps(plan))
+    {
         let fault = &plan.faults[step.fault];
         let mut subject = fault.id.clone();
         if fault.times > 1 {
             subject = format!("{subject} ({} of {})", step.firing, fault.times);
         }
         let mut rng = injection_rng(seed, &fault.id, step.firing);
-        let (action, on) = match step.step {
-            FaultStep::Break => {
-                let on = match resolve_in(
-                    &fault.spec,
-                    &view,
-                    &layout,
-                    &mut |query| Err(query.unknown()),
-                    &mut rng,
-                ) {
-                    Ok(resolved) => resolved_text(&fault.spec, &resolved),
-                    Err(_) => "resolved when it fires".to_owned(),
-                };
-                (fault.spec.to_string(), on)
-            }
-            FaultStep::Heal => (heal_text(fault).to_owned(), String::new()),
+        let mut locate = |query: &_| Err(ServerQuery::unknown(query));
+        let resolved = resolve_in(&fault.spec, &view, &layout, &mut locate, &mut rng);
+        let is_heal = step.step == FaultStep::Heal;
+        let nodes = match &resolved {
+            Ok(ResolvedTarget::Nodes(nodes)) if !fault.spec.effect().has_rules() => nodes.clone(),
+            _ => Vec::new(),
         };
-        rows.push(DryRunRow {
-            at: step.at,
-            line: fault.line,
-            subject,
-            action,
-            on,
+        let own = Step {
+            fault,
+            is_heal,
+            nodes: &nodes,
+        };
+        let mut waits = Vec::from_iter(awaited_step(plan, own, step.at, &slow_steps));
+        let (action, on) = match resolved {
+            _ if is_heal => (heal_text(fault).to_owned(), String::new()),
+            Ok(resolved) => (
+                fault.spec.to_string(),
+                resolved_text(&fault.spec, &resolved),
+            ),
+            Err(_) => {
+                waits.extend(
+                    (!fault.spec.selects(&NodeSelector::Trigger)).then(|| "its target".to_owned()),
+                );
+                (fault.spec.to_string(), "resolved when it fires".to_owned())
+            }
+        };
+        let is_slow = fault.spec.effect().is_maintenance() && !is_heal;
+        slow_steps.extend(is_slow.then_some((step.at, fault, nodes)));
+        rows.push(ForeseenStep {
+            row: DryRunRow {
+                at: step.at,
+                line: fault.line,
+                subject,
+                action,
+                on,
+            },
+            trigger: fault.when.as_ref().map(ToString::to_string),
+            waits,
         });
     }
-    rows.order_by(|row| row.at);
+    rows.order_by(|step| step.trigger.as_ref().map_or(step.row.at, |_| Duration::MAX));
     rows
+}
+
+/// The steps of the faults with a trigger, with their times since its event.
+fn triggered_steps(plan: &Plan) -> impl Iterator<Item = TimelineStep> {
+    let triggered = plan
+        .faults
+        .iter()
+        .enumerate()
+        .filter(|(_, fault)| fault.when.is_some());
+    triggered.flat_map(|(index, fault)| {
+        (1..=fault.times).flat_map(move |number| fault_steps(index, fault, number))
+    })
+}
+
+/// Describes the latest of the `slow_steps`, each with its time and its nodes, that may still hold this step up.
+fn awaited_step(
+    plan: &Plan,
+    step: Step,
+    at: Duration,
+    slow_steps: &[(Duration, &Fault, Vec<String>)],
+) -> Option<String> {
+    slow_steps
+        .iter()
+        .rev()
+        .find_map(|(begins_at, fault, nodes)| {
+            let (stage, name, limit) = match fault.spec.effect() {
+                _ if is_foreground_action(plan, fault) => {
+                    (Stage::InProgress, "action", ACTION_TIMEOUT)
+                }
+                FaultEffect::Step(_) | FaultEffect::Members(_) => {
+                    let is_queued = !step.is_heal
+                        && plan.changes_members(fault)
+                        && plan.changes_members(step.fault);
+                    return is_queued.then(|| format!("the membership change of {}", fault.id));
+                }
+                _ => (Stage::Shutdown, "shutdown", STOP_TIMEOUT),
+            };
+            let other = Step {
+                fault,
+                is_heal: false,
+                nodes,
+            };
+            order::dependency(plan, step, other, stage)?;
+            // The time of a trigger is unknown.
+            let is_near = step.fault.when.is_some() || at < *begins_at + limit;
+            let is_own_injection =
+                std::ptr::eq(*fault, step.fault) && fault.rearms() && !step.is_heal;
+            (is_near && !is_own_injection).then(|| format!("the {name} of {}", fault.id))
+        })
 }
 
 fn heal_text(fault: &Fault) -> &'static str {

@@ -7,6 +7,7 @@
 mod budget;
 mod dry_run;
 mod group_budget;
+pub(crate) mod order;
 mod random;
 mod resolve;
 mod role_picks;
@@ -14,7 +15,7 @@ mod shapes;
 
 use std::time::Duration;
 
-pub use dry_run::{DryRunRow, dry_run, link_names};
+pub use dry_run::{DryRunRow, ForeseenStep, dry_run, foreseen_steps, link_names};
 pub use random::expand_random;
 pub(crate) use resolve::resolve_statically;
 pub use resolve::{ClusterView, Locator, ResolveError, ResolvedTarget, resolve, resolve_in};
@@ -25,7 +26,7 @@ use rand_chacha::rand_core::SeedableRng;
 
 use crate::fnv::fnv1a;
 use crate::history::FaultStep;
-use crate::plan::{Plan, TrafficAction};
+use crate::plan::{Fault, Plan, TrafficAction};
 
 /// Injection and heal times of a plan's faults.
 #[derive(Debug, Clone, PartialEq)]
@@ -53,19 +54,7 @@ pub fn timeline(plan: &Plan) -> Timeline {
     let planned = plan.faults.iter().enumerate();
     // Faults with a trigger are scheduled at run time.
     for (index, fault) in planned.filter(|(_, fault)| fault.when.is_none()) {
-        for number in 1..=fault.times {
-            let at = fault.injection_time(number);
-            let step = |at, step| TimelineStep {
-                at,
-                fault: index,
-                firing: number,
-                step,
-            };
-            steps.push(step(at, FaultStep::Break));
-            if let Some(lasts) = fault.lasts {
-                steps.push(step(at + lasts, FaultStep::Heal));
-            }
-        }
+        steps.extend((1..=fault.times).flat_map(|number| fault_steps(index, fault, number)));
     }
     steps.order_by(|step| {
         (
@@ -79,6 +68,19 @@ pub fn timeline(plan: &Plan) -> Timeline {
     let traffic = plan.traffic.iter().map(|traffic| traffic.ends());
     let ends_at = traffic.chain(last_step).max().unwrap_or_default();
     Timeline { steps, ends_at }
+}
+
+/// One injection of the fault with this index, and its heal if the fault has a duration.
+fn fault_steps(index: usize, fault: &Fault, number: u32) -> impl Iterator<Item = TimelineStep> {
+    let at = fault.injection_time(number);
+    let heal = fault.lasts.map(|lasts| (at + lasts, FaultStep::Heal));
+    let steps = [(at, FaultStep::Break)].into_iter().chain(heal);
+    steps.map(move |(at, step)| TimelineStep {
+        at,
+        fault: index,
+        firing: number,
+        step,
+    })
 }
 
 /// The random generator for one injection of one fault.

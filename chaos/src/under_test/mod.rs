@@ -7,6 +7,7 @@ mod damage;
 mod exit_status;
 mod expected_exit;
 mod host_fault_rules;
+mod jobs;
 mod mode;
 mod observation;
 mod operator;
@@ -35,6 +36,7 @@ pub use damage::{ServerDisks, format_file_list, why_no_roll_back};
 pub use exit_status::{Crash, ExitStatus, reports_fault};
 pub use expected_exit::ExpectedExit;
 pub use host_fault_rules::HostFaultTables;
+pub use jobs::{JobId, JobTable, RunningAction};
 pub use mode::{ExecutionMode, RecordedMode, execution_mode, recorded_mode};
 pub use observation::{LinkHits, LogSource, MessageCounts, Observation, Readiness, ReplicaLog};
 pub use operator::{CommandId, CommandResult, OperatorBackend};
@@ -46,6 +48,15 @@ pub use query::ServerQuery;
 /// A new leader is known only when the description's `leader` command next runs. Its output from this long before
 /// counts as the leader's, so that the line which announces its election does.
 pub const DETECTION_LAG: Duration = Duration::from_secs(1);
+
+/// Time for which a trigger holds a file operation or a thread after its fault was due.
+pub const HOLD_LIMIT: Duration = Duration::from_secs(5);
+
+/// Time allowed for a graceful stop.
+pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Time limit of one execution of an operator's command.
+pub const ACTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running cluster. Implemented by real processes and by the simulation.
 ///
@@ -68,20 +79,40 @@ pub trait Backend {
     /// expires. A no-op is not an error: the effect reports it, and the run becomes inconclusive.
     fn apply(&mut self, action: &Action) -> Result<Effect, BackendError>;
 
-    /// The time at which a node last exited after a signal.
-    fn exited_at(&self, _node: &str) -> Option<Duration> {
+    /// Begins an action on one node, and returns at once. Returns `None` if the action takes no time, or the backend can only
+    /// block on it: the run loop then calls [`Backend::apply`].
+    fn begin_action(&mut self, _action: &Action) -> Option<JobId> {
         None
     }
+
+    /// Advances an action without waiting. Returns its changes once it has ended, at the latest by the backend's own timeout.
+    fn poll_action(&mut self, _job: JobId) -> Option<Vec<NodeChange>> {
+        None
+    }
+
+    /// Forgets an action that has not ended.
+    fn cancel_action(&mut self, _job: JobId) {}
+
+    /// Begins the probe for [`Backend::locate`], or without a query for [`Backend::ahead`]. Returns `None` if the run loop is to
+    /// call these instead.
+    fn begin_probe(&mut self, _query: Option<&ServerQuery>) -> Option<JobId> {
+        None
+    }
+
+    /// Advances a probe without waiting. Returns the server, or the reason that it is not known, once the probe has ended.
+    fn poll_probe(&mut self, _job: JobId) -> Option<Result<String, String>> {
+        None
+    }
+
+    /// Kills a probe that has not ended.
+    fn cancel_probe(&mut self, _job: JobId) {}
 
     /// Submits an operation to a client. Its results arrive through [`Backend::poll`].
     fn submit(&mut self, op: Op);
 
-    /// Takes operations that the backend submits on schedule while an action blocks it. A backend whose actions are all
-    /// short takes none.
+    /// Takes operations that the backend submits on schedule while [`Backend::apply`] blocks. Only implementations
+    /// of the released trait take any.
     fn begin_meanwhile(&mut self, _due: &mut dyn Iterator<Item = ScheduledOp>) {}
-
-    /// Announces a heal that a shutdown should not hold up. It applies until [`Backend::end_meanwhile`].
-    fn announce_heal(&mut self, _due: Duration) {}
 
     /// Returns the background operations that were submitted, in order, and discards the rest.
     fn end_meanwhile(&mut self) -> Vec<ScheduledOp> {
@@ -99,11 +130,6 @@ pub trait Backend {
     /// Like [`Backend::poll_into`], for a caller that does nothing before `until`: node events may be batched.
     fn gather_into(&mut self, until: Duration, observed: &mut Vec<Observation>) {
         self.poll_into(until, observed);
-    }
-
-    /// Whether such an observation may be waiting for the next poll.
-    fn may_have_observed(&self, _is_wanted: fn(&Observation) -> bool) -> bool {
-        true
     }
 
     /// The most advanced server by the system's own measure. Queried when a fault with the `ahead()` selector is
@@ -126,11 +152,6 @@ pub trait Backend {
         false
     }
 
-    /// The latest time at which the server printed this text, in any of its incarnations.
-    fn last_printed_at(&self, _server: &str, _text: &str) -> Option<Duration> {
-        None
-    }
-
     /// The likely reason why [`Backend::has_printed`] never held.
     fn why_not_printed(&mut self, _server: &str, _text: &str) -> Option<String> {
         None
@@ -141,11 +162,6 @@ pub trait Backend {
 
     /// The server on which an armed trigger has fired, if it has.
     fn watch_fired_on(&mut self, _id: usize) -> Option<String> {
-        None
-    }
-
-    /// The time of the event that has fired an armed trigger.
-    fn watch_fired_at(&self, _id: usize) -> Option<Duration> {
         None
     }
 
@@ -365,8 +381,8 @@ impl Effect {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "change", rename_all = "snake_case")]
 pub enum NodeChange {
-    /// The process exited; `status` is human-readable: `signal 9`, `exit 0`. A process that is slow to shut down
-    /// gracefully also counts, as it is gone for its clients, and its status says so.
+    /// The process exited; `status` is human-readable: `signal 9`, `exit 0`. In older histories, a process that was slow
+    /// to shut down also counts, and its status says so.
     Exited { node: String, status: String },
     /// The process runs and reported that it is ready.
     Started { node: String, pid: u32 },
@@ -522,9 +538,6 @@ pub enum Op {
     /// [`Observation::Settled`]. The chat's nodes report their progress on their own.
     Settle,
 }
-
-/// Time for which a graceful stop blocks other faults.
-pub const STOP_BLOCK_TIME: Duration = Duration::from_secs(1);
 
 /// An operation with its scheduled time.
 #[derive(Debug)]

@@ -1,7 +1,5 @@
 //! The part of a backend that runs a description's commands in the background and changes the membership.
 
-use std::time::Duration;
-
 use crate::system::Rejoin;
 
 /// Identifies one execution of a command.
@@ -28,20 +26,12 @@ pub trait OperatorBackend {
     /// Takes the result of a command that has ended. Every command ends, at the latest by a timeout.
     fn take_result(&mut self, command: CommandId) -> Option<CommandResult>;
 
-    /// The time at which a command ended, until its result is taken.
-    fn ended_at(&self, _command: CommandId) -> Option<Duration> {
-        None
-    }
-
     /// Kills a command, and discards its result.
     fn cancel(&mut self, command: CommandId);
 
     /// A server that is not a member need not become ready after healing, and gets no final read.
     fn set_member(&mut self, server: &str, is_member: bool);
 
-    /// Prepares a removed server, which is down, for its next start.
-    ///
-    /// # Errors
-    /// Its data cannot be deleted.
-    fn prepare_rejoin(&mut self, server: &str, rejoin: &Rejoin) -> Result<(), String>;
+    /// Makes the next start of a removed server, which is down, a rejoin.
+    fn prepare_rejoin(&mut self, server: &str, rejoin: &Rejoin);
 }

@@ -38,7 +38,7 @@ pub use summary::{
 pub const PRIVATE_DIR: &str = "/dev/shm";
 
 /// Increases with each release whose emulation changes executions.
-pub const EMULATION_VERSION: u32 = 2;
+pub const EMULATION_VERSION: u32 = 3;
 
 /// The reason that this build cannot simulate, if it cannot.
 pub const UNSUPPORTED: Option<&str> = match cfg!(target_arch = "x86_64") {

@@ -213,6 +213,11 @@ impl crate::membership::ServerEndpoints {
     }
 }
 
+impl crate::backend::external::ExternalBackend {
+    /// Does nothing: an action returns only when its servers have exited, so each change has its exit status.
+    pub fn await_exits(&mut self, _changes: &mut [paxosctl_chaos::under_test::NodeChange]) {}
+}
+
 #[doc(hidden)]
 impl crate::backend::external::ExternalBackend {
     pub fn await_ended(&mut self, changes: &mut [paxosctl_chaos::under_test::NodeChange]) {

@@ -4,7 +4,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use paxosctl_engine::under_test::{NodeChange, Observation};
+use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation, RunningAction};
 
 use crate::program::clock::monotonic;
 
@@ -71,6 +71,22 @@ pub trait ProcessMonitor: Sized {
             })
             .collect()
     }
+}
+
+/// Executes an action as the backend's jobs, and waits for their end. `None` if the action is no job.
+pub fn run_jobs<B: Backend + ProcessMonitor>(
+    backend: &mut B,
+    action: &Action,
+) -> Option<Vec<NodeChange>> {
+    let mut running = RunningAction::begin(backend, action)?;
+    running.advance(backend);
+    if !running.is_done() {
+        backend.wait_until(Duration::MAX, |backend| {
+            running.advance(backend);
+            running.is_done()
+        });
+    }
+    Some(running.finish(backend))
 }
 
 /// The result for a process that still exists long after it was killed.

@@ -210,8 +210,7 @@ impl SupervisorState {
                 self.refresh();
                 let before = std::mem::replace(&mut self.in_force, in_force);
                 match self.supervised.cluster.apply(&action) {
-                    Ok(mut effect) => {
-                        self.supervised.cluster.await_exits(&mut effect.changes);
+                    Ok(effect) => {
                         self.in_force.track_down_nodes(&effect.changes);
                         self.record_hosts();
                         // Refresh now, so that others see the new status during the wait.

@@ -47,17 +47,14 @@ macro_rules! forward_backend {
                 fn end_watch(&mut self, id: usize) {
                     Engine::end_watch(&mut (*self)$(.$field)?, id)
                 }
-                fn exited_at(&self, node: &str) -> Option<Duration> {
-                    Engine::exited_at(&(*self)$(.$field)?, node)
+                fn begin_action(&mut self, action: &Action) -> Option<u64> {
+                    Engine::begin_action(&mut (*self)$(.$field)?, action)
                 }
-                fn announce_heal(&mut self, due: Duration) {
-                    Engine::announce_heal(&mut (*self)$(.$field)?, due)
+                fn poll_action(&mut self, job: u64) -> Option<Vec<NodeChange>> {
+                    Engine::poll_action(&mut (*self)$(.$field)?, job)
                 }
-                fn last_printed_at(&self, server: &str, text: &str) -> Option<Duration> {
-                    Engine::last_printed_at(&(*self)$(.$field)?, server, text)
-                }
-                fn watch_fired_at(&self, id: usize) -> Option<Duration> {
-                    Engine::watch_fired_at(&(*self)$(.$field)?, id)
+                fn cancel_action(&mut self, job: u64) {
+                    Engine::cancel_action(&mut (*self)$(.$field)?, job)
                 }
                 fn client_awaited_since(&self, id: u64) -> Option<Duration> {
                     Engine::client_awaited_since(&(*self)$(.$field)?, id)
@@ -79,12 +76,6 @@ macro_rules! forward_backend {
                 }
                 fn submit(&mut self, op: Op) {
                     Engine::submit(&mut (*self)$(.$field)?, op.into_engine())
-                }
-                fn begin_meanwhile(&mut self, due: &mut dyn Iterator<Item = ScheduledOp>) {
-                    Engine::begin_meanwhile(&mut (*self)$(.$field)?, &mut due.map(Convert::into_engine))
-                }
-                fn end_meanwhile(&mut self) -> Vec<ScheduledOp> {
-                    released(Engine::end_meanwhile(&mut (*self)$(.$field)?))
                 }
                 fn poll(&mut self, until: Duration) -> Vec<Observation> {
                     released(Engine::poll(&mut (*self)$(.$field)?, until))

@@ -7,7 +7,8 @@ use paxosctl_engine as engine;
 use crate::internal::{Convert, released};
 use crate::plan::Watch;
 use crate::under_test::{
-    Action, BackendError, Effect, ExecutionMode, Observation, Op, ScheduledOp, ServerQuery,
+    Action, BackendError, Effect, ExecutionMode, NodeChange, Observation, Op, ScheduledOp,
+    ServerQuery,
 };
 
 /// A running cluster. Implemented by real processes and by the simulation.
@@ -28,6 +29,19 @@ pub trait Backend {
     /// Executes `action` and returns the observed changes, as soon as they are observed or the backend's own timeout
     /// expires. A no-op is not an error: the effect reports it, and the run becomes inconclusive.
     fn apply(&mut self, action: &Action) -> Result<Effect, BackendError>;
+
+    /// Begins an action on one node, and returns the id of its job at once. With `None`, the run loop blocks on `Backend::apply`.
+    fn begin_action(&mut self, _action: &Action) -> Option<u64> {
+        None
+    }
+
+    /// Advances a job without waiting. Returns its changes once it has ended.
+    fn poll_action(&mut self, _job: u64) -> Option<Vec<NodeChange>> {
+        None
+    }
+
+    /// Forgets a job that has not ended.
+    fn cancel_action(&mut self, _job: u64) {}
 
     /// Submits an operation to a client. Its results arrive through `Backend::poll`.
     fn submit(&mut self, op: Op);
@@ -95,20 +109,20 @@ pub trait Backend {
     /// Disarms a trigger, if it is armed, and releases the file operation that it holds.
     fn end_watch(&mut self, _id: usize) {}
 
-    /// The time at which a node last exited after a signal.
+    /// Unused: the run loop does not call this method, and the built-in backends keep the default.
     fn exited_at(&self, _node: &str) -> Option<Duration> {
         None
     }
 
-    /// Announces a heal that a shutdown should not hold up. It applies until `Backend::end_meanwhile`.
+    /// Unused: the run loop does not call this method, and the built-in backends keep the default.
     fn announce_heal(&mut self, _due: Duration) {}
 
-    /// The latest time at which the server printed this text, in any of its incarnations.
+    /// Unused: the run loop does not call this method, and the built-in backends keep the default.
     fn last_printed_at(&self, _server: &str, _text: &str) -> Option<Duration> {
         None
     }
 
-    /// The time of the event that has fired an armed trigger.
+    /// Unused: the run loop does not call this method, and the built-in backends keep the default.
     fn watch_fired_at(&self, _id: usize) -> Option<Duration> {
         None
     }
@@ -187,20 +201,16 @@ impl engine::under_test::Backend for UserBackend<'_> {
         self.0.end_watch(id)
     }
 
-    fn exited_at(&self, node: &str) -> Option<Duration> {
-        self.0.exited_at(node)
+    fn begin_action(&mut self, action: &Action) -> Option<u64> {
+        self.0.begin_action(action)
     }
 
-    fn announce_heal(&mut self, due: Duration) {
-        self.0.announce_heal(due)
+    fn poll_action(&mut self, job: u64) -> Option<Vec<NodeChange>> {
+        self.0.poll_action(job)
     }
 
-    fn last_printed_at(&self, server: &str, text: &str) -> Option<Duration> {
-        self.0.last_printed_at(server, text)
-    }
-
-    fn watch_fired_at(&self, id: usize) -> Option<Duration> {
-        self.0.watch_fired_at(id)
+    fn cancel_action(&mut self, job: u64) {
+        self.0.cancel_action(job)
     }
 
     fn client_awaited_since(&self, id: u64) -> Option<Duration> {

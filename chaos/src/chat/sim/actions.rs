@@ -18,15 +18,13 @@ use crate::fault::{LogRegion, UnsyncedPolicy};
 use crate::history::micros;
 use crate::under_test::{
     Action, BackendError, Effect, ExpectedExit, Flipped, LostData, NodeAction, NodeChange,
-    ServerDisks, flip, why_no_roll_back, written_bytes,
+    STOP_TIMEOUT, ServerDisks, flip, why_no_roll_back, written_bytes,
 };
 
 /// Maximum delay until a kill takes effect. The process keeps running meanwhile.
 const MAX_KILL_DELAY_US: u64 = 3000;
 /// Maximum number of effects that a process executes between a kill and its death.
 const MAX_EFFECTS_BEFORE_KILL: u32 = 12;
-/// Timeout for a graceful stop.
-pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a restarted node to recover its WAL and listen.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum delay until a signal is handled.
@@ -37,12 +35,64 @@ fn unsupported_action() -> BackendError {
     BackendError("the chat does not support this action".into())
 }
 
+/// A stop or a start of one node, which lasts as long as the node's syncs.
+#[derive(Debug)]
+pub(super) enum NodeJob {
+    Done(NodeChange),
+    Running {
+        node: NodeIndex,
+        poll: fn(&mut Simulation, NodeIndex) -> Option<NodeChange>,
+        begun_us: u64,
+        timeout: Duration,
+    },
+}
+
 impl Simulation {
+    /// Begins a stop or a start. Any other action takes at most a few milliseconds.
+    pub fn begin_job(&mut self, action: &Action) -> Option<NodeJob> {
+        let begun_us = self.now_us;
+        let (mut changes, poll, timeout): (_, fn(&mut _, _) -> _, _) = match action {
+            Action::Stop { nodes } => (self.begin_stop(nodes), Self::exit_change, STOP_TIMEOUT),
+            Action::Start { nodes } => (self.begin_start(nodes), Self::start_change, START_TIMEOUT),
+            _ => return None,
+        };
+        Some(match changes.pop()? {
+            Some(change) => NodeJob::Done(change),
+            None => NodeJob::Running {
+                node: self.find(action.nodes()?.first()?)?,
+                poll,
+                begun_us,
+                timeout,
+            },
+        })
+    }
+
+    pub fn poll_job(&mut self, job: &NodeJob) -> Option<NodeChange> {
+        match *job {
+            NodeJob::Done(ref change) => Some(change.clone()),
+            NodeJob::Running {
+                node,
+                poll,
+                begun_us,
+                timeout,
+            } => poll(self, node).or_else(|| {
+                let is_late = self.now_us >= begun_us + micros(timeout);
+                is_late.then(|| timed_out(&self.nodes[node].name, timeout))
+            }),
+        }
+    }
+
     pub fn execute_action(&mut self, action: &Action) -> Result<Effect, BackendError> {
         let changes = match action {
             Action::Kill { nodes } => self.kill(nodes),
-            Action::Stop { nodes } => self.stop(nodes),
-            Action::Start { nodes } => self.restart(nodes),
+            Action::Stop { nodes } => {
+                let changes = self.begin_stop(nodes);
+                self.await_changes(nodes, changes, STOP_TIMEOUT, Self::exit_change)
+            }
+            Action::Start { nodes } => {
+                let changes = self.begin_start(nodes);
+                self.await_starts(nodes, changes)
+            }
             Action::Pause { nodes } => self.pause(nodes),
             Action::Resume { nodes } => self.resume_all(nodes),
             Action::Links { rules } => self.set_links(rules),
@@ -86,7 +136,8 @@ impl Simulation {
             world.queue.schedule(at, SimEvent::Die(run));
             None
         });
-        self.await_exits(names, changes, Duration::from_micros(MAX_KILL_DELAY_US + 1))
+        let timeout = Duration::from_micros(MAX_KILL_DELAY_US + 1);
+        self.await_changes(names, changes, timeout, Self::exit_change)
     }
 
     /// Decides at random whether a killed process's host also loses power.
@@ -97,38 +148,29 @@ impl Simulation {
         }
     }
 
-    fn stop(&mut self, names: &[String]) -> Vec<NodeChange> {
-        let changes = self.attempt(NodeAction::Stop, names, |world, node| {
+    fn begin_stop(&mut self, names: &[String]) -> Vec<Option<NodeChange>> {
+        self.attempt(NodeAction::Stop, names, |world, node| {
             world.nodes[node].ending = ExpectedExit::Asked;
             let run = world.nodes[node].current_run();
             let at = world.signal_delivery_us();
             world.queue.schedule(at, SimEvent::Terminate(run));
             None
-        });
-        self.await_exits(names, changes, STOP_TIMEOUT)
-    }
-
-    fn await_exits(
-        &mut self,
-        names: &[String],
-        changes: Vec<Option<NodeChange>>,
-        timeout: Duration,
-    ) -> Vec<NodeChange> {
-        self.await_changes(names, changes, timeout, |world, node| {
-            let node = &world.nodes[node];
-            node.status().map(|status| NodeChange::Exited {
-                node: node.name.clone(),
-                status: status.to_owned(),
-            })
         })
     }
 
-    fn restart(&mut self, names: &[String]) -> Vec<NodeChange> {
-        let changes = self.attempt(NodeAction::Start, names, |world, node| {
+    fn exit_change(&mut self, node: NodeIndex) -> Option<NodeChange> {
+        let node = &self.nodes[node];
+        node.status().map(|status| NodeChange::Exited {
+            node: node.name.clone(),
+            status: status.to_owned(),
+        })
+    }
+
+    fn begin_start(&mut self, names: &[String]) -> Vec<Option<NodeChange>> {
+        self.attempt(NodeAction::Start, names, |world, node| {
             world.start(node);
             None
-        });
-        self.await_starts(names, changes)
+        })
     }
 
     pub(super) fn await_starts(
@@ -136,20 +178,22 @@ impl Simulation {
         names: &[String],
         changes: Vec<Option<NodeChange>>,
     ) -> Vec<NodeChange> {
-        self.await_changes(names, changes, START_TIMEOUT, |world, index| {
-            let node = &mut world.nodes[index];
-            let name = node.name.clone();
-            if let Some(status) = node.status() {
-                let last_line = node.last_lines().pop().unwrap_or_default();
-                let reason = format!("it exited before it was ready ({status}): {last_line}");
-                return Some(NodeChange::noop(&name, &reason));
-            }
-            let ready = node.reported.ready;
-            let process = node.process().filter(|_| ready)?;
-            Some(NodeChange::Started {
-                node: name,
-                pid: process.pid,
-            })
+        self.await_changes(names, changes, START_TIMEOUT, Self::start_change)
+    }
+
+    fn start_change(&mut self, index: NodeIndex) -> Option<NodeChange> {
+        let node = &mut self.nodes[index];
+        let name = node.name.clone();
+        if let Some(status) = node.status() {
+            let last_line = node.last_lines().pop().unwrap_or_default();
+            let reason = format!("it exited before it was ready ({status}): {last_line}");
+            return Some(NodeChange::noop(&name, &reason));
+        }
+        let ready = node.reported.ready;
+        let process = node.process().filter(|_| ready)?;
+        Some(NodeChange::Started {
+            node: name,
+            pid: process.pid,
         })
     }
 
@@ -290,14 +334,14 @@ impl Simulation {
         names
             .iter()
             .zip(changes)
-            .map(|(name, change)| {
-                change.unwrap_or_else(|| {
-                    let reason = format!("it had no effect within {} s", timeout.as_secs());
-                    NodeChange::noop(name, &reason)
-                })
-            })
+            .map(|(name, change)| change.unwrap_or_else(|| timed_out(name, timeout)))
             .collect()
     }
+}
+
+fn timed_out(name: &str, timeout: Duration) -> NodeChange {
+    let reason = format!("it had no effect within {} s", timeout.as_secs());
+    NodeChange::noop(name, &reason)
 }
 
 impl ServerDisks for Simulation {

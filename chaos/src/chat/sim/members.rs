@@ -7,7 +7,6 @@ use paxosctl_node::ids::Slot;
 use paxosctl_node::members::{Members, MembershipChange, keeps_quorum_without};
 use paxosctl_tables::ServerId;
 
-use super::actions::STOP_TIMEOUT;
 use super::disk::Power;
 use super::network::Route;
 use super::node::SimNode;
@@ -16,7 +15,7 @@ use super::step::server_at;
 use super::world::Simulation;
 use crate::fault::DiskDamage;
 use crate::history::micros;
-use crate::under_test::{ExpectedExit, NodeChange, Observation, ServerDisks};
+use crate::under_test::{ExpectedExit, NodeChange, Observation, STOP_TIMEOUT, ServerDisks};
 
 /// Interval at which a pending membership change is polled and retried.
 const RECONFIG_POLL_INTERVAL_US: u64 = 20_000;

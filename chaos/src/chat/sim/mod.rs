@@ -58,7 +58,8 @@ use crate::chat::trace::TraceStep;
 use crate::history::micros;
 use crate::plan::Plan;
 use crate::under_test::{
-    self, Action, Backend, BackendError, Effect, ExpectedExit, Observation, Op, ReplicaLog,
+    self, Action, Backend, BackendError, Effect, ExpectedExit, JobId, JobTable, NodeChange,
+    Observation, Op, ReplicaLog,
 };
 use node::NodeRole;
 use queue::SimEvent;
@@ -80,6 +81,7 @@ pub struct SimOptions {
 /// A simulated cluster.
 pub struct SimBackend {
     world: Simulation,
+    actions: JobTable<actions::NodeJob>,
 }
 
 impl SimBackend {
@@ -94,7 +96,8 @@ impl SimBackend {
             Simulation::new(options, seed, cluster.servers, added, cluster.first_leader);
         world.keeps_snapshots = plan.rolls_back();
         world.bring_up(&cluster.clients)?;
-        Ok(SimBackend { world })
+        let actions = JobTable::default();
+        Ok(SimBackend { world, actions })
     }
 
     /// The servers' WALs, read from their disks.
@@ -243,6 +246,19 @@ impl Backend for SimBackend {
     fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
         self.world.trace_action(action);
         self.world.execute_action(action)
+    }
+
+    fn begin_action(&mut self, action: &Action) -> Option<JobId> {
+        if matches!(action, Action::Stop { .. } | Action::Start { .. }) {
+            self.world.trace_action(action);
+        }
+        Some(self.actions.insert(self.world.begin_job(action)?))
+    }
+
+    fn poll_action(&mut self, job: JobId) -> Option<Vec<NodeChange>> {
+        let change = self.world.poll_job(self.actions.jobs.get(&job)?)?;
+        self.actions.jobs.remove(&job);
+        Some(vec![change])
     }
 
     fn submit(&mut self, op: Op) {

@@ -1,90 +1,116 @@
-//! Measures how long the faults without a duration wait for the final heal.
-//!
-//! The final heal is due at the end of the plan. It follows the injections that are planned for that time, however long they take.
+//! The final heal, which ends the faults that have no duration.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::InjectionId;
+use paxosctl_tables::link::Rule;
+
+use super::holds::Hold;
+use super::rules::target_names;
+use super::{ActionOrigin, InjectionId};
+use crate::history::{FaultStep, HEAL, Phase};
+use crate::name;
+use crate::plan::{Traffic, is_foreground_action};
+use crate::record::StepDelay;
 use crate::run::{Run, RunAbort, Task};
+use crate::under_test::Action;
 
-/// The tasks that have run until after the end of the plan.
-pub(in crate::run) struct Overrun {
-    planned_end: Duration,
-    /// The time at which the closing injections would have ended without delays.
-    due: Duration,
-    /// The injections that are due at or after the planned end.
-    closing: BTreeSet<InjectionId>,
-    last_task: Option<Task>,
-}
+/// Maximum time that a client may take to leave after the final heal.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(60);
 
-impl Overrun {
-    pub fn new(planned_end: Duration) -> Self {
-        Overrun {
-            planned_end,
-            due: planned_end,
-            closing: BTreeSet::new(),
-            last_task: None,
+impl ActionOrigin {
+    /// The final heal. Its second round starts the nodes that were busy in the first.
+    pub(super) fn final_heal(round: u32) -> ActionOrigin {
+        ActionOrigin {
+            task: None,
+            fault: HEAL.to_owned(),
+            injection: round,
+            step: FaultStep::Heal,
+            planned: "heal all".to_owned(),
         }
     }
 }
 
 impl Run<'_> {
-    /// Accounts for a task that has just ended. It was `scheduled` and has `begun` at these times.
-    pub(in crate::run) fn note_overrun(
-        &self,
-        overrun: &mut Overrun,
-        task: Task,
-        scheduled: Duration,
-        begun: Duration,
-    ) {
-        let now = self.backend.now();
-        let Some(injection) = task.injection().filter(|_| now >= overrun.planned_end) else {
-            return;
+    /// Whether the plan is over, now that its last time has passed. A client may need the final heal in order to leave.
+    pub(in crate::run) fn is_final_heal_due(&mut self) -> bool {
+        let traffic_end = self.plan.traffic.iter().map(Traffic::ends).max();
+        let ends_plan = |task: Task| {
+            task.injection().is_some_and(|injection| {
+                let fault = &self.plan.faults[injection.fault];
+                is_foreground_action(self.plan, fault)
+                    && Some(fault.injection_time(injection.number)) >= traffic_end
+            })
         };
-        let fault = &self.plan.faults[injection.fault];
-        let planned = match (task, &fault.when, fault.lasts) {
-            (Task::Heal(_), None, Some(lasts)) => fault.injection_time(injection.number) + lasts,
-            _ => scheduled,
-        };
-        overrun.due = overrun.due.max(planned);
-        if planned >= overrun.planned_end && matches!(task, Task::Inject(_)) {
-            overrun.due += now - begun;
-            overrun.closing.insert(injection);
+        if self.jobs.iter().filter_map(|job| job.task()).any(ends_plan) {
+            self.steps.planned_end = self.backend.now();
+            return false;
         }
-        overrun.last_task = Some(task);
+        // A step in progress may yet fire a trigger.
+        (self.jobs.is_empty() || self.waiting.is_empty())
+            && self.queue.len() == self.script.held_back.len()
+            && self.steps.tasks().all(|task| matches!(task, Task::Heal(_)))
     }
 
-    /// Heals all faults, and records the delay of each.
-    pub(in crate::run) fn final_heal(&mut self, overrun: &Overrun) -> Result<(), RunAbort> {
-        let begun = self.backend.now();
-        let down = self.faults.holds.down_nodes();
-        let mut active = BTreeSet::from_iter(self.faults.holds.injections());
-        active.extend(self.faults.links.keys());
-        active.extend(self.faults.host_faults.active());
-        self.heal_all()?;
-
-        let exit_of = |node| self.backend.exited_at(node).unwrap_or_default();
-        let exits = Vec::from_iter(down.iter().map(|(node, holder)| (exit_of(node), *holder)));
-        // The nodes start together, after the last exit.
-        let last_exit = exits
-            .iter()
-            .filter(|(at, holder)| *at > begun && !overrun.closing.contains(holder))
-            .max();
-        for injection in active {
-            let task = Task::Heal(injection);
-            let own_exits = exits.iter().filter(|(_, holder)| *holder == injection);
-            let first_exit = own_exits.map(|(at, _)| *at).min();
-            let due = overrun.due.max(first_exit.unwrap_or_default());
-            if let Some((at, holder)) = last_exit.filter(|_| first_exit.is_some()) {
-                self.note_wait(task, due..*at, self.plan_step(Task::Inject(*holder)));
-            } else if let Some(other) = overrun
-                .last_task
-                .filter(|it| it.injection() != Some(injection))
-            {
-                self.note_wait(task, due..begun, self.plan_step(other));
+    /// Heals all faults, and lets the remaining steps finish.
+    pub(in crate::run) fn final_heal(&mut self) -> Result<(), RunAbort> {
+        let (due, now) = (self.steps.planned_end, self.backend.now());
+        if let Some((late, _)) = self.steps.latest
+            && now >= due + StepDelay::MIN
+        {
+            let mut active = BTreeSet::from_iter(self.faults.holds.injections());
+            active.extend(self.faults.links.keys());
+            active.extend(self.faults.host_faults.active());
+            active.retain(|injection| self.plan.faults[injection.fault].lasts.is_none());
+            for injection in active {
+                self.record_wait(Task::Heal(injection), due..now, self.plan_step(late));
             }
         }
-        self.finish_rejoins()
+        self.heal_all()?;
+        self.script.give_up_at = Some(now + LEAVE_TIMEOUT);
+        while !(self.queue.is_empty() && self.steps.is_empty() && self.jobs.is_empty()) {
+            if !self.dispatch()? {
+                self.await_next_task(None)?;
+            }
+            if (self.stop)() {
+                return Err(RunAbort::Stopped);
+            }
+        }
+        Ok(())
+    }
+
+    /// Heals all faults: first pauses, then links, then nodes that are down. A process that exited unexpectedly stays
+    /// down, since that is a finding.
+    pub(in crate::run) fn heal_all(&mut self) -> Result<(), RunAbort> {
+        let now = self.backend.now();
+        self.phase(Phase::Heal, now);
+        let cause = ActionOrigin::final_heal(1);
+        let nodes = self.faults.holds.release_all(Hold::Paused);
+        if !nodes.is_empty() {
+            self.act_at_once(&cause, Action::Resume { nodes });
+        }
+        let links = std::mem::take(&mut self.faults.links);
+        if !links.is_empty() {
+            let rules: Vec<Rule> = links.into_values().flatten().collect();
+            self.apply_links(&cause, target_names(&rules));
+        }
+        self.heal_all_host_faults(&cause);
+        let mut holders = BTreeSet::<InjectionId>::from_iter(self.faults.holds.injections());
+        holders.retain(|holder| self.steps.tasks().all(|task| task != Task::Heal(*holder)));
+        let mut free = Vec::new();
+        for holder in holders {
+            let nodes = self.faults.holds.nodes(holder);
+            if self.is_busy(&nodes) {
+                self.steps.add_final_heal(holder, nodes, now);
+            } else {
+                free.extend(self.faults.holds.release(holder).0);
+            }
+        }
+        name::sort(&mut free);
+        if !free.is_empty() {
+            let start = |nodes| Action::Start { nodes };
+            self.restore_nodes(&cause, (free, Vec::new()), start, "it is removed");
+        }
+        self.check_target()
     }
 }

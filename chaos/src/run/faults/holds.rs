@@ -66,11 +66,18 @@ impl Holds {
         self.0.values().flat_map(|(_, it)| it).copied()
     }
 
-    /// Each node that is down, once for each firing that holds it.
-    pub fn down_nodes(&self) -> Vec<(String, InjectionId)> {
-        let down = self.0.iter().filter(|(_, (hold, _))| *hold == Hold::Down);
-        down.flat_map(|(node, (_, injections))| injections.iter().map(|it| (node.clone(), *it)))
-            .collect()
+    /// The nodes that a firing holds.
+    pub fn nodes(&self, injection: InjectionId) -> Vec<String> {
+        let held = self
+            .0
+            .iter()
+            .filter(|(_, (_, holders))| holders.contains(&injection));
+        held.map(|(node, _)| node.clone()).collect()
+    }
+
+    /// Whether some firing keeps the node in this state.
+    pub fn has(&self, node: &str, hold: Hold) -> bool {
+        self.0.get(node).is_some_and(|(held, _)| *held == hold)
     }
 
     /// Frees all nodes in this state, and returns them.
@@ -84,7 +91,7 @@ impl Holds {
 
     /// Frees a node if it is in this state, whoever holds it.
     pub fn free(&mut self, node: &str, hold: Hold) {
-        if self.0.get(node).is_some_and(|(held, _)| *held == hold) {
+        if self.has(node, hold) {
             self.0.remove(node);
         }
     }

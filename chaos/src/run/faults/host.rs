@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use paxosctl_tables::host::{HostFault, HostFaultRule};
 
-use super::{ActionOrigin, InjectionId, Run};
+use super::{ActionOrigin, InjectionId, Job, Run};
 use crate::fault::{DiskDamage, FilePattern};
 use crate::history::{FaultStep, micros};
 use crate::schedule::derive_seed;
@@ -73,16 +73,15 @@ impl Run<'_> {
         files: Option<FilePattern>,
         nodes: Vec<String>,
     ) {
-        let up: Vec<String> = nodes
-            .iter()
-            .filter(|node| !self.tracker.down().contains(*node))
-            .cloned()
-            .collect();
-        if !up.is_empty() {
-            self.act(cause, Action::Kill { nodes: up });
-        }
+        let mut up = nodes.clone();
+        up.retain(|node| !self.tracker.down().contains(node) || self.is_stopping(node));
         let seed = derive_seed(self.seed, &cause.fault, u64::from(injection.number));
-        self.act(cause, Action::damage(nodes.clone(), damage, files, seed));
+        let damage = Action::damage(nodes.clone(), damage, files, seed);
+        if up.is_empty() {
+            self.act(cause, damage);
+        } else {
+            self.run_job(Job::new(cause, Action::Kill { nodes: up }).then(cause, damage));
+        }
         self.hold_down(injection, &nodes);
     }
 
@@ -160,8 +159,7 @@ impl Run<'_> {
             node: node.clone(),
             status,
         };
-        self.tracker.changed(&change);
-        self.faults.holds.observe(&change);
+        self.apply_changes(std::slice::from_ref(&change), now_us);
         let nodes = vec![node];
         let action = Action::Fall {
             nodes: nodes.clone(),

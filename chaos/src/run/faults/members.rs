@@ -2,9 +2,8 @@
 //! other faults continue meanwhile.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use super::{ActionOrigin, InjectionId, Run};
+use super::{ActionOrigin, Run};
 use crate::fault::MembersChange;
 use crate::history::{ActionLine, micros};
 use crate::plan::Fault;
@@ -12,9 +11,6 @@ use crate::under_test::{Action, NodeChange};
 
 /// Membership changes in progress, by server, each with the history line to record on completion.
 pub(super) type PendingReconfigs = BTreeMap<String, ActionLine>;
-
-/// Maximum time that a change waits for the previous change.
-const TURN_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Run<'_> {
     pub(super) fn change_members(
@@ -51,18 +47,10 @@ impl Run<'_> {
 
     /// Whether the fault is a membership change that must wait, because members change one at a time. A randomly
     /// generated change does not wait, see [`Run::skip_reason`].
-    pub(super) fn waits_for_turn(&self, injection: InjectionId, late: Duration) -> bool {
-        let fault = &self.plan.faults[injection.fault];
-        let is_behind = self.plan.changes_members(fault)
-            && self
-                .blockages
-                .turns
-                .first()
-                .is_some_and(|it| *it != injection);
+    pub(in crate::run) fn waits_for_turn(&self, fault: &Fault, is_behind_change: bool) -> bool {
+        let is_behind = is_behind_change && self.plan.changes_members(fault);
         let is_blocked = fault.spec.effect().changes_members() && self.is_changing_members();
-        (is_behind || is_blocked || self.removal_must_wait(fault))
-            && fault.drawn_by.is_none()
-            && late < TURN_TIMEOUT
+        (is_behind || is_blocked || self.removal_must_wait(fault)) && fault.drawn_by.is_none()
     }
 
     /// Reason to skip a randomly generated change: a quorum must keep its disks, and the cluster must not shrink below
@@ -85,7 +73,7 @@ impl Run<'_> {
 
     /// Records that this server's membership change completed.
     pub(in crate::run) fn members_changed(&mut self, server: &str, changes: Vec<NodeChange>) {
-        self.apply_changes(&changes);
+        self.apply_changes(&changes, micros(self.backend.now()));
         if let Some(mut line) = self.faults.reconfigs.remove(server) {
             line.changes.extend(changes);
             line.done_us = micros(self.backend.now());

@@ -6,32 +6,32 @@
 mod final_heal;
 mod holds;
 mod host;
+mod jobs;
 mod members;
 mod operator;
 mod pending_restarts;
-mod probe_delays;
 mod removals;
 mod rules;
 mod stalls;
 mod target;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use paxosctl_tables::link::Rule;
 
-pub(super) use final_heal::Overrun;
 use holds::{Hold, Holds};
 use host::ActiveHostFaults;
+pub(super) use jobs::Job;
 use members::PendingReconfigs;
 pub(super) use operator::OperatorState;
 pub use rules::rules;
 use rules::target_names;
+pub(super) use target::TargetSearch;
 
-use super::{Progress, RESOLVE_TIMEOUT, Run, RunAbort};
+use super::{Progress, Run, Task};
 use crate::fault::FaultEffect;
-use crate::history::{ActionLine, FaultStep, HEAL, Line, Phase, micros};
-use crate::record::{PlanStep, PresumedLeader, ProbeDelay};
+use crate::history::{ActionLine, FaultStep, Line, micros};
+use crate::record::PresumedLeader;
 use crate::schedule::{ResolveError, ResolvedTarget};
 use crate::under_test::{Action, NodeChange};
 
@@ -54,12 +54,7 @@ pub(super) struct ActiveFaults {
     links: BTreeMap<InjectionId, Vec<Rule>>,
     host_faults: ActiveHostFaults,
     reconfigs: PendingReconfigs,
-    /// Time that the latest injection spent on finding its target, which is not part of the fault's duration.
-    pub probe_time: Duration,
-    /// The latest probes, if they have held up a step.
-    probe_chain: Option<probe_delays::ProbeChain>,
     pub presumed_leaders: Vec<PresumedLeader>,
-    pub probe_delays: Vec<ProbeDelay>,
 }
 
 impl ActiveFaults {
@@ -72,6 +67,8 @@ impl ActiveFaults {
 /// The fault step that requested an action, for the action's history line.
 #[derive(Clone)]
 struct ActionOrigin {
+    /// `None` for the final heal.
+    task: Option<Task>,
     fault: String,
     injection: u32,
     step: FaultStep,
@@ -79,43 +76,17 @@ struct ActionOrigin {
 }
 
 impl Run<'_> {
-    /// Injects a fault that is overdue by `late`. Returns whether it may need healing, or `None` to retry later because
-    /// its selector does not resolve yet or another fault must come first.
-    pub(super) fn inject(&mut self, injection: InjectionId, late: Duration) -> Option<bool> {
-        self.faults.probe_time = Duration::ZERO;
+    /// Begins an injection. Returns whether it may need healing.
+    pub(super) fn inject(&mut self, injection: InjectionId, resolved: ResolvedTarget) -> bool {
         let fault = &self.plan.faults[injection.fault];
-        if self.abandon_if_thread_lost(injection) {
-            return Some(false);
-        }
-        if self.waits_for_turn(injection, late) {
-            self.blockages.defer(injection, PlanStep::MembershipChange);
-            return None;
-        }
-        let asked_at = self.backend.now();
-        let resolved = self.resolve_target(injection, asked_at.saturating_sub(late));
-        self.faults.probe_time = self.backend.now().saturating_sub(asked_at);
-        if self.abandon_if_thread_lost(injection) {
-            return Some(false);
-        }
         let cause = self.cause(injection, FaultStep::Break);
-        let resolved = match resolved {
-            Ok(resolved) => resolved,
-            Err(_) if late < RESOLVE_TIMEOUT => {
-                self.blockages.defer(injection, PlanStep::TargetSelection);
-                return None;
-            }
-            Err(reason) => {
-                self.omit(injection, &reason);
-                return Some(false);
-            }
-        };
         let nodes = match resolved {
             ResolvedTarget::Nodes(nodes) => nodes,
             resolved => {
                 let rules = rules(&fault.id, &fault.spec, &resolved);
                 self.faults.links.insert(injection, rules);
                 self.apply_links(&cause, resolved.names());
-                return Some(true);
+                return true;
             }
         };
         match fault.spec.effect() {
@@ -125,11 +96,12 @@ impl Run<'_> {
                 self.hold_down(injection, &nodes);
             }
             FaultEffect::Stop => {
-                self.stop_nodes(&cause, nodes.clone());
+                let stop = self.prepare_stop(&cause, nodes.clone());
+                self.run_job(stop);
                 self.hold_down(injection, &nodes);
             }
-            FaultEffect::Restart => self.restart(injection, &cause, nodes, None),
-            FaultEffect::Upgrade(program) => self.restart(injection, &cause, nodes, Some(program)),
+            FaultEffect::Restart => self.restart(&cause, nodes, None),
+            FaultEffect::Upgrade(program) => self.restart(&cause, nodes, Some(program)),
             FaultEffect::Step(step) => self.inject_action(injection, &cause, nodes, step),
             FaultEffect::Machine(host_fault) => {
                 self.inject_host_fault(injection, &cause, host_fault, fault.spec.files(), nodes)
@@ -138,7 +110,7 @@ impl Run<'_> {
                 let costs_votes = fault.drawn_by.is_some() && damage.is_permanent();
                 if costs_votes && self.is_changing_members() {
                     self.skip_damage(&cause, damage, nodes);
-                    return Some(false);
+                    return false;
                 }
                 self.damage(injection, &cause, damage, fault.spec.files(), nodes);
             }
@@ -150,44 +122,44 @@ impl Run<'_> {
             FaultEffect::Pause if fault.is_stall() => nodes
                 .into_iter()
                 .for_each(|node| self.begin_stall(injection, &cause, node)),
-            FaultEffect::Pause => {
-                let paused = nodes.clone();
-                self.act(&cause, Action::Pause { nodes: paused });
-                for node in nodes {
-                    if self.tracker.paused().contains(&node) {
-                        self.faults.holds.add(&node, Hold::Paused, injection);
-                    }
-                }
-            }
+            FaultEffect::Pause => self.pause(injection, &cause, nodes),
             FaultEffect::Links(_) | FaultEffect::Modes => unreachable!("they act on links"),
         }
-        Some(true)
+        true
     }
 
-    fn abandon_if_thread_lost(&mut self, injection: InjectionId) -> bool {
-        const REASON: &str =
-            "the thread at its failpoint had gone on or ended before the fault could be injected";
-        let is_lost = self.backend.has_lost_thread(injection.fault);
-        if is_lost {
-            self.omit(injection, &ResolveError(REASON.to_owned()));
+    fn pause(&mut self, injection: InjectionId, cause: &ActionOrigin, mut nodes: Vec<String>) {
+        let stopping = Vec::from_iter(nodes.extract_if(.., |node| self.is_stopping(node)));
+        if !stopping.is_empty() {
+            let reason = "it is shutting down";
+            self.restore_nodes(
+                cause,
+                (Vec::new(), stopping),
+                |nodes| Action::Pause { nodes },
+                reason,
+            );
         }
-        is_lost
+        if !nodes.is_empty() {
+            let paused = nodes.clone();
+            self.act_at_once(cause, Action::Pause { nodes: paused });
+        }
+        for node in intersection(&nodes, self.tracker.paused()) {
+            self.faults.holds.add(&node, Hold::Paused, injection);
+        }
     }
 
-    /// Heals one injection whose heal was `due` at this time, except on nodes that another fault still holds.
-    pub(super) fn heal(&mut self, injection: InjectionId, due: Duration) {
+    /// Begins the heal of one injection, except on nodes that another fault still holds.
+    pub(super) fn heal(&mut self, injection: InjectionId, is_final: bool) {
+        if is_final {
+            return self.start_released(injection, &ActionOrigin::final_heal(2));
+        }
         let cause = self.cause(injection, FaultStep::Heal);
         if let Some(node) = self.faults.stalls.remove(&injection) {
             return self.end_stall(injection, &cause, node);
         }
         match self.plan.faults[injection.fault].spec.effect() {
             FaultEffect::Kill | FaultEffect::Stop | FaultEffect::Damage(_) => {
-                let released = self.faults.holds.release(injection);
-                let action = |nodes| Action::Start { nodes };
-                let nodes = released.0.clone();
-                self.restore_nodes(&cause, released, action, "another fault keeps it down");
-                self.note_uneven_shutdown(injection, &nodes, due);
-                self.blockages.restored = nodes;
+                self.start_released(injection, &cause)
             }
             FaultEffect::Pause => {
                 let released = self.faults.holds.release(injection);
@@ -205,38 +177,20 @@ impl Run<'_> {
         }
     }
 
-    /// Heals all faults: first pauses, then links, then nodes that are down. A process that exited unexpectedly stays
-    /// down, since that is a finding.
-    pub(super) fn heal_all(&mut self) -> Result<(), RunAbort> {
-        let now = self.backend.now();
-        self.phase(Phase::Heal, now);
-        let cause = ActionOrigin {
-            fault: HEAL.to_owned(),
-            injection: 1,
-            step: FaultStep::Heal,
-            planned: "heal all".to_owned(),
-        };
-        let nodes = self.faults.holds.release_all(Hold::Paused);
-        if !nodes.is_empty() {
-            self.act(&cause, Action::Resume { nodes });
-        }
-        let links = std::mem::take(&mut self.faults.links);
-        if !links.is_empty() {
-            let rules: Vec<Rule> = links.into_values().flatten().collect();
-            self.apply_links(&cause, target_names(&rules));
-        }
-        self.heal_all_host_faults(&cause);
-        let nodes = self.faults.holds.release_all(Hold::Down);
-        if !nodes.is_empty() {
-            let start = |nodes| Action::Start { nodes };
-            self.restore_nodes(&cause, (nodes, Vec::new()), start, "it is removed");
-        }
-        self.check_target()
+    /// Starts the nodes that only this injection has kept down.
+    fn start_released(&mut self, injection: InjectionId, cause: &ActionOrigin) {
+        let released = self.faults.holds.release(injection);
+        let start = |nodes| Action::Start { nodes };
+        self.restore_nodes(cause, released, start, "another fault keeps it down");
     }
 
     fn cause(&self, injection: InjectionId, step: FaultStep) -> ActionOrigin {
         let fault = &self.plan.faults[injection.fault];
         ActionOrigin {
+            task: Some(match step {
+                FaultStep::Break => Task::Inject(injection),
+                FaultStep::Heal => Task::Heal(injection),
+            }),
             fault: fault.id.clone(),
             injection: injection.number,
             step,
@@ -252,49 +206,35 @@ impl Run<'_> {
         }
     }
 
-    /// A paused process handles SIGTERM only once it continues, so resume it first.
-    fn stop_nodes(&mut self, cause: &ActionOrigin, nodes: Vec<String>) {
+    /// The job that stops these nodes. A paused process handles SIGTERM only once it continues, so it is resumed now.
+    fn prepare_stop(&mut self, cause: &ActionOrigin, nodes: Vec<String>) -> Job {
         let paused = intersection(&nodes, self.tracker.paused());
         if !paused.is_empty() {
-            self.act(cause, Action::Resume { nodes: paused });
+            self.act_at_once(cause, Action::Resume { nodes: paused });
         }
-        self.act(cause, Action::Stop { nodes });
+        Job::new(cause, Action::Stop { nodes })
     }
 
     /// Stops the running nodes and starts all of them, with another `program` if there is one. Releases any fault that held them down.
-    fn restart(
-        &mut self,
-        injection: InjectionId,
-        cause: &ActionOrigin,
-        nodes: Vec<String>,
-        program: Option<String>,
-    ) {
-        let begun = self.backend.now();
-        let down = intersection(&nodes, self.tracker.down());
-        let up: Vec<String> = nodes
-            .iter()
-            .filter(|node| !down.contains(node))
-            .cloned()
-            .collect();
-        let mut start = cause.clone();
-        if !up.is_empty() {
-            self.stop_nodes(cause, up);
-            start.step = FaultStep::Heal;
-        }
-        let stopped = intersection(&nodes, self.tracker.down());
-        for node in &stopped {
+    fn restart(&mut self, cause: &ActionOrigin, nodes: Vec<String>, program: Option<String>) {
+        let mut up = nodes.clone();
+        up.retain(|node| !self.tracker.down().contains(node));
+        for node in &nodes {
             self.faults.holds.free(node, Hold::Down);
         }
-        if !stopped.is_empty() {
-            let nodes = stopped;
-            let action = match program {
-                Some(program) => Action::Upgrade { nodes, program },
-                None => Action::Start { nodes },
-            };
-            self.act(&start, action);
+        let start = match program {
+            Some(program) => Action::Upgrade { nodes, program },
+            None => Action::Start { nodes },
+        };
+        if up.is_empty() {
+            return self.act(cause, start);
         }
-        self.note_uneven_shutdown(injection, &nodes, begun);
-        self.blockages.restored = down;
+        let heal = ActionOrigin {
+            step: FaultStep::Heal,
+            ..cause.clone()
+        };
+        let job = self.prepare_stop(cause, up).then(&heal, start);
+        self.run_job(job);
     }
 
     fn apply_links(&mut self, cause: &ActionOrigin, resolved: Vec<String>) {
@@ -302,8 +242,8 @@ impl Run<'_> {
         self.act_on(cause, resolved, Action::Links { rules });
     }
 
-    /// Executes an action on nodes and records the observed changes.
-    fn act(&mut self, cause: &ActionOrigin, action: Action) {
+    /// Executes an action on nodes that takes no time, and records the observed changes.
+    fn act_at_once(&mut self, cause: &ActionOrigin, action: Action) {
         let nodes = action.nodes().unwrap_or_default().to_vec();
         self.act_on(cause, nodes, action);
     }
@@ -345,21 +285,32 @@ impl Run<'_> {
 
     /// Applies an action. Returns the observed changes, or the error.
     fn execute(&mut self, action: &Action) -> (Vec<NodeChange>, Option<String>) {
-        let begun = self.backend.now();
-        match self.backend.apply(action) {
+        let at_us = micros(self.backend.now());
+        match self.apply_with_traffic(action) {
             Ok(effect) => {
-                self.shutdowns.observe(&effect.changes, begun);
-                self.apply_changes(&effect.changes);
+                self.apply_changes(&effect.changes, at_us);
                 (crate::stored::history::encode_effect(effect), None)
             }
             Err(error) => (Vec::new(), Some(error.to_string())),
         }
     }
 
-    fn apply_changes(&mut self, changes: &[NodeChange]) {
+    /// Tracks the changes of an action that began at `at_us`.
+    fn apply_changes(&mut self, changes: &[NodeChange], at_us: u64) {
+        let description = self.plan.system.description();
+        let reports_readiness = description.is_some_and(|known| known.maelstrom.is_none());
         for change in changes {
             self.tracker.changed(change);
             self.faults.holds.observe(change);
+            self.triggers
+                .record_change(change, at_us, !reports_readiness);
+            // A server may have reported that it leads before its start was complete.
+            if let NodeChange::Started { node, .. } = change
+                && self.tracker.leader() == Some(node)
+                && self.last_leader.as_ref() != Some(node)
+            {
+                self.record_leader(node.clone(), micros(self.backend.now()));
+            }
         }
     }
 
@@ -376,7 +327,10 @@ impl Run<'_> {
             self.is_absent(node) && self.tracker.down().contains(node)
         }));
         if !free.is_empty() {
-            return self.act(cause, action(free));
+            return match action(free) {
+                resume @ Action::Resume { .. } => self.act_at_once(cause, resume),
+                start => self.act(cause, start),
+            };
         }
         let changes = held.iter().map(|node| NodeChange::noop(node, noop_reason));
         let observed = (changes.collect(), None);
@@ -427,9 +381,7 @@ impl Run<'_> {
     }
 
     fn record(&mut self, line: ActionLine) {
-        let description = self.plan.system.description();
-        let reports_readiness = description.is_some_and(|known| known.maelstrom.is_none());
-        self.triggers.record_action(&line, !reports_readiness);
+        self.triggers.record_targets(&line.fault, &line.resolved);
         (self.progress)(Progress::Action(&line));
         (self.sink)(Line::Action(line));
     }

@@ -20,15 +20,15 @@ const MIN_FINISH_TIME: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(in crate::run) struct OperatorState {
-    jobs: Vec<Job>,
+    jobs: Vec<Command>,
     pub(super) absences: Vec<Absence>,
-    /// The injections that are finished as soon as their commands and membership changes are.
-    finishing: BTreeSet<InjectionId>,
+    /// The injections that are finished as soon as their jobs, commands and membership changes are.
+    pub finishing: BTreeSet<InjectionId>,
     pub removals: Vec<Removal>,
 }
 
 /// One action for one node, over all its attempts.
-struct Job {
+struct Command {
     injection: InjectionId,
     cause: ActionOrigin,
     node: String,
@@ -54,12 +54,10 @@ impl OperatorState {
         self.jobs.iter().any(|job| job.injection == injection)
     }
 
-    /// Whether the injection is still in progress. If so, it is finished later.
-    pub fn defers_finish(&mut self, injection: InjectionId) -> bool {
-        let is_adding = self.absences.iter().any(|it| it.adder() == Some(injection));
-        let is_busy = is_adding || self.has_job(injection);
-        self.finishing.extend(is_busy.then_some(injection));
-        is_busy
+    /// Whether a command or a membership change of this injection is in progress.
+    pub fn is_in_progress(&self, injection: InjectionId) -> bool {
+        let mut adders = self.absences.iter().filter_map(Absence::adder);
+        adders.any(|adder| adder == injection) || self.has_job(injection)
     }
 }
 
@@ -104,7 +102,7 @@ impl<'a> Run<'a> {
         action: &str,
     ) {
         let now = self.backend.now();
-        let mut job = Job {
+        let mut job = Command {
             injection,
             cause: cause.clone(),
             node: node.to_owned(),
@@ -123,29 +121,14 @@ impl<'a> Run<'a> {
         if !self.operations.is_busy() {
             return;
         }
-        let mut ended_at = self.backend.now();
         for mut job in std::mem::take(&mut self.operations.jobs) {
-            let exited_at = match job.attempt {
-                Attempt::Running(command) => self.operator_backend().ended_at(command),
-                Attempt::Due(_) => None,
-            };
             match self.poll_job(&mut job) {
-                Some(result) => {
-                    ended_at = exited_at.map_or(ended_at, |it| it.min(ended_at));
-                    self.end_job(&job, result);
-                }
+                Some(result) => self.end_job(&job, result),
                 None => self.operations.jobs.push(job),
             }
         }
-        let adder = self.operations.absences.iter().find_map(Absence::adder);
-        let begun = self.backend.now();
         self.advance_absences();
-        if let Some(adder) = adder {
-            self.blockages
-                .record(Task::Heal(adder), begun..self.backend.now());
-        }
         self.finish_deferred();
-        self.date_matches(ended_at);
     }
 
     pub(super) fn finish_deferred(&mut self) {
@@ -155,7 +138,7 @@ impl<'a> Run<'a> {
     }
 
     /// Starts an attempt that is due, or takes the final result. The state holds only the earlier jobs.
-    fn poll_job(&mut self, job: &mut Job) -> Option<CommandResult> {
+    fn poll_job(&mut self, job: &mut Command) -> Option<CommandResult> {
         let now = self.backend.now();
         let retries = self.operator()?.actions[&job.action].retry;
         // A repeated command resumes unfinished work, which must not be that of a command that still runs.
@@ -168,7 +151,8 @@ impl<'a> Run<'a> {
             Attempt::Due(_) if ahead.is_some() => job.queued_behind = ahead,
             Attempt::Due(at) => {
                 if let Some(ahead) = job.queued_behind.take().filter(|it| *it != job.injection) {
-                    self.note_queueing(job.injection, ahead, at);
+                    let cause = self.plan_step(Task::Inject(ahead));
+                    self.record_wait(Task::Inject(job.injection), at..now, cause);
                 }
                 job.attempt =
                     Attempt::Running(self.operator_backend().start_action(&job.node, &job.action));
@@ -191,7 +175,7 @@ impl<'a> Run<'a> {
         None
     }
 
-    fn end_job(&mut self, job: &Job, result: CommandResult) {
+    fn end_job(&mut self, job: &Command, result: CommandResult) {
         let (node, step) = (job.node.clone(), job.action.clone());
         let nodes = vec![node.clone()];
         let change = match result {

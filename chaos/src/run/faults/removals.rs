@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use super::operator::RETRY_PAUSE;
-use super::{ActionOrigin, InjectionId, Run};
+use super::{ActionOrigin, InjectionId, Job, Run};
 use crate::fault::FaultEffect;
 use crate::history::{FaultStep, micros};
 use crate::name::server_of;
@@ -44,6 +44,8 @@ enum Stage {
     Requested,
     /// The server was killed. Waiting for the command, if that comes first.
     Stopped,
+    /// The server is being wiped and started. Its command runs afterwards, if that comes second.
+    Started,
     /// Waiting until the server is ready. If it exits, it is started again, but not before this time.
     Joining(Duration),
 }
@@ -209,6 +211,7 @@ impl Run<'_> {
         let started_us = &mut self.removal(server).started_us;
         *started_us = is_started.then(|| started_us.unwrap_or(micros(now)));
         match addition.stage {
+            _ if self.is_busy(std::slice::from_ref(server)) => {}
             Stage::Requested | Stage::Stopped if has_job => {}
             Stage::Requested => {
                 self.kill_absent(cause, server);
@@ -220,19 +223,17 @@ impl Run<'_> {
             _ if self.faults.holds.is_held(server) => {}
             // A `restart` fault has started it.
             Stage::Stopped if !is_down => self.kill_absent(cause, server),
-            Stage::Stopped => match self.operator_backend().prepare_rejoin(server, rejoin) {
-                Ok(()) => {
-                    self.start_absent(cause, server);
-                    if rejoin.start_first {
-                        self.start_job(injection, cause, server, action);
-                    }
-                    addition.stage = Stage::Joining(now + RETRY_PAUSE);
+            Stage::Stopped => {
+                self.operator_backend().prepare_rejoin(server, rejoin);
+                self.start_absent(cause, server);
+                addition.stage = Stage::Started;
+            }
+            Stage::Started => {
+                if rejoin.start_first {
+                    self.start_job(injection, cause, server, action);
                 }
-                Err(reason) => {
-                    self.record_refusal(cause, server, action, &reason);
-                    absence.addition = None;
-                }
-            },
+                addition.stage = Stage::Joining(now + RETRY_PAUSE);
+            }
             Stage::Joining(_) if has_exited && !is_down => self.kill_absent(cause, server),
             Stage::Joining(due) if is_down && now >= due => {
                 self.start_absent(cause, server);
@@ -249,15 +250,9 @@ impl Run<'_> {
 
     /// Kills a server that may exit by itself at any moment.
     fn kill_absent(&mut self, cause: &ActionOrigin, server: &str) {
-        let (nodes, at_us) = (vec![server.to_owned()], micros(self.backend.now()));
-        let action = Action::Kill {
-            nodes: nodes.clone(),
-        };
-        let observed = self.execute(&action);
+        let nodes = vec![server.to_owned()];
+        self.run_job(Job::new(cause, Action::Kill { nodes }).optional());
         self.tracker.ended(server);
-        if matches!(observed.0[..], [NodeChange::Exited { .. }]) {
-            self.record(self.line(cause, at_us, nodes, action, observed));
-        }
     }
 
     fn start_absent(&mut self, cause: &ActionOrigin, server: &str) {
@@ -292,7 +287,7 @@ impl Run<'_> {
         let remover = *remover;
         let joining = addition
             .as_mut()
-            .filter(|it| matches!(it.stage, Stage::Joining(_)))
+            .filter(|it| matches!(it.stage, Stage::Started | Stage::Joining(_)))
             .map(|addition| {
                 let last = last_lines.last().map_or("", String::as_str);
                 addition.problem = Some(paxosctl_text::message(&format!("{status}: {last}")));
@@ -338,7 +333,7 @@ impl Run<'_> {
             joining.map_or_else(|| self.cause(remover, FaultStep::Break), |(_, cause)| cause);
         let nodes = vec![node.clone()];
         let changes = vec![NodeChange::Exited { node, status }];
-        self.apply_changes(&changes);
+        self.apply_changes(&changes, micros(now));
         let action = Action::Fall {
             nodes: nodes.clone(),
         };

@@ -1,6 +1,7 @@
 //! Resolves the target of an injection against the current state of the cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::task::Poll;
 use std::time::Duration;
 
 use super::InjectionId;
@@ -9,30 +10,87 @@ use crate::record::PresumedLeader;
 use crate::run::Run;
 use crate::run::leader_doubt::LeaderDoubt;
 use crate::schedule::{ResolveError, ResolvedTarget, injection_rng, resolve_in};
-use crate::under_test::ServerQuery;
+use crate::under_test::{Backend, JobId, ServerQuery};
 
 const WHEN_DUE: &str = "when the fault was due";
 
+/// The probes of one attempt to resolve a target. The query `None` stands for `ahead()`.
+#[derive(Default)]
+pub(in crate::run) struct TargetSearch {
+    answers: BTreeMap<Option<ServerQuery>, Result<String, String>>,
+    probe: Option<(Option<ServerQuery>, JobId)>,
+}
+
+impl TargetSearch {
+    pub fn is_probing(&self) -> bool {
+        self.probe.is_some()
+    }
+
+    /// Ends the attempt.
+    pub fn reset(&mut self, backend: &mut dyn Backend) {
+        self.answers.clear();
+        if let Some((_, job)) = self.probe.take() {
+            backend.cancel_probe(job);
+        }
+    }
+
+    fn poll(&mut self, backend: &mut dyn Backend) {
+        if let Some((query, job)) = &self.probe
+            && let Some(answer) = backend.poll_probe(*job)
+        {
+            self.answers.insert(query.clone(), answer);
+            self.probe = None;
+        }
+    }
+
+    /// The answer to a query. Until there is one, a probe runs, and the error says nothing.
+    fn ask(
+        &mut self,
+        backend: &mut dyn Backend,
+        query: Option<ServerQuery>,
+    ) -> Result<String, String> {
+        if !self.is_probing() && !self.answers.contains_key(&query) {
+            let Some(job) = backend.begin_probe(query.as_ref()) else {
+                return match query {
+                    Some(query) => backend.locate(&query),
+                    None => backend.ahead().ok_or_else(String::new),
+                };
+            };
+            self.probe = Some((query.clone(), job));
+            self.poll(backend);
+        }
+        self.answers
+            .get(&query)
+            .cloned()
+            .unwrap_or(Err(String::new()))
+    }
+}
+
 impl Run<'_> {
-    /// Resolves a target that was `due` at this time. Also records the presumed leaders on which the target or the trigger rests.
-    pub(super) fn resolve_target(
+    /// Resolves a target that was `due` at this time. The resolution starts over after each probe, with the answers so far.
+    pub(in crate::run) fn resolve_target(
         &mut self,
         injection: InjectionId,
         due: Duration,
-    ) -> Result<ResolvedTarget, ResolveError> {
+        search: &mut TargetSearch,
+    ) -> Poll<Result<ResolvedTarget, ResolveError>> {
+        search.poll(self.backend);
+        if search.is_probing() {
+            return Poll::Pending;
+        }
         let fault = &self.plan.faults[injection.fault];
         let mut rng = injection_rng(self.seed, &fault.id, injection.number);
         let mut view = self.tracker.view();
         view.down.extend(self.absent_servers().cloned());
         view.trigger = self.trigger_target(injection);
         if fault.spec.selects(&NodeSelector::Ahead) {
-            view.ahead = self.backend.ahead();
+            view.ahead = search.ask(self.backend, None).ok();
         }
         let mut leaders = BTreeSet::new();
         let mut queries = Vec::new();
         let mut locate = |query: &ServerQuery| {
             queries.push(query.clone());
-            let server = self.backend.locate(query)?;
+            let server = search.ask(self.backend, Some(query.clone()))?;
             if matches!(query, ServerQuery::Leader(_) | ServerQuery::KeyLeader(_)) {
                 leaders.insert(server.clone());
             }
@@ -45,10 +103,13 @@ impl Run<'_> {
             &mut locate,
             &mut rng,
         );
+        if search.is_probing() {
+            return Poll::Pending;
+        }
         let needs_leader = fault.spec.needs_tracked_leader();
         let is_disputed = |query| self.backend.leader_disputed_until(query) >= Some(due);
         if (needs_leader && is_disputed(None)) || queries.iter().map(Some).any(is_disputed) {
-            return Err(LeaderDoubt::Disputed.explain(WHEN_DUE));
+            return Poll::Ready(Err(LeaderDoubt::Disputed.explain(WHEN_DUE)));
         }
         let resolved = resolved.map_err(|error| {
             let doubt = self.backend.why_no_leader().filter(|_| needs_leader);
@@ -62,7 +123,7 @@ impl Run<'_> {
         let was_awaited =
             |server: &&String| self.backend.presumed_leader_awaited_until(server) > Some(due);
         if let Some(server) = leaders.iter().find(was_awaited) {
-            return Err(LeaderDoubt::Restarted(server.clone()).explain(WHEN_DUE));
+            return Poll::Ready(Err(LeaderDoubt::Restarted(server.clone()).explain(WHEN_DUE)));
         }
         leaders.extend(self.leader_presumed_by_trigger(injection));
         let presumed = leaders.into_iter().map(|server| PresumedLeader {
@@ -71,6 +132,6 @@ impl Run<'_> {
             server,
         });
         self.faults.presumed_leaders.extend(presumed);
-        Ok(resolved)
+        Poll::Ready(Ok(resolved))
     }
 }

@@ -3,6 +3,7 @@ mod final_reads;
 mod format;
 mod members;
 mod operator;
+mod order;
 mod triggers;
 
 use std::cell::Cell;

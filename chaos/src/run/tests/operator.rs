@@ -273,10 +273,9 @@ impl OperatorBackend for Store {
         self.absent.extend((!is_member).then(|| server.to_owned()));
     }
 
-    fn prepare_rejoin(&mut self, server: &str, _: &Rejoin) -> Result<(), String> {
+    fn prepare_rejoin(&mut self, server: &str, _: &Rejoin) {
         assert!(self.down.contains(server));
         self.log("wipe", server);
-        Ok(())
     }
 }
 

@@ -11,9 +11,9 @@ use paxosctl_tables::link::LinkFault;
 
 use super::trace::{Firing, Trace};
 use super::{Runner, Trial};
-use crate::check::presuppositions::unsafe_action;
 use crate::fault::step::STEP;
 use crate::fault::{FaultEffect, NodeSelector, Pick, RoleSelector};
+use crate::plan::unsafe_action;
 use crate::plan::{Fault, Plan};
 use crate::schedule::{self, ClusterView, ResolvedTarget, injection_rng, resolve_statically};
 use crate::system::{Group, Layout, SafeTarget};

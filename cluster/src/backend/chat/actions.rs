@@ -3,106 +3,126 @@
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use paxosctl_engine::under_test::{BackendError, ExpectedExit, NodeAction, NodeChange};
+use paxosctl_engine::under_test::{
+    Action, BackendError, ExpectedExit, NodeAction, NodeChange, STOP_TIMEOUT,
+};
 use paxosctl_tables::link::Rule;
 
 use super::ChatBackend;
 use super::fault_rules::RuleUpdate;
 use super::node::Node;
 use crate::program::clock::monotonic;
-use crate::program::process::wait::ProcessMonitor;
+use crate::program::process::wait::{ProcessMonitor, run_jobs};
 use crate::program::process::{ProcessState, SIGNAL_TIMEOUT, STDERR_FILE, last_lines};
 
 /// Maximum time for a killed node to exit. It cannot exit while it waits for a stalled disk, and if the kill times out,
 /// nothing restarts it.
 const KILL_TIMEOUT: Duration = Duration::from_secs(60);
-/// Time allowed for a node to stop gracefully.
-const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time allowed for a restarted node to replay its WAL and listen.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// A kill, a stop or a start of one node, with the time at which it began.
+#[derive(Debug, Clone)]
+pub(super) enum Job {
+    Done(NodeChange),
+    Exiting(String, Signal, Duration),
+    Starting(String, Duration),
+}
+
 impl ChatBackend {
-    pub(super) fn kill(&mut self, names: &[String]) -> Result<Vec<NodeChange>, BackendError> {
-        self.terminate(NodeAction::Kill, names, Signal::SIGKILL, KILL_TIMEOUT)
+    /// Executes a kill, a stop or a start, and waits for its end.
+    pub(super) fn complete(&mut self, action: &Action) -> Vec<NodeChange> {
+        run_jobs(self, action).unwrap_or_default()
     }
 
-    pub(super) fn stop(&mut self, names: &[String]) -> Result<Vec<NodeChange>, BackendError> {
-        self.terminate(NodeAction::Stop, names, Signal::SIGTERM, STOP_TIMEOUT)
+    /// Begins an action on one node. `None` if the action takes no time.
+    pub(super) fn begin_job(&mut self, action: &Action) -> Option<Job> {
+        let name = action.nodes()?.first()?;
+        let begun = match action {
+            Action::Kill { .. } => self.terminate(name, NodeAction::Kill, Signal::SIGKILL),
+            Action::Stop { .. } => self.terminate(name, NodeAction::Stop, Signal::SIGTERM),
+            Action::Start { .. } => self.restart(name),
+            _ => return None,
+        };
+        Some(begun.unwrap_or_else(Job::Done))
     }
 
     fn terminate(
         &mut self,
+        name: &str,
         attempt: NodeAction,
-        names: &[String],
         signal: Signal,
-        timeout: Duration,
-    ) -> Result<Vec<NodeChange>, BackendError> {
-        let changes = self.attempt(attempt, names, |node| {
-            node.ending = ExpectedExit::Asked;
-            Ok(node.process.signal(signal)?)
-        })?;
-        let deadline = monotonic() + timeout;
-        let changes = self.await_changes(names, changes, deadline, |target, name, late| {
-            target.submit_due(names);
-            match target.find(name)?.process.ended() {
-                Some(status) => Some(NodeChange::Exited {
-                    node: name.to_owned(),
-                    status: status.to_owned(),
-                }),
-                None => late.then(|| {
-                    let problem = format!("it did not exit after {signal}");
-                    NodeChange::noop(name, &timeout_message(&problem, timeout))
-                }),
-            }
-        });
-        Ok(changes)
+    ) -> Result<Job, NodeChange> {
+        let node = self.target_node(name, attempt)?;
+        node.ending = ExpectedExit::Asked;
+        let sent = node.process.signal(signal);
+        sent.map_err(|error| NodeChange::noop(name, &error.to_string()))?;
+        Ok(Job::Exiting(name.to_owned(), signal, monotonic()))
     }
 
-    pub(super) fn restart(&mut self, names: &[String]) -> Result<Vec<NodeChange>, BackendError> {
-        let mut specs = Vec::new();
-        let changes = self.attempt(NodeAction::Start, names, |node| {
-            specs.push(node.spec.clone());
-            Ok(())
-        })?;
-        // Record the exits before the processes are replaced.
+    fn restart(&mut self, name: &str) -> Result<Job, NodeChange> {
+        let spec = self.target_node(name, NodeAction::Start)?.spec.clone();
+        // Record the exit before the process is replaced.
         self.pump();
-        for spec in specs {
-            self.launch(spec)?;
-        }
-        Ok(self.await_started(names, changes))
+        let launched = self.launch(spec);
+        launched.map_err(|error| NodeChange::noop(name, &error.to_string()))?;
+        Ok(Job::Starting(name.to_owned(), monotonic()))
     }
 
-    /// Waits until the newly started nodes are ready.
-    pub(super) fn await_started(
-        &mut self,
-        names: &[String],
-        changes: Vec<Option<NodeChange>>,
-    ) -> Vec<NodeChange> {
-        let deadline = monotonic() + START_TIMEOUT;
-        self.await_changes(names, changes, deadline, |target, name, late| {
-            target.submit_due(names);
-            let node = target.find(name)?;
-            if let Some(status) = node.process.ended() {
-                let status = status.to_owned();
-                let stderr = last_lines(&node.spec.dir.join(STDERR_FILE), 1).join(" ");
-                return Some(NodeChange::noop(
+    pub(super) fn poll_job(&mut self, job: Job) -> Option<NodeChange> {
+        let (name, begun, timeout, problem) = match job {
+            Job::Done(change) => return Some(change),
+            Job::Exiting(name, signal, begun) => {
+                if let Some(status) = self.find(&name)?.process.ended().map(str::to_owned) {
+                    return Some(NodeChange::Exited { node: name, status });
+                }
+                let timeout = if signal == Signal::SIGKILL {
+                    KILL_TIMEOUT
+                } else {
+                    STOP_TIMEOUT
+                };
+                (
                     name,
-                    &format!("it exited before it was ready ({status}): {stderr}"),
-                ));
-            }
-            if node.is_ready() {
-                return Some(NodeChange::Started {
-                    node: name.to_owned(),
-                    pid: node.process.pid(),
-                });
-            }
-            late.then(|| {
-                NodeChange::noop(
-                    name,
-                    &timeout_message("it started, but did not become ready", START_TIMEOUT),
+                    begun,
+                    timeout,
+                    format!("it did not exit after {signal}"),
                 )
-            })
-        })
+            }
+            Job::Starting(name, begun) => {
+                let node = self.find(&name)?;
+                if let Some(status) = node.process.ended().map(str::to_owned) {
+                    let stderr = last_lines(&node.spec.dir.join(STDERR_FILE), 1).join(" ");
+                    let reason = format!("it exited before it was ready ({status}): {stderr}");
+                    return Some(NodeChange::noop(&name, &reason));
+                }
+                if node.is_ready() {
+                    let pid = node.process.pid();
+                    return Some(NodeChange::Started { node: name, pid });
+                }
+                let problem = "it started, but did not become ready";
+                (name, begun, START_TIMEOUT, problem.to_owned())
+            }
+        };
+        (monotonic() >= begun + timeout)
+            .then(|| NodeChange::noop(&name, &timeout_message(&problem, timeout)))
+    }
+
+    /// Whether a node is exiting or starting.
+    pub(super) fn has_job(&self, name: &str) -> bool {
+        let mut jobs = self.jobs.jobs.values();
+        jobs.any(
+            |job| matches!(job, Job::Exiting(node, ..) | Job::Starting(node, _) if node == name),
+        )
+    }
+
+    /// Waits until a newly launched node is ready.
+    pub(super) fn await_started(&mut self, name: &str) -> Option<NodeChange> {
+        let (job, mut change) = (Job::Starting(name.to_owned(), monotonic()), None);
+        self.wait_until(Duration::MAX, |backend| {
+            change = backend.poll_job(job.clone());
+            change.is_some()
+        });
+        change
     }
 
     /// Pauses the nodes, or resumes them.

@@ -56,6 +56,7 @@ impl ChatBackend {
         let later = |name: &str| (update.later)(name.to_owned(), update.generation);
         let is_loaded = |node: &Node| (update.loaded_generation)(node) == Some(update.generation);
         let begun = names.iter().map(|name| {
+            let is_busy = self.has_job(name);
             let Some(node) = self.find(name) else {
                 return Ok(Some(NodeChange::never_started(name)));
             };
@@ -69,10 +70,10 @@ impl ChatBackend {
                 let reason = timeout_message("it did not report that it had started", LOAD_TIMEOUT);
                 return Ok(Some(NodeChange::noop(name, &reason)));
             }
-            // For a paused node, the signal stays pending until it is resumed.
-            let paused = node.is_paused();
+            // For a paused node, the signal stays pending until it is resumed. A node that is exiting or starting may take long too.
+            let is_deferred = is_busy || node.is_paused();
             node.process.signal(Signal::SIGUSR1)?;
-            Ok(if paused { Some(later(name)) } else { None })
+            Ok(is_deferred.then(|| later(name)))
         });
         let changes = begun.collect::<Result<Vec<Option<NodeChange>>, BackendError>>()?;
         let changes = self.await_changes(names, changes, deadline, |target, name, late| {

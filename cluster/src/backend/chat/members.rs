@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use paxosctl_engine::under_test::{BackendError, ExpectedExit, NodeChange, Observation};
+use paxosctl_engine::under_test::{Action, BackendError, ExpectedExit, NodeChange, Observation};
 use paxosctl_node::ids::Slot;
 use paxosctl_node::io;
 use paxosctl_node::wal::DiskError;
@@ -15,6 +15,7 @@ use rand_chacha::rand_core::SeedableRng;
 
 use super::ChatBackend;
 use super::host_faults::wal_bytes;
+use super::node::Node;
 use super::reconfig_retry::PendingReconfig;
 use crate::program::clock::monotonic;
 use crate::program::membership::{MembershipGoal, ServerEndpoints};
@@ -155,22 +156,22 @@ impl ChatBackend {
         }
         self.distribute_addresses()?;
         let name = server.to_string();
-        let changes = match self.find(&name) {
+        let change = match self.find(&name) {
             Some(node) => {
                 if !node.is_down() {
                     return Ok(());
                 }
                 // A server that left earlier is returning.
                 node.ending = ExpectedExit::Asked;
-                self.restart(&[name])?
+                self.complete(&Action::Start { nodes: vec![name] }).pop()
             }
             None => {
                 let spec = self.spec.server(server, &self.addresses, &self.ports);
                 self.launch(spec)?;
-                self.await_started(&[name], vec![None])
+                self.await_started(&name)
             }
         };
-        match changes.into_iter().next() {
+        match change {
             Some(NodeChange::Nothing { reason, .. }) => {
                 Err(BackendError(format!("{server} is not running: {reason}")))
             }
@@ -221,12 +222,16 @@ impl ChatBackend {
             node.is_some_and(|node| !node.is_down())
         };
         let mut changes = Vec::new();
-        if is_up(self) {
-            changes = self.stop(&names)?;
-        }
         // A paused server does not handle SIGTERM.
+        if is_up(self) && !self.find(&names[0]).is_some_and(Node::is_paused) {
+            changes = self.complete(&Action::Stop {
+                nodes: names.to_vec(),
+            });
+        }
         if is_up(self) {
-            changes = self.kill(&names)?;
+            changes = self.complete(&Action::Kill {
+                nodes: names.to_vec(),
+            });
         }
         match is_up(self) {
             true => Err(BackendError(format!("{server} did not exit"))),

@@ -1,7 +1,6 @@
 //! Backend that runs the built-in chat as a cluster of real processes.
 
 mod actions;
-mod background_traffic;
 mod fault_rules;
 mod host_faults;
 mod isolated;
@@ -29,7 +28,7 @@ use paxosctl_engine::plan::Load;
 use paxosctl_engine::record::{Circumstances, CpuWait};
 use paxosctl_engine::under_test::{
     Action, Backend, BackendError, Effect, ExecutionMode, ExitStatus, ExpectedExit,
-    HostFaultTables, Observation, Op, ScheduledOp, ServerDisks,
+    HostFaultTables, JobId, JobTable, NodeChange, Observation, Op, ServerDisks,
 };
 use paxosctl_node::event::{Event, NodeEvent};
 use paxosctl_node::ids::Slot;
@@ -48,7 +47,6 @@ use crate::program::process::{
     EVENTS_FILE, FileWatcher, LINKS_FILE, Leftover, NodeSpec, Process, RELEASED_FILE, Runtime,
     RuntimeError, STDERR_FILE, Tail, last_lines, replace_file, tear_down,
 };
-use background_traffic::BackgroundTraffic;
 use node::Node;
 use reconfig_retry::PendingReconfig;
 
@@ -83,7 +81,7 @@ pub struct ChatBackend {
     sender: Sender<Incoming>,
     /// Observations not yet returned. Node events still carry the machine's time.
     inbox: Vec<Observation>,
-    background: BackgroundTraffic,
+    jobs: JobTable<actions::Job>,
     /// Startup milestones: the balancer admits clients, and a server leads.
     opened: bool,
     has_leader: bool,
@@ -431,9 +429,9 @@ impl Backend for ChatBackend {
 
     fn apply(&mut self, action: &Action) -> Result<Effect, BackendError> {
         let changes = match action {
-            Action::Kill { nodes } => self.kill(nodes),
-            Action::Stop { nodes } => self.stop(nodes),
-            Action::Start { nodes } => self.restart(nodes),
+            Action::Kill { .. } | Action::Stop { .. } | Action::Start { .. } => {
+                Ok(self.complete(action))
+            }
             Action::Pause { nodes } => self.set_paused(nodes, true),
             Action::Resume { nodes } => self.set_paused(nodes, false),
             Action::Links { rules } => self.set_links(rules),
@@ -461,12 +459,20 @@ impl Backend for ChatBackend {
             .is_some_and(|it| it.ending == ExpectedExit::InOrder && !it.is_down())
     }
 
-    fn begin_meanwhile(&mut self, due: &mut dyn Iterator<Item = ScheduledOp>) {
-        self.background.open = due.collect();
+    fn begin_action(&mut self, action: &Action) -> Option<JobId> {
+        let job = self.begin_job(action)?;
+        Some(self.jobs.insert(job))
     }
 
-    fn end_meanwhile(&mut self) -> Vec<ScheduledOp> {
-        std::mem::take(&mut self.background).submitted
+    fn poll_action(&mut self, id: JobId) -> Option<Vec<NodeChange>> {
+        let job = self.jobs.jobs.get(&id)?.clone();
+        let change = self.poll_job(job)?;
+        self.cancel_action(id);
+        Some(vec![change])
+    }
+
+    fn cancel_action(&mut self, id: JobId) {
+        self.jobs.jobs.remove(&id);
     }
 
     fn submit(&mut self, op: Op) {

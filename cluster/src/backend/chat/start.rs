@@ -202,7 +202,7 @@ impl ChatBackend {
             has_leader: false,
             last_reconfig: None,
             pending_reconfig: None,
-            background: Default::default(),
+            jobs: Default::default(),
             ready: None,
             links: LinkRules::default(),
             packets: LinkCounters::default(),

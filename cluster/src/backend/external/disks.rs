@@ -1,21 +1,19 @@
 //! Injects disk and clock faults into an external system's servers, and records their hits.
 
 use std::io;
-use std::panic::resume_unwind;
-use std::thread;
 
 use nix::sys::signal::Signal;
 use paxosctl_engine::fault::{DiskDamage, FilePattern, LogRegion, UnsyncedPolicy};
 use paxosctl_engine::record::CutWrite;
 use paxosctl_engine::under_test::{
-    Crash, Flipped, LinkHits, LostData, NodeChange, Observation, ServerDisks, format_file_list,
+    Action, Crash, Flipped, LinkHits, LostData, NodeChange, Observation, ServerDisks,
+    format_file_list,
 };
 use paxosctl_hosts::Disk;
 use paxosctl_tables::host::{FaultHit, HostFaultRule, HostFaults};
 
 use super::ExternalBackend;
 use super::server::UnexpectedExit;
-use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
 
 /// Reason that a fault cannot be injected into an ordinary directory.
 const NO_FAULT_DISK: &str = "it has no fault-injecting disk";
@@ -149,34 +147,8 @@ impl ExternalBackend {
         Some(fell)
     }
 
-    /// Damages the matching files of these stopped servers, each with a different seed.
-    pub(super) fn damage_files(
-        &mut self,
-        names: &[String],
-        damage: DiskDamage,
-        files: &FilePattern,
-        seed: u64,
-    ) -> Vec<NodeChange> {
-        let each = names.iter().zip(0..).map(|(name, number)| {
-            let (node, files, seed) = (name.clone(), files.clone(), seed.wrapping_add(number));
-            let changed = self.change_disk(name, move |disk| {
-                match damage_files(disk, node.clone(), damage, &files, seed)? {
-                    Some(change) => Ok(change),
-                    None => Ok(NodeChange::noop(&node, &no_such_files(disk, &files)?)),
-                }
-            });
-            changed.unwrap_or_else(|nothing| nothing)
-        });
-        each.collect()
-    }
-
-    /// Modifies the disk of a stopped server on another thread. Clients keep running meanwhile, because their stall
-    /// would be blamed on the system.
-    fn change_disk<T: Send + 'static>(
-        &mut self,
-        name: &str,
-        change: impl FnOnce(&Disk) -> io::Result<T> + Send + 'static,
-    ) -> Result<T, NodeChange> {
+    /// Ends the host of a stopped server, and returns its disk. The error is the no-op that gives the reason.
+    pub(super) fn take_offline(&mut self, name: &str) -> Result<Disk, NodeChange> {
         let index = self
             .server_index(name)
             .map_err(|_| NodeChange::never_started(name))?;
@@ -189,22 +161,39 @@ impl ExternalBackend {
         self.before_disk_fault(index);
         // Ending the host discards its page cache.
         self.servers[index].sandbox.power_off();
-        self.in_background(move || change(&disk)).map_err(|error| {
-            NodeChange::noop(name, &format!("its disk cannot be changed: {error}"))
-        })
+        Ok(disk)
     }
+}
 
-    /// Does slow work on another thread, and serves the clients until it is done.
-    pub(super) fn in_background<T: Send + 'static>(
-        &mut self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> T {
-        let thread = thread::spawn(work);
-        while !thread.is_finished() {
-            self.wait(FAST_POLL_INTERVAL);
+/// The disk of a server that is down.
+struct OfflineDisk<'a>(&'a Disk);
+
+/// Executes an action that damages the disk of its one node. That may take long.
+pub(super) fn damage(disk: &Disk, action: &Action) -> NodeChange {
+    match action {
+        Action::Damage {
+            nodes,
+            damage,
+            seed,
+        } => OfflineDisk(disk).damage(&nodes[0], *damage, *seed),
+        Action::DamageFiles {
+            nodes,
+            damage,
+            files,
+            seed,
+        } => {
+            let node = &nodes[0];
+            let changed = damage_files(disk, node.clone(), *damage, files, *seed).transpose();
+            let changed =
+                changed.unwrap_or_else(|| Ok(NodeChange::noop(node, &no_such_files(disk, files)?)));
+            changed.unwrap_or_else(|error| unchanged(node, &error))
         }
-        thread.join().unwrap_or_else(|panic| resume_unwind(panic))
+        _ => unreachable!("it damages no disk"),
     }
+}
+
+fn unchanged(node: &str, error: &io::Error) -> NodeChange {
+    NodeChange::noop(node, &format!("its disk cannot be changed: {error}"))
 }
 
 /// `None` if the pattern matches nothing that could be damaged.
@@ -251,14 +240,41 @@ fn no_such_files(disk: &Disk, pattern: &FilePattern) -> io::Result<String> {
     })
 }
 
-impl ServerDisks for ExternalBackend {
+impl ServerDisks for OfflineDisk<'_> {
     fn flip(&mut self, name: &str, region: LogRegion, seed: u64) -> Result<Flipped, NodeChange> {
-        let flipped = self.change_disk(name, move |disk| disk.flip(region, seed))?;
+        let flipped = self
+            .0
+            .flip(region, seed)
+            .map_err(|error| unchanged(name, &error))?;
         flipped.ok_or_else(|| NodeChange::noop(name, "its files are empty"))
     }
 
     fn wipe(&mut self, name: &str) -> Result<u64, NodeChange> {
-        let bytes = self.change_disk(name, Disk::wipe)?;
+        self.0.wipe().map_err(|error| unchanged(name, &error))
+    }
+
+    fn lose_power(
+        &mut self,
+        name: &str,
+        keep: UnsyncedPolicy,
+        seed: u64,
+    ) -> Result<LostData, NodeChange> {
+        let lost = self.0.lose_unsynced(seed, keep, false);
+        lost.map_err(|error| unchanged(name, &error))
+    }
+
+    fn roll_back(&mut self, name: &str) -> Result<(), NodeChange> {
+        self.0.roll_back().map_err(|error| unchanged(name, &error))
+    }
+}
+
+impl ServerDisks for ExternalBackend {
+    fn flip(&mut self, name: &str, region: LogRegion, seed: u64) -> Result<Flipped, NodeChange> {
+        OfflineDisk(&self.take_offline(name)?).flip(name, region, seed)
+    }
+
+    fn wipe(&mut self, name: &str) -> Result<u64, NodeChange> {
+        let bytes = OfflineDisk(&self.take_offline(name)?).wipe(name)?;
         if let Some(server) = self.server(name) {
             server.mark_wiped();
         }
@@ -271,10 +287,10 @@ impl ServerDisks for ExternalBackend {
         keep: UnsyncedPolicy,
         seed: u64,
     ) -> Result<LostData, NodeChange> {
-        self.change_disk(name, move |disk| disk.lose_unsynced(seed, keep, false))
+        OfflineDisk(&self.take_offline(name)?).lose_power(name, keep, seed)
     }
 
     fn roll_back(&mut self, name: &str) -> Result<(), NodeChange> {
-        self.change_disk(name, Disk::roll_back)
+        OfflineDisk(&self.take_offline(name)?).roll_back(name)
     }
 }

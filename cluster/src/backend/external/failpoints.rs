@@ -8,11 +8,12 @@ use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::{Failpoint, Fault, Plan, Watch};
 use paxosctl_engine::record::ThreadHold;
 use paxosctl_engine::system::EventSource;
+use paxosctl_engine::under_test::HOLD_LIMIT;
 use paxosctl_sim::code::{self, Location, Reply, Request};
 use paxosctl_sim::guest::{self, ask};
 use paxosctl_text::sanitize;
 
-use super::watches::{HOLD_LIMIT, is_watched};
+use super::watches::is_watched;
 
 /// A fault may follow the end of its thread by this much, as when two faults share a failpoint.
 const TOLERANCE_US: u64 = 20_000;
@@ -156,15 +157,15 @@ impl Failpoints {
         }
     }
 
-    /// The server on which a failpoint has fired since the last poll, and the time of that in microseconds.
-    pub fn poll(&mut self, id: usize) -> Option<(String, u64)> {
+    /// The server on which a failpoint has fired since the last poll.
+    pub fn poll(&mut self, id: usize) -> Option<String> {
         let armed = self
             .armed
             .get_mut(&id)
             .filter(|it| it.polled_at != guest::firings())?;
         armed.polled_at = guest::firings();
         match ask(&Request::Poll(id)) {
-            Reply::Fired { server, held_us } => Some((server, held_us.start)),
+            Reply::Fired { server, .. } => Some(server),
             _ => None,
         }
     }
@@ -191,12 +192,6 @@ impl Failpoints {
             from_us: held_us.start,
             to_us: held_us.end,
         })
-    }
-
-    /// Whether a thread of this server is held until its fault is injected.
-    pub fn holds_thread(&self, server: &str, now_us: u64) -> bool {
-        let mut holds = self.armed.keys().filter_map(|id| self.hold(*id));
-        holds.any(|it| it.server == server && !it.is_stall && now_us < it.to_us)
     }
 
     /// A stall needs nothing of the run loop, and so may be over already.

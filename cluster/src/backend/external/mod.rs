@@ -3,7 +3,6 @@
 
 mod actions;
 mod assertions;
-mod background_traffic;
 mod client;
 mod client_access;
 mod clocks;
@@ -17,11 +16,11 @@ mod failpoints;
 mod file_operations;
 mod final_polls;
 mod final_reads;
-mod graceful_stop;
 mod health;
 mod hooks;
 mod http_probe;
 mod image;
+mod jobs;
 mod leader;
 mod leader_evidence;
 mod leader_query;
@@ -31,6 +30,7 @@ mod locate;
 pub(crate) mod malformed_log;
 mod node_map;
 mod operator;
+mod positions;
 mod published_ports;
 mod readiness;
 mod recreations;
@@ -76,7 +76,7 @@ use std::time::Duration;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_engine::history::micros;
 use paxosctl_engine::record::{Circumstances, Fact, Record, ShutdownCrash, SidecarState};
-use paxosctl_engine::under_test::{Backend, HostFaultTables, Observation, Readiness};
+use paxosctl_engine::under_test::{Backend, HostFaultTables, JobTable, Observation, Readiness};
 use paxosctl_engine::workload::Model;
 use paxosctl_hosts::{Disk, Network, Recording};
 
@@ -88,7 +88,6 @@ use crate::program::clock::monotonic;
 use crate::program::interrupt::Interrupt;
 use crate::program::process::cpu_wait::{CpuLoss, CpuMonitor};
 use crate::program::process::wait::{ProcessMonitor, not_started};
-use background_traffic::BackgroundTraffic;
 use final_reads::FinalReads;
 use leader::LeaderTracker;
 use link_hits::LinkFaults;
@@ -120,8 +119,6 @@ pub struct ExternalBackend {
     /// The leader that was last reported to the history.
     reported_leader: Option<String>,
     terms: Terms,
-    /// By server and awaited text, the monotonic time at which a process from before a restart last printed it.
-    former_output: BTreeMap<(String, String), Duration>,
     watches: watches::Watches,
     failpoints: failpoints::Failpoints,
     reads: FinalReadOps,
@@ -132,8 +129,6 @@ pub struct ExternalBackend {
     has_member_stream: bool,
     /// The longest time that a client has taken to become ready.
     client_startup: Duration,
-    /// The time at which each node last exited after a signal.
-    exits_us: BTreeMap<String, u64>,
     /// The time of submission of each operation whose client was still starting, by its id.
     early_ops: BTreeMap<u64, Duration>,
     inbox: Vec<Observation>,
@@ -149,7 +144,8 @@ pub struct ExternalBackend {
     settle_limit: Duration,
     operations: operator::Operations,
     numbers: IdCounters,
-    background: BackgroundTraffic,
+    jobs: JobTable<jobs::Job>,
+    probes: JobTable<locate::Probe>,
     storage: storage::Storage,
     assertions: assertions::Assertions,
     refusals: client_access::RefusalWatch,
@@ -311,7 +307,6 @@ impl ExternalBackend {
         }
         self.poll_restarting();
         self.poll_leader();
-        self.poll_output();
         self.poll_role_leaders();
         self.poll_links();
         self.poll_assertions();
@@ -405,7 +400,6 @@ impl ProcessMonitor for ExternalBackend {
         // A spurious wakeup is harmless.
         let _ = poll(&mut fds, timeout.unwrap_or(PollTimeout::ZERO));
         drop(fds);
-        self.submit_due();
         self.pump();
     }
 }

@@ -1,13 +1,14 @@
 //! Runs a description's operator actions and its digest command, and prepares removed servers to rejoin.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::time::Duration;
 use std::{fs, io};
 
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::system::{JOIN_PLACEHOLDER, Rejoin};
-use paxosctl_engine::under_test::{Backend, CommandId, CommandResult, NodeChange, OperatorBackend};
+use paxosctl_engine::under_test::{
+    ACTION_TIMEOUT, CommandId, CommandResult, NodeChange, OperatorBackend,
+};
 use paxosctl_hosts::{Program, remove_all};
 
 use super::exec::Exec;
@@ -17,18 +18,15 @@ use super::{ExternalBackend, StartError, digest_output};
 use crate::program::private_fs;
 use crate::program::process::wait::{FAST_POLL_INTERVAL, ProcessMonitor};
 
-/// Time limit of one execution of a command.
-const TIMEOUT: Duration = Duration::from_secs(30);
-
 #[derive(Debug, Default)]
 pub(super) struct Operations {
     last_id: CommandId,
     running: BTreeMap<CommandId, RunningCommand>,
-    /// Each with the time at which the command ended.
-    results: BTreeMap<CommandId, (Duration, CommandResult)>,
+    results: BTreeMap<CommandId, CommandResult>,
     /// The host of the actions that are retried, once one has run.
     host: Option<Sandbox>,
-
+    /// The servers whose directory is emptied at their next start.
+    to_wipe: BTreeSet<String>,
     joins: u64,
     /// The last output of the digest command, by server.
     digest_outputs: BTreeMap<String, Vec<u8>>,
@@ -57,33 +55,41 @@ impl RunningCommand {
 }
 
 impl ExternalBackend {
-    /// Runs an action once, and waits for its end.
-    pub(super) fn step(&mut self, node: &str, action: &str) -> NodeChange {
+    /// Starts an action in the foreground. The error is the no-op that gives the reason.
+    pub(super) fn begin_step(&mut self, node: &str, action: &str) -> Result<CommandId, NodeChange> {
         if !self.map.description.steps.contains_key(action) {
-            return NodeChange::noop(node, &format!("there is no operator action `{action}`"));
+            return Err(NodeChange::noop(
+                node,
+                &format!("there is no operator action `{action}`"),
+            ));
         }
         if self.map.description.operator.membership(action).is_some() {
-            return NodeChange::noop(node, "a membership change runs only in a plan");
+            return Err(NodeChange::noop(
+                node,
+                "a membership change runs only in a plan",
+            ));
         }
         if self.server(node).is_some_and(|it| it.sandbox.is_paused()) {
-            // The command would be paused too, and hold up the fault that resumes the server.
-            return NodeChange::noop(node, "it is paused");
+            // The command would be paused too, and hold up every injection.
+            return Err(NodeChange::noop(node, "it is paused"));
         }
-        let command = self.start_action(node, action);
-        loop {
-            match self.take_result(command) {
-                Some(Ok(printed)) => {
-                    return NodeChange::Stepped {
-                        node: node.to_owned(),
-                        printed,
-                    };
-                }
-                Some(Err(reason)) => {
-                    return NodeChange::noop(node, &format!("{action} failed ({reason})"));
-                }
-                None => self.wait(FAST_POLL_INTERVAL),
-            }
-        }
+        Ok(self.start_action(node, action))
+    }
+
+    /// If the server is to rejoin with an empty directory, ends its host and returns the work of emptying that.
+    pub(super) fn take_wipe(
+        &mut self,
+        index: usize,
+    ) -> Option<impl FnOnce() -> io::Result<()> + use<>> {
+        let server = &mut self.servers[index];
+        self.operations.to_wipe.take(&server.name)?;
+        server.sandbox.power_off();
+        server.mark_wiped();
+        let (disk, data) = (server.disk.clone(), self.map.data(&server.name));
+        Some(move || match disk {
+            Some(disk) => disk.wipe().map(drop),
+            None => clear(data),
+        })
     }
 
     /// Learns which servers hold a replica. The command may disturb them, so it ends before the traffic begins.
@@ -131,7 +137,7 @@ impl ExternalBackend {
                     continue;
                 }
             };
-            self.operations.results.insert(id, (self.now(), result));
+            self.operations.results.insert(id, result);
         }
     }
 
@@ -164,7 +170,7 @@ impl ExternalBackend {
                 dir: map.data(OPERATOR),
                 ..program(stdout, stderr)
             };
-            let exec = Exec::start(host, TIMEOUT, false, program)?;
+            let exec = Exec::start(host, ACTION_TIMEOUT, false, program)?;
             return Ok(RunningCommand::new(exec, OPERATOR, host, false));
         }
         let sidecars = self.sidecars.iter_mut().map(|it| &mut it.server);
@@ -177,7 +183,7 @@ impl ExternalBackend {
         if retries {
             server.renew_host(map, &self.network)?;
         }
-        let exec = server.exec(command, map, TIMEOUT)?;
+        let exec = server.exec(command, map, ACTION_TIMEOUT)?;
         Ok(RunningCommand::new(exec, node, &server.sandbox, false))
     }
 
@@ -191,7 +197,7 @@ impl ExternalBackend {
         let program = server.program(command, command.in_image(), &self.map)?;
         let mut exec = Exec::start_with_own_stderr(
             &mut server.sandbox,
-            TIMEOUT,
+            ACTION_TIMEOUT,
             command.in_image().is_some(),
             program,
         )?;
@@ -204,11 +210,7 @@ impl ExternalBackend {
         let id = self.operations.last_id;
         match spawned {
             Ok(command) => drop(self.operations.running.insert(id, command)),
-            Err(error) => drop(
-                self.operations
-                    .results
-                    .insert(id, (self.now(), Err(error.to_string()))),
-            ),
+            Err(error) => drop(self.operations.results.insert(id, Err(error.to_string()))),
         }
         id
     }
@@ -250,14 +252,7 @@ impl OperatorBackend for ExternalBackend {
     }
 
     fn take_result(&mut self, command: CommandId) -> Option<CommandResult> {
-        self.operations
-            .results
-            .remove(&command)
-            .map(|(_, result)| result)
-    }
-
-    fn ended_at(&self, command: CommandId) -> Option<Duration> {
-        self.operations.results.get(&command).map(|(at, _)| *at)
+        self.operations.results.remove(&command)
     }
 
     fn cancel(&mut self, command: CommandId) {
@@ -276,28 +271,19 @@ impl OperatorBackend for ExternalBackend {
             .extend((!is_member).then(|| server.to_owned()));
     }
 
-    fn prepare_rejoin(&mut self, name: &str, rejoin: &Rejoin) -> Result<(), String> {
-        let index = self.server_index(name).map_err(|error| error.to_string())?;
-        self.await_stopped(index);
+    fn prepare_rejoin(&mut self, name: &str, rejoin: &Rejoin) {
         self.operations.joins += 1;
         let number = self.operations.joins.to_string();
-        let server = &mut self.servers[index];
-        server.join_args = rejoin
+        let args = rejoin
             .args
             .iter()
-            .map(|arg| arg.replace(JOIN_PLACEHOLDER, &number))
-            .collect();
-        if !rejoin.wipe {
-            return Ok(());
+            .map(|arg| arg.replace(JOIN_PLACEHOLDER, &number));
+        if let Some(server) = self.server(name) {
+            server.join_args = args.collect();
         }
-        server.sandbox.power_off();
-        server.mark_wiped();
-        let (disk, data) = (server.disk.clone(), self.map.data(name));
-        let wiped = self.in_background(move || match disk {
-            Some(disk) => disk.wipe().map(drop),
-            None => clear(data),
-        });
-        wiped.map_err(|error| format!("its data cannot be deleted: {error}"))
+        self.operations
+            .to_wipe
+            .extend(rejoin.wipe.then(|| name.to_owned()));
     }
 }
 

@@ -86,7 +86,7 @@ impl ExternalBackend {
             return;
         }
         let mut tracker = std::mem::take(&mut self.role_leaders);
-        if self.ready.is_some() {
+        if self.ready.is_some() && self.probes.jobs.is_empty() {
             self.advance_probe(&mut tracker);
         }
         for query in &mut tracker.queries {

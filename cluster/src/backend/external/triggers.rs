@@ -81,25 +81,6 @@ impl ExternalBackend {
         printers.any(|(server, at)| self.terms.is_by(who, server, at))
     }
 
-    /// The monotonic time at which `who` last printed the text, even if it has restarted since.
-    pub(super) fn latest_output(&self, who: &str, text: &str) -> Option<Duration> {
-        let former = self.former_output.iter().filter(|((_, it), _)| it == text);
-        let former = former.map(|((server, _), at)| (server.as_str(), *at));
-        let all = self.printers(text).chain(former);
-        let by_watched = all.filter(|(server, at)| self.terms.is_by(who, server, *at));
-        by_watched.map(|(_, at)| at).max()
-    }
-
-    /// Saves the times of a server's awaited output, before a restart replaces its processes.
-    pub(super) fn remember_output(&mut self, index: usize) {
-        let server = &self.servers[index];
-        for (_, text) in &self.map.awaited {
-            let key = (server.name.clone(), text.clone());
-            self.former_output
-                .extend(server.printed_at(text).map(|at| (key, at)));
-        }
-    }
-
     /// The servers that printed the text since the run began, and when each last did.
     fn printers(&self, text: &str) -> impl Iterator<Item = (&str, Duration)> {
         let since = self.ready.unwrap_or_default();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use paxosctl_engine::plan::Watch;
 use paxosctl_engine::record::{Circumstances, CpuWait};
 use paxosctl_engine::under_test::{
-    Action, Backend, BackendError, Effect, Observation, Op, OperatorBackend, ScheduledOp,
+    Action, Backend, BackendError, Effect, JobId, NodeChange, Observation, Op, OperatorBackend,
     ServerQuery,
 };
 use paxosctl_engine::workload::watch::LastAcks;
@@ -37,8 +37,23 @@ impl Backend for ExternalBackend {
         })
     }
 
-    fn exited_at(&self, node: &str) -> Option<Duration> {
-        self.exits_us.get(node).copied().map(Duration::from_micros)
+    fn begin_action(&mut self, action: &Action) -> Option<JobId> {
+        self.note_fault();
+        paxosctl_sim::guest::tick();
+        let job = self.begin_job(action)?;
+        Some(self.jobs.insert(job))
+    }
+
+    fn poll_action(&mut self, id: JobId) -> Option<Vec<NodeChange>> {
+        let job = self.jobs.jobs.remove(&id)?;
+        let progress = self.advance_job(job);
+        progress.map_err(|job| self.jobs.jobs.insert(id, job)).ok()
+    }
+
+    fn cancel_action(&mut self, id: JobId) {
+        if let Some(job) = self.jobs.jobs.remove(&id) {
+            self.cancel_job(job);
+        }
     }
 
     fn operator(&mut self) -> Option<&mut dyn OperatorBackend> {
@@ -113,18 +128,6 @@ impl Backend for ExternalBackend {
         }
     }
 
-    fn begin_meanwhile(&mut self, due: &mut dyn Iterator<Item = ScheduledOp>) {
-        self.background.open = due.collect();
-    }
-
-    fn announce_heal(&mut self, due: Duration) {
-        self.background.heal_due = Some(due);
-    }
-
-    fn end_meanwhile(&mut self) -> Vec<ScheduledOp> {
-        std::mem::take(&mut self.background).submitted
-    }
-
     fn poll(&mut self, until: Duration) -> Vec<Observation> {
         self.pump();
         while self.inbox.is_empty() && !self.interrupt.is_set() {
@@ -142,10 +145,6 @@ impl Backend for ExternalBackend {
             self.sample_cpu();
         }
         std::mem::take(&mut self.inbox)
-    }
-
-    fn may_have_observed(&self, is_wanted: fn(&Observation) -> bool) -> bool {
-        self.inbox.iter().any(is_wanted)
     }
 
     fn circumstances(&mut self) -> Circumstances {
@@ -169,14 +168,6 @@ impl Backend for ExternalBackend {
 
     fn has_printed(&mut self, server: &str, text: &str) -> bool {
         self.is_triggered(server, text)
-    }
-
-    fn last_printed_at(&self, server: &str, text: &str) -> Option<Duration> {
-        self.latest_output(server, text)?.checked_sub(self.ready?)
-    }
-
-    fn watch_fired_at(&self, id: usize) -> Option<Duration> {
-        self.watches.fired_at(id)
     }
 
     fn why_not_printed(&mut self, server: &str, text: &str) -> Option<String> {
@@ -237,17 +228,24 @@ impl Backend for ExternalBackend {
     }
 
     fn ahead(&mut self) -> Option<String> {
-        let servers: Vec<String> = self
-            .map
-            .layout
-            .client_servers()
-            .into_iter()
-            .cloned()
-            .collect();
-        self.most_advanced_of(&servers)
+        let probe = self.start_probe(None);
+        self.await_probe(probe).ok()
     }
 
     fn locate(&mut self, query: &ServerQuery) -> Result<String, String> {
-        self.find_server(query)
+        let probe = self.start_probe(Some(query));
+        self.await_probe(probe)
+    }
+
+    fn begin_probe(&mut self, query: Option<&ServerQuery>) -> Option<JobId> {
+        Some(self.start_probe(query))
+    }
+
+    fn poll_probe(&mut self, id: JobId) -> Option<Result<String, String>> {
+        self.advance_search(id)
+    }
+
+    fn cancel_probe(&mut self, id: JobId) {
+        self.end_probe(id);
     }
 }

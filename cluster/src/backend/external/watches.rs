@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use paxosctl_engine::plan::{Activity, Plan, Watch};
-use paxosctl_engine::under_test::{DETECTION_LAG, Observation};
+use paxosctl_engine::under_test::{DETECTION_LAG, HOLD_LIMIT, Observation};
 use paxosctl_hosts::{FileEvent, FileOperation, HeldOperation};
 use paxosctl_sim::guest;
 use paxosctl_text::{count, message};
@@ -21,9 +21,6 @@ use super::events::EventCounter;
 use super::file_operations::{OperationCounts, event_name};
 use crate::program::clock::monotonic;
 use crate::program::sync_util::lock;
-
-/// Time for which a file operation or a thread is held after its fault was due.
-pub(super) const HOLD_LIMIT: Duration = Duration::from_secs(5);
 
 /// The armed triggers, shared with the disks' threads.
 #[derive(Debug, Default)]
@@ -55,8 +52,6 @@ struct Firing {
     /// The event, for the run's progress output. Empty once it has been shown.
     text: String,
     hold: Option<HeldOperation>,
-    /// The run's time of the event. `None` for output from before the run.
-    at: Option<Duration>,
 }
 
 /// Occurrences of a text in one server's output.
@@ -75,18 +70,6 @@ impl Watches {
 
     pub fn set_time(&self, now_us: u64) {
         lock(&self.0).polled_us = now_us;
-    }
-
-    /// The time of the event that fired a trigger.
-    pub fn fired_at(&self, id: usize) -> Option<Duration> {
-        lock(&self.0).armed.get(&id)?.fired.as_ref()?.at
-    }
-
-    /// Whether a file operation of this server is held until its fault is injected.
-    pub fn holds_operation(&self, server: &str) -> bool {
-        let state = lock(&self.0);
-        let mut fired = state.armed.values().flat_map(|armed| &armed.fired);
-        fired.any(|it| it.server == server && it.hold.is_some())
     }
 
     /// Takes the held file operations of a server. They proceed when they are dropped.
@@ -138,7 +121,6 @@ impl State {
                     server: server.to_owned(),
                     text: format!("{stage} {server} {name} ./{}", message(&path)),
                     hold: Some(event.hold(armed.watch.delay + HOLD_LIMIT)),
-                    at: Some(Duration::from_micros(self.polled_us)),
                 });
             }
         }
@@ -222,12 +204,11 @@ impl ExternalBackend {
         let held = self.failpoints.poll(id);
         let mut state = lock(&self.watches.0);
         let armed = state.armed.get_mut(&id)?;
-        if let Some((server, held_us)) = held {
+        if let Some(server) = held {
             armed.fired = Some(Firing {
                 text: format!("{server} {}", message(&armed.watch.activity.to_string())),
                 server,
                 hold: None,
-                at: Some(Duration::from_micros(held_us)),
             });
         }
         let firing = armed.fired.as_mut()?;
@@ -236,20 +217,6 @@ impl ExternalBackend {
             (self.inbox).push(Observation::Logged(format!("trigger: {text}")));
         }
         Some(firing.server.clone())
-    }
-
-    /// Matches output as it arrives, so that its time and its server's role are right even while an action blocks the run loop.
-    pub(super) fn poll_output(&self) {
-        let text = |armed: &Armed| match &armed.watch.activity {
-            Activity::Prints(text) if armed.fired.is_none() => Some(text.clone()),
-            _ => None,
-        };
-        let texts: BTreeSet<String> = lock(&self.watches.0)
-            .armed
-            .values()
-            .filter_map(text)
-            .collect();
-        texts.iter().for_each(|text| self.match_output(text));
     }
 
     /// Gives the new occurrences of a text to the triggers that wait for it.
@@ -280,7 +247,6 @@ impl ExternalBackend {
                     armed.fired = Some(Firing {
                         text: format!("{} prints `{}`", printed.server, message(text)),
                         server: printed.server,
-                        at: self.ready.and_then(|it| printed.at.checked_sub(it)),
                         hold: None,
                     });
                     break;

@@ -9,12 +9,22 @@ use paxosctl_engine::under_test::{
 use paxosctl_tables::link::{LinkRules, Rule};
 
 use super::MaelstromBackend;
+use super::start::Handshake;
 use crate::program::clock::monotonic;
 use crate::program::process::SIGNAL_TIMEOUT;
-use crate::program::process::wait::{ProcessMonitor, survived_kill};
+use crate::program::process::wait::{run_jobs, survived_kill};
 
 /// Time allowed for a node to stop gracefully.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A kill, a stop or a start of one node.
+#[derive(Debug)]
+pub(super) enum Job {
+    Done(NodeChange),
+    /// If the node with this index has not exited by this time, it is killed, and its status shows it.
+    Exiting(usize, Duration),
+    Starting(usize, Handshake),
+}
 
 impl MaelstromBackend {
     pub(super) fn execute(&mut self, action: &Action) -> Result<Vec<NodeChange>, BackendError> {
@@ -22,9 +32,9 @@ impl MaelstromBackend {
             nodes.iter().map(|name| change(name)).collect()
         };
         Ok(match action {
-            Action::Kill { nodes } => self.terminate(nodes, NodeAction::Kill, Signal::SIGKILL),
-            Action::Stop { nodes } => self.terminate(nodes, NodeAction::Stop, Signal::SIGTERM),
-            Action::Start { nodes } => each(nodes, &mut |name| self.restart(name)),
+            Action::Kill { .. } | Action::Stop { .. } | Action::Start { .. } => {
+                run_jobs(self, action).unwrap_or_default()
+            }
             Action::Pause { nodes } => each(nodes, &mut |name| self.pause(name, true)),
             Action::Resume { nodes } => each(nodes, &mut |name| self.pause(name, false)),
             Action::Links { rules } => self.set_links(rules)?,
@@ -51,40 +61,52 @@ impl MaelstromBackend {
         }
     }
 
-    /// Signals the nodes together and waits until all have exited.
+    /// Begins an action on one node. `None` if the action takes no time.
+    pub(super) fn begin_job(&mut self, action: &Action) -> Option<Job> {
+        let name = action.nodes()?.first()?;
+        let begun = match action {
+            Action::Kill { .. } => self.terminate(name, NodeAction::Kill, Signal::SIGKILL),
+            Action::Stop { .. } => self.terminate(name, NodeAction::Stop, Signal::SIGTERM),
+            Action::Start { .. } => self.restart(name),
+            _ => return None,
+        };
+        Some(begun.unwrap_or_else(Job::Done))
+    }
+
+    pub(super) fn poll_job(&mut self, job: &mut Job) -> Option<NodeChange> {
+        match job {
+            Job::Done(change) => Some(change.clone()),
+            &mut Job::Exiting(index, kill_at) => {
+                let node = self.names[index].clone();
+                if !self.nodes[index].is_up() {
+                    let status = self.last_exit(index);
+                    return Some(NodeChange::Exited { node, status });
+                }
+                if monotonic() >= kill_at {
+                    self.nodes[index].signal(Signal::SIGKILL);
+                }
+                (monotonic() >= kill_at + SIGNAL_TIMEOUT).then(|| survived_kill(&node))
+            }
+            Job::Starting(index, handshake) => {
+                let (node, pid) = (self.names[*index].clone(), self.nodes[*index].pid());
+                match self.advance_handshake(handshake) {
+                    Ok(is_done) => is_done.then_some(NodeChange::Started { node, pid }),
+                    Err(error) => Some(NodeChange::noop(&node, &error.to_string())),
+                }
+            }
+        }
+    }
+
     fn terminate(
         &mut self,
-        names: &[String],
+        name: &str,
         attempt: NodeAction,
         signal: Signal,
-    ) -> Vec<NodeChange> {
-        let begun = names
-            .iter()
-            .map(|name| match self.target_index(name, attempt) {
-                Ok(index) => {
-                    self.nodes[index].ending = ExpectedExit::Asked;
-                    self.nodes[index].signal(signal);
-                    None
-                }
-                Err(change) => Some(change),
-            });
-        let known = begun.collect();
-        // A node that has not exited gracefully by then is killed, and its status shows it.
-        let killed_at = monotonic() + STOP_TIMEOUT;
-        let deadline = killed_at + SIGNAL_TIMEOUT;
-        self.await_changes(names, known, deadline, |nodes, name, is_late| {
-            let index = nodes.node_index(name)?;
-            if !nodes.nodes[index].is_up() {
-                return Some(NodeChange::Exited {
-                    node: name.to_owned(),
-                    status: nodes.last_exit(index),
-                });
-            }
-            if monotonic() >= killed_at {
-                nodes.nodes[index].signal(Signal::SIGKILL);
-            }
-            is_late.then(|| survived_kill(name))
-        })
+    ) -> Result<Job, NodeChange> {
+        let index = self.target_index(name, attempt)?;
+        self.nodes[index].ending = ExpectedExit::Asked;
+        self.nodes[index].signal(signal);
+        Ok(Job::Exiting(index, monotonic() + STOP_TIMEOUT))
     }
 
     /// The node's last exit status.
@@ -117,19 +139,14 @@ impl MaelstromBackend {
         }
     }
 
-    fn restart(&mut self, name: &str) -> NodeChange {
-        let index = match self.target_index(name, NodeAction::Start) {
-            Ok(index) => index,
-            Err(change) => return change,
-        };
+    fn restart(&mut self, name: &str) -> Result<Job, NodeChange> {
+        let index = self.target_index(name, NodeAction::Start)?;
         let started = self.nodes[index].start();
-        match started.and_then(|()| self.initialize(&[index])) {
-            Ok(()) => NodeChange::Started {
-                node: name.to_owned(),
-                pid: self.nodes[index].pid(),
-            },
-            Err(error) => NodeChange::noop(name, &error.to_string()),
-        }
+        started.map_err(|error| NodeChange::noop(name, &error.to_string()))?;
+        Ok(Job::Starting(
+            index,
+            self.send_requests(vec![index], "init"),
+        ))
     }
 
     fn pause(&mut self, name: &str, paused: bool) -> NodeChange {

@@ -33,7 +33,8 @@ use paxosctl_engine::record::{Circumstances, CpuWait};
 use paxosctl_engine::run::TimeLimit;
 use paxosctl_engine::system::{LogKind, MaelstromConfig};
 use paxosctl_engine::under_test::{
-    Action, Backend, BackendError, Effect, MessageCounts, Observation, Op,
+    Action, Backend, BackendError, Effect, JobId, JobTable, MessageCounts, NodeChange, Observation,
+    Op,
 };
 use paxosctl_engine::workload::{Model, OpGenerator, Operation};
 use paxosctl_text as text;
@@ -71,6 +72,7 @@ pub struct MaelstromBackend {
     names: Vec<String>,
     /// Each node's last exit status.
     last_exits: Vec<Option<String>>,
+    jobs: JobTable<actions::Job>,
     network: Network,
     services: Services,
     clients: Clients,
@@ -411,6 +413,24 @@ impl Backend for MaelstromBackend {
         self.execute(action).map(Effect::new)
     }
 
+    fn begin_action(&mut self, action: &Action) -> Option<JobId> {
+        let job = self.begin_job(action)?;
+        Some(self.jobs.insert(job))
+    }
+
+    fn poll_action(&mut self, id: JobId) -> Option<Vec<NodeChange>> {
+        let mut job = self.jobs.jobs.remove(&id)?;
+        let change = self.poll_job(&mut job);
+        if change.is_none() {
+            self.jobs.jobs.insert(id, job);
+        }
+        change.map(|change| vec![change])
+    }
+
+    fn cancel_action(&mut self, id: JobId) {
+        self.jobs.jobs.remove(&id);
+    }
+
     fn submit(&mut self, op: Op) {
         match op {
             Op::Join { client } => {
@@ -468,7 +488,8 @@ impl Backend for MaelstromBackend {
             if now >= until {
                 break;
             }
-            if !self.skips_time {
+            // A node may need real time to start or to stop.
+            if !self.skips_time || !self.jobs.jobs.is_empty() {
                 self.wait(until - now);
             } else if self.jump(until - now) {
                 self.pump();

@@ -36,6 +36,18 @@ const INIT_HOLD_TIME: Duration = Duration::from_secs(5);
 /// Part of the plan's settle time reserved for the run loop to notice the end.
 const SETTLE_MARGIN: Duration = Duration::from_millis(500);
 
+/// The requests that initialize newly started nodes: `init` and, for the broadcast workload, `topology`.
+#[derive(Debug)]
+pub(super) struct Handshake {
+    indexes: Vec<usize>,
+    /// The type of the current request, and the address from which it was sent.
+    request_type: &'static str,
+    address: String,
+    sent_at: Duration,
+    deadline: Duration,
+    silent: Vec<usize>,
+}
+
 impl MaelstromBackend {
     /// Starts the nodes of a plan in `dir`, and returns when all are initialized.
     ///
@@ -58,6 +70,7 @@ impl MaelstromBackend {
             config: config.clone(),
             nodes: nodes.collect::<Result<_, _>>()?,
             last_exits: vec![None; names.len()],
+            jobs: Default::default(),
             names,
             network: Network::new(config, seed, Journal::new(&dir.join(MESSAGES_FILE))),
             services: Services::new(seed),
@@ -87,7 +100,10 @@ impl MaelstromBackend {
             node.start()?;
         }
         let all: Vec<usize> = (0..started.nodes.len()).collect();
-        started.initialize(&all)?;
+        let mut handshake = started.send_requests(all, "init");
+        while !started.advance_handshake(&mut handshake)? {
+            started.wait(POLL_INTERVAL);
+        }
         for (index, client) in plan.cluster.clients.iter().enumerate() {
             let own = plan.cluster.own_servers.get(client);
             let own = own.map_or(index, |own| usize::from(own.0) - 1);
@@ -99,124 +115,131 @@ impl MaelstromBackend {
         Ok(started)
     }
 
-    /// Sends `init` to newly started nodes and, for the broadcast workload, `topology`. Returns when they have
-    /// responded.
-    pub(super) fn initialize(&mut self, indexes: &[usize]) -> Result<(), StartError> {
-        let ids = self.names.clone();
-        self.request_all(
-            indexes,
-            &|node| json!({"type": "init", "node_id": node, "node_ids": ids}),
-        )?;
-        if self.config.workload == MaelstromWorkload::Broadcast {
-            let neighbours = self.config.topology.neighbours(self.names.len());
-            let named = |indexes: &Vec<usize>| -> Json {
-                let names = indexes.iter().map(|&index| ids[index].clone());
-                names.collect()
-            };
-            let all = ids.iter().zip(&neighbours);
-            let topology: serde_json::Map<String, Json> = all
-                .map(|(name, indexes)| (name.clone(), named(indexes)))
-                .collect();
-            self.request_all(
-                indexes,
-                &|_| json!({"type": "topology", "topology": topology}),
-            )?;
-        }
-        for &index in indexes {
-            self.nodes[index].mark_ready();
-        }
-        Ok(())
-    }
-
-    /// Sends each of these nodes a request and waits for the responses.
-    fn request_all(
+    /// Sends each of these nodes `init` or `topology`.
+    pub(super) fn send_requests(
         &mut self,
-        indexes: &[usize],
-        body: &dyn Fn(&str) -> Json,
-    ) -> Result<(), StartError> {
-        let address = self.clients.new_address();
-        let sent_at = monotonic();
-        let mut deadline = sent_at + INIT_TIMEOUT;
-        let mut request_type = String::new();
-        for &index in indexes {
+        indexes: Vec<usize>,
+        request_type: &'static str,
+    ) -> Handshake {
+        let (address, sent_at) = (self.clients.new_address(), monotonic());
+        for &index in &indexes {
             let node = self.names[index].clone();
-            let mut body = body(&node);
+            let mut body = match request_type {
+                "init" => json!({"type": request_type, "node_id": node, "node_ids": self.names}),
+                _ => json!({"type": request_type, "topology": self.topology()}),
+            };
             body["msg_id"] = 1.into();
-            request_type = body["type"].as_str().unwrap_or_default().to_owned();
             let message = Message::new(&address, &node, &body);
             self.send(RoutedMessage::new(&address, &node, message), self.clock());
         }
-        let mut silent: Vec<usize> = indexes.to_vec();
-        loop {
-            self.pump();
-            for response in std::mem::take(&mut self.control_responses) {
-                if response.dest != address {
-                    continue;
-                }
-                if response.kind != format!("{request_type}_ok") {
-                    let body_text = text::message(&response.body().to_string());
-                    let index = self.node_index(&response.src).unwrap_or_default();
-                    let reason =
-                        format!("expected `{request_type}_ok`, but it replied {body_text}");
-                    return Err(self.not_ready(index, &request_type, reason, Duration::ZERO));
-                }
-                if response.in_reply_to != Some(1) {
-                    let index = self.node_index(&response.src).unwrap_or_default();
-                    let reason =
-                        "`in_reply_to` in its answer is not the `msg_id` of the request, 1";
-                    return Err(self.not_ready(
-                        index,
-                        &request_type,
-                        reason.into(),
-                        Duration::ZERO,
-                    ));
-                }
-                silent.retain(|&index| self.names[index] != response.src);
-                if let Some(index) = self.node_index(&response.src) {
-                    self.nodes[index].mark_initialized();
-                }
-            }
-            if let Some(reason) = &self.failed {
-                return Err(StartError::Description(reason.clone()));
-            }
-            let down = silent.iter().find(|&&index| !self.nodes[index].is_up());
-            if let Some(&index) = down {
-                return Err(StartError::Ended {
-                    help: None,
-                    node: self.names[index].clone(),
-                    status: self.last_exit(index),
-                    last_lines: self.nodes[index].last_stderr(),
-                });
-            }
-            let Some(&first) = silent.first() else {
-                return Ok(());
-            };
-            // A silent node may be waiting for messages from other nodes.
-            if monotonic() >= sent_at + INIT_HOLD_TIME {
-                silent
-                    .iter()
-                    .for_each(|&index| self.nodes[index].mark_initialized());
-            }
-            if let Some(signal) = self.interrupt.signal() {
-                return Err(StartError::Interrupted { signal });
-            }
-            let now = monotonic();
-            let is_starting = |index: &usize| !self.nodes[*index].has_read_all();
-            if silent.iter().any(is_starting) {
-                deadline = (now + INIT_TIMEOUT).min(sent_at + INIT_READ_TIMEOUT);
-            }
-            if now >= deadline {
-                let (reason, within) = match is_starting(&first) {
-                    true => (
-                        "it has not yet read the message from its standard input".to_owned(),
-                        INIT_READ_TIMEOUT,
-                    ),
-                    false => (no_response_hint(&request_type), INIT_TIMEOUT),
-                };
-                return Err(self.not_ready(first, &request_type, reason, within));
-            }
-            self.wait(POLL_INTERVAL);
+        self.pump();
+        Handshake {
+            silent: indexes.clone(),
+            indexes,
+            request_type,
+            address,
+            sent_at,
+            deadline: sent_at + INIT_TIMEOUT,
         }
+    }
+
+    fn topology(&self) -> serde_json::Map<String, Json> {
+        let neighbours = self.config.topology.neighbours(self.names.len());
+        let named = |indexes: Vec<usize>| {
+            indexes
+                .into_iter()
+                .map(|index| self.names[index].clone())
+                .collect()
+        };
+        let all = self.names.iter().cloned().zip(neighbours);
+        all.map(|(name, indexes)| (name, named(indexes))).collect()
+    }
+
+    /// Processes the responses so far. Returns whether the nodes are ready.
+    pub(super) fn advance_handshake(
+        &mut self,
+        handshake: &mut Handshake,
+    ) -> Result<bool, StartError> {
+        if !self.collect_responses(handshake)? {
+            return Ok(false);
+        }
+        if handshake.request_type == "init" && self.config.workload == MaelstromWorkload::Broadcast
+        {
+            *handshake = self.send_requests(handshake.indexes.clone(), "topology");
+            return Ok(false);
+        }
+        for &index in &handshake.indexes {
+            self.nodes[index].mark_ready();
+        }
+        Ok(true)
+    }
+
+    /// Returns whether all nodes have responded to the current request.
+    fn collect_responses(&mut self, handshake: &mut Handshake) -> Result<bool, StartError> {
+        let Handshake {
+            request_type,
+            sent_at,
+            ..
+        } = *handshake;
+        let silent = &mut handshake.silent;
+        let responses = self
+            .control_responses
+            .extract_if(.., |response| response.dest == handshake.address);
+        for response in Vec::from_iter(responses) {
+            let index = self.node_index(&response.src).unwrap_or_default();
+            if response.kind != format!("{request_type}_ok") {
+                let body_text = text::message(&response.body().to_string());
+                let reason = format!("expected `{request_type}_ok`, but it replied {body_text}");
+                return Err(self.not_ready(index, request_type, reason, Duration::ZERO));
+            }
+            if response.in_reply_to != Some(1) {
+                let reason = "`in_reply_to` in its answer is not the `msg_id` of the request, 1";
+                return Err(self.not_ready(index, request_type, reason.into(), Duration::ZERO));
+            }
+            silent.retain(|&index| self.names[index] != response.src);
+            if let Some(index) = self.node_index(&response.src) {
+                self.nodes[index].mark_initialized();
+            }
+        }
+        if let Some(reason) = &self.failed {
+            return Err(StartError::Description(reason.clone()));
+        }
+        let down = silent.iter().find(|&&index| !self.nodes[index].is_up());
+        if let Some(&index) = down {
+            return Err(StartError::Ended {
+                help: None,
+                node: self.names[index].clone(),
+                status: self.last_exit(index),
+                last_lines: self.nodes[index].last_stderr(),
+            });
+        }
+        let Some(&first) = silent.first() else {
+            return Ok(true);
+        };
+        // A silent node may be waiting for messages from other nodes.
+        if monotonic() >= sent_at + INIT_HOLD_TIME {
+            silent
+                .iter()
+                .for_each(|&index| self.nodes[index].mark_initialized());
+        }
+        if let Some(signal) = self.interrupt.signal() {
+            return Err(StartError::Interrupted { signal });
+        }
+        let now = monotonic();
+        let is_starting = |index: &usize| !self.nodes[*index].has_read_all();
+        if silent.iter().any(is_starting) {
+            handshake.deadline = (now + INIT_TIMEOUT).min(sent_at + INIT_READ_TIMEOUT);
+        }
+        if now < handshake.deadline {
+            return Ok(false);
+        }
+        let (reason, within) = if is_starting(&first) {
+            let reason = "it has not yet read the message from its standard input";
+            (reason.to_owned(), INIT_READ_TIMEOUT)
+        } else {
+            (no_response_hint(request_type), INIT_TIMEOUT)
+        };
+        Err(self.not_ready(first, request_type, reason, within))
     }
 
     fn not_ready(

@@ -18,6 +18,7 @@ use std::fs;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
 use std::time::SystemTime;
 
 use paxosctl_engine::record::{Fact, Fate, OutsideData};
@@ -25,6 +26,7 @@ use paxosctl_engine::under_test::Backend;
 use paxosctl_hosts::{Access, Tmpfs};
 
 use super::ExternalBackend;
+use super::jobs::join;
 use super::server::Server;
 use crate::program::redact;
 use scan::{Area, Candidate, Serving};
@@ -123,6 +125,19 @@ impl Server {
     }
 }
 
+type Scan = JoinHandle<Vec<Candidate>>;
+
+/// The search for the files that survive a restart, with the time of the disk fault before it.
+#[derive(Debug)]
+pub(super) struct RestartScan(Option<(Option<u64>, Option<Scan>)>);
+
+impl RestartScan {
+    pub fn is_finished(&self) -> bool {
+        let mut threads = self.0.iter().flat_map(|(_, thread)| thread);
+        threads.all(JoinHandle::is_finished)
+    }
+}
+
 impl ExternalBackend {
     /// To be called right before a disk fault ends the server's host, and with it every tmpfs.
     pub(super) fn before_disk_fault(&mut self, index: usize) {
@@ -133,7 +148,7 @@ impl ExternalBackend {
     }
 
     /// To be called before a server or one of its processes is started again, and before its host is renewed.
-    pub(super) fn before_restart(&mut self, index: usize) {
+    pub(super) fn begin_restart_scan(&mut self, index: usize) -> RestartScan {
         let server = &self.servers[index];
         let is_down = !server.is_up(None);
         if is_down && server.rootfs.is_some() {
@@ -145,15 +160,22 @@ impl ExternalBackend {
             }
         }
         let fault_us = self.storage.server(index).fault_us.take();
-        if fault_us.is_some() || (is_down && self.storage.is_recording()) {
-            self.record_survivors(index);
-            self.detect_disk_use(index);
-            let mut areas = self.servers[index].persistent_areas();
-            for area in &mut areas {
-                // A file that looks like log output may be the WAL if the disk holds no data.
-                area.is_only_store = area.tracks_reads && !self.storage.server(index).uses_disk;
-            }
-            let files = self.scan(index, areas);
+        if fault_us.is_none() && !(is_down && self.storage.is_recording()) {
+            return RestartScan(None);
+        }
+        self.record_survivors(index);
+        self.detect_disk_use(index);
+        let mut areas = self.servers[index].persistent_areas();
+        for area in &mut areas {
+            // A file that looks like log output may be the WAL if the disk holds no data.
+            area.is_only_store = area.tracks_reads && !self.storage.server(index).uses_disk;
+        }
+        RestartScan(Some((fault_us, self.begin_scan(index, areas))))
+    }
+
+    pub(super) fn end_restart_scan(&mut self, index: usize, scan: RestartScan) {
+        if let Some((fault_us, thread)) = scan.0 {
+            let files = thread.map(join).unwrap_or_default();
             self.storage.server(index).survivors = Some((fault_us, files));
         }
         let starting_since = &mut self.storage.server(index).starting_since;
@@ -247,12 +269,13 @@ impl ExternalBackend {
         self.report_fact(Fact::OutsideData(data));
     }
 
-    /// Scans while clients go on: a layer may be a copy of the whole image.
+    fn begin_scan(&mut self, index: usize, areas: Vec<Area>) -> Option<Scan> {
+        let serving = self.serving(index)?;
+        (!areas.is_empty()).then(|| thread::spawn(move || scan::candidates(&areas, &serving)))
+    }
+
     fn scan(&mut self, index: usize, areas: Vec<Area>) -> Vec<Candidate> {
-        match self.serving(index).filter(|_| !areas.is_empty()) {
-            Some(serving) => self.in_background(move || scan::candidates(&areas, &serving)),
-            None => Vec::new(),
-        }
+        self.begin_scan(index, areas).map(join).unwrap_or_default()
     }
 
     /// `None` before the run has begun.

@@ -1,0 +1,93 @@
+//! Finds the server with the highest replication position.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use paxosctl_engine::system::Command;
+
+use super::ExternalBackend;
+use super::exec::Exec;
+use crate::program::clock::monotonic;
+
+/// Time allowed for servers to report their replication position.
+const POSITION_TIMEOUT: Duration = Duration::from_secs(10);
+const NO_POSITION: &str = "no server reports its replication progress";
+
+/// The queries of all candidates. They run concurrently and are retried, because a slow server may be the furthest ahead.
+#[derive(Debug)]
+pub(super) struct PositionRound {
+    command: Command,
+    deadline: Duration,
+    queries: Vec<PositionQuery>,
+}
+
+#[derive(Debug)]
+struct PositionQuery {
+    /// Index of the server.
+    index: usize,
+    exec: Option<Exec>,
+    position: Option<i128>,
+}
+
+impl ExternalBackend {
+    pub(super) fn ask_positions(&self, candidates: &[String]) -> Result<PositionRound, String> {
+        let command = candidates
+            .first()
+            .and_then(|first| self.map.position_probe(first));
+        let indexes = candidates
+            .iter()
+            .filter_map(|name| self.server_index(name).ok());
+        Ok(PositionRound {
+            command: command.ok_or(NO_POSITION)?,
+            deadline: monotonic() + POSITION_TIMEOUT,
+            queries: indexes
+                .map(|index| PositionQuery {
+                    index,
+                    exec: None,
+                    position: None,
+                })
+                .collect(),
+        })
+    }
+
+    /// The most advanced server that still runs, once all have answered or the time is over.
+    pub(super) fn poll_positions(
+        &mut self,
+        round: &mut PositionRound,
+    ) -> Option<Result<String, String>> {
+        round
+            .queries
+            .retain(|query| self.is_running(&self.servers[query.index].name));
+        for query in round
+            .queries
+            .iter_mut()
+            .filter(|query| query.position.is_none())
+        {
+            let server = &mut self.servers[query.index];
+            let Some(exec) = &mut query.exec else {
+                query.exec = server
+                    .exec(&round.command, &self.map, POSITION_TIMEOUT)
+                    .ok();
+                continue;
+            };
+            if let Some(done) = exec.try_wait(&mut server.sandbox) {
+                query.position = done.is_well().then(|| done.answer.parse().ok()).flatten();
+                query.exec = None;
+            }
+        }
+        if round.queries.iter().any(|query| query.position.is_none())
+            && monotonic() < round.deadline
+        {
+            return None;
+        }
+        // Ties go to the first server.
+        let known = round
+            .queries
+            .iter()
+            .filter_map(|query| Some((query.position?, Reverse(query.index))));
+        let best = known
+            .max()
+            .map(|(_, Reverse(index))| self.servers[index].name.clone());
+        Some(best.ok_or_else(|| NO_POSITION.to_owned()))
+    }
+}
