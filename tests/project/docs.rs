@@ -64,7 +64,7 @@ fn root() -> &'static Path {
 
 /// README.md and every page below docs/.
 fn pages() -> Vec<PathBuf> {
-    let folders = ["docs", "docs/found"].into_iter();
+    let folders = ["docs", "docs/design", "docs/found"].into_iter();
     let docs = folders.flat_map(|folder| fs::read_dir(root().join(folder)).expect(folder));
     let mut pages: Vec<PathBuf> = docs.map(|entry| entry.expect("an entry").path()).collect();
     pages.retain(|path| path.extension().is_some_and(|extension| extension == "md"));
@@ -356,18 +356,29 @@ fn code_map_names_existing_paths() {
 
 #[apply(fast!)]
 fn table_of_fault_kinds_is_up_to_date() {
-    const BEGINS: &str = "<!-- verbs -->\n";
-    let path = root().join("docs/plans.md");
+    let table = paxosctl_engine::fault::manual_table();
+    expect_table("docs/plans.md", "verbs", &table);
+}
+
+#[apply(fast!)]
+fn table_of_reasons_is_up_to_date() {
+    let table = paxosctl_engine::result::ReasonCode::manual_table();
+    expect_table("docs/troubleshooting.md", "reasons", &table);
+}
+
+/// Compares the text between the comments `marker` and `/marker` of a page with the `derived` table.
+fn expect_table(page: &str, marker: &str, derived: &str) {
+    let (begin, end) = (
+        format!("<!-- {marker} -->\n"),
+        format!("<!-- /{marker} -->"),
+    );
+    let path = root().join(page);
     let page = fs::read_to_string(&path).expect("a page");
-    let (before, rest) = page.split_once(BEGINS).expect("a table of verbs");
-    let (stored, after) = rest.split_once("<!-- /verbs -->").expect("its end");
-    let derived = paxosctl_engine::fault::manual_table();
+    let (before, rest) = page.split_once(&begin).expect("a table");
+    let (stored, after) = rest.split_once(&end).expect("its end");
     if std::env::var_os("REWRITE").is_some() {
-        let page = format!("{before}{BEGINS}{derived}<!-- /verbs -->{after}");
+        let page = format!("{before}{begin}{derived}{end}{after}");
         return fs::write(&path, page).expect("written");
     }
-    assert_eq!(
-        stored, derived,
-        "REWRITE=1 cargo test --test e2e table_of_fault_kinds writes it anew"
-    );
+    assert_eq!(stored, derived, "run this test with REWRITE=1");
 }

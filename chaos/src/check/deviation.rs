@@ -9,13 +9,11 @@ use std::ops::Range;
 use paxosctl_text::time;
 
 use super::CheckBase;
-use super::starvation::withdraw_because;
 use crate::fault::FaultEffect;
 use crate::history::{FaultStep, HEAL, Injection, Phase, micros};
 use crate::plan::{Fault, Plan, unsafe_action};
 use crate::record::{PlanStep, StepDelay};
-use crate::result::{CheckResult, FaultRow, Outcome};
-use crate::under_test::ExitStatus;
+use crate::result::FaultRow;
 
 const MIN_SHIFT_US: u64 = StepDelay::MIN.as_micros() as u64;
 /// A duration that changes by this much, and by a quarter, is not the planned one.
@@ -381,28 +379,6 @@ pub(crate) fn annotate(base: &CheckBase, rows: &mut [FaultRow]) {
         let is_own = |row: &&mut FaultRow| wait.step.injection() == Some((&row.fault, row.firing));
         if let Some(row) = rows.iter_mut().find(is_own) {
             row.effect += &format!("; {wait}");
-        }
-    }
-}
-
-/// Withdraws the violations that were observed after the first deviation. A crash is a bug under any schedule.
-pub(crate) fn withdraw_violations(base: &CheckBase, checks: &mut [CheckResult]) {
-    let Some(deviation) = first(base) else {
-        return;
-    };
-    let mut deaths = base.record.deaths.iter();
-    let has_crash = !base.circumstances.shutdown_crashes.is_empty()
-        || deaths.any(|death| {
-            let status = ExitStatus::parse(&death.status);
-            !matches!(status, ExitStatus::Code(_)) || status.crash(&death.last_lines).is_some()
-        });
-    for check in checks {
-        if check.outcome == Outcome::Violated
-            && deviation.at_us < check.observed_us()
-            && !(has_crash && check.property == "nodes-alive")
-            && !base.plan.expect.accepts(&check.property)
-        {
-            withdraw_because(check, &deviation.description);
         }
     }
 }

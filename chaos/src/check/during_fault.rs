@@ -4,7 +4,7 @@ use paxosctl_text::count;
 
 use super::{CheckBase, Findings};
 use crate::history::Injection;
-use crate::result::{CheckResult, Violation};
+use crate::result::{CheckResult, ReasonCode, Violation};
 
 /// Calls `happened` for every request made while one of the `faults` faults was certainly in force, to see whether a
 /// forbidden outcome occurred before the heal began. Requests already in flight when the fault took effect are exempt.
@@ -35,12 +35,15 @@ pub(crate) fn check<T>(
                 }
                 tried_here += 1;
                 if let Some(event) = happened(index, to_us) {
-                    findings.violate(|| describe(index, event, injection));
+                    findings.violate_observed(|| describe(index, event, injection));
                 }
             }
         }
         if tried_here == 0 {
-            findings.undecided(format!("nothing was {} during {fault}", base.request_verb));
+            findings.undecided(
+                ReasonCode::NoTrafficAtFault,
+                format!("nothing was {} during {fault}", base.request_verb),
+            );
         }
         tried += tried_here;
     }

@@ -20,6 +20,8 @@ pub(crate) struct Extent<'c> {
     intervals_us: Vec<(u64, u64)>,
     /// The interval that ends first: that of the first bad observation.
     first_us: Option<(u64, u64)>,
+    /// The earliest time at which a violation is known to have been observable.
+    observed_us: Option<u64>,
     /// As `first_us`, in the lines of an imported history.
     first_lines: Option<(u64, u64)>,
     servers: BTreeSet<String>,
@@ -36,6 +38,7 @@ impl<'c> Extent<'c> {
             span_us: None,
             intervals_us: Vec::new(),
             first_us: None,
+            observed_us: None,
             first_lines: None,
             servers: BTreeSet::new(),
             lines: Vec::new(),
@@ -60,6 +63,14 @@ impl<'c> Extent<'c> {
         }
     }
 
+    /// Records a time by which a violation had been observed. Nothing that happened later can excuse it.
+    pub fn observe(&mut self, at_us: u64) {
+        self.observed_us = Some(
+            self.observed_us
+                .map_or(at_us, |first_us| first_us.min(at_us)),
+        );
+    }
+
     /// Records the first and the last relevant line of a violation.
     pub fn add_line_range(&mut self, lines: (u64, u64)) {
         self.lines.extend([lines.0, lines.1]);
@@ -78,6 +89,7 @@ impl<'c> Extent<'c> {
         damage.acknowledged = self.acknowledged;
         (damage.from_us, damage.to_us) = self.span_us.unzip();
         damage.observed_us = self.intervals_us.iter().map(|&(_, to_us)| to_us).max();
+        damage.first_observed_us = self.observed_us;
         damage.servers = self.servers.iter().map(|name| sanitize(name)).collect();
         damage.servers.order_by(String::len);
         damage.add_lines(self.lines);

@@ -1,13 +1,13 @@
 //! Collects a check's violations and annotates them with context from the run and its plan.
 
-use std::ops::{Deref, DerefMut};
+use std::ops::Deref;
 
-use paxosctl_judge::workloads::{self, Amount, Verdict};
+use paxosctl_judge::workloads::{self, Amount};
 
 use super::CheckBase;
 use super::extent::{Extent, faults_between};
 use super::starvation;
-use crate::result::{CheckResult, InconclusiveCause, Outcome, Violation};
+use crate::result::{CheckResult, Conclusion, Outcome, ReasonCode, Violation};
 
 /// Number of reasons that the evidence of an inconclusive check lists.
 const MAX_UNDECIDED: usize = 3;
@@ -19,8 +19,8 @@ pub(crate) struct Findings<'c> {
     /// The times, servers and faults of all violations, including those that are only counted.
     pub extent: Extent<'c>,
     amount: Option<Amount>,
-    /// Why the check cannot decide. It is dropped if the check passes or is violated.
-    pub cause: Option<InconclusiveCause>,
+    /// The first reason that the check cannot decide. It is dropped if the check is violated.
+    reason: Option<ReasonCode>,
     /// The plan line of the last undecided expectation that the evidence lists.
     plan_line: Option<usize>,
 }
@@ -32,7 +32,7 @@ impl<'c> Findings<'c> {
             inner: workloads::Findings::new(property),
             extent: Extent::new(&base.injections),
             amount: None,
-            cause: None,
+            reason: None,
             plan_line: None,
         }
     }
@@ -46,6 +46,20 @@ impl<'c> Findings<'c> {
             self.extent.add_server(server);
         }
         self.list(None, || violation);
+    }
+
+    /// As [`Findings::violate`], for a violation that its last operation reveals, or else its own time.
+    pub fn violate_observed(&mut self, describe: impl FnOnce() -> Violation) {
+        let violation = describe();
+        if let Some((_, to_us)) = violation.interval_us() {
+            self.extent.observe(to_us);
+        }
+        self.violate(|| violation);
+    }
+
+    /// Counts further violations without details.
+    pub fn and_more(&mut self, number: u64) {
+        self.inner.and_more(number);
     }
 
     /// Adds a violation that affects what happened at `at_us` on `server`, and whose relevant operations span
@@ -98,12 +112,20 @@ impl<'c> Findings<'c> {
         });
     }
 
+    /// Makes the check inconclusive, unless it is violated. Starvation outranks earlier reasons, because such a run is repeated.
+    pub fn undecided(&mut self, code: ReasonCode, evidence: String) {
+        if self.reason.is_none() || code == ReasonCode::Starved {
+            self.reason = Some(code);
+        }
+        self.inner.undecided(evidence);
+    }
+
     /// Makes the check inconclusive because the expectation in this line of the plan cannot be decided.
-    pub fn undecided_at(&mut self, plan_line: usize, reason: String) {
+    pub fn undecided_at(&mut self, code: ReasonCode, plan_line: usize, evidence: String) {
         if self.inner.undecided.len() < MAX_UNDECIDED {
             self.plan_line = Some(plan_line);
         }
-        self.inner.undecided(reason);
+        self.undecided(code, evidence);
     }
 
     /// Whether starvation explains that this period exceeded its limit. If so, the check can no longer pass.
@@ -115,8 +137,9 @@ impl<'c> Findings<'c> {
         let Some(lost) = starvation::within(self.base, period_us, limit_us) else {
             return false;
         };
-        if self.cause.replace(InconclusiveCause::Starved).is_none() {
-            self.inner.undecided(starvation::describe(&problem, &lost));
+        if self.reason != Some(ReasonCode::Starved) {
+            let evidence = format!("{problem}, but {}", starvation::describe(&lost));
+            self.undecided(ReasonCode::Starved, evidence);
         }
         true
     }
@@ -146,9 +169,10 @@ impl<'c> Findings<'c> {
     /// skipped rather than passed. `summary` summarizes what was checked.
     pub fn finish(self, comparisons: u64, summary: String) -> CheckResult {
         let violations = self.count();
-        let mut check = to_check_result(self.inner.finish(summary)).with_comparisons(comparisons);
+        let mut check =
+            to_check_result(self.inner.finish(summary), self.reason).with_comparisons(comparisons);
         if check.outcome == Outcome::Inconclusive {
-            (check.cause, check.plan_line) = (self.cause, self.plan_line);
+            check.plan_line = self.plan_line;
         }
         if violations == 0 {
             return check;
@@ -160,10 +184,7 @@ impl<'c> Findings<'c> {
 
     /// Returns the result of a check that had nothing to check.
     pub fn skipped(self, reason: &str) -> CheckResult {
-        CheckResult {
-            cause: self.cause,
-            ..to_check_result(self.inner.skipped(reason)).with_comparisons(0)
-        }
+        CheckResult::new(self.property, Conclusion::Skipped, reason.to_owned()).with_comparisons(0)
     }
 }
 
@@ -175,30 +196,26 @@ impl Deref for Findings<'_> {
     }
 }
 
-impl DerefMut for Findings<'_> {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.inner
-    }
-}
-
-fn to_check_result(inner: workloads::Findings<Violation>) -> CheckResult {
-    let (outcome, evidence) = match inner.verdict() {
-        Verdict::Holds => (Outcome::Holds, inner.evidence),
-        Verdict::Violated => (Outcome::Violated, inner.evidence),
-        Verdict::NotJudged => (Outcome::NotJudged, inner.evidence),
-        Verdict::Undecided => {
+fn to_check_result(
+    inner: workloads::Findings<Violation>,
+    reason: Option<ReasonCode>,
+) -> CheckResult {
+    let (conclusion, evidence) = match reason {
+        _ if !inner.violations.is_empty() => (Conclusion::Violated, inner.evidence),
+        None => (Conclusion::Holds, inner.evidence),
+        Some(code) => {
             let mut reasons = inner.undecided;
             let all = reasons.len();
             reasons.truncate(MAX_UNDECIDED);
             if all > MAX_UNDECIDED {
                 reasons.push(format!("and {} more", all - MAX_UNDECIDED));
             }
-            (Outcome::Inconclusive, reasons.join("; "))
+            (Conclusion::Inconclusive(code), reasons.join("; "))
         }
     };
     CheckResult {
         violations: inner.violations,
         more_violations: inner.more,
-        ..CheckResult::new(inner.property, outcome, evidence)
+        ..CheckResult::new(inner.property, conclusion, evidence)
     }
 }

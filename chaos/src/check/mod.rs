@@ -7,6 +7,7 @@ mod ack_gaps;
 pub(crate) mod ack_latency;
 pub(crate) mod acked_share;
 pub(crate) mod deviation;
+pub(crate) mod doubt;
 pub(crate) mod during_fault;
 mod extent;
 pub(crate) mod fault_effective;
@@ -19,7 +20,7 @@ pub(crate) mod recovery;
 mod simulation;
 #[cfg(test)]
 mod starting_tests;
-pub(crate) mod starvation;
+mod starvation;
 mod time_limits;
 pub(crate) mod traffic;
 mod unavailability_windows;
@@ -27,6 +28,7 @@ pub(crate) mod unavailable;
 mod verdict;
 
 pub(crate) use ack_gaps::{AckGaps, Attempts, Gap, OpenRequest};
+pub(crate) use doubt::Doubt;
 pub(crate) use fault_impact::{FaultImpact, packets_hit, rows as fault_rows};
 pub(crate) use findings::Findings;
 pub(crate) use unavailability_windows::windows;

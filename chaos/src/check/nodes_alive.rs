@@ -4,7 +4,7 @@ use paxosctl_text::{count, sanitize};
 
 use super::{CheckBase, Findings};
 use crate::history::output_index::starts_stack_trace;
-use crate::result::{CheckResult, Violation, ViolationKind};
+use crate::result::{CheckResult, ReasonCode, Violation, ViolationKind};
 use crate::under_test::reports_fault;
 
 /// Number of a dead process's last output lines that are quoted in the violation.
@@ -67,7 +67,7 @@ pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
         )
     });
     for (at_us, node, status, last_lines, event) in deaths.chain(crashes) {
-        findings.violate(|| {
+        findings.violate_observed(|| {
             let output = excerpt(last_lines);
             let output: Vec<&str> = output.iter().map(String::as_str).collect();
             let status = sanitize(status);
@@ -88,7 +88,7 @@ pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
     }
     for removal in &base.circumstances.removals {
         if let Some(action) = &removal.unclear_exit {
-            findings.undecided(format!("{} failed soon after a Python traceback; if it handled that exception, set `may_abort: true` in `{}`", sanitize(&removal.server), sanitize(action)));
+            findings.undecided(ReasonCode::UnclearExit, format!("{} failed soon after a Python traceback; if it handled that exception, set `may_abort: true` in `{}`", sanitize(&removal.server), sanitize(action)));
         }
     }
     findings.count_as(None, "process", "exited unexpectedly");

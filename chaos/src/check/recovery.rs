@@ -11,7 +11,7 @@ use paxosctl_text::{count, time};
 use super::{Attempts, CheckBase, Findings, Gap};
 use crate::history::{HEAL, Injection, micros};
 use crate::name::server_of;
-use crate::result::CheckResult;
+use crate::result::{CheckResult, ReasonCode};
 use crate::under_test::{Action, NodeChange};
 
 /// Allowance for the pacing of a load, when two recoveries are compared.
@@ -273,20 +273,26 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
             continue;
         }
         let Some(recovery) = base.ack_recovery(injection) else {
-            findings.undecided(format!("{} was never healed", injection.describe()));
+            findings.undecided(
+                ReasonCode::EndedEarly,
+                format!("{} was never healed", injection.describe()),
+            );
             continue;
         };
         if base.is_late_during_final_heal(injection, limit_us) {
-            findings.undecided(format!("the recovery from {} exceeded the limit, but another fault's server was late to restart; give both faults a duration", injection.describe()));
+            findings.undecided(ReasonCode::OverlappingFaults, format!("the recovery from {} exceeded the limit, but another fault's server was late to restart; give both faults a duration", injection.describe()));
         }
         let Some(required_from_us) = recovery.required_from_us else {
             // At the end of a run, no request needs to be pending.
             if injection.heals_itself() {
-                findings.undecided(format!(
-                    "nothing was {} or outstanding after {} was healed",
-                    base.request_verb,
-                    injection.describe()
-                ));
+                findings.undecided(
+                    ReasonCode::NoTrafficAtFault,
+                    format!(
+                        "nothing was {} or outstanding after {} was healed",
+                        base.request_verb,
+                        injection.describe()
+                    ),
+                );
             }
             continue;
         };
@@ -305,10 +311,13 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
                 comparisons += 1;
                 slowest_us = slowest_us.max(took_us);
             }
-            Timing::Interrupted => findings.undecided(format!(
-                "a further fault interrupted the recovery from {fault}"
-            )),
-            Timing::Unobserved => findings.undecided(too_sparse(&fault, limit_us)),
+            Timing::Interrupted => findings.undecided(
+                ReasonCode::OverlappingFaults,
+                format!("a further fault interrupted the recovery from {fault}"),
+            ),
+            Timing::Unobserved => {
+                findings.undecided(ReasonCode::SparseTraffic, too_sparse(&fault, limit_us))
+            }
             Timing::Late => {
                 comparisons += 1;
                 let last_us = base.gaps.ack_required.last().map_or(0, |span| span.1);
@@ -322,6 +331,7 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
                 findings
                     .extent
                     .add(None, Some((healed_us, required_from_us)));
+                findings.extent.observe(required_from_us + limit_us);
                 findings.violate_with(Some(required_from_us), || match recovery.took_us {
                     Some(took_us) => format!(
                         "{} passed between healing {fault} and the next \

@@ -6,13 +6,14 @@
 
 use std::time::Duration;
 
-use super::starvation::{STARVED_SHARE, withdraw, withdraw_because};
+use super::doubt::{self, Doubt};
+use super::starvation::STARVED_SHARE;
 use super::time_limits::time_limit;
 use super::verdict::decide_verdict;
 use crate::check_spec::Timing;
 use crate::history::RunRecord;
 use crate::plan::Plan;
-use crate::result::{CheckResult, InconclusiveCause, Outcome, RunResult, Simulation};
+use crate::result::{CheckResult, Conclusion, ReasonCode, RunResult, Simulation};
 
 impl RunResult {
     /// Adds the supervisor's findings, and recomputes the verdict.
@@ -25,37 +26,34 @@ impl RunResult {
                 Timing::AckLatency | Timing::StableLatency
             )
         }) {
-            withdraw(
-                check,
-                Outcome::NotJudged,
-                "a simulation does not measure latency".to_owned(),
-            );
+            check.skip("a simulation does not measure latency".to_owned());
         }
         let duration = Duration::from_micros(record.end_us);
-        for check in self
-            .checks
-            .iter_mut()
-            .filter(|check| check.outcome == Outcome::Violated)
-        {
+        let doubts = self.checks.iter().filter_map(|check| {
             let limit = time_limit(check.spec(), plan, duration);
             let throttling = simulation.throttling.as_ref().filter(|it| {
                 limit.is_some_and(|limit| {
                     Duration::from_micros(it.delay_us) >= limit.mul_f64(STARVED_SHARE)
                 })
             });
-            if let Some(cause) = simulation
+            let cause = simulation
                 .unmodelled_calls()
-                .or(throttling.map(ToString::to_string))
-            {
-                withdraw_because(check, &format!("{cause}; repeat the run without --sim"));
-                check.cause = Some(InconclusiveCause::Unmodelled);
-            }
-        }
+                .or(throttling.map(ToString::to_string))?;
+            let text = format!("{cause}; repeat the run without --sim");
+            Some(Doubt::withdrawing(
+                ReasonCode::SimulationLimit,
+                &check.property,
+                text,
+            ))
+        });
+        let doubts: Vec<Doubt> = doubts.collect();
+        doubt::apply(&mut self.checks, &doubts);
         if let Some(replay) = &simulation.replay {
-            let outcome = replay
-                .diverged_after_us
-                .map_or(Outcome::Holds, |_| Outcome::Inconclusive);
-            self.extend([CheckResult::new("replay", outcome, replay.to_string())
+            let conclusion = match replay.diverged_after_us {
+                Some(_) => Conclusion::Inconclusive(ReasonCode::ReplayDiverged),
+                None => Conclusion::Holds,
+            };
+            self.extend([CheckResult::new("replay", conclusion, replay.to_string())
                 .with_comparisons(simulation.calls)]);
         }
         self.simulation = Some(simulation);

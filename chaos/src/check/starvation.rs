@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use paxosctl_text::time;
 
-use super::CheckBase;
 use super::time_limits::time_limit;
+use super::{CheckBase, Doubt};
 use crate::check_spec::{CheckSpec, Timing};
 use crate::history::{Phase, micros};
 use crate::record::CpuWait;
-use crate::result::{CheckResult, InconclusiveCause, MachineDelays, Outcome, RunResult};
+use crate::result::{
+    CheckResult, InconclusiveCause, MachineDelays, Outcome, ReasonCode, RunResult,
+};
 
 /// The share of a period that must be lost to excuse a missed limit. Reports show the delay from this share on.
 pub(super) const STARVED_SHARE: f64 = 0.1;
@@ -22,62 +24,46 @@ const SEVERELY_STARVED_SHARE: f64 = 0.25;
 /// Requests queue up behind a delay, so latency grows by this multiple of the lost share.
 const QUEUEING_FACTOR: f64 = 2.0;
 
-/// Withdraws the violations that starvation explains, and enters the run's delays into the result. `reads_end_us` is the end of the
-/// final reads, if the run went on after them.
-pub(crate) fn apply(base: &CheckBase, reads_end_us: Option<u64>, result: &mut RunResult) {
-    let circumstances = base.circumstances;
+/// Withdraws the violations that starvation explains. `reads_end_us` is the end of the final reads, if the run went on after them.
+pub(super) fn doubts(
+    base: &CheckBase,
+    reads_end_us: Option<u64>,
+    result: &RunResult,
+) -> Vec<Doubt> {
     let run = Starvation {
         base,
-        waits: &circumstances.cpu_waits,
+        waits: &base.circumstances.cpu_waits,
         reads_end_us,
         result,
     };
-    let whole = run.whole();
-    let excuses: Vec<Option<CpuWait>> = result.checks.iter().map(|it| run.excuse(it)).collect();
-    for (check, lost) in result.checks.iter_mut().zip(&excuses) {
-        if let Some(lost) = lost {
-            blame_machine(check, lost);
-        }
-    }
+    let doubts = result.checks.iter().filter_map(|check| {
+        let text = describe(&run.excuse(check)?);
+        Some(Doubt::withdrawing(
+            ReasonCode::Starved,
+            &check.property,
+            text,
+        ))
+    });
+    doubts.collect()
+}
+
+/// The run's delays, if they are notable or made one of the `checks` inconclusive.
+pub(super) fn delays(base: &CheckBase, checks: &[CheckResult]) -> Option<MachineDelays> {
+    let circumstances = base.circumstances;
+    let whole = CpuWait::total(&circumstances.cpu_waits, 0, base.record.end_us);
+    let is_starved = |check: &CheckResult| check.cause == Some(InconclusiveCause::Starved);
     let is_notable = whole.share() >= STARVED_SHARE
         || circumstances.fault_delay_us.is_some()
-        || result
-            .checks
-            .iter()
-            .any(|it| it.cause == Some(InconclusiveCause::Starved));
-    result.machine = is_notable.then(|| MachineDelays {
+        || checks.iter().any(is_starved);
+    is_notable.then(|| MachineDelays {
         cpu_wait_us: whole.waited_us,
         fault_delay_us: circumstances.fault_delay_us.unwrap_or(0),
-    });
+    })
 }
 
-/// Replaces a check's outcome, and forgets its violations.
-pub(crate) fn withdraw(check: &mut CheckResult, outcome: Outcome, reason: String) {
-    (check.violations, check.more_violations) = (Vec::new(), 0);
-    check.downgrade(outcome, reason);
-}
-
-/// Makes a violated check inconclusive, because `cause` may explain the violation.
-pub(crate) fn withdraw_because(check: &mut CheckResult, cause: &str) {
-    let summary = (check.damage.as_ref()).map_or("the check failed", |it| &it.summary);
-    let reason = format!("{summary}, but {cause}");
-    withdraw(check, Outcome::Inconclusive, reason);
-}
-
-/// The summary of a violated limit.
-fn missed_limit(check: &CheckResult) -> &str {
-    (check.damage.as_ref()).map_or("a limit was missed", |damage| &damage.summary)
-}
-
-fn blame_machine(check: &mut CheckResult, lost: &CpuWait) {
-    let reason = describe(missed_limit(check), lost);
-    withdraw(check, Outcome::Inconclusive, reason);
-    check.cause = Some(InconclusiveCause::Starved);
-}
-
-pub(super) fn describe(problem: &str, lost: &CpuWait) -> String {
+pub(super) fn describe(lost: &CpuWait) -> String {
     format!(
-        "{problem}, but the machine was overloaded: the run waited for a processor for {} of {}; \
+        "the machine was overloaded: the run waited for a processor for {} of {}; \
          repeat it with fewer jobs, or on an idle machine",
         time(lost.waited_us),
         time(lost.to_us - lost.from_us)

@@ -17,7 +17,7 @@ use paxosctl_text::count;
 use super::{CheckBase, Findings, OpenRequest};
 use crate::fault::FaultEffect;
 use crate::history::Injection;
-use crate::result::CheckResult;
+use crate::result::{CheckResult, ReasonCode};
 
 /// A fault injected before this time counts as present from the start.
 const FROM_THE_START_US: u64 = 1_000_000;
@@ -33,9 +33,12 @@ pub(crate) fn check(
     let mut findings = Findings::new(base, "traffic");
     let acks = &base.gaps.acks;
     if acks.is_empty() {
-        findings.undecided(format!("no {} was acknowledged{cause}", base.request_noun));
+        findings.undecided(
+            ReasonCode::NoTraffic,
+            format!("no {} was acknowledged{cause}", base.request_noun),
+        );
     } else {
-        ineffective.for_each(|load| findings.undecided(load));
+        ineffective.for_each(|load| findings.undecided(ReasonCode::NoTraffic, load));
     }
     let (mut begun_us, mut ended_us, mut acked_us) = (Vec::new(), Vec::new(), Vec::new());
     for request in requests {
@@ -86,7 +89,10 @@ pub(crate) fn check(
         ] {
             comparisons += u64::from(min > 0);
             if number < min && !(acks.is_empty() && min == 1) {
-                findings.undecided(describe_shortfall(base, injection, number, min, predicate));
+                findings.undecided(
+                    ReasonCode::NoTrafficAtFault,
+                    describe_shortfall(base, injection, number, min, predicate),
+                );
             }
         }
     }

@@ -8,7 +8,7 @@ use paxosctl_text::{time, timestamp};
 use super::fault_impact::rules;
 use super::{CheckBase, Findings, Gap};
 use crate::history::micros;
-use crate::result::{CheckResult, Violation};
+use crate::result::{CheckResult, ReasonCode, Violation};
 
 /// A loss of quorum is brief if it is shorter than one part in this many of the limit.
 pub(crate) const BRIEF_ONE_IN: u64 = 10;
@@ -17,7 +17,10 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
     let limit_us = micros(base.plan.expect.unavailable_max?);
     let mut findings = Findings::new(base, "unavailable");
     let Some(gap) = base.gaps.longest else {
-        findings.undecided(format!("no {} was ever outstanding", base.request_noun));
+        findings.undecided(
+            ReasonCode::NoTraffic,
+            format!("no {} was ever outstanding", base.request_noun),
+        );
         return Some(findings.finish(0, String::new()));
     };
     let measured = format!(
@@ -33,14 +36,14 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
             .all(|it| it.length_us() <= limit_us)
     };
     for gap in outages.extract_if(.., is_explained) {
-        findings.undecided(format!(
+        findings.undecided(ReasonCode::OverlappingFaults, format!(
             "nothing was acknowledged for {} from {} on, but a fault refused connections meanwhile",
             time(gap.length_us()),
             timestamp(gap.from_us)
         ));
     }
     for gap in outages.extract_if(.., |it| base.gaps.proven_us(*it) <= limit_us) {
-        findings.undecided(format!(
+        findings.undecided(ReasonCode::SparseTraffic, format!(
             "nothing was acknowledged for {} from {} on, but the traffic was too sparse to time the recovery",
             time(gap.length_us()),
             timestamp(gap.from_us)
@@ -64,6 +67,11 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
             let interval_us = Some((outage.from_us, outage.to_us));
             findings.extent.add(Some(outage.from_us), interval_us);
             findings.extent.add(Some(outage.to_us), None);
+            for part in base.without_refusals(*outage) {
+                if part.length_us() > limit_us {
+                    findings.extent.observe(part.from_us + limit_us);
+                }
+            }
         }
         let predicate = format!(
             "exceeded the limit of {}; the longest lasted {}",
@@ -79,7 +87,7 @@ pub(crate) fn check(base: &CheckBase) -> Option<CheckResult> {
             .iter()
             .find(|it| may_hide_outage(base, it, limit_us))
     {
-        findings.undecided(format!("nothing was acknowledged for {} with a quorum from {} on, but faults interrupted that time", time(Gap::total_us(parts)), timestamp(parts[0].from_us)));
+        findings.undecided(ReasonCode::OverlappingFaults, format!("nothing was acknowledged for {} with a quorum from {} on, but faults interrupted that time", time(Gap::total_us(parts)), timestamp(parts[0].from_us)));
     }
     Some(findings.finish(1, measured))
 }

@@ -3,11 +3,14 @@
 use paxosctl_text::{count, time};
 
 use super::CheckBase;
+use super::doubt::{self, Doubt};
 use super::extent::faults_between;
 use crate::check_spec::Tag;
 use crate::history::{HistoryEnding, Phase, RunRecord};
 use crate::plan::{Expect, Plan};
-use crate::result::{CheckResult, InconclusiveCause, Outcome, Reason, RunResult, Verdict};
+use crate::result::{
+    CheckResult, Conclusion, InconclusiveCause, Outcome, Reason, ReasonCode, RunResult, Verdict,
+};
 
 /// The check that reports data outside the breakable disks.
 pub(crate) const STORAGE: &str = "storage";
@@ -53,7 +56,8 @@ impl RunResult {
 /// The check result for a history whose checksum does not match the saved one.
 fn changed_history() -> CheckResult {
     let evidence = "history.jsonl was modified after the run: the other results may be due to that";
-    CheckResult::new("history", Outcome::Inconclusive, evidence.to_owned()).with_comparisons(1)
+    let conclusion = Conclusion::Inconclusive(ReasonCode::HistoryModified);
+    CheckResult::new("history", conclusion, evidence.to_owned()).with_comparisons(1)
 }
 
 /// Sets the verdict. An interruption takes precedence, then any violation, and an inconclusive check never gives a
@@ -158,17 +162,17 @@ fn apply_storage(checks: &mut [CheckResult]) {
         return;
     };
     let note = storage.evidence.clone();
-    let has_survived = storage.outcome == Outcome::Inconclusive;
-    for check in checks {
-        if has_survived && check.property == POWER_CUTS {
-            check.outcome = Outcome::Inconclusive;
-            check.evidence = "the crash states lack the data outside the breakable disk".to_owned();
-            check.violations.clear();
-            check.more_violations = 0;
-            check.damage = None;
-        } else if let Some(first) = check.violations.first_mut() {
-            first.add_storage_note(&note);
-        }
+    if storage.outcome == Outcome::Inconclusive {
+        let text = "the crash states lack the data outside the breakable disk";
+        let doubts = [Doubt::withdrawing, Doubt::blocking]
+            .map(|doubt| doubt(ReasonCode::DataOutsideDisk, POWER_CUTS, text.to_owned()));
+        doubt::apply(checks, &doubts);
+    }
+    for first in checks
+        .iter_mut()
+        .filter_map(|check| check.violations.first_mut())
+    {
+        first.add_storage_note(&note);
     }
 }
 

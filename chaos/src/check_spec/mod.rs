@@ -1,6 +1,9 @@
 //! Declares each check once. Plans, verdicts, searches and reports classify a check only through its [`CheckSpec`].
 
+mod reasons;
 mod table;
+
+pub use reasons::ReasonCode;
 
 #[derive(Debug)]
 pub(crate) struct CheckSpec {

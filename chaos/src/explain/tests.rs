@@ -19,7 +19,7 @@ fn plan(fault: &str) -> Plan {
 
 fn result(outcome: Outcome) -> RunResult {
     RunResult {
-        checks: vec![CheckResult::new("lost", outcome, String::new())],
+        checks: vec![CheckResult::stored("lost", outcome, String::new())],
         faults: vec![FaultRow {
             fault: "f1".to_owned(),
             bit: true,

@@ -172,7 +172,7 @@ mod tests {
             let mut result = run("a", seed, Verdict::Violated, &[]);
             result.checks.push(CheckResult {
                 violations: violations.collect(),
-                ..CheckResult::new("assertions", Outcome::Violated, String::new())
+                ..CheckResult::stored("assertions", Outcome::Violated, String::new())
             });
             groups.earlier_seed(&result)
         };

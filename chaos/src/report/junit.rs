@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use super::ascii_timeline::render_timeline;
-use super::notes::changed_timing;
+use super::notes::{changed_timing, remedies};
 use super::phrases;
 use super::text::{count, sanitize};
-use crate::result::{CheckResult, Outcome, Reason, RunResult, Verdict, check_title, mode_name};
+use crate::result::{
+    CheckResult, Outcome, Reason, RunResult, Verdict, Violation, check_title, mode_name,
+};
 
 /// Width of ASCII timelines, in columns.
 const WIDTH: usize = 120;
@@ -212,6 +214,7 @@ fn suite(result: &RunResult, class: &str) -> Suite {
         suite.open_case(class, "run", "0");
         suite.violated(&format!("{}\n{footer}", result.reason_texts().join("\n")));
     }
+    let mut remedies = remedies(result);
     for check in &result.checks {
         suite.open_case(class, &check.property, "0");
         let title = check_title(&check.property).unwrap_or(&check.property);
@@ -224,8 +227,18 @@ fn suite(result: &RunResult, class: &str) -> Suite {
             Outcome::Violated => suite.violated(&failure(result, check, &footer)),
             Outcome::Inconclusive if result.expected => suite.skipped(&check.evidence),
             Outcome::Inconclusive => {
-                let text = format!("{}\n{footer}", check.evidence);
-                suite.error("inconclusive", &check.evidence, &text);
+                let mut text = format!("{}\n", check.evidence);
+                if let Some(withdrawn) = &check.withdrawn {
+                    text += &examples(
+                        "withdrawn violation",
+                        &withdrawn.violations,
+                        withdrawn.more_violations,
+                    );
+                }
+                if let Some(code) = check.reason().and_then(|code| remedies.take(&code)) {
+                    let _ = writeln!(text, "{}", code.remedy_line());
+                }
+                suite.error("inconclusive", &check.evidence, &(text + &footer));
             }
             Outcome::NotJudged => suite.skipped(&check.evidence),
         }
@@ -236,11 +249,15 @@ fn suite(result: &RunResult, class: &str) -> Suite {
 /// Explains a check's damage and all retained violations, followed by the command that reproduces them. The first line
 /// becomes the failure's message, so it has the faults too.
 fn failure(result: &RunResult, check: &CheckResult, footer: &str) -> String {
-    let mut text = result.brief_damage(&check.property);
-    for violation in &check.violations {
-        text.push_str("example: ");
-        text.push_str(&violation.message);
-        text.push('\n');
+    let examples = examples("example", &check.violations, check.more_violations);
+    result.brief_damage(&check.property) + &examples + footer
+}
+
+/// Explains each violation after a `label`, and counts the `unlisted` violations.
+fn examples(label: &str, violations: &[Violation], unlisted: u64) -> String {
+    let mut text = String::new();
+    for violation in violations {
+        let _ = writeln!(text, "{label}: {}", violation.message);
         for line in phrases::explain_violation(violation) {
             let _ = writeln!(text, "  {line}");
         }
@@ -248,11 +265,11 @@ fn failure(result: &RunResult, check: &CheckResult, footer: &str) -> String {
             let _ = writeln!(text, "  {line}");
         }
     }
-    if check.more_violations > 0 {
-        let more = count(check.more_violations, "more violation");
+    if unlisted > 0 {
+        let more = count(unlisted, "more violation");
         let _ = writeln!(text, "{more} of this kind");
     }
-    text + footer
+    text
 }
 
 pub(super) fn seconds(us: u64) -> String {

@@ -1,8 +1,10 @@
 //! Remarks beside a verdict, and the command to run next.
 
+use std::collections::BTreeSet;
+
 use super::text::{count, sanitize, time, timestamp};
 use crate::plan::shell_quote;
-use crate::result::{ErrorRow, RunResult, Verdict, WriteStall};
+use crate::result::{CheckResult, ErrorRow, ReasonCode, RunResult, Verdict, WriteStall};
 use crate::under_test::ExecutionMode;
 
 /// A pass mentions a stall of this length. Ordinary failovers are shorter.
@@ -33,9 +35,10 @@ pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
         .simulation
         .iter()
         .flat_map(|simulation| simulation.notes());
-    notes
-        .into_iter()
-        .flatten()
+    let withdrawn = result.checks.iter().filter_map(withdrawn_violation);
+    withdrawn
+        .chain(remedies(result).into_iter().map(ReasonCode::remedy_line))
+        .chain(notes.into_iter().flatten())
         .chain(simulation)
         .chain(
             result
@@ -51,6 +54,26 @@ pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
         )
         .map(|note| sanitize(&note))
         .collect()
+}
+
+/// The first withdrawn violation of a check, which lets the reader judge the excuse.
+fn withdrawn_violation(check: &CheckResult) -> Option<String> {
+    let first = check.withdrawn.as_ref()?.violations.first()?;
+    let message = first.message.lines().next()?;
+    Some(format!(
+        "withdrawn violation of {}: {message}",
+        check.property
+    ))
+}
+
+/// The distinct reasons of the inconclusive checks. A run that violated only what its plan expects needs no remedy.
+pub(super) fn remedies(result: &RunResult) -> BTreeSet<ReasonCode> {
+    let checks = if result.expected {
+        &[][..]
+    } else {
+        &result.checks
+    };
+    checks.iter().filter_map(CheckResult::reason).collect()
 }
 
 /// Servers that forward reads to their leader hide a corrupt follower.

@@ -7,7 +7,7 @@ use super::key_events::{self, short_form};
 use super::phrases;
 use super::table;
 use super::terminal::{TerminalStyle, TerminalWriter};
-use super::text::count;
+use super::text::{count, sanitize};
 use crate::check_spec::Tag;
 use crate::result::{
     CheckResult, KeyEventKind, Outcome, Reason, RunResult, SCHEMA_VERSION, Violation, titled,
@@ -69,6 +69,7 @@ impl RunResult {
         if every_check {
             out.sheet(&table::checks_with_comparisons(self));
             violations(&mut out, self);
+            withdrawn_violations(&mut out, self);
         } else {
             let notable = self.checks.iter().filter(|check| is_notable(check));
             out.sheet(&table::checks(self, notable));
@@ -179,6 +180,21 @@ fn violations(out: &mut TerminalWriter, result: &RunResult) {
         if check.more_violations > 0 {
             let more = count(check.more_violations, "more violation");
             out.wrapped(&format!("{}: {more} of this kind", check.property), 0, 2);
+        }
+    }
+}
+
+fn withdrawn_violations(out: &mut TerminalWriter, result: &RunResult) {
+    for check in &result.checks {
+        let Some(withdrawn) = &check.withdrawn else {
+            continue;
+        };
+        out.title(&format!(
+            "Withdrawn violations of {}",
+            sanitize(&check.property)
+        ));
+        for (index, violation) in withdrawn.violations.iter().enumerate() {
+            one_violation(out, index + 1, violation);
         }
     }
 }

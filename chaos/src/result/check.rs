@@ -3,12 +3,30 @@
 //! A *comparison* is one test of an observation against what the property demands that could have failed. A check that
 //! made none says nothing about the system, so it is never reported as holding.
 
-use super::{CheckResult, Damage, InconclusiveCause, Outcome, RunResult, check_title};
+use super::{
+    CheckResult, Damage, InconclusiveCause, Outcome, ReasonCode, RunResult, Withdrawn, check_title,
+};
 use crate::check_spec::CheckSpec;
+
+/// The [`Outcome`] of a new check, which cannot be inconclusive without a reason.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Conclusion {
+    Holds,
+    Violated,
+    Skipped,
+    Inconclusive(ReasonCode),
+}
 
 impl CheckResult {
     /// A result without violations, whose comparisons are not counted yet.
-    pub fn new(property: &str, outcome: Outcome, evidence: String) -> CheckResult {
+    pub fn new(property: &str, conclusion: Conclusion, evidence: String) -> CheckResult {
+        let mut check = CheckResult::stored(property, Outcome::Holds, evidence);
+        check.conclude(conclusion);
+        check
+    }
+
+    /// A result as an earlier release stored it, without a reason. A check that runs now uses [`CheckResult::new`].
+    pub fn stored(property: &str, outcome: Outcome, evidence: String) -> CheckResult {
         CheckResult {
             property: property.to_owned(),
             outcome,
@@ -21,7 +39,37 @@ impl CheckResult {
             loss: None,
             cause: None,
             plan_line: None,
+            reason_code: None,
+            withdrawn: None,
         }
+    }
+
+    fn conclude(&mut self, conclusion: Conclusion) {
+        let reason;
+        (self.outcome, reason) = match conclusion {
+            Conclusion::Holds => (Outcome::Holds, None),
+            Conclusion::Violated => (Outcome::Violated, None),
+            Conclusion::Skipped => (Outcome::NotJudged, None),
+            Conclusion::Inconclusive(reason) => (Outcome::Inconclusive, Some(reason)),
+        };
+        self.reason_code = reason.map(|reason| reason.code().to_owned());
+        self.cause = match reason {
+            Some(ReasonCode::FinalReads) => Some(InconclusiveCause::FinalReads),
+            Some(ReasonCode::Starved) => Some(InconclusiveCause::Starved),
+            Some(ReasonCode::SimulationLimit) => Some(InconclusiveCause::Unmodelled),
+            Some(ReasonCode::FailedFast) => Some(InconclusiveCause::FailedFast),
+            _ => None,
+        };
+    }
+
+    /// Why the check is inconclusive, if this release knows its code.
+    pub(crate) fn reason(&self) -> Option<ReasonCode> {
+        ReasonCode::parse(self.reason_code.as_deref()?)
+    }
+
+    /// Whether the check holds or was skipped.
+    pub(crate) fn passes(&self) -> bool {
+        matches!(self.outcome, Outcome::Holds | Outcome::NotJudged)
     }
 
     pub(crate) fn spec(&self) -> &'static CheckSpec {
@@ -60,23 +108,38 @@ impl CheckResult {
 
     /// The time at which the first violation was observed, or an upper bound.
     pub(crate) fn observed_us(&self) -> u64 {
-        let observed_us = self.damage.as_ref().and_then(|it| it.observed_us);
+        let damage = self.damage.as_ref();
+        let observed_us = damage.and_then(|damage| damage.first_observed_us.or(damage.observed_us));
         observed_us.unwrap_or(u64::MAX)
     }
 
-    /// Withdraws the outcome: the check is skipped or inconclusive for this reason.
-    pub(crate) fn downgrade(&mut self, outcome: Outcome, reason: String) {
-        assert!(matches!(
-            outcome,
-            Outcome::NotJudged | Outcome::Inconclusive
-        ));
-        self.outcome = outcome;
-        self.evidence = reason;
-        self.damage = None;
+    /// Makes a check inconclusive that has no violations.
+    pub(crate) fn make_inconclusive(&mut self, code: ReasonCode, evidence: String) {
+        assert_ne!(
+            self.outcome,
+            Outcome::Violated,
+            "a violation must be withdrawn"
+        );
+        self.conclude(Conclusion::Inconclusive(code));
+        self.evidence = evidence;
+    }
+
+    /// Makes a violated check inconclusive, because `excuse` may explain its violations.
+    pub(crate) fn withdraw(&mut self, code: ReasonCode, excuse: &str) {
+        let damage = (self.damage.take()).unwrap_or_else(|| Damage::of_violations(self));
+        self.conclude(Conclusion::Inconclusive(code));
+        self.evidence = format!("{}, but {excuse}", damage.summary);
         self.loss = None;
-        if outcome == Outcome::NotJudged {
-            self.comparisons = Some(0);
-        }
+        self.withdrawn = Some(Box::new(Withdrawn {
+            violations: std::mem::take(&mut self.violations),
+            more_violations: std::mem::take(&mut self.more_violations),
+            damage,
+        }));
+    }
+
+    /// Discards the result, because the check does not apply to the run.
+    pub(crate) fn skip(&mut self, reason: String) {
+        *self = CheckResult::new(&self.property, Conclusion::Skipped, reason).with_comparisons(0);
     }
 
     /// Gives a violated check that measured no damage the number of its violations as its damage.

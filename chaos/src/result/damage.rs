@@ -41,6 +41,10 @@ pub struct Damage {
     pub to_us: Option<u64>,
     /// End of the last operation that shows the damage, such as the read that missed the lost writes.
     pub observed_us: Option<u64>,
+    /// The time at which the first violation was observed, if the check knows it. For a time limit, that is when it ran out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "u64"))]
+    pub(crate) first_observed_us: Option<u64>,
     /// The first operation to return whose response shows the damage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "OperationRow"))]
@@ -87,6 +91,7 @@ impl Damage {
             from_us: None,
             to_us: None,
             observed_us: None,
+            first_observed_us: None,
             first_wrong_response: None,
             first_line: None,
             last_line: None,

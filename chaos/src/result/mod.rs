@@ -18,9 +18,10 @@ mod stack;
 mod traffic;
 mod violation;
 
-pub use crate::check_spec::check_title;
 pub(crate) use crate::check_spec::titled;
+pub use crate::check_spec::{ReasonCode, check_title};
 pub use assertions::{AssertionKind, AssertionRow, AssertionStatus};
+pub use check::Conclusion;
 pub use code_coverage::{
     CodeCoverage, CodeHit, CodeOrigin, CodeSummary, FunctionCoverage, ProgramCoverage, ProgramRun,
     Reached, UnitCoverage,
@@ -34,7 +35,7 @@ pub use loss::Loss;
 pub use model::{
     CheckResult, FaultRow, GroupRow, HeldValue, InconclusiveCause, LinkRow, MemberRow,
     OperationRow, Outcome, ReplicaRow, RunResult, RunResults, SCHEMA_VERSION, Verdict, Violation,
-    WindowRow, mode_name,
+    WindowRow, Withdrawn, mode_name,
 };
 pub(crate) use reason::EXAMPLE;
 pub use reason::Reason;

@@ -189,6 +189,26 @@ pub struct CheckResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "usize"))]
     pub plan_line: Option<usize>,
+    /// Why the check is inconclusive, such as `starved`. The manual lists the codes; later releases may add more. Absent in
+    /// results of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub reason_code: Option<String>,
+    /// Present if the check is inconclusive because its violations were withdrawn. They do not count as violations.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Withdrawn"))]
+    pub withdrawn: Option<Box<Withdrawn>>,
+}
+
+/// The violations of a check that something other than a bug may explain.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Withdrawn {
+    /// The first few violations.
+    pub violations: Vec<Violation>,
+    /// The number of further violations, which are not listed.
+    pub more_violations: u64,
+    pub damage: Damage,
 }
 
 /// Why a check could not decide.

@@ -175,7 +175,7 @@ fn violated(signature: FailureSignature, text: &str) -> Reason {
     }
 }
 
-/// A check with only the fields of a release that did not count.
+/// A check with only the fields of a release that did not count, and with its reason if it has one.
 fn uncounted(check: &CheckResult) -> CheckResult {
     let violations = check.violations.iter().map(|violation| Violation {
         kind: ViolationKind::Property,
@@ -186,7 +186,9 @@ fn uncounted(check: &CheckResult) -> CheckResult {
     CheckResult {
         violations: violations.collect(),
         more_violations: check.more_violations,
-        ..CheckResult::new(&check.property, check.outcome, check.evidence.clone())
+        reason_code: check.reason_code.clone(),
+        withdrawn: check.withdrawn.clone(),
+        ..CheckResult::stored(&check.property, check.outcome, check.evidence.clone())
     }
 }
 
@@ -245,7 +247,7 @@ mod tests {
                 message: message.to_owned(),
                 ..Violation::default()
             }],
-            ..CheckResult::new(property, Outcome::Violated, String::new())
+            ..CheckResult::stored(property, Outcome::Violated, String::new())
         }
     }
 
@@ -263,7 +265,7 @@ mod tests {
             violated_check("assertions", r#"Always "a "b" c" was false on s2: {"d":1}"#),
             violated_check("isolation", "G1c, a cycle:\nT1"),
             violated_check("sees", "read x; the plan expects 2 (line 5 of the plan)"),
-            CheckResult::new("lost", Outcome::Inconclusive, unread),
+            CheckResult::stored("lost", Outcome::Inconclusive, unread),
         ];
         let old = json_of(checks, "nodes-alive: s1 exited unexpectedly: exit 2");
         let read = RunResult::from_json(&old).expect("a result");

@@ -58,11 +58,12 @@ fn runs_are_reported_and_checked_as_before() {
             for (name, _) in checks(&saved) {
                 let name = name.as_str().expect("a name");
                 let (current, saved) = (check_named(&current, name), check_named(&saved, name));
-                // This field is newer than the release.
+                // These fields are newer than the release.
                 let mut current = current.clone();
-                current["damage"]
-                    .as_object_mut()
-                    .and_then(|it| it.remove("first_wrong_response"));
+                if let Some(damage) = current["damage"].as_object_mut() {
+                    damage.remove("first_wrong_response");
+                    damage.remove("first_observed_us");
+                }
                 for field in ["comparisons", "damage"] {
                     assert_eq!(current[field], saved[field], "{run}: {field} of {name}");
                 }

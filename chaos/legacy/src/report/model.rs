@@ -297,7 +297,7 @@ impl Convert for CheckResult {
         let mut check = Self::Engine {
             violations: violations.into_engine(),
             more_violations,
-            ..Self::Engine::new(&property, outcome, evidence)
+            ..Self::Engine::stored(&property, outcome, evidence)
         };
         stored::result::restore_check(&mut check);
         check
@@ -319,6 +319,8 @@ impl Convert for CheckResult {
             plan_line: _,
             // Newer than the release.
             loss: _,
+            reason_code: _,
+            withdrawn: _,
         } = value;
         CheckResult {
             property,

@@ -18,7 +18,7 @@ use paxosctl_text::{count, timestamp};
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{Ack, Message};
-use crate::result::{CheckResult, Violation};
+use crate::result::{CheckResult, ReasonCode, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "ack-majority");
@@ -37,7 +37,10 @@ pub(crate) fn check(context: &ChatContext) -> CheckResult {
     // Both tests can fail for one message.
     let mut premature = HashSet::new();
     if !context.acceptances.any() {
-        findings.undecided("no server recorded any acceptance".to_string());
+        findings.undecided(
+            ReasonCode::LogsMissing,
+            "no server recorded any acceptance".to_string(),
+        );
     } else if !context.is_cut_short() {
         comparisons = acked.len() as u64;
         for (message, ack) in &acked {

@@ -12,7 +12,7 @@ use super::context::ChatContext;
 use super::damage::Marks;
 use super::findings::Findings;
 use crate::chat::history::{Ack, Message, Replica};
-use crate::result::{CheckResult, Violation};
+use crate::result::{CheckResult, ReasonCode, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     check_marking(context, &mut Marks::default())
@@ -52,9 +52,15 @@ pub(super) fn check_marking(context: &ChatContext, marks: &mut Marks) -> CheckRe
         .collect();
     if caught_up.is_empty() && acked > 0 {
         match longest {
-            Some(_) => findings.undecided("no live replica has the longest log".to_string()),
+            Some(_) => findings.undecided(
+                ReasonCode::LogsMissing,
+                "no live replica has the longest log".to_string(),
+            ),
             None if context.requires_logs() => {
-                findings.undecided("no replica's log could be read".to_string());
+                findings.undecided(
+                    ReasonCode::LogsMissing,
+                    "no replica's log could be read".to_string(),
+                );
             }
             None => {}
         }

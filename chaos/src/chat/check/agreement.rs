@@ -8,7 +8,7 @@ use super::context::{ChatContext, value_text};
 use super::findings::Findings;
 use crate::chat::history::{HOLE, Replica};
 use crate::history::ProcessState;
-use crate::result::{CheckResult, HeldValue, Violation};
+use crate::result::{CheckResult, HeldValue, ReasonCode, Violation};
 use crate::under_test::LogSource;
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
@@ -92,7 +92,7 @@ fn report_unreadable(
             ..Violation::default()
         });
     } else {
-        findings.undecided(text);
+        findings.undecided(ReasonCode::LogsMissing, text);
     }
 }
 

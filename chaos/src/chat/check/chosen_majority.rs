@@ -5,7 +5,7 @@ use paxosctl_text::{count, timestamp};
 
 use super::context::ChatContext;
 use super::findings::Findings;
-use crate::result::{CheckResult, Violation};
+use crate::result::{CheckResult, ReasonCode, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "chosen-majority");
@@ -20,7 +20,10 @@ pub(crate) fn check(context: &ChatContext) -> CheckResult {
         return findings.skipped("nothing was chosen");
     }
     if !context.acceptances.any() {
-        findings.undecided("no server recorded any acceptance".to_string());
+        findings.undecided(
+            ReasonCode::LogsMissing,
+            "no server recorded any acceptance".to_string(),
+        );
         return findings.finish(0, String::new());
     }
     let mut front = context.chosen_front.iter().peekable();

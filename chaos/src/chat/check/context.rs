@@ -16,6 +16,7 @@ use crate::chat::history::{
 use crate::check::{AckGaps, CheckBase, OpenRequest};
 use crate::history::{Connectivity, HistoryEnding, Phase, ProcessState};
 use crate::plan::{Plan, TrafficAction};
+use crate::result::ReasonCode;
 use crate::under_test::{LogSource, NodeChange};
 
 /// The history and the plan with data derived from them, shared by the checks and the report.
@@ -32,7 +33,7 @@ pub struct ChatContext<'a> {
     pub(crate) log_digests: Vec<Option<u32>>,
     /// Reason that the tail of the log may be lost, if any. Acknowledged or delivered messages may then lie beyond the
     /// end of all logs.
-    pub(crate) lost_tail: Option<String>,
+    pub(crate) lost_tail: Option<(ReasonCode, String)>,
     /// Time by which every server's disk had been damaged. The servers then form a new cluster that cannot remember the
     /// old one.
     all_wiped_us: Option<u64>,
@@ -308,13 +309,14 @@ fn gaps(history: &ChatHistory, connectivity: &Connectivity) -> AckGaps {
 ///
 /// The tail of the log may be lost if so many disks were damaged that no quorum remembers it. But if a running server's
 /// log is shorter than the chosen index that it reported, no fault is to blame, and nothing is excused.
-fn lost_tail(history: &ChatHistory, connectivity: &Connectivity) -> Option<String> {
+fn lost_tail(history: &ChatHistory, connectivity: &Connectivity) -> Option<(ReasonCode, String)> {
     let mut served = history.replicas.iter().map(ChatContext::readable);
     if history.ending != HistoryEnding::Complete
         && served.clone().any(|it| it)
         && !served.all(|it| it)
     {
-        return Some("the run ended before every log was read".to_owned());
+        let text = "the run ended before every log was read";
+        return Some((ReasonCode::EndedEarly, text.to_owned()));
     }
     let (servers, left) = (connectivity.members_left(), connectivity.voters_left());
     let reads_us = history.phase(Phase::FinalReads).unwrap_or(u64::MAX);
@@ -330,9 +332,8 @@ fn lost_tail(history: &ChatHistory, connectivity: &Connectivity) -> Option<Strin
         return None;
     }
     let changed = servers - left;
-    Some(format!(
-        "the disks of {changed} of {servers} servers were changed"
-    ))
+    let text = format!("the disks of {changed} of {servers} servers were changed");
+    Some((ReasonCode::DisksLost, text))
 }
 
 fn chosen_front(history: &ChatHistory) -> Vec<(u64, u32)> {

@@ -9,7 +9,7 @@ use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::Replica;
 use crate::history::{Phase, ProcessState, micros};
-use crate::result::{CheckResult, Violation};
+use crate::result::{CheckResult, ReasonCode, Violation};
 use crate::run::QUIET_PERIOD;
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
@@ -21,7 +21,10 @@ pub(crate) fn check(context: &ChatContext) -> CheckResult {
         .converged_within
         .unwrap_or(context.plan.settle);
     let Some(quiescent_us) = context.quiescent_us() else {
-        findings.undecided("the run never reached the healing phase".to_string());
+        findings.undecided(
+            ReasonCode::EndedEarly,
+            "the run never reached the healing phase".to_string(),
+        );
         return findings.finish(0, String::new());
     };
     // Lagging replicas can catch up only from a leader.
@@ -49,6 +52,7 @@ pub(crate) fn check(context: &ChatContext) -> CheckResult {
         Some(_) => {}
         // Clients that are not stopped received acknowledgements until the time ran out.
         None if traffic_never_stopped(context) => findings.undecided(
+            ReasonCode::StillConverging,
             "messages were still being acknowledged when the logs were read".to_string(),
         ),
         None => findings.violate(|| Violation {

@@ -8,10 +8,11 @@ impl Findings<'_> {
     /// Records that `number` of `all` items lie beyond the end of the logs. If a fault may have lost that tail
     /// ([`ChatContext::lost_tail`]), the check is inconclusive rather than failed.
     pub fn report_past_log_end(&mut self, context: &ChatContext, number: u64, all: &str) {
-        if let Some(reason) = context.lost_tail.as_ref().filter(|_| number > 0) {
-            self.undecided(format!(
-                "{number} of {all} beyond the end of the logs: {reason}"
-            ));
+        if let Some((code, reason)) = context.lost_tail.as_ref().filter(|_| number > 0) {
+            self.undecided(
+                *code,
+                format!("{number} of {all} beyond the end of the logs: {reason}"),
+            );
         }
     }
 

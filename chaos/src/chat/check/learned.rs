@@ -12,7 +12,7 @@ use super::plan_messages::planned_messages;
 use crate::chat::history::ServerRecord;
 use crate::history::micros;
 use crate::plan::{Learned, TrafficAction};
-use crate::result::{CheckResult, Violation};
+use crate::result::{CheckResult, ReasonCode, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
     let mut findings = Findings::new(context, "learned");
@@ -58,7 +58,11 @@ pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
                     continue;
                 }
                 None => {
-                    findings.undecided_at(traffic.line, format!("{} is in no log", name()));
+                    findings.undecided_at(
+                        ReasonCode::ScriptFailed,
+                        traffic.line,
+                        format!("{} is in no log", name()),
+                    );
                     continue;
                 }
             };
@@ -69,7 +73,8 @@ pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
                     .iter()
                     .position(|server| server == by);
                 let Some(server) = index.and_then(|index| history.servers.get(index)) else {
-                    findings.undecided(format!("nothing is known of {by}"));
+                    findings
+                        .undecided(ReasonCode::LogsMissing, format!("nothing is known of {by}"));
                     continue;
                 };
                 checked += 1;
@@ -81,6 +86,7 @@ pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
                 match check_timing(expectation, message.said_us, learned_us, end_us) {
                     LearnOutcome::Passed => {}
                     LearnOutcome::Inconclusive => findings.undecided_at(
+                        ReasonCode::EndedEarly,
                         traffic.line,
                         format!(
                             "{by} had not learned {} when the run ended, before its time was up",

@@ -152,17 +152,16 @@ pub fn check_timed(context: &ChatContext, took: &mut dyn FnMut(&str, Duration)) 
     check::deviation::annotate(context, &mut result.faults);
     result.longest_delay = check::deviation::longest_delay(context);
     for (done, check_took) in parts {
-        let TaskResult::Checks(mut results) = done else {
+        let TaskResult::Checks(results) = done else {
             unreachable!("only the first part makes rows");
         };
         if let Some(first) = results.first() {
             took(&first.property, check_took);
         }
-        check::deviation::withdraw_violations(context, &mut results);
         result.extend(results);
     }
     took("the report's rows", rows_took);
-    check::starvation::apply(context, None, &mut result);
+    check::doubt::qualify(context, None, &mut result, Vec::new());
     decide_verdict(&mut result, &history.course, context.plan);
     result
 }

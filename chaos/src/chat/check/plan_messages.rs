@@ -8,6 +8,7 @@ use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::Message;
 use crate::plan::{Traffic, TrafficAction};
+use crate::result::ReasonCode;
 
 /// For each node index, whether the plan scripts its messages. A load generates its own.
 pub(crate) fn scripted_nodes(context: &ChatContext) -> Vec<bool> {
@@ -58,6 +59,7 @@ pub(crate) fn planned_messages<'a>(
         match message {
             Some(message) => lines.push((traffic, *message)),
             None => findings.undecided_at(
+                ReasonCode::ScriptFailed,
                 traffic.line,
                 format!(
                     "{} never sent \"{}\" (line {} of the plan)",

@@ -7,7 +7,7 @@ use paxosctl_text::count;
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::ServerEventKind;
-use crate::result::{CheckResult, Violation};
+use crate::result::{CheckResult, ReasonCode, Violation};
 
 /// Voting state of a server's current disk.
 #[derive(Clone, Copy)]
@@ -124,6 +124,7 @@ pub(crate) fn check(context: &ChatContext) -> CheckResult {
     }
     if all_wiped {
         findings.undecided(
+            ReasonCode::DisksLost,
             "the disks of all servers were changed: no server remembers another's disk".to_string(),
         );
     }

@@ -131,6 +131,8 @@ fn window_has_the_violating_operations_and_server_traffic() {
         damage: None,
         loss: None,
         cause: None,
+        reason_code: None,
+        withdrawn: None,
         plan_line: None,
     });
     let sequence = sequence_of_messages(&steps, &result).expect("something is violated");

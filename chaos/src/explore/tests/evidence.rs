@@ -63,7 +63,7 @@ fn a_check_that_no_run_with_a_kill_decides_prevents_a_pass() {
             true => result(plan, Outcome::Inconclusive),
             false => holds(plan),
         };
-        let invented = CheckResult::new("invented", Outcome::Holds, String::new());
+        let invented = CheckResult::stored("invented", Outcome::Holds, String::new());
         result.checks.push(invented);
         result
     };
@@ -90,7 +90,7 @@ fn a_check_that_dense_faults_leave_undecided_gets_one_simpler_run() {
     let mut explorer = with_workloads("set", "");
     let undecided = |plan: &Plan| {
         let mut result = holds(plan);
-        (result.checks).push(CheckResult::new(
+        (result.checks).push(CheckResult::stored(
             "stale",
             Outcome::Inconclusive,
             String::new(),

@@ -140,6 +140,8 @@ fn checked(plan: &Plan, check: &str, outcome: Outcome, message: &str) -> RunResu
         damage: None,
         loss: None,
         cause: None,
+        reason_code: None,
+        withdrawn: None,
         plan_line: None,
     });
     let rows = plan.faults.iter().map(|fault| FaultRow {

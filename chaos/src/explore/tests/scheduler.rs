@@ -269,7 +269,11 @@ fn infrequent_notifications_are_checked_under_faults() {
                 Purpose::Screening => Outcome::NotJudged,
                 _ => Outcome::Holds,
             };
-            (result.checks).push(CheckResult::new("watch-progress", outcome, String::new()));
+            (result.checks).push(CheckResult::stored(
+                "watch-progress",
+                outcome,
+                String::new(),
+            ));
         }
         let recorded = explorer.record(&trial, &plan, &result, trial.length(), false);
         scheduler.note_end(&mut explorer, &trial, Duration::ZERO, recorded.retry);

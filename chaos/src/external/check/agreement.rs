@@ -50,6 +50,6 @@ pub(super) fn require_two_servers(context: &Context, check: &mut CheckResult) {
         }
         false => "the final reads of each key were all answered by the same server",
     };
-    check.downgrade(Outcome::NotJudged, reason.to_owned());
+    check.skip(reason.to_owned());
     check.cause = (!first_server.is_empty()).then_some(InconclusiveCause::FinalReads);
 }

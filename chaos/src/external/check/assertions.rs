@@ -11,7 +11,7 @@ use super::context::Context;
 use crate::check::Findings;
 use crate::record::{AssertionRecord, Fact, UnreadAssertions};
 use crate::result::{
-    AssertionKind, AssertionRow, AssertionStatus, CheckResult, Violation, ViolationKind,
+    AssertionKind, AssertionRow, AssertionStatus, CheckResult, ReasonCode, Violation, ViolationKind,
 };
 
 /// Each record with the time at which it was read.
@@ -55,14 +55,17 @@ pub(super) fn check(context: &Context, rows: &[AssertionRow]) -> Option<CheckRes
     }
     let mut findings = Findings::new(context, "assertions");
     for UnreadAssertions { node, reason } in unread {
-        findings.undecided(sanitize(&format!(
-            "some assertions of {node} could not be read: {reason}"
-        )));
+        findings.undecided(
+            ReasonCode::AssertionsUnread,
+            sanitize(&format!(
+                "some assertions of {node} could not be read: {reason}"
+            )),
+        );
     }
     let mut evaluated = BTreeSet::new();
     for (at_us, record) in records(context) {
         if record.status() == AssertionStatus::Violated {
-            findings.violate(|| Violation {
+            findings.violate_observed(|| Violation {
                 message: describe(&record),
                 kind: ViolationKind::Assertion {
                     id: sanitize(&record.id),

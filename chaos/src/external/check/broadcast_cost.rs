@@ -8,7 +8,7 @@ use crate::check::Findings;
 use crate::check::ack_latency::{check_limits, latency};
 use crate::check_spec::Timing;
 use crate::plan::AckLatency;
-use crate::result::{CheckResult, Stable};
+use crate::result::{CheckResult, ReasonCode, Stable};
 
 pub(super) fn check(context: &Context) -> Vec<CheckResult> {
     let wanted = context.plan.expect.stable_latency;
@@ -46,10 +46,14 @@ fn check_messages(context: &Context) -> Option<CheckResult> {
         .count();
     let counts = context.history.messages.as_ref();
     let Some(counts) = counts.filter(|_| operations > 0) else {
-        findings.undecided(match operations {
-            0 => "no operation was invoked".to_owned(),
-            _ => "the run ended before messages were counted".to_owned(),
-        });
+        let (code, reason) = match operations {
+            0 => (ReasonCode::NoTraffic, "no operation was invoked"),
+            _ => (
+                ReasonCode::EndedEarly,
+                "the run ended before messages were counted",
+            ),
+        };
+        findings.undecided(code, reason.to_owned());
         return Some(findings.finish(0, String::new()));
     };
     let per_op = counts.between_servers as f64 / operations as f64;

@@ -18,7 +18,8 @@
 use paxosctl_judge::workloads::{Guarantee, Operation, SessionOrder, steps};
 
 use super::context::Context;
-use crate::result::{CheckResult, Outcome};
+use crate::check::Doubt;
+use crate::result::{CheckResult, Outcome, ReasonCode};
 use crate::system::Claim;
 use crate::workload::{Model, OpKind};
 
@@ -46,17 +47,20 @@ pub(crate) fn deciding_checks(model: Model, claim: Claim) -> Vec<&'static str> {
 }
 
 /// Makes the first check of the claim inconclusive if all of them were skipped.
-pub(super) fn require(checks: &mut [CheckResult], model: Model, claim: Claim) {
+pub(super) fn doubt(checks: &[CheckResult], model: Model, claim: Claim) -> Option<Doubt> {
     let names = deciding_checks(model, claim);
     let decides = |check: &CheckResult| names.contains(&check.property.as_str());
     let is_examined = |check: &CheckResult| decides(check) && check.outcome != Outcome::NotJudged;
     if checks.iter().any(is_examined) {
-        return;
+        return None;
     }
-    if let Some(check) = checks.iter_mut().find(|check| decides(check)) {
-        let reason = format!("the claim was not tested: {}", check.evidence);
-        check.downgrade(Outcome::Inconclusive, reason);
-    }
+    let check = checks.iter().find(|check| decides(check))?;
+    let text = format!("the claim was not tested: {}", check.evidence);
+    Some(Doubt::blocking(
+        ReasonCode::NothingCompared,
+        &check.property,
+        text,
+    ))
 }
 
 /// Whether there are writes, and every read ended before the first of them was called.

@@ -11,7 +11,7 @@ use paxosctl_text::sanitize;
 use super::context::Context;
 use crate::history::Injection;
 use crate::record::{ClockGaps, Fact};
-use crate::result::{CheckResult, FaultRow, Outcome};
+use crate::result::{CheckResult, Conclusion, FaultRow, Outcome, ReasonCode};
 use crate::under_test::NodeChange;
 
 const PLAIN_DISK: &str = "file timestamps keep the true time on a plain disk; with `disk: breakable` they follow the \
@@ -35,7 +35,7 @@ fn sentence(server: &str, gap: &str) -> String {
     format!("{}: {}", sanitize(server), sanitize(gap))
 }
 
-/// `others` are all other checks of the run.
+/// `others` are all other checks of the run, after their doubts.
 pub(super) fn check(context: &Context, others: &[CheckResult]) -> Option<CheckResult> {
     let (mut gaps, mut missed) = (BTreeSet::new(), BTreeSet::new());
     for (_, record) in records(context) {
@@ -66,11 +66,11 @@ pub(super) fn check(context: &Context, others: &[CheckResult]) -> Option<CheckRe
         return None;
     }
     let is_violated = |check: &CheckResult| check.outcome == Outcome::Violated;
-    let outcome = match missed.is_empty() || others.iter().any(is_violated) {
-        true => Outcome::NotJudged,
-        false => Outcome::Inconclusive,
+    let conclusion = match missed.is_empty() || others.iter().any(is_violated) {
+        true => Conclusion::Skipped,
+        false => Conclusion::Inconclusive(ReasonCode::SkewMissed),
     };
-    let check = CheckResult::new("clock-skew", outcome, sentences.join("; "));
+    let check = CheckResult::new("clock-skew", conclusion, sentences.join("; "));
     Some(check.with_comparisons(missed.len() as u64))
 }
 

@@ -13,7 +13,9 @@ use crate::check::{self, AckGaps, Attempts, CheckBase, OpenRequest};
 use crate::external::history::OpHistory;
 use crate::history::Connectivity;
 use crate::plan::Plan;
-use crate::result::{CheckResult, InconclusiveCause, OpDamage, OperationRow, Violation};
+use crate::result::{
+    self, CheckResult, InconclusiveCause, OpDamage, OperationRow, ReasonCode, Violation,
+};
 use crate::system::{Claim, Description};
 use crate::workload::Model;
 use crate::workload::interner::ValueId;
@@ -195,19 +197,41 @@ impl<'a> Context<'a> {
             self.record_impact(impact, &mut findings);
         }
         let loss = super::loss::find(self, &checked);
-        findings.cause = (checked.lacks_final_reads()).then_some(InconclusiveCause::FinalReads);
+        let cause = (checked.lacks_final_reads()).then_some(InconclusiveCause::FinalReads);
+        let code = self.undecided_reason(&checked);
         let found = checked.into_findings();
         for violation in found.violations {
             findings.list(None, || self.to_violation(violation));
         }
-        findings.more = found.more;
-        findings.undecided = found.undecided;
-        match found.is_judged {
+        findings.and_more(found.more);
+        for evidence in found.undecided {
+            findings.undecided(code, evidence);
+        }
+        let mut check = match found.is_judged {
             true => CheckResult {
                 loss,
                 ..findings.finish(comparisons, found.evidence)
             },
             false => findings.skipped(&found.evidence),
+        };
+        if matches!(
+            check.outcome,
+            result::Outcome::Inconclusive | result::Outcome::NotJudged
+        ) {
+            check.cause = cause;
+        }
+        check
+    }
+
+    /// The reason that applies if a workload checker is undecided. The library gives only text, so the reason follows from the check and its counts.
+    fn undecided_reason(&self, checked: &Checked) -> ReasonCode {
+        match checked.property {
+            _ if checked.lacks_final_reads() => ReasonCode::FinalReads,
+            "lost" if self.claim != Claim::AtLeastOnce => ReasonCode::FinalReads,
+            "poll-skip" | "aborted-read" => ReasonCode::NothingCompared,
+            _ if checked.comparisons() == 0 => ReasonCode::NothingCompared,
+            "linearizable" | "sequential" => ReasonCode::SearchLimit,
+            _ => ReasonCode::AmbiguousHistory,
         }
     }
 

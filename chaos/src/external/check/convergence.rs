@@ -7,7 +7,7 @@ use paxosctl_text::{count, time};
 use super::context::Context;
 use crate::check::Findings;
 use crate::history::{HEAL, Phase, ProcessState, micros};
-use crate::result::{CheckResult, Violation};
+use crate::result::{CheckResult, ReasonCode, Violation};
 use crate::under_test::Action;
 
 pub(crate) fn check(context: &Context) -> CheckResult {
@@ -16,7 +16,10 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     let expect = &context.plan.expect;
     let limit_us = micros(expect.converged_within.unwrap_or(context.plan.settle));
     let Some(healed_us) = history.phase(Phase::Heal) else {
-        findings.undecided("the run never reached the healing phase".to_string());
+        findings.undecided(
+            ReasonCode::EndedEarly,
+            "the run never reached the healing phase".to_string(),
+        );
         return findings.finish(0, String::new());
     };
     // Healing takes time, as when a server must finish its shutdown before it can be started, or an operator

@@ -1,6 +1,6 @@
 //! Turns what a workload checker found into the extent of its damage, and marks the affected operations for charts.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 
 use paxosctl_judge::workloads::{Impact, NEVER, Operation};
 
@@ -8,7 +8,7 @@ use super::context::Context;
 use crate::check::Findings;
 use crate::check_spec::{CheckSpec, Tag};
 use crate::result::{OpDamage, Outcome, RunResult};
-use crate::workload::OpKind;
+use crate::workload::{Model, OpKind};
 
 impl Context<'_> {
     /// Records all operations that a check's violations affect.
@@ -31,11 +31,24 @@ impl Context<'_> {
             returned_us => returned_us,
         };
         // The interval of an operation that others show to be wrong extends to those.
-        let shown: HashSet<u32> = impact.related.iter().map(|&(one, _)| one).collect();
+        let mut shown_us: HashMap<u32, u64> = HashMap::new();
+        for &(one, other) in &impact.related {
+            let last_us = shown_us.entry(one).or_default();
+            *last_us = end_us(operation(other)).max(*last_us);
+        }
+        // The search of a register stops at the first response that cannot be linearized. The related operations are only its context.
+        let is_search =
+            findings.property == "linearizable" && self.plan.workload == Model::Register;
         for (index, op) in impact.affected.iter().zip(affected()) {
             let at_us = if are_writes { end_us(op) } else { op.called_us };
-            let interval_us = (!shown.contains(index)).then(|| (start_us(op), end_us(op)));
+            let interval_us = (!shown_us.contains_key(index)).then(|| (start_us(op), end_us(op)));
             findings.extent.add(Some(at_us), interval_us);
+            match shown_us.get(index) {
+                Some(&last_us) if !is_search => findings.extent.observe(end_us(op).max(last_us)),
+                // A write does not reveal its own loss.
+                None if are_writes => {}
+                _ => findings.extent.observe(end_us(op)),
+            }
             if let Some(server) = self.history.asked.server(op) {
                 findings.extent.add_server(server);
             }
@@ -55,7 +68,10 @@ impl Context<'_> {
                     u64::from(last),
                 )
             };
-            let alone = impact.affected.iter().filter(|one| !shown.contains(one));
+            let alone = impact
+                .affected
+                .iter()
+                .filter(|one| !shown_us.contains_key(one));
             let pairs = alone.map(|&one| (one, one));
             for (one, other) in pairs.chain(impact.related.iter().copied()) {
                 let (one, other) = (lines(one), lines(other));

@@ -10,7 +10,7 @@ use paxosctl_judge::workloads::WitnessedSpans;
 use super::context::Context;
 use crate::check::Findings;
 use crate::history::Injection;
-use crate::result::{CheckResult, Outcome};
+use crate::result::{CheckResult, Outcome, ReasonCode};
 use crate::under_test::NodeChange;
 use crate::workload::Model;
 
@@ -25,7 +25,7 @@ pub(super) fn require_spanning_data(context: &Context, mut found: CheckResult) -
     for injection in injections.filter(|injection| must_be_spanned(context, injection)) {
         if !is_spanned(context, &witnessed, injection) {
             let fault = format!("{}, firing {}", injection.describe(), injection.number);
-            findings.undecided(match context.plan.workload {
+            findings.undecided(ReasonCode::NoDataAcrossFault, match context.plan.workload {
                 Model::Queue => format!(
                     "no element that was enqueued before {fault}, was dequeued after it, so a loss would not show: leave some elements in the queue"
                 ),
@@ -38,7 +38,7 @@ pub(super) fn require_spanning_data(context: &Context, mut found: CheckResult) -
     }
     if !findings.is_silent() {
         let reasons = findings.finish(0, String::new()).evidence;
-        found.downgrade(Outcome::Inconclusive, reasons);
+        found.make_inconclusive(ReasonCode::NoDataAcrossFault, reasons);
     }
     found
 }

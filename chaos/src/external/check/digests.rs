@@ -11,7 +11,7 @@ use crate::check::Findings;
 use crate::check_spec::Tag;
 use crate::history::{Phase, micros};
 use crate::record::{CpuWait, Digests, ShardDigests};
-use crate::result::{CheckResult, InconclusiveCause, Outcome, Violation};
+use crate::result::{CheckResult, Outcome, ReasonCode, Violation};
 use crate::workload::{Model, Workload};
 
 const COUNT_HINT: &str = "to state how many must, begin the digest with `replicas=N `";
@@ -46,15 +46,16 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
         let stable_us = digests.at_us.saturating_sub(shard.since_us);
         let failures = shard.failed.iter().take(1);
         problems.extend(failures.map(|(server, reason)| {
-            format!(
+            let problem = format!(
                 "the digest command failed on {server} ({})",
                 message(reason)
-            )
+            );
+            (ReasonCode::DigestMissing, problem)
         }));
         if shard.has_broken_replica(probe.is_built_in())
-            && let Some(problem) = problems.pop()
+            && let Some((code, problem)) = problems.pop()
         {
-            findings.undecided(problem);
+            findings.undecided(code, problem);
         }
         let was_hit = |server: &&String| {
             context
@@ -68,28 +69,35 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
             .find(was_hit)
             .filter(|_| classes.len() == 1 && !probe.is_built_in())
         {
-            findings.undecided(format!(
-                "{server} holds no replica after a fault; {COUNT_HINT}"
-            ));
+            findings.undecided(
+                ReasonCode::DigestMissing,
+                format!("{server} holds no replica after a fault; {COUNT_HINT}"),
+            );
         }
         match &classes[..] {
-            [("", _)] if !shard.initial.is_empty() && !shard.began_empty => {
-                findings.undecided("the digest command no longer prints anything".to_owned())
-            }
-            [] | [_] if shard.has_shrunk() => findings.undecided(format!(
-                "fewer servers hold a replica than the {} at the start; {COUNT_HINT}",
-                shard.initial.len()
-            )),
+            [("", _)] if !shard.initial.is_empty() && !shard.began_empty => findings.undecided(
+                ReasonCode::DigestMissing,
+                "the digest command no longer prints anything".to_owned(),
+            ),
+            [] | [_] if shard.has_shrunk() => findings.undecided(
+                ReasonCode::DigestMissing,
+                format!(
+                    "fewer servers hold a replica than the {} at the start; {COUNT_HINT}",
+                    shard.initial.len()
+                ),
+            ),
             [(_, servers)] if shard.is_late => {
                 replicas += servers.len();
                 report_late(context, shard, &mut findings);
             }
-            [("", _)] => problems.push("the digest command printed nothing".to_owned()),
+            [("", _)] => problems.push((
+                ReasonCode::DigestMissing,
+                "the digest command printed nothing".to_owned(),
+            )),
             [(_, servers)] if servers.len() > 1 => replicas += servers.len(),
             [] | [_] => {}
             _ if was_starved(context, digests, shard) => {
-                findings.cause = Some(InconclusiveCause::Starved);
-                findings.undecided(format!(
+                findings.undecided(ReasonCode::Starved, format!(
                     "the digests differ, but the machine was overloaded, so a replica may only lag: {}",
                     describe(shard)
                 ));
@@ -101,8 +109,8 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
                 );
                 // A built-in digest has no state that moves, and a plan with a limit asks for a decision.
                 match probe.is_built_in() || shard.is_late {
-                    true => findings.undecided(problem),
-                    false => problems.push(problem),
+                    true => findings.undecided(ReasonCode::StillConverging, problem),
+                    false => problems.push((ReasonCode::StillConverging, problem)),
                 }
             }
             [(_, most), others @ ..] => {
@@ -130,8 +138,8 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
     }
     if findings.is_silent() {
         match problems.first() {
-            Some(problem) if probe.optional => return Some(findings.skipped(problem)),
-            Some(problem) => findings.undecided(problem.clone()),
+            Some((_, problem)) if probe.optional => return Some(findings.skipped(problem)),
+            Some((code, problem)) => findings.undecided(*code, problem.clone()),
             None if replicas == 0 => {
                 return Some(findings.skipped("no shard has two running replicas"));
             }

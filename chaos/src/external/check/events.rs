@@ -7,7 +7,7 @@ use paxosctl_text::sanitize;
 use super::context::Context;
 use crate::plan::Requirement;
 use crate::record::{Fact, Record};
-use crate::result::{CheckResult, Outcome, RunResult, Verdict};
+use crate::result::{CheckResult, Conclusion, ReasonCode, RunResult, Verdict};
 use crate::system::EventSource;
 
 /// The occurrences of each named event that the run could observe.
@@ -43,26 +43,28 @@ pub(super) fn check(context: &Context, result: &RunResult) -> Option<CheckResult
             )),
         });
     let missing = Vec::from_iter(missing).join("; ");
-    let (outcome, evidence) = match (context.plan.events.requirement, result.verdict) {
+    let (conclusion, evidence) = match (context.plan.events.requirement, result.verdict) {
         _ if required.is_empty() => return None,
         _ if missing.is_empty() => (
-            Outcome::Holds,
+            Conclusion::Holds,
             Vec::from_iter(required.keys().map(|it| it.as_str())).join(", "),
         ),
-        (Requirement::Run, Verdict::Pass) => (Outcome::Inconclusive, missing),
+        (Requirement::Run, Verdict::Pass) => {
+            (Conclusion::Inconclusive(ReasonCode::EventMissing), missing)
+        }
         (Requirement::Series, _) => (
-            Outcome::NotJudged,
+            Conclusion::Skipped,
             format!("{missing}; one run of the series suffices"),
         ),
-        _ => (Outcome::NotJudged, missing),
+        _ => (Conclusion::Skipped, missing),
     };
-    let comparisons = if outcome == Outcome::Holds {
+    let comparisons = if conclusion == Conclusion::Holds {
         required.len() as u64
     } else {
         0
     };
     Some(CheckResult {
         comparisons: Some(comparisons),
-        ..CheckResult::new("events", outcome, sanitize(&evidence))
+        ..CheckResult::new("events", conclusion, sanitize(&evidence))
     })
 }

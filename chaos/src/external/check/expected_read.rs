@@ -5,7 +5,7 @@ use paxosctl_text::{count, truncate};
 use super::context::Context;
 use crate::check::Findings;
 use crate::plan::TrafficAction;
-use crate::result::{CheckResult, OpDamage, Violation};
+use crate::result::{CheckResult, OpDamage, ReasonCode, Violation};
 use crate::workload::Outcome;
 
 pub(crate) fn check(context: &Context) -> Option<CheckResult> {
@@ -30,6 +30,7 @@ pub(crate) fn check(context: &Context) -> Option<CheckResult> {
         let Some(&index) = context.history.planned.get(&number) else {
             let name = truncate(client, 40);
             findings.undecided_at(
+                ReasonCode::ScriptFailed,
                 traffic.line,
                 format!("{name} never invoked `{operation}` {line}"),
             );
@@ -38,6 +39,7 @@ pub(crate) fn check(context: &Context) -> Option<CheckResult> {
         let read = context.workload.operation(index);
         if read.outcome != Outcome::Ok {
             findings.undecided_at(
+                ReasonCode::ScriptFailed,
                 traffic.line,
                 format!("{} {line}", context.workload.describe_op(read)),
             );
@@ -46,7 +48,7 @@ pub(crate) fn check(context: &Context) -> Option<CheckResult> {
         comparisons += 1;
         if !context.history.asked.values.is(read.value, sees) {
             context.mark(&[index], OpDamage::Other);
-            findings.violate(|| {
+            findings.violate_observed(|| {
                 let wanted = truncate(&sees.to_string(), 80);
                 let message = format!(
                     "{}; the plan expects {wanted} {line}",

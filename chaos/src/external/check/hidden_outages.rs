@@ -7,14 +7,15 @@ use paxosctl_text::{sanitize, time, timestamp};
 use super::context::{RETRY_WINDOW_US, Selection};
 use super::outage_limits::OutageLimit;
 use super::{Context, blocked_clients, failure_series, final_outage, write_stall};
-use crate::check::Gap;
-use crate::result::{CheckResult, Outcome};
+use crate::check::{Doubt, Gap};
+use crate::result::{CheckResult, Outcome, ReasonCode};
 use crate::workload::OpKind;
 
 /// Makes the checks inconclusive that would not hold if those clients had been waiting for writes. A write might have succeeded, so
 /// this proves no violation.
-pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
-    for check in checks.iter_mut().filter(|it| passes(it)) {
+pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
+    let mut doubts = Vec::new();
+    for check in checks.iter().filter(|check| check.passes()) {
         let Some((limit, limit_us)) = OutageLimit::of(context, check) else {
             continue;
         };
@@ -29,9 +30,14 @@ pub(super) fn qualify(context: &Context, checks: &mut [CheckResult]) {
             .or_else(|| recheck.failure_series(&|_| true))
             .or_else(|| recheck.with_only_stores());
         if let Some(reason) = reason {
-            check.downgrade(Outcome::Inconclusive, reason);
+            doubts.push(Doubt::blocking(
+                ReasonCode::HiddenOutage,
+                &check.property,
+                reason,
+            ));
         }
     }
+    doubts
 }
 
 /// A check that holds in the recorded run. Its methods say why it would not hold under some assumption.
@@ -125,16 +131,12 @@ impl Recheck<'_> {
     }
 }
 
-fn passes(check: &CheckResult) -> bool {
-    super::would_pass(std::slice::from_ref(check))
-}
-
 fn failure(check: CheckResult) -> Option<String> {
     let detail = check
         .violations
         .first()
         .map_or(&check.evidence, |it| &it.message);
-    (!passes(&check)).then(|| detail.clone())
+    (!check.passes()).then(|| detail.clone())
 }
 
 fn describe_exits(context: &Context) -> Option<String> {

@@ -13,7 +13,7 @@ use paxosctl_text::count;
 use super::context::Context;
 use crate::check::Findings;
 use crate::check_spec::{CheckSpec, Timing};
-use crate::result::CheckResult;
+use crate::result::{CheckResult, ReasonCode};
 use crate::system::Claim;
 use crate::workload::interner::ValueId;
 use crate::workload::{Model, OpKind, Workload};
@@ -61,7 +61,7 @@ pub(super) fn check(context: &Context) -> Option<CheckResult> {
         return None;
     }
     let mut findings = Findings::new(context, "invented");
-    findings.undecided(format!(
+    findings.undecided(ReasonCode::KeyIgnored, format!(
         "the client or the server ignores `key`: {foreign} of {} read were written to another key, as in {}. \
          Make the client keep one {} per key, or set `keys: 1` in the load",
         count(returned, "element"),

@@ -16,7 +16,7 @@ use super::key_writes::{
 };
 use crate::check::Findings;
 use crate::history::micros;
-use crate::result::{CheckResult, Outcome};
+use crate::result::{CheckResult, Outcome, ReasonCode};
 
 /// Number of consecutive acknowledged writes, to any keys, which show that all shards serve.
 const MIN_RECOVERED: usize = 100;
@@ -178,9 +178,10 @@ impl<'a> KeyAvailability<'a> {
                 return;
             }
             findings.extent.add(None, Some((from_us, outage.end_us())));
+            findings.extent.observe(from_us + limit_us);
             findings.violate_with(Some(from_us), || message);
         } else {
-            findings.undecided(message);
+            findings.undecided(ReasonCode::WritesStalled, message);
         }
     }
 }

@@ -45,12 +45,12 @@ use self::key_outages::KeyAvailability;
 use self::outage_limits::OutageLimit;
 use super::OpHistory;
 use crate::check::{
-    self, ack_latency, acked_share, decide_verdict, empty_result, fault_effective, nodes_alive,
-    traffic,
+    self, Doubt, ack_latency, acked_share, decide_verdict, empty_result, fault_effective,
+    nodes_alive, traffic,
 };
 use crate::history::HistoryEnding;
 use crate::plan::{Plan, TrafficAction};
-use crate::result::{CheckResult, InconclusiveCause, OpDamage, Outcome, RunResult};
+use crate::result::{CheckResult, Conclusion, OpDamage, Outcome, ReasonCode, RunResult};
 use crate::system::Claim;
 use crate::workload::{Model, OpKind, Workload};
 
@@ -67,28 +67,30 @@ pub fn judge_context(context: &Context) -> RunResult {
     checks.push(nodes_alive::check(context, processes));
     let assertions = assertions::rows(context);
     checks.extend(assertions::check(context, &assertions));
+    let mut doubts = Vec::new();
     // Liveness is not checked in an interrupted run.
     if context.history.ending == HistoryEnding::Complete {
         let keys = KeyAvailability::new(context);
         checks.extend(liveness_checks(context, &keys));
-        sidecar_exits::withdraw_violations(context, &mut checks);
-        stranded_writes::withdraw_violations(context, &mut checks);
+        doubts.extend(stranded_writes::doubts(context, &mut checks));
         digests::mention_divergence(context, &mut checks);
-        if checks.iter().all(|it| it.outcome != Outcome::Violated) {
-            hidden_outages::qualify(context, &mut checks);
+        doubts.extend(sidecar_exits::doubts(context, &checks));
+        let hidden = hidden_outages::doubts(context, &checks);
+        if hidden.is_empty() && would_pass(&checks) {
+            doubts.extend(claimed::doubt(
+                &checks,
+                context.plan.workload,
+                context.claim,
+            ));
+            doubts.extend(traffic_shortfall(context, &keys));
         }
-        reject_vacuous_pass(context, &keys, &mut checks);
+        doubts.extend(hidden);
     } else if context.circumstances.failed_fast {
         let reason = "the run ended early, after a violation (`fail_fast`)";
-        checks.push(CheckResult {
-            cause: Some(InconclusiveCause::FailedFast),
-            ..CheckResult::new("settled", Outcome::Inconclusive, reason.to_owned())
-        });
+        let conclusion = Conclusion::Inconclusive(ReasonCode::FailedFast);
+        checks.push(CheckResult::new("settled", conclusion, reason.to_owned()));
     }
-    check::deviation::withdraw_violations(context, &mut checks);
-    omitted_faults::withdraw_violations(context, &mut checks);
-    checks.extend(storage::check(context, &checks));
-    checks.extend(clock_skew::check(context, &checks));
+    doubts.extend(omitted_faults::doubts(context, &checks));
     let mut faults = check::fault_rows(context, context);
     storage::annotate(context, &mut faults);
     clock_skew::annotate(context, &mut faults);
@@ -110,7 +112,9 @@ pub fn judge_context(context: &Context) -> RunResult {
     result.leader_keys = rows::leader_keys(context, &result.groups);
     result.extend(checks);
 
-    check::starvation::apply(context, final_reads_end_us(context), &mut result);
+    check::doubt::qualify(context, final_reads_end_us(context), &mut result, doubts);
+    result.extend(storage::check(context, &result.checks));
+    result.extend(clock_skew::check(context, &result.checks));
     result.events = events::counts(context);
     decide_verdict(&mut result, &context.history.course, context.plan);
     if let Some(check) = events::check(context, &result) {
@@ -141,34 +145,38 @@ fn mention_recreation(context: &Context, checks: &mut [CheckResult]) {
     }
 }
 
-/// Makes a run inconclusive that would pass although it tested next to nothing. Other runs are left alone: they have
-/// a better reason, and a plan that expects a violation must not lose its verdict.
-fn reject_vacuous_pass(context: &Context, keys: &KeyAvailability, checks: &mut [CheckResult]) {
-    if !would_pass(checks) {
-        return;
-    }
-    claimed::require(checks, context.plan.workload, context.claim);
-    let traffic = checks.iter_mut().find(|check| check.property == "traffic");
+/// Blocks the pass of a run that tested next to nothing. A run that does not pass has a better reason.
+fn traffic_shortfall(context: &Context, keys: &KeyAvailability) -> Option<Doubt> {
+    let doubt = |code, text: Option<String>| Some(Doubt::blocking(code, "traffic", text?));
     let faults_us = context.history.fault_intervals_us();
-    let without_cause = |reason| (reason, None);
-    let shortfall = (error_rate::excess(context, faults_us).map(without_cause))
-        .or_else(|| {
-            let reason = reads_observed::unanswered_final_reads(context)?;
-            Some((reason, Some(InconclusiveCause::FinalReads)))
-        })
-        .or_else(|| reads_observed::unread_registers(context).map(without_cause))
-        .or_else(|| keys.never_written().map(without_cause))
-        .or_else(|| write_stall::after_fault(context).map(without_cause))
-        .or_else(|| final_outage::unexplained(context).map(without_cause));
-    if let Some((traffic, (reason, cause))) = traffic.zip(shortfall) {
-        traffic.downgrade(Outcome::Inconclusive, reason);
-        traffic.cause = cause;
-    }
+    doubt(
+        ReasonCode::TooManyErrors,
+        error_rate::excess(context, faults_us),
+    )
+    .or_else(|| {
+        doubt(
+            ReasonCode::FinalReads,
+            reads_observed::unanswered_final_reads(context),
+        )
+    })
+    .or_else(|| {
+        doubt(
+            ReasonCode::KeysUnread,
+            reads_observed::unread_registers(context),
+        )
+    })
+    .or_else(|| doubt(ReasonCode::TooManyErrors, keys.never_written()))
+    .or_else(|| doubt(ReasonCode::WritesStalled, write_stall::after_fault(context)))
+    .or_else(|| {
+        doubt(
+            ReasonCode::WritesStalled,
+            final_outage::unexplained(context),
+        )
+    })
 }
 
 fn would_pass(checks: &[CheckResult]) -> bool {
-    let mut outcomes = checks.iter().map(|check| check.outcome);
-    outcomes.all(|outcome| matches!(outcome, Outcome::Holds | Outcome::NotJudged))
+    checks.iter().all(CheckResult::passes)
 }
 
 /// Checks an imported history, of which only the operations and their workload are known. A history in which no
@@ -187,45 +195,55 @@ pub fn judge_operations(context: &Context, requested: &Workload) -> RunResult {
             check.property == "lost" && check.outcome == Outcome::Inconclusive
         };
         for check in checks.iter_mut().filter(open) {
-            check.downgrade(Outcome::NotJudged, check.evidence.clone());
+            check.skip(check.evidence.clone());
         }
     }
+    let mut doubts = Vec::new();
+    let untested = |check: &CheckResult, text: &str| {
+        Doubt::blocking(
+            ReasonCode::NothingCompared,
+            &check.property,
+            text.to_owned(),
+        )
+    };
     if checks
         .iter()
         .all(|check| check.outcome == Outcome::NotJudged)
     {
         // The reason of the first check is as good as any other.
-        if let Some(first) = checks.first_mut() {
-            first.downgrade(Outcome::Inconclusive, first.evidence.clone());
-        }
+        doubts.extend(checks.first().map(|first| untested(first, &first.evidence)));
     } else if let (Workload::Planned(model), true) = (requested, would_pass(&checks)) {
-        claimed::require(&mut checks, *model, context.claim);
+        doubts.extend(claimed::doubt(&checks, *model, context.claim));
     }
     // The other Jepsen checkers of sets judge a read whenever it was made.
     let needs_later_read =
         matches!(requested, Workload::Planned(_)) || requested.model() != Model::Set;
-    if needs_later_read && would_pass(&checks) && claimed::reads_precede_writes(context) {
-        for check in checks
-            .iter_mut()
-            .filter(|check| check.outcome == Outcome::Holds)
-        {
-            check.downgrade(
-                Outcome::Inconclusive,
-                "nothing was read after a write".to_owned(),
-            );
-        }
+    if needs_later_read
+        && doubts.is_empty()
+        && would_pass(&checks)
+        && claimed::reads_precede_writes(context)
+    {
+        let holding = checks
+            .iter()
+            .filter(|check| check.outcome == Outcome::Holds);
+        doubts.extend(holding.map(|check| untested(check, "nothing was read after a write")));
     }
-    let faults_us = context
-        .exported_faults_us
-        .clone()
-        .filter(|_| would_pass(&checks));
-    let reason = faults_us.and_then(|faults_us| {
-        error_rate::excess(context, faults_us).or_else(|| reads_observed::unread_registers(context))
-    });
-    if let Some(reason) = reason {
-        let mut traffic = check::Findings::new(context, "traffic");
-        traffic.undecided(reason);
-        checks.push(traffic.finish(0, String::new()));
+    check::doubt::apply(&mut checks, &doubts);
+    if let Some(faults_us) = &context.exported_faults_us
+        && would_pass(&checks)
+    {
+        let errors = error_rate::excess(context, faults_us.clone());
+        let shortfall = errors
+            .map(|text| (ReasonCode::TooManyErrors, text))
+            .or_else(|| {
+                Some((
+                    ReasonCode::KeysUnread,
+                    reads_observed::unread_registers(context)?,
+                ))
+            });
+        checks.extend(shortfall.map(|(code, text)| {
+            CheckResult::new("traffic", Conclusion::Inconclusive(code), text).with_comparisons(0)
+        }));
     }
     let mut result = RunResult {
         traffic: rows::traffic(context),
@@ -245,7 +263,8 @@ pub fn judge_operations(context: &Context, requested: &Workload) -> RunResult {
     }
     if !context.history.asked.is_timed() {
         for damage in result.damages_mut() {
-            (damage.from_us, damage.to_us, damage.observed_us) = (None, None, None);
+            (damage.from_us, damage.to_us) = (None, None);
+            (damage.observed_us, damage.first_observed_us) = (None, None);
         }
     }
     decide_verdict(&mut result, &context.history.course, context.plan);

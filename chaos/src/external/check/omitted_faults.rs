@@ -6,31 +6,36 @@
 use paxosctl_text::sanitize;
 
 use super::context::Context;
+use crate::check::Doubt;
 use crate::check::presuppositions::{fault_dependency, retain_only};
-use crate::check::starvation::withdraw_because;
 use crate::fault::FaultEffect;
 use crate::history::micros;
 use crate::plan::{Fault, Plan, Trigger};
-use crate::result::{CheckResult, Outcome};
+use crate::result::{CheckResult, Outcome, ReasonCode};
 
 /// Makes inconclusive the violated `checks` that may follow from a planned fault without a target, or whose trigger never fired.
-pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult]) {
+pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
+    let mut doubts = Vec::new();
     let omissions = omissions(context);
-    let is_suspect =
-        |it: &&mut CheckResult| it.outcome == Outcome::Violated && it.property != "nodes-alive";
-    for check in checks.iter_mut().filter(is_suspect) {
+    let is_suspect = |check: &&CheckResult| {
+        check.outcome == Outcome::Violated && check.property != "nodes-alive"
+    };
+    for check in checks.iter().filter(is_suspect) {
         let earlier = omissions
             .iter()
             .filter(|(due_us, _)| *due_us <= check.observed_us());
         let earlier: Vec<&Fault> = earlier.map(|(_, fault)| *fault).collect();
         if let Some((omitted, dependency)) = dependency(context.plan, check, &earlier) {
             let omitted = sanitize(&omitted.id);
-            withdraw_because(
-                check,
-                &format!("the faults ran without {omitted}, and {dependency}"),
-            );
+            let text = format!("the faults ran without {omitted}, and {dependency}");
+            doubts.push(Doubt::withdrawing(
+                ReasonCode::OmittedFault,
+                &check.property,
+                text,
+            ));
         }
     }
+    doubts
 }
 
 /// The planned faults that were not injected, each with the time at which it was due. For a triggered fault, that is a lower bound.

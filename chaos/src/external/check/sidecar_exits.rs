@@ -7,10 +7,11 @@ use paxosctl_text::{sanitize, timestamp};
 
 use super::context::Context;
 use super::outage_limits::OutageLimit;
+use crate::check::Doubt;
 use crate::check_spec::Timing;
 use crate::external::OpHistory;
 use crate::history::Phase;
-use crate::result::{CheckResult, Outcome};
+use crate::result::{CheckResult, Outcome, ReasonCode};
 
 /// The time from a sidecar's exit until it was ready again.
 struct Outage<'a> {
@@ -41,16 +42,17 @@ pub(super) fn spans(history: &OpHistory) -> Vec<(u64, u64)> {
 }
 
 /// Makes inconclusive the violated liveness `checks` that an outage can explain.
-pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult]) {
+pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
+    let mut doubts = Vec::new();
     let history = context.history;
     let outages = outages(history);
     let is_violated = |check: &CheckResult| check.outcome == Outcome::Violated;
     if outages.is_empty() || !checks.iter().any(is_violated) {
-        return;
+        return doubts;
     }
     let excused = Context::with_exempt_spans(history, context.plan, &spans(history));
     let phase_us = |phase| history.phase(phase).unwrap_or(history.end_us);
-    for check in checks.iter_mut().filter(|check| is_violated(check)) {
+    for check in checks.iter().filter(|check| is_violated(check)) {
         let is_explained = match OutageLimit::of(context, check) {
             Some((limit, _)) => limit.violation(&excused).is_none(),
             // These checks excuse no period.
@@ -66,12 +68,17 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
             _ => is_explained && outage.from_us < phase_us(Phase::FinalReads),
         });
         if let Some(outage) = cause {
-            let reason = format!(
-                "the limit was missed, possibly because the sidecar {} exited at {}",
+            let text = format!(
+                "possibly because the sidecar {} exited at {}",
                 sanitize(outage.sidecar),
                 timestamp(outage.from_us)
             );
-            crate::check::starvation::withdraw(check, Outcome::Inconclusive, reason);
+            doubts.push(Doubt::withdrawing(
+                ReasonCode::SidecarExited,
+                &check.property,
+                text,
+            ));
         }
     }
+    doubts
 }

@@ -13,7 +13,7 @@ use crate::check::STORAGE;
 use crate::history::Injection;
 use crate::name::server_of;
 use crate::record::{Fact, Fate, OutsideData};
-use crate::result::{CheckResult, FaultRow, Outcome};
+use crate::result::{CheckResult, Conclusion, FaultRow, Outcome, ReasonCode};
 use crate::under_test::{Action, format_file_list};
 
 /// Directories named in one sentence.
@@ -27,7 +27,7 @@ fn records(context: &Context) -> Vec<OutsideData> {
     records.collect()
 }
 
-/// `others` are all other checks of the run.
+/// `others` are all other checks of the run, after their doubts.
 pub(super) fn check(context: &Context, others: &[CheckResult]) -> Option<CheckResult> {
     let is_violated = |check: &CheckResult| check.outcome == Outcome::Violated;
     let is_ineffective = |check: &CheckResult| {
@@ -52,16 +52,16 @@ pub(super) fn check(context: &Context, others: &[CheckResult]) -> Option<CheckRe
         sentences.push(format!("{servers} {}", predicate(fate, &of_fate)));
     }
     let was_missed = records.iter().any(|record| record.fate != Fate::Emptied);
-    let outcome = match was_missed && !others.iter().any(is_violated) {
-        true => Outcome::Inconclusive,
-        false => Outcome::NotJudged,
+    let conclusion = match was_missed && !others.iter().any(is_violated) {
+        true => Conclusion::Inconclusive(ReasonCode::DataOutsideDisk),
+        false => Conclusion::Skipped,
     };
-    if outcome == Outcome::Inconclusive {
+    if conclusion != Conclusion::Skipped {
         let advice =
             "store the data in {dir} or, for an image, in an unshared directory of `volumes`";
         sentences.push(advice.to_owned());
     }
-    let check = CheckResult::new(STORAGE, outcome, sentences.join("; "));
+    let check = CheckResult::new(STORAGE, conclusion, sentences.join("; "));
     Some(check.with_comparisons(records.len() as u64))
 }
 

@@ -13,14 +13,16 @@ use super::client_routes::ClientRoutes;
 use super::context::{RETRY_WINDOW_US, is_failed_cas};
 use super::outage_limits::OutageLimit;
 use super::overtakers::Overtakers;
-use crate::check::Gap;
-use crate::result::{CheckResult, Outcome};
+use crate::check::{Doubt, Gap};
+use crate::result::{CheckResult, Outcome, ReasonCode};
 
 /// So many writes of a load have reached all of its servers, even with reads between them.
 const MIN_SPREAD: usize = 20;
 
-/// Makes a missed limit inconclusive if no client was waiting for a server that could have answered.
-pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult]) {
+/// Makes a missed limit inconclusive if no client was waiting for a server that could have answered. A violation that stands is
+/// corrected to cite a proven outage, so this precedes the other sources of doubts.
+pub(super) fn doubts(context: &Context, checks: &mut [CheckResult]) -> Vec<Doubt> {
+    let mut doubts = Vec::new();
     for check in checks
         .iter_mut()
         .filter(|it| it.outcome == Outcome::Violated)
@@ -34,14 +36,18 @@ pub(super) fn withdraw_violations(context: &Context, checks: &mut [CheckResult])
                     && cites_exempt_stall(context, &view, check, limit_us)
                 {
                     *check = proven;
+                } else if let Some(damage) = &mut check.damage {
+                    damage.first_observed_us = Some(proven.observed_us());
                 }
             }
-            Err(cause) => {
-                let reason = format!("the limit was missed, but {cause}");
-                crate::check::starvation::withdraw(check, Outcome::Inconclusive, reason);
-            }
+            Err(cause) => doubts.push(Doubt::withdrawing(
+                ReasonCode::StrandedWrites,
+                &check.property,
+                cause,
+            )),
         }
     }
+    doubts
 }
 
 /// The run without its stranded writes, and its check, if that is still violated. Otherwise, what stranded them.

@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 use super::context::Context;
 use crate::check::Findings;
 use crate::result::anomalies::{anomaly_amount, explain_example};
-use crate::result::{CheckResult, OpDamage, Violation, ViolationKind};
+use crate::result::{CheckResult, OpDamage, ReasonCode, Violation, ViolationKind};
 use crate::stored::operation_error::transaction_mismatch;
 use crate::system::Claim;
 use crate::workload::{Model, Outcome};
@@ -42,10 +42,13 @@ pub(crate) fn check(context: &Context) -> Vec<CheckResult> {
     let result = txn::judge(&history, &expected);
     if result.verdict == Verdict::Unknown {
         let reason = result.undecided.clone().unwrap_or_default();
-        findings.undecided(reason);
+        findings.undecided(
+            ReasonCode::of_transactions(&result, history.comparisons()),
+            reason,
+        );
     }
     for found in result.anomalies.iter().filter(|found| found.forbidden) {
-        findings.violate(|| to_violation(context, found, &events));
+        findings.violate_observed(|| to_violation(context, found, &events));
     }
     if let Some(amount) = anomaly_amount(&result) {
         findings.set_amount(amount);
@@ -92,7 +95,7 @@ fn report_mismatches(context: &Context, findings: &mut Findings) {
                 "did not match the transaction",
             ));
         }
-        None => findings.undecided(message),
+        None => findings.undecided(ReasonCode::MalformedResponse, message),
     }
 }
 

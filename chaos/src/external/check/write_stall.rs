@@ -121,6 +121,7 @@ pub(super) fn refine_recovered(context: &Context, check: CheckResult) -> CheckRe
     let heals = context.injections.iter().filter_map(Injection::healed_us);
     let healed_us = heals.filter(|&at_us| at_us <= from_us).max().unwrap_or(0);
     findings.extent.add(None, Some((healed_us, to_us)));
+    findings.extent.observe(from_us + limit_us);
     findings.violate_with(Some(from_us), || {
         format!(
             "all faults were healed, but no write was acknowledged from {} on, in {} over {}",

@@ -9,6 +9,7 @@ mod counts;
 mod damage;
 mod data_spans_fault;
 mod deviations;
+mod doubts;
 mod export;
 mod failure_series;
 mod faults;

@@ -21,7 +21,7 @@ fn simulated(run: &SyntheticRun, violated: Option<&str>, simulation: Simulation)
     let mut result = run.check();
     if let Some(name) = violated {
         result.checks.retain(|check| check.property != name);
-        result.extend([CheckResult::new(name, Outcome::Violated, String::new())]);
+        result.extend([CheckResult::stored(name, Outcome::Violated, String::new())]);
     }
     result.add_simulation(simulation, &run.parsed_history().course, &run.plan);
     result

@@ -8,6 +8,7 @@ use paxosctl_judge::workloads::Amount;
 
 use super::HistoryReport;
 use crate::report::text::{self, count, sanitize, time};
+use crate::result::ReasonCode;
 
 pub fn verdict(judgement: &Judgement) -> &'static str {
     match judgement.verdict {
@@ -170,7 +171,10 @@ pub fn undecided(report: &HistoryReport) -> Vec<String> {
         return vec![reason.clone()];
     }
     if judgement.says_nothing {
-        return vec![nothing_to_check(judgement)];
+        return vec![
+            nothing_to_check(judgement),
+            ReasonCode::NothingCompared.remedy_line(),
+        ];
     }
     if judgement.undecided_keys == 0 {
         return Vec::new();

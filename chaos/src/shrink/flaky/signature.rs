@@ -95,7 +95,7 @@ mod tests {
                 message: (*message).to_owned(),
                 ..Violation::default()
             }],
-            ..CheckResult::new(check, Outcome::Violated, String::new())
+            ..CheckResult::stored(check, Outcome::Violated, String::new())
         };
         let mut result = RunResult::could_not_run("plan", 1, "", String::new());
         result.checks = violated.iter().map(check).collect();
@@ -177,7 +177,7 @@ mod tests {
             let mut other = result(&[(check, "element 3")]);
             other
                 .checks
-                .push(CheckResult::new("linearizable", outcome, String::new()));
+                .push(CheckResult::stored("linearizable", outcome, String::new()));
             assert_eq!(signature.trace(&other).is_some(), counts, "{check}");
         }
     }

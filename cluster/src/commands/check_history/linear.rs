@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use paxosctl_engine::report::HistoryReport;
+use paxosctl_engine::result::ReasonCode;
 use paxosctl_judge::linearizability::{self, Budget, Judgement, ModelOptions, Verdict};
 
 use super::exported::RunChecks;
@@ -110,7 +111,13 @@ fn search(
     if let Some(damage) = &mut damage {
         damage.attribute(&limits.nemesis(&request.file));
     }
+    let reason = if report.judgement.says_nothing {
+        ReasonCode::NothingCompared
+    } else {
+        ReasonCode::SearchLimit
+    };
     Ok(CountedReport {
+        reason_code: (report.judgement.verdict == Verdict::Unknown).then(|| reason.code()),
         report,
         damage,
         comparisons,

@@ -27,6 +27,9 @@ pub struct CountedReport<R> {
     pub comparisons: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub damage: Option<Damage>,
+    /// Why the check is inconclusive, if it is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason_code: Option<&'static str>,
 }
 
 /// Writes the requested reports for a file and its outcome: JSON from `counted`, and all others from `history`.

@@ -4,6 +4,7 @@ use std::fs;
 use std::time::Instant;
 
 use paxosctl_engine::report::TransactionsReport;
+use paxosctl_engine::result::ReasonCode;
 use paxosctl_judge::txn::{self, Expected, Model, Verdict};
 
 use super::exported::RunChecks;
@@ -102,7 +103,9 @@ pub fn check(request: &TransactionsRequest) -> Result<Exit, Failure> {
     if let Some(damage) = &mut damage {
         damage.attribute(&limits.nemesis(&request.file));
     }
+    let reason = ReasonCode::of_transactions(&report.judgement, comparisons);
     let counted = CountedReport {
+        reason_code: (outcome == Exit::Inconclusive).then(|| reason.code()),
         report,
         comparisons,
         damage,

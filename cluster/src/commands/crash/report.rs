@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_engine::result::{CheckResult, Damage, InconclusiveCause, Outcome, Violation};
+use paxosctl_engine::result::{CheckResult, Conclusion, Damage, ReasonCode, Violation};
 use paxosctl_hosts::Condition;
 use paxosctl_judge::workloads::Amount;
 use paxosctl_text::sanitize;
@@ -32,21 +32,24 @@ impl Exploration {
                  its breakable disk; put its directory into `volumes`",
                 sanitize(&file.display().to_string())
             );
-            let check = CheckResult::new(POWER_CUTS, Outcome::Inconclusive, evidence);
-            return check.with_comparisons(0);
+            let conclusion = Conclusion::Inconclusive(ReasonCode::DataOutsideDisk);
+            return CheckResult::new(POWER_CUTS, conclusion, evidence).with_comparisons(0);
         }
         let found = self.findings.iter().enumerate();
         let (whole, torn): (Vec<_>, Vec<_>) =
             found.partition(|(_, found)| !found.needs_torn_page());
         let is_few =
             self.tried < MIN_CRASH_STATES && !self.is_exhaustive() && self.earlier_recordings == 0;
-        let outcome = match whole.is_empty() {
-            false => Outcome::Violated,
-            true if self.loss_test != LossTest::Tested || is_few || self.starved > 0 => {
-                Outcome::Inconclusive
-            }
-            true if self.unconfirmed.is_some() => Outcome::Inconclusive,
-            true => Outcome::Holds,
+        let conclusion = if !whole.is_empty() {
+            Conclusion::Violated
+        } else if self.starved > 0 {
+            Conclusion::Inconclusive(ReasonCode::Starved)
+        } else if self.unconfirmed.is_some() {
+            Conclusion::Inconclusive(ReasonCode::Unreproduced)
+        } else if self.loss_test != LossTest::Tested || is_few {
+            Conclusion::Inconclusive(ReasonCode::FewCrashStates)
+        } else {
+            Conclusion::Holds
         };
         let mut summary = self.summary();
         if whole.is_empty()
@@ -90,9 +93,7 @@ impl Exploration {
                 .into_iter()
                 .map(|(number, found)| found.violation(&reproduce_command(number)))
                 .collect(),
-            cause: (outcome == Outcome::Inconclusive && self.starved > 0)
-                .then_some(InconclusiveCause::Starved),
-            ..CheckResult::new(POWER_CUTS, outcome, summary)
+            ..CheckResult::new(POWER_CUTS, conclusion, summary)
         };
         // Each crash state counts as one comparison with the acknowledged operations.
         check.with_comparisons(tried).with_damage(damage)
@@ -256,6 +257,7 @@ fn describe(condition: Condition) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use paxosctl_engine::result::{InconclusiveCause, Outcome};
 
     fn outcome(tried: &Exploration) -> Outcome {
         tried.check(|_| String::new()).outcome

@@ -6,7 +6,7 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use paxosctl_engine::plan::{Plan, join_words};
-use paxosctl_engine::result::{CheckResult, Outcome, Reason, RunResult, Verdict};
+use paxosctl_engine::result::{CheckResult, Conclusion, Reason, ReasonCode, RunResult, Verdict};
 use paxosctl_text::sanitize;
 use serde::{Deserialize, Serialize};
 
@@ -112,7 +112,7 @@ impl RequiredEvents {
         (result.system, result.world) = (last.system.clone(), last.world);
         result.checks.extend([CheckResult::new(
             "events",
-            Outcome::Inconclusive,
+            Conclusion::Inconclusive(ReasonCode::EventMissing),
             reason.clone(),
         )]);
         result.reasons = vec![Reason::Aborted(reason)];

@@ -118,7 +118,7 @@ mod tests {
             let mut result = RunResult::could_not_run("plan", 1, "", String::new());
             let checks = [("faults-bit", Outcome::Inconclusive), ("lost", lost)];
             result.checks = checks
-                .map(|(name, outcome)| CheckResult::new(name, outcome, String::new()))
+                .map(|(name, outcome)| CheckResult::stored(name, outcome, String::new()))
                 .into();
             result.reasons = Vec::from_iter(reason);
             result.set_verdict(Verdict::Inconclusive);

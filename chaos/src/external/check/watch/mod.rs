@@ -19,7 +19,7 @@ mod stalls;
 
 use super::context::Context;
 use crate::check::Findings;
-use crate::result::{CheckResult, OpDamage, Outcome};
+use crate::result::{CheckResult, OpDamage, Outcome, ReasonCode};
 use crate::workload::OpKind;
 use feed::{Change, Feed};
 use free_revisions::FreeRevisions;
@@ -31,9 +31,10 @@ pub(super) fn check(context: &Context) -> Vec<CheckResult> {
             .workload
             .describe_op(context.workload.operation(index));
         let mut findings = Findings::new(context, "revisions");
-        findings.undecided(format!(
-            "not an operation of the watch workload: {operation}"
-        ));
+        findings.undecided(
+            ReasonCode::MalformedResponse,
+            format!("not an operation of the watch workload: {operation}"),
+        );
         return vec![findings.finish(0, String::new())];
     }
     let mut checks = Vec::from(revisions::check(context, &feed));

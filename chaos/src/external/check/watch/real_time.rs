@@ -18,7 +18,7 @@ use super::free_revisions::FreeRevisions;
 use super::hidden_deletes::{self, Absence};
 use super::{Context, Witness, violate};
 use crate::check::Findings;
-use crate::result::CheckResult;
+use crate::result::{CheckResult, ReasonCode};
 
 /// `absences` are the keys that reads found missing.
 pub(super) fn check(
@@ -55,7 +55,7 @@ pub(super) fn check(
                 .anomalies
                 .is_empty()
         {
-            findings.undecided("the order of concurrent indeterminate deletes is unknown; a watch of all keys would show it".to_owned());
+            findings.undecided(ReasonCode::AmbiguousHistory, "the order of concurrent indeterminate deletes is unknown; a watch of all keys would show it".to_owned());
         }
     }
     for (message, operations) in pass.anomalies {

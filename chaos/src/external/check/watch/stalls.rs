@@ -11,7 +11,7 @@ use serde::Deserialize;
 use super::feed::Feed;
 use super::{Context, Witness, violate};
 use crate::check::Findings;
-use crate::result::CheckResult;
+use crate::result::{CheckResult, ReasonCode};
 use crate::workload::OpKind;
 use crate::workload::watch::{Batch, Delivery, FinalMark, LastAcks, Poll, RecordedPoll};
 
@@ -57,9 +57,9 @@ pub(super) fn check(context: &Context, feed: &Feed) -> CheckResult {
                 // Any fault of the run may be the cause.
                 findings.extent.add(None, Some((0, poll.called_us)));
             } else if mark.overdue {
-                findings.undecided(format!("a watch of {keys} was still catching up after `settle`, and has not reached {owed}"));
+                findings.undecided(ReasonCode::StillConverging, format!("a watch of {keys} was still catching up after `settle`, and has not reached {owed}"));
             } else {
-                findings.undecided(format!("{message}; it is not known to have been polled on a running member until `settle` was over"));
+                findings.undecided(ReasonCode::StillConverging, format!("{message}; it is not known to have been polled on a running member until `settle` was over"));
             }
         }
     }
@@ -82,10 +82,10 @@ pub(super) fn check(context: &Context, feed: &Feed) -> CheckResult {
         .filter(|&(compacted, current)| compacted > current.saturating_add(1))
         && findings.is_silent()
     {
-        findings.undecided(format!("a watch was ended by a compaction up to revision {compacted}, but the final reads are at {current}"));
+        findings.undecided(ReasonCode::WatchCompacted, format!("a watch was ended by a compaction up to revision {compacted}, but the final reads are at {current}"));
     }
     if let Some(revision) = endless_compactions(feed).filter(|_| findings.is_silent()) {
-        findings.undecided(format!("from revision {revision} on, every watch was ended by a compaction before it delivered a change"));
+        findings.undecided(ReasonCode::WatchCompacted, format!("from revision {revision} on, every watch was ended by a compaction before it delivered a change"));
     }
     findings.count_as(watches, "watcher", "did not catch up within `settle`");
     findings.finish(watches, count(watches, "watcher"))

@@ -18,7 +18,9 @@ use crate::external::{check, read};
 use crate::history::{HistoryWriter, Line, micros};
 use crate::plan::{self, Plan};
 use crate::report::{Ending, Exploration};
-use crate::result::{CheckResult, FaultRow, InconclusiveCause, Outcome, RunResult, Verdict};
+use crate::result::{
+    CheckResult, FaultRow, InconclusiveCause, Outcome, ReasonCode, RunResult, Verdict,
+};
 use crate::schedule::{self, ClusterView, injection_rng};
 use crate::shrink::flaky::{self, ClaimGuard, Limits, Runner, Signature};
 use crate::workload::Model;
@@ -164,7 +166,8 @@ fn a_check_that_one_fault_kind_leaves_undecided_prevents_a_pass() {
             .checks
             .iter_mut()
             .find(|it| it.outcome == Outcome::Holds);
-        (first.expect("a check")).downgrade(Outcome::Inconclusive, "no answer".to_owned());
+        (first.expect("a check"))
+            .make_inconclusive(ReasonCode::NothingCompared, "no answer".to_owned());
         let report = explore(model, |plan, _| match has_kind(plan, kind) {
             true => undecided.clone(),
             false => correct.clone(),
@@ -218,7 +221,7 @@ fn an_overloaded_machine_removes_nothing_from_a_search_and_accuses_nobody() {
     let mut starved = correct.clone();
     starved.checks.push(CheckResult {
         cause: Some(InconclusiveCause::Starved),
-        ..CheckResult::new("recovered", Outcome::Inconclusive, String::new())
+        ..CheckResult::stored("recovered", Outcome::Inconclusive, String::new())
     });
     let unstarted = RunResult::could_not_run("plan", 1, "", "not ready".to_owned());
     for failure in [&starved, &unstarted] {

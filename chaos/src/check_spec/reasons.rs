@@ -1,0 +1,149 @@
+//! The table of all reasons for which a check is inconclusive.
+//!
+//! Codes appear in JSON, so a released code never changes. If several doubts cover one check, the reason that comes first
+//! in the table is reported.
+
+use paxosctl_judge::txn;
+
+macro_rules! reasons {
+    ($($name:ident $code:literal $meaning:literal $remedy:literal;)*) => {
+        /// Why a check is inconclusive. The check's evidence gives the details.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum ReasonCode {
+            $(#[doc = $meaning] $name,)*
+        }
+
+        /// Each reason with its code, meaning and remedy, in the order of the variants.
+        const REASONS: &[(ReasonCode, &str, &str, &str)] = &[$((ReasonCode::$name, $code, $meaning, $remedy),)*];
+    };
+}
+
+reasons! {
+    SidecarExited "sidecar-exited" "A time limit was missed while a sidecar was down."
+        "Find the cause of the exit in the sidecar's log.";
+    StrandedWrites "stranded-writes" "Only writes that were cut off from their server, or overtaken by later writes, missed the limit."
+        "Keep a steady load running until 5 s after the system has recovered from the last fault, with at least one client per server.";
+    Deviation "deviation" "A step waited for another, so the run did not follow its plan."
+        "Leave more time between the steps, or order them with `when: {after: f1}`.";
+    OmittedFault "omitted-fault" "The violated check may depend on a planned fault that was not injected."
+        "Resolve what `faults-bit` reports, or declare the operator action `safe` if it is.";
+    Starved "starved" "The machine was overloaded for long enough to explain a missed time limit."
+        "Lower `--jobs`, then the loads' `clients` and `rate`, or use an idle machine.";
+    DataOutsideDisk "data-outside-disk" "A server stored data outside its breakable disk."
+        "Store the data in `{dir}` or, for an image, in an unshared directory of `volumes`.";
+    SimulationLimit "simulation-limit" "A simulated program made a call that is not modelled, or was throttled."
+        "Repeat the run without `--sim`.";
+    ReplayDiverged "replay-diverged" "The replay of a simulated run differs from the saved run."
+        "Use the same programs, files and release of paxosctl as the saved run.";
+    HistoryModified "history-modified" "The history differs from the one that the run saved."
+        "Restore the original `history.jsonl`, or repeat the run.";
+    FailedFast "failed-fast" "The run ended at its first violation."
+        "Remove `fail_fast` to get the results of the remaining checks.";
+    EndedEarly "ended-early" "The run ended before the check had its evidence."
+        "Let the run finish, with traffic that lasts beyond the plan's time limits.";
+    FaultNotInjected "fault-not-injected" "A fault's trigger never fired, or its target was not found."
+        "Compare the trigger with the logs, and lengthen the traffic. If the leader was unknown, inject the fault later or name a server.";
+    FaultIneffective "fault-ineffective" "A fault failed or had no effect, or too few random faults had one."
+        "Fix the quoted error, or aim the fault at a running server, or at a link, port or file that is in use. For `random`, try another seed or a longer period.";
+    SkewMissed "skew-missed" "A clock fault did not reach the server's own program."
+        "Run a server program whose clock can be skewed, or remove the clock fault.";
+    EventMissing "event-missing" "A required event did not occur, or cannot be observed."
+        "Compare the event's text with the logs, and configure the system to reach the event sooner.";
+    NoTraffic "no-traffic" "Nothing was sent, acknowledged or read, in the run or by one load."
+        "Give the plan a load that writes and reads. `paxosctl system check --try` tests the client.";
+    NoTrafficAtFault "no-traffic-at-fault" "There was too little traffic before, during or after a fault."
+        "Start the load earlier, or let it continue until the system has recovered.";
+    TooManyErrors "too-many-errors" "Nearly all operations outside faults, or all writes to a key, ended in errors."
+        "Fix the quoted error. `paxosctl system check --try` tests the client.";
+    WritesStalled "writes-stalled" "Writes stopped succeeding, but too few were attempted to prove an outage."
+        "Read the servers' logs, and lengthen the traffic to see whether the system recovers.";
+    SparseTraffic "sparse-traffic" "The traffic was too sparse to time an outage or a recovery."
+        "Keep a steady load running from each heal on, for longer than the limit.";
+    HiddenOutage "hidden-outage" "A limit on outages may have held only because few writes were sent."
+        "Add a steady load that only writes, with a client that survives connection errors.";
+    OverlappingFaults "overlapping-faults" "A fault was still active while an outage or a recovery was timed."
+        "Give each fault a duration shorter than the run, and leave the time limit between faults.";
+    ScriptFailed "script-failed" "A scripted operation or message with an expectation did not complete."
+        "Move that line of the plan to a time at which its client can reach a quorum.";
+    NothingCompared "nothing-compared" "The history has nothing that could have violated the check."
+        "Use several clients that both write and read the same keys, and check that their responses have the workload's form.";
+    NoDataAcrossFault "no-data-across-fault" "No data from before a fault was read after it, so a loss would not show."
+        "Write a key before the fault and leave it unchanged, leave elements in the queue, or use the `set` workload.";
+    FinalReads "final-reads" "The final reads are missing or incomplete."
+        "Read the servers' logs, and raise `settle` if they were still recovering. An imported history must end with reads of everything.";
+    KeysUnread "keys-unread" "The final read of a written key kept failing."
+        "Read the logs of the servers that hold the key, and raise `settle` if they were still recovering.";
+    StillConverging "still-converging" "Replicas, watches or clients were still catching up at the end."
+        "Raise `settle`, and leave state that keeps changing out of the digest.";
+    DigestMissing "digest-missing" "The digest command failed, or printed nothing for a replica."
+        "Try the command with `paxosctl exec`, and read the log of that server.";
+    LogsMissing "logs-missing" "The logs or records of the chat's servers are missing or incomplete."
+        "Read the servers' output in `nodes/`, and let the run finish with every server running.";
+    DisksLost "disks-lost" "The faults damaged so many of the chat's disks that no quorum remembers the log."
+        "Damage the disks of only a minority of the servers.";
+    WatchCompacted "watch-compacted" "Compactions ended the watches before they could be checked."
+        "Compact less often, and check the revision that the client reports for a compaction.";
+    MalformedResponse "malformed-response" "An operation or its response does not follow the workload's protocol."
+        "Correct the client. `paxosctl system check --try` tests it.";
+    KeyIgnored "key-ignored" "The client or the server keeps one collection for all keys."
+        "Store a separate collection for each key, or set `keys: 1` in the load.";
+    AmbiguousHistory "ambiguous-history" "The checker cannot tell what some operations did."
+        "Write unique values, and make the client report definite outcomes in the workload's form. Sets and logs reveal more than registers.";
+    SearchLimit "search-limit" "The checker reached a limit of its search."
+        "Use more keys, fewer clients or a shorter load. For a history file, raise `--budget-seconds` if the time ran out.";
+    UnclearExit "unclear-exit" "A server that was being removed may have crashed."
+        "Read its log. If it exits that way by design, set `may_abort: true` in the action.";
+    AssertionsUnread "assertions-unread" "Some of the system's assertions could not be read."
+        "Make each process append whole, valid lines to the file in `ANTITHESIS_SDK_LOCAL_OUTPUT`.";
+    FewCrashStates "few-crash-states" "Too few crash states were tested in which a write must survive."
+        "Raise `--for`, and record a load with acknowledged writes that are older than `may_lose`. A queue must be drained at the end.";
+    Unreproduced "unreproduced" "A crash state returned wrong data once, but not again."
+        "Repeat the test with another `--seed`.";
+}
+
+impl ReasonCode {
+    /// The reason with this code; `None` for a code of a later release.
+    pub(crate) fn parse(code: &str) -> Option<ReasonCode> {
+        REASONS.iter().find(|row| row.1 == code).map(|row| row.0)
+    }
+
+    /// The reason that applies if a check of transactions, with this many comparisons, is undecided.
+    pub fn of_transactions(judgement: &txn::Judgement, comparisons: u64) -> ReasonCode {
+        match comparisons {
+            _ if judgement.unfit.is_some() => ReasonCode::MalformedResponse,
+            0 => ReasonCode::NothingCompared,
+            _ => ReasonCode::SearchLimit,
+        }
+    }
+
+    /// The stable name in reports and JSON.
+    pub fn code(self) -> &'static str {
+        REASONS[self as usize].1
+    }
+
+    /// The line that reports print under the verdict.
+    pub(crate) fn remedy_line(self) -> String {
+        format!("remedy ({}): {}", self.code(), REASONS[self as usize].3)
+    }
+
+    /// The table of reasons in `docs/troubleshooting.md`.
+    pub fn manual_table() -> String {
+        let rows = REASONS.iter();
+        let rows =
+            rows.map(|(_, code, meaning, remedy)| format!("| `{code}` | {meaning} | {remedy} |\n"));
+        "| code | meaning | remedy |\n|---|---|---|\n".to_owned() + &rows.collect::<String>()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{REASONS, ReasonCode};
+
+    #[test]
+    fn codes_are_unique_and_in_kebab_case() {
+        for &(reason, code, ..) in REASONS {
+            assert_eq!(ReasonCode::parse(code), Some(reason));
+            assert!(code.chars().all(|c| c.is_ascii_lowercase() || c == '-'));
+        }
+    }
+}
