@@ -7,7 +7,8 @@ use super::{CheckBase, Findings};
 use crate::check_spec::{CheckSpec, Timing};
 use crate::history::micros;
 use crate::plan::AckLatency;
-use crate::result::{CheckResult, Latency, ReasonCode};
+use crate::result::ReasonCode::NoTraffic;
+use crate::result::{CheckResult, Latency};
 
 /// `sorted` holds all latencies from sending to acknowledgement, ascending.
 pub(crate) fn check(base: &CheckBase, sorted: &[u64]) -> Vec<CheckResult> {
@@ -41,10 +42,7 @@ pub(crate) fn check_limits(
         };
         let mut findings = Findings::new(base, property);
         let Some(measured_us) = measured.map(|measured| measured[index]) else {
-            findings.undecided(
-                ReasonCode::NoTraffic,
-                "nothing was acknowledged".to_string(),
-            );
+            findings.undecided(NoTraffic, "nothing was acknowledged".to_string());
             results.push(findings.finish(0, String::new()));
             continue;
         };

@@ -4,7 +4,8 @@ use paxosctl_judge::workloads::Amount;
 use paxosctl_text::percent;
 
 use super::{CheckBase, Findings};
-use crate::result::{CheckResult, ReasonCode};
+use crate::result::CheckResult;
+use crate::result::ReasonCode::NoTraffic;
 
 /// `first_unacked` describes the first unacknowledged request.
 pub(crate) fn check(
@@ -15,10 +16,7 @@ pub(crate) fn check(
     let required = base.plan.expect.acked?;
     let mut findings = Findings::new(base, "acked");
     if sent == 0 {
-        findings.undecided(
-            ReasonCode::NoTraffic,
-            format!("nothing was {}", base.request_verb),
-        );
+        findings.undecided(NoTraffic, format!("nothing was {}", base.request_verb));
     } else if (acked as f64) < required * sent as f64 {
         findings.violate_with(None, || {
             let first = first_unacked().map_or_else(String::new, |first| {

@@ -13,7 +13,8 @@ use super::verdict::decide_verdict;
 use crate::check_spec::Timing;
 use crate::history::RunRecord;
 use crate::plan::Plan;
-use crate::result::{CheckResult, Conclusion, ReasonCode, RunResult, Simulation};
+use crate::result::ReasonCode::{ReplayDiverged, SimulationLimit};
+use crate::result::{CheckResult, Conclusion, RunResult, Simulation};
 
 impl RunResult {
     /// Adds the supervisor's findings, and recomputes the verdict.
@@ -40,17 +41,13 @@ impl RunResult {
                 .unmodelled_calls()
                 .or(throttling.map(ToString::to_string))?;
             let text = format!("{cause}; repeat the run without --sim");
-            Some(Doubt::withdrawing(
-                ReasonCode::SimulationLimit,
-                &check.property,
-                text,
-            ))
+            Some(Doubt::withdrawing(SimulationLimit, &check.property, text))
         });
         let doubts: Vec<Doubt> = doubts.collect();
         doubt::apply(&mut self.checks, &doubts);
         if let Some(replay) = &simulation.replay {
             let conclusion = match replay.diverged_after_us {
-                Some(_) => Conclusion::Inconclusive(ReasonCode::ReplayDiverged),
+                Some(_) => Conclusion::Inconclusive(ReplayDiverged),
                 None => Conclusion::Holds,
             };
             self.extend([CheckResult::new("replay", conclusion, replay.to_string())

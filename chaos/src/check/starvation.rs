@@ -13,9 +13,8 @@ use super::{CheckBase, Doubt};
 use crate::check_spec::{CheckSpec, Timing};
 use crate::history::{Phase, micros};
 use crate::record::CpuWait;
-use crate::result::{
-    CheckResult, InconclusiveCause, MachineDelays, Outcome, ReasonCode, RunResult,
-};
+use crate::result::ReasonCode::Starved;
+use crate::result::{CheckResult, InconclusiveCause, MachineDelays, Outcome, RunResult};
 
 /// The share of a period that must be lost to excuse a missed limit. Reports show the delay from this share on.
 pub(super) const STARVED_SHARE: f64 = 0.1;
@@ -38,11 +37,7 @@ pub(super) fn doubts(
     };
     let doubts = result.checks.iter().filter_map(|check| {
         let text = describe(&run.excuse(check)?);
-        Some(Doubt::withdrawing(
-            ReasonCode::Starved,
-            &check.property,
-            text,
-        ))
+        Some(Doubt::withdrawing(Starved, &check.property, text))
     });
     doubts.collect()
 }

@@ -18,7 +18,8 @@ use paxosctl_text::{count, timestamp};
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{Ack, Message};
-use crate::result::{CheckResult, ReasonCode, Violation};
+use crate::result::ReasonCode::LogsMissing;
+use crate::result::{CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "ack-majority");
@@ -37,10 +38,7 @@ pub(crate) fn check(context: &ChatContext) -> CheckResult {
     // Both tests can fail for one message.
     let mut premature = HashSet::new();
     if !context.acceptances.any() {
-        findings.undecided(
-            ReasonCode::LogsMissing,
-            "no server recorded any acceptance".to_string(),
-        );
+        findings.undecided(LogsMissing, "no server recorded any acceptance".to_string());
     } else if !context.is_cut_short() {
         comparisons = acked.len() as u64;
         for (message, ack) in &acked {

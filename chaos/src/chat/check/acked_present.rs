@@ -12,7 +12,8 @@ use super::context::ChatContext;
 use super::damage::Marks;
 use super::findings::Findings;
 use crate::chat::history::{Ack, Message, Replica};
-use crate::result::{CheckResult, ReasonCode, Violation};
+use crate::result::ReasonCode::LogsMissing;
+use crate::result::{CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     check_marking(context, &mut Marks::default())
@@ -53,14 +54,11 @@ pub(super) fn check_marking(context: &ChatContext, marks: &mut Marks) -> CheckRe
     if caught_up.is_empty() && acked > 0 {
         match longest {
             Some(_) => findings.undecided(
-                ReasonCode::LogsMissing,
+                LogsMissing,
                 "no live replica has the longest log".to_string(),
             ),
             None if context.requires_logs() => {
-                findings.undecided(
-                    ReasonCode::LogsMissing,
-                    "no replica's log could be read".to_string(),
-                );
+                findings.undecided(LogsMissing, "no replica's log could be read".to_string());
             }
             None => {}
         }

@@ -5,7 +5,8 @@ use paxosctl_text::{count, timestamp};
 
 use super::context::ChatContext;
 use super::findings::Findings;
-use crate::result::{CheckResult, ReasonCode, Violation};
+use crate::result::ReasonCode::LogsMissing;
+use crate::result::{CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "chosen-majority");
@@ -20,10 +21,7 @@ pub(crate) fn check(context: &ChatContext) -> CheckResult {
         return findings.skipped("nothing was chosen");
     }
     if !context.acceptances.any() {
-        findings.undecided(
-            ReasonCode::LogsMissing,
-            "no server recorded any acceptance".to_string(),
-        );
+        findings.undecided(LogsMissing, "no server recorded any acceptance".to_string());
         return findings.finish(0, String::new());
     }
     let mut front = context.chosen_front.iter().peekable();

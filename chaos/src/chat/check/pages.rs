@@ -4,7 +4,8 @@
 use super::context::ChatContext;
 use super::findings::Findings;
 use crate::chat::history::{PageRead, Session};
-use crate::result::{CheckResult, ReasonCode, Violation};
+use crate::result::ReasonCode::LogsMissing;
+use crate::result::{CheckResult, Violation};
 use paxosctl_node::event::page_digest;
 use paxosctl_text::{count, truncate};
 
@@ -17,10 +18,7 @@ pub(crate) fn check(context: &ChatContext) -> CheckResult {
     }
     if !context.has_logs() {
         if context.requires_logs() {
-            findings.undecided(
-                ReasonCode::LogsMissing,
-                "no replica's log could be read".to_string(),
-            );
+            findings.undecided(LogsMissing, "no replica's log could be read".to_string());
         }
         return findings.finish_if_logs_read(context, 0, String::new());
     }

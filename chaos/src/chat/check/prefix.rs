@@ -9,7 +9,8 @@ use super::findings::Findings;
 use crate::chat::history::{AppliedMessage, Delivery, Session};
 use crate::history::HistoryEnding;
 use crate::plan::TrafficAction;
-use crate::result::{CheckResult, ReasonCode, Violation};
+use crate::result::ReasonCode::{LogsMissing, StillConverging};
+use crate::result::{CheckResult, Violation};
 
 pub(crate) fn check(context: &ChatContext) -> CheckResult {
     let mut findings = Findings::new(context, "prefix");
@@ -18,10 +19,7 @@ pub(crate) fn check(context: &ChatContext) -> CheckResult {
     // Without any log, only the gaplessness of the indexes can be checked.
     let no_log = !context.has_logs();
     if no_log && context.requires_logs() {
-        findings.undecided(
-            ReasonCode::LogsMissing,
-            "no replica's log could be read".to_string(),
-        );
+        findings.undecided(LogsMissing, "no replica's log could be read".to_string());
     }
     let mut deliveries = 0;
     let mut listeners = 0;
@@ -200,7 +198,7 @@ fn check_complete(context: &ChatContext, findings: &mut Findings, client: &str) 
         findings.violate_with(Some(history.end_us), || text);
     } else {
         findings.undecided(
-            ReasonCode::StillConverging,
+            StillConverging,
             format!("{text}, {} after the healing began", time(waited_us)),
         );
     }

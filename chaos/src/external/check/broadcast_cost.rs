@@ -8,7 +8,8 @@ use crate::check::Findings;
 use crate::check::ack_latency::{check_limits, latency};
 use crate::check_spec::Timing;
 use crate::plan::AckLatency;
-use crate::result::{CheckResult, ReasonCode, Stable};
+use crate::result::ReasonCode::{EndedEarly, NoTraffic};
+use crate::result::{CheckResult, Stable};
 
 pub(super) fn check(context: &Context) -> Vec<CheckResult> {
     let wanted = context.plan.expect.stable_latency;
@@ -47,11 +48,8 @@ fn check_messages(context: &Context) -> Option<CheckResult> {
     let counts = context.history.messages.as_ref();
     let Some(counts) = counts.filter(|_| operations > 0) else {
         let (code, reason) = match operations {
-            0 => (ReasonCode::NoTraffic, "no operation was invoked"),
-            _ => (
-                ReasonCode::EndedEarly,
-                "the run ended before messages were counted",
-            ),
+            0 => (NoTraffic, "no operation was invoked"),
+            _ => (EndedEarly, "the run ended before messages were counted"),
         };
         findings.undecided(code, reason.to_owned());
         return Some(findings.finish(0, String::new()));

@@ -19,7 +19,8 @@ use paxosctl_judge::workloads::{Guarantee, Operation, SessionOrder, steps};
 
 use super::context::Context;
 use crate::check::Doubt;
-use crate::result::{CheckResult, Outcome, ReasonCode};
+use crate::result::ReasonCode::NothingCompared;
+use crate::result::{CheckResult, Outcome};
 use crate::system::Claim;
 use crate::workload::{Model, OpKind};
 
@@ -56,11 +57,7 @@ pub(super) fn doubt(checks: &[CheckResult], model: Model, claim: Claim) -> Optio
     }
     let check = checks.iter().find(|check| decides(check))?;
     let text = format!("the claim was not tested: {}", check.evidence);
-    Some(Doubt::blocking(
-        ReasonCode::NothingCompared,
-        &check.property,
-        text,
-    ))
+    Some(Doubt::blocking(NothingCompared, &check.property, text))
 }
 
 /// Whether there are writes, and every read ended before the first of them was called.

@@ -214,10 +214,7 @@ impl<'a> Context<'a> {
             },
             false => findings.skipped(&found.evidence),
         };
-        if matches!(
-            check.outcome,
-            result::Outcome::Inconclusive | result::Outcome::NotJudged
-        ) {
+        if check.reason().is_some() || check.outcome == result::Outcome::NotJudged {
             check.cause = cause;
         }
         check
@@ -225,9 +222,11 @@ impl<'a> Context<'a> {
 
     /// The reason that applies if a workload checker is undecided. The library gives only text, so the reason follows from the check and its counts.
     fn undecided_reason(&self, checked: &Checked) -> ReasonCode {
+        let is_collection = matches!(self.plan.workload, Model::Set | Model::Log);
         match checked.property {
             _ if checked.lacks_final_reads() => ReasonCode::FinalReads,
-            "lost" if self.claim != Claim::AtLeastOnce => ReasonCode::FinalReads,
+            // A key whose final read failed, or a queue that was not drained.
+            "lost" if !is_collection && self.claim != Claim::AtLeastOnce => ReasonCode::FinalReads,
             "poll-skip" | "aborted-read" => ReasonCode::NothingCompared,
             _ if checked.comparisons() == 0 => ReasonCode::NothingCompared,
             "linearizable" | "sequential" => ReasonCode::SearchLimit,

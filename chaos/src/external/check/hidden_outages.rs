@@ -8,7 +8,8 @@ use super::context::{RETRY_WINDOW_US, Selection};
 use super::outage_limits::OutageLimit;
 use super::{Context, blocked_clients, failure_series, final_outage, write_stall};
 use crate::check::{Doubt, Gap};
-use crate::result::{CheckResult, Outcome, ReasonCode};
+use crate::result::ReasonCode::HiddenOutage;
+use crate::result::{CheckResult, Outcome};
 use crate::workload::OpKind;
 
 /// Makes the checks inconclusive that would not hold if those clients had been waiting for writes. A write might have succeeded, so
@@ -30,11 +31,7 @@ pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
             .or_else(|| recheck.failure_series(&|_| true))
             .or_else(|| recheck.with_only_stores());
         if let Some(reason) = reason {
-            doubts.push(Doubt::blocking(
-                ReasonCode::HiddenOutage,
-                &check.property,
-                reason,
-            ));
+            doubts.push(Doubt::blocking(HiddenOutage, &check.property, reason));
         }
     }
     doubts

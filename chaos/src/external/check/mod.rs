@@ -50,7 +50,10 @@ use crate::check::{
 };
 use crate::history::HistoryEnding;
 use crate::plan::{Plan, TrafficAction};
-use crate::result::{CheckResult, Conclusion, OpDamage, Outcome, ReasonCode, RunResult};
+use crate::result::ReasonCode::{
+    FailedFast, FinalReads, KeysUnread, NothingCompared, TooManyErrors, WritesStalled,
+};
+use crate::result::{CheckResult, Conclusion, OpDamage, Outcome, RunResult};
 use crate::system::Claim;
 use crate::workload::{Model, OpKind, Workload};
 
@@ -77,17 +80,14 @@ pub fn judge_context(context: &Context) -> RunResult {
         doubts.extend(sidecar_exits::doubts(context, &checks));
         let hidden = hidden_outages::doubts(context, &checks);
         if hidden.is_empty() && would_pass(&checks) {
-            doubts.extend(claimed::doubt(
-                &checks,
-                context.plan.workload,
-                context.claim,
-            ));
+            let model = context.plan.workload;
+            doubts.extend(claimed::doubt(&checks, model, context.claim));
             doubts.extend(traffic_shortfall(context, &keys));
         }
         doubts.extend(hidden);
     } else if context.circumstances.failed_fast {
         let reason = "the run ended early, after a violation (`fail_fast`)";
-        let conclusion = Conclusion::Inconclusive(ReasonCode::FailedFast);
+        let conclusion = Conclusion::Inconclusive(FailedFast);
         checks.push(CheckResult::new("settled", conclusion, reason.to_owned()));
     }
     doubts.extend(omitted_faults::doubts(context, &checks));
@@ -149,30 +149,12 @@ fn mention_recreation(context: &Context, checks: &mut [CheckResult]) {
 fn traffic_shortfall(context: &Context, keys: &KeyAvailability) -> Option<Doubt> {
     let doubt = |code, text: Option<String>| Some(Doubt::blocking(code, "traffic", text?));
     let faults_us = context.history.fault_intervals_us();
-    doubt(
-        ReasonCode::TooManyErrors,
-        error_rate::excess(context, faults_us),
-    )
-    .or_else(|| {
-        doubt(
-            ReasonCode::FinalReads,
-            reads_observed::unanswered_final_reads(context),
-        )
-    })
-    .or_else(|| {
-        doubt(
-            ReasonCode::KeysUnread,
-            reads_observed::unread_registers(context),
-        )
-    })
-    .or_else(|| doubt(ReasonCode::TooManyErrors, keys.never_written()))
-    .or_else(|| doubt(ReasonCode::WritesStalled, write_stall::after_fault(context)))
-    .or_else(|| {
-        doubt(
-            ReasonCode::WritesStalled,
-            final_outage::unexplained(context),
-        )
-    })
+    doubt(TooManyErrors, error_rate::excess(context, faults_us))
+        .or_else(|| doubt(FinalReads, reads_observed::unanswered_final_reads(context)))
+        .or_else(|| doubt(KeysUnread, reads_observed::unread_registers(context)))
+        .or_else(|| doubt(TooManyErrors, keys.never_written()))
+        .or_else(|| doubt(WritesStalled, write_stall::after_fault(context)))
+        .or_else(|| doubt(WritesStalled, final_outage::unexplained(context)))
 }
 
 fn would_pass(checks: &[CheckResult]) -> bool {
@@ -200,11 +182,7 @@ pub fn judge_operations(context: &Context, requested: &Workload) -> RunResult {
     }
     let mut doubts = Vec::new();
     let untested = |check: &CheckResult, text: &str| {
-        Doubt::blocking(
-            ReasonCode::NothingCompared,
-            &check.property,
-            text.to_owned(),
-        )
+        Doubt::blocking(NothingCompared, &check.property, text.to_owned())
     };
     if checks
         .iter()
@@ -234,13 +212,8 @@ pub fn judge_operations(context: &Context, requested: &Workload) -> RunResult {
     {
         let errors = error_rate::excess(context, faults_us.clone());
         let shortfall = errors
-            .map(|text| (ReasonCode::TooManyErrors, text))
-            .or_else(|| {
-                Some((
-                    ReasonCode::KeysUnread,
-                    reads_observed::unread_registers(context)?,
-                ))
-            });
+            .map(|text| (TooManyErrors, text))
+            .or_else(|| Some((KeysUnread, reads_observed::unread_registers(context)?)));
         checks.extend(shortfall.map(|(code, text)| {
             CheckResult::new("traffic", Conclusion::Inconclusive(code), text).with_comparisons(0)
         }));

@@ -11,7 +11,8 @@ use crate::check::presuppositions::{fault_dependency, retain_only};
 use crate::fault::FaultEffect;
 use crate::history::micros;
 use crate::plan::{Fault, Plan, Trigger};
-use crate::result::{CheckResult, Outcome, ReasonCode};
+use crate::result::ReasonCode::OmittedFault;
+use crate::result::{CheckResult, Outcome};
 
 /// Makes inconclusive the violated `checks` that may follow from a planned fault without a target, or whose trigger never fired.
 pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
@@ -28,11 +29,7 @@ pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
         if let Some((omitted, dependency)) = dependency(context.plan, check, &earlier) {
             let omitted = sanitize(&omitted.id);
             let text = format!("the faults ran without {omitted}, and {dependency}");
-            doubts.push(Doubt::withdrawing(
-                ReasonCode::OmittedFault,
-                &check.property,
-                text,
-            ));
+            doubts.push(Doubt::withdrawing(OmittedFault, &check.property, text));
         }
     }
     doubts

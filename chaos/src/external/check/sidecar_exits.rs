@@ -11,7 +11,8 @@ use crate::check::Doubt;
 use crate::check_spec::Timing;
 use crate::external::OpHistory;
 use crate::history::Phase;
-use crate::result::{CheckResult, Outcome, ReasonCode};
+use crate::result::ReasonCode::SidecarExited;
+use crate::result::{CheckResult, Outcome};
 
 /// The time from a sidecar's exit until it was ready again.
 struct Outage<'a> {
@@ -73,11 +74,7 @@ pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
                 sanitize(outage.sidecar),
                 timestamp(outage.from_us)
             );
-            doubts.push(Doubt::withdrawing(
-                ReasonCode::SidecarExited,
-                &check.property,
-                text,
-            ));
+            doubts.push(Doubt::withdrawing(SidecarExited, &check.property, text));
         }
     }
     doubts

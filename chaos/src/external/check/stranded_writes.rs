@@ -14,7 +14,8 @@ use super::context::{RETRY_WINDOW_US, is_failed_cas};
 use super::outage_limits::OutageLimit;
 use super::overtakers::Overtakers;
 use crate::check::{Doubt, Gap};
-use crate::result::{CheckResult, Outcome, ReasonCode};
+use crate::result::ReasonCode::StrandedWrites;
+use crate::result::{CheckResult, Outcome};
 
 /// So many writes of a load have reached all of its servers, even with reads between them.
 const MIN_SPREAD: usize = 20;
@@ -40,11 +41,7 @@ pub(super) fn doubts(context: &Context, checks: &mut [CheckResult]) -> Vec<Doubt
                     damage.first_observed_us = Some(proven.observed_us());
                 }
             }
-            Err(cause) => doubts.push(Doubt::withdrawing(
-                ReasonCode::StrandedWrites,
-                &check.property,
-                cause,
-            )),
+            Err(cause) => doubts.push(Doubt::withdrawing(StrandedWrites, &check.property, cause)),
         }
     }
     doubts

@@ -9,7 +9,8 @@ use super::free_revisions::FreeRevisions;
 use super::hidden_deletes::{self, Absence};
 use super::{Context, Witness, violate};
 use crate::check::Findings;
-use crate::result::{CheckResult, ReasonCode};
+use crate::result::CheckResult;
+use crate::result::ReasonCode::FinalReads;
 use crate::workload::watch::Snapshot;
 
 /// Also returns the missing keys, if hidden deletes explain them all.
@@ -100,10 +101,7 @@ pub(super) fn check<'a>(
         "are missing from a read",
     );
     if final_reads == 0 {
-        findings.undecided(
-            ReasonCode::FinalReads,
-            "the final reads did not complete".to_owned(),
-        );
+        findings.undecided(FinalReads, "the final reads did not complete".to_owned());
     }
     let reads = count(feed.snapshots.len() as u64, "read");
     let summary = format!("{reads} of {}", count(keys.len() as u64, "key"));
