@@ -77,9 +77,6 @@ impl StepDelay {
     /// Any step takes some time, so reports omit shorter delays, and they change no overlap and no duration.
     pub(crate) const MIN: Duration = Duration::from_millis(250);
 
-    pub(crate) fn begun_us(&self) -> u64 {
-        self.due_us.saturating_add(self.delay_us)
-    }
 }
 
 /// The fault, traffic or client that the step belongs to.

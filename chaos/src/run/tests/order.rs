@@ -193,7 +193,7 @@ proptest! {
                 };
                 prop_assert!(is_declared, "{wait}");
                 // The wait is recorded in full, and ends with another step.
-                prop_assert_eq!((wait.due_us, wait.begun_us()), (due_us, begun_us));
+                prop_assert_eq!((wait.due_us, wait.due_us + wait.delay_us), (due_us, begun_us));
                 let mut earlier = actions.iter().filter(|line| line.fault != fault.id || (is_heal && line.step == FaultStep::Break));
                 prop_assert!(earlier.any(|line| line.done_us == begun_us || line.at_us == begun_us), "{wait}");
             }

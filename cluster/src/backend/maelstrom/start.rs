@@ -100,7 +100,7 @@ impl MaelstromBackend {
             node.start()?;
         }
         let all: Vec<usize> = (0..started.nodes.len()).collect();
-        let mut handshake = started.send_requests(all, "init");
+        let mut handshake = started.send_requests(all.clone(), "init");
         while !started.advance_handshake(&mut handshake)? {
             started.wait(POLL_INTERVAL);
         }
