@@ -95,7 +95,7 @@ fn validate(params: &Params) -> Vec<ParamError> {
         (
             "by",
             "a sync can be delayed by at most one minute",
-            "to simulate a hung disk, pause the server: pause: …",
+            "for a disk that hangs until the heal, set `by` above `for`: {for: 30s, slow_disk: {node: …, by: 1m}}",
         )
     } else {
         return Vec::new();

@@ -240,7 +240,12 @@ pub fn hold_caller(caller: Caller, limit: Duration, token: u64) {
 }
 
 pub fn release(token: u64) {
-    let _ = hypercall(request::RELEASE, [token, 0, 0]);
+    release_after(token, Duration::ZERO);
+}
+
+/// Replaces the limit of a hold.
+pub fn release_after(token: u64, delay: Duration) {
+    let _ = hypercall(request::RELEASE, [token, nanos(delay), 0]);
 }
 
 /// Returns a descriptor that carries the packets of this network namespace, as a TUN device with virtio headers does.

@@ -7,6 +7,7 @@
 
 mod compat;
 pub mod fnv;
+mod hold;
 pub mod host;
 pub mod link;
 mod monotonic;
@@ -15,6 +16,15 @@ mod server_id;
 
 pub use monotonic::monotonic;
 pub use server_id::ServerId;
+
+/// Items that paxosctl's own crates share. **They are no part of the API.**
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::hold::Hold;
+    pub use crate::host::disk_faults::{SyncHooks, disk_faults};
+    pub use crate::link::decide::LinkHolds;
+    pub use crate::link::delay_queue::HoldQueue;
+}
 
 #[doc(hidden)]
 pub use crate::compat::root::*;

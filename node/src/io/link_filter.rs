@@ -2,9 +2,13 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
-use crate::net_faults::NodeLinks;
+use paxosctl_tables::internal::{Hold, LinkHolds};
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
+
+use crate::event::Event;
+use crate::net_faults::{LinkRules, NodeLinks, Verdict};
 
 /// Maximum number of messages that a node delays at a time. Further messages are dropped, as on queue overflow: a long
 /// delay under load must not exhaust memory.
@@ -19,6 +23,7 @@ pub struct LinkFilter {
     me: Arc<str>,
     links: Arc<Mutex<NodeLinks>>,
     delayed: Arc<DelayedTotals>,
+    reloaded: Arc<Notify>,
 }
 
 /// Number and total size of a node's delayed messages.
@@ -47,6 +52,7 @@ impl LinkFilter {
             me: links.node_name().into(),
             links: Arc::new(Mutex::new(links)),
             delayed: Arc::default(),
+            reloaded: Arc::default(),
         }
     }
 
@@ -63,22 +69,41 @@ impl LinkFilter {
         (others < MAX_DELAYED && total_bytes <= MAX_DELAYED_BYTES).then_some(delayed)
     }
 
-    /// Runs `action` for a message of `bytes` after `delay`, without blocking. Drops the message if too many are
+    /// Runs `action` for a message of `bytes` after `hold`, without blocking. Drops the message if too many are
     /// already delayed.
     pub fn run_delayed(
         &self,
         bytes: usize,
-        delay: Duration,
+        hold: Hold,
         action: impl Future<Output = ()> + Send + 'static,
     ) {
         let Some(delayed) = self.reserve(bytes) else {
             return;
         };
+        let filter = self.clone();
         tokio::spawn(async move {
-            tokio::time::sleep(delay).await;
+            filter.wait(hold).await;
             action.await;
             drop(delayed);
         });
+    }
+
+    /// Waits for a hold, which a reload may shorten.
+    pub async fn wait(&self, hold: Hold) {
+        let began = Instant::now();
+        while (timeout_at(began + hold.total(), self.reloaded.notified()).await).is_ok() {}
+    }
+
+    /// Installs a table, and returns the events that report the update.
+    pub fn reload(&self, table: LinkRules) -> Vec<Event> {
+        let events = self.with_links(|links| links.reload(table));
+        self.reloaded.notify_waiters();
+        events
+    }
+
+    /// Takes the holds of the copies of the latest verdict. No await may come between the verdict and this call.
+    pub fn take_holds(&self, verdict: &Verdict) -> Vec<Hold> {
+        self.with_links(|links| links.take_holds(verdict))
     }
 
     /// Runs a closure with the rules locked. No guard is returned, so the lock cannot be held across an await.
@@ -90,7 +115,33 @@ impl LinkFilter {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+    use crate::net_faults::{MessageKind, Mode};
+
+    #[tokio::test]
+    async fn a_heal_releases_delayed_messages_in_order() {
+        let filter = LinkFilter::new(NodeLinks::new("s1", Vec::new()));
+        let mode: Mode = "a:600".parse().expect("a mode");
+        filter.reload(LinkRules {
+            generation: 1,
+            rules: mode.rules("f1", "s1"),
+        });
+        let (sender, mut released) = tokio::sync::mpsc::unbounded_channel();
+        for number in 0..3 {
+            let verdict = filter.with_links(|links| links.on_receive("s2", MessageKind::Accept));
+            let (hold, sender) = (filter.take_holds(&verdict).remove(0), sender.clone());
+            filter.run_delayed(1, hold, async move { sender.send(number).expect("open") });
+        }
+        tokio::task::yield_now().await;
+        assert!(released.is_empty());
+        filter.reload(LinkRules::default());
+        for number in 0..3 {
+            let next = tokio::time::timeout(Duration::from_secs(30), released.recv());
+            assert_eq!(next.await, Ok(Some(number)));
+        }
+    }
 
     #[test]
     fn delayed_messages_are_bounded_and_release_their_permits() {

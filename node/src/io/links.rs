@@ -26,10 +26,7 @@ pub fn load_filter(me: &str, dir: &Path, permanent: Vec<Rule>, reporter: Reporte
 /// Applies the rule file, and reports the effects of the rules that ended.
 pub fn reload(filter: &LinkFilter, dir: &Path, reporter: Reporter) {
     match read(dir) {
-        Ok(table) => {
-            let table = table.unwrap_or_default();
-            reporter.events(filter.with_links(|links| links.reload(table)));
-        }
+        Ok(table) => reporter.events(filter.reload(table.unwrap_or_default())),
         Err(reason) => reporter.event(Event::LinksRefused { reason }),
     }
 }

@@ -3,34 +3,53 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
 use nix::sys::signal::{Signal, raise};
+use paxosctl_tables::internal::{Hold, SyncHooks, disk_faults};
 use tokio::time::Instant;
 
 use super::reporter::Reporter;
 use super::rule_file;
 use crate::event::Event;
-use crate::host_faults::{
-    ActiveDiskFaults, DiskHooks, FaultHit, FaultyDisk, HostFaults, LocalHost,
-};
+use crate::host_faults::{DiskHooks, FaultHit, FaultyDisk, HostFault, HostFaults, LocalHost};
 use crate::wal::Disk;
 
 /// Name of the host fault rule file in a server's directory.
 pub const MACHINE_FILE: &str = "machine.json";
 
+/// Interval at which a sync that is held checks whether its fault was healed.
+const HEAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
 /// Applies the effects of disk faults to this process.
-struct ThisProcess(Reporter);
+struct ThisProcess {
+    reporter: Reporter,
+    has_recovered: AtomicBool,
+}
+
+impl SyncHooks for ThisProcess {
+    fn hold(&self, hold: Hold) {
+        // No heal could release a sync of the recovery, because heals wait for a server that is starting.
+        if !self.has_recovered.load(Ordering::Relaxed) {
+            return;
+        }
+        let began = Instant::now();
+        while let Some(left) = hold.total().checked_sub(began.elapsed()) {
+            thread::sleep(left.min(HEAL_POLL_INTERVAL));
+        }
+    }
+}
 
 impl DiskHooks for ThisProcess {
     fn hold_up(&self, by: Duration) {
-        thread::sleep(by);
+        self.hold(by.into());
     }
 
     fn strike(&self, strike: FaultHit) {
         let kills = strike.kills;
-        self.0.event(strike.into());
+        self.reporter.event(strike.into());
         if kills {
             // If the signal cannot be raised, the write still fails, which ends the process.
             let _ = raise(Signal::SIGKILL);
@@ -43,6 +62,8 @@ pub struct HostFaultInjector {
     reporter: Reporter,
     machine: LocalHost,
     started: Instant,
+    hooks: Arc<ThisProcess>,
+    slows_syncs: bool,
 }
 
 impl HostFaultInjector {
@@ -53,11 +74,16 @@ impl HostFaultInjector {
             .fold(u64::from(std::process::id()), |seed, byte| {
                 seed.wrapping_mul(31).wrapping_add(byte.into())
             });
-        let disk_faults = ActiveDiskFaults::new(seed, Arc::new(ThisProcess(reporter)));
+        let hooks = Arc::new(ThisProcess {
+            reporter,
+            has_recovered: AtomicBool::new(false),
+        });
         let mut machine = HostFaultInjector {
             file: dir.join(MACHINE_FILE),
             reporter,
-            machine: LocalHost::new(Arc::new(disk_faults)),
+            machine: LocalHost::new(Arc::new(disk_faults(seed, hooks.clone()))),
+            hooks,
+            slows_syncs: false,
             started: Instant::now(),
         };
         match read(&machine.file) {
@@ -81,6 +107,18 @@ impl HostFaultInjector {
     fn set(&mut self, table: &HostFaults) {
         let events = self.machine.set(self.started.elapsed(), table);
         self.reporter.events(events);
+        self.slows_syncs =
+            (table.rules.iter()).any(|rule| matches!(rule.what, HostFault::SlowSync { .. }));
+    }
+
+    /// Lets rules hold syncs from now on.
+    pub fn end_recovery(&self) {
+        self.hooks.has_recovered.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a rule may hold a sync. The thread that reloads the rules must then leave syncs to other threads.
+    pub fn slows_syncs(&self) -> bool {
+        self.slows_syncs
     }
 
     /// Wraps `disk` so that the active disk faults apply to it.

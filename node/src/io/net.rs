@@ -13,6 +13,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use nix::sys::socket::{setsockopt, sockopt};
+use paxosctl_tables::internal::LinkHolds;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncWriteExt, ReadBuf};
@@ -145,7 +146,11 @@ async fn write_one<T: Serialize>(writer: &mut OwnedWriteHalf, message: &T) -> Re
 /// Delays a handshake frame according to the link rules. If the frame is dropped, waits until the caller times out.
 async fn apply_handshake_faults(filter: &LinkFilter, side: Side, peer: &str) {
     match filter.with_links(|links| links.handshake(side, peer)) {
-        Some(delay) => tokio::time::sleep(delay).await,
+        Some(_) => {
+            filter
+                .wait(filter.with_links(LinkHolds::take_shortest_hold))
+                .await
+        }
         None => std::future::pending().await,
     }
 }
@@ -391,10 +396,10 @@ pub async fn read_all<T: LinkMessage, I: Send + 'static>(
                     return NetError::Closed;
                 }
             }
-            Verdict::Copies(delays) => {
-                for delay in delays {
+            verdict @ Verdict::Copies(_) => {
+                for hold in options.filter.take_holds(&verdict) {
                     let (inputs, input) = (inputs.clone(), wrap(message.clone()));
-                    if delay.is_zero() {
+                    if hold.total().is_zero() {
                         if inputs.send(input).await.is_err() {
                             return NetError::Closed;
                         }
@@ -402,7 +407,7 @@ pub async fn read_all<T: LinkMessage, I: Send + 'static>(
                     }
                     options
                         .filter
-                        .run_delayed(reader.last_bytes, delay, async move {
+                        .run_delayed(reader.last_bytes, hold, async move {
                             drop(inputs.send(input).await);
                         });
                 }

@@ -218,16 +218,16 @@ impl<T: LinkMessage> Outbox<T> {
             Verdict::Dropped => {}
             Verdict::Broken => self.sender.queue.reset(),
             Verdict::Untouched => self.sender.queue.push(add),
-            Verdict::Copies(delays) => {
-                for delay in delays {
-                    if delay.is_zero() {
+            verdict @ Verdict::Copies(_) => {
+                for hold in self.filter.take_holds(&verdict) {
+                    if hold.total().is_zero() {
                         self.sender.queue.push(&add);
                         continue;
                     }
                     let mut delayed = Vec::new();
                     add(&mut delayed);
                     let (sender, length) = (self.sender.clone(), delayed.len());
-                    self.filter.run_delayed(length, delay, async move {
+                    self.filter.run_delayed(length, hold, async move {
                         sender.queue.push(|bytes| bytes.extend_from_slice(&delayed));
                     });
                 }

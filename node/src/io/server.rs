@@ -232,7 +232,9 @@ async fn serve(
             server.tick(now);
         }
         let mut output = server.take_output(now)?;
-        let idle = arriving.is_empty() && machine.true_elapsed() >= server_io.clients_active_until;
+        let idle = arriving.is_empty()
+            && !machine.slows_syncs()
+            && machine.true_elapsed() >= server_io.clients_active_until;
         while let Some(written) = server_io.execute(output, idle).await? {
             let now = machine.now();
             server_io.persisted(&mut server, now, written);

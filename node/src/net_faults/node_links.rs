@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{LinkRules, Links, MessageKind, Rule, Side, Verdict};
+use paxosctl_tables::internal::LinkHolds;
 use paxosctl_tables::link::LinkCount;
 
 use crate::event::Event;
@@ -15,6 +16,12 @@ pub struct NodeLinks {
     links: Links,
     /// Rules that apply in addition to any loaded table.
     permanent: Vec<Rule>,
+}
+
+impl LinkHolds for NodeLinks {
+    fn links(&mut self) -> &mut Links {
+        &mut self.links
+    }
 }
 
 impl NodeLinks {

@@ -10,6 +10,7 @@ use paxosctl_node::wal::{
     Disk, DiskError, DiskOperation, Log, LogDirectory, MemoryDisk, Record, Unsynced,
 };
 use paxosctl_tables::host::{ActiveDiskFaults, DiskHooks, FaultHit};
+use paxosctl_tables::internal::{Hold, SyncHooks};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -285,7 +286,7 @@ impl Disk for SimDisk {
 pub(super) struct DiskFaultLog {
     /// The disk that holds the server's WAL.
     disk: SimDisk,
-    state: Mutex<(Duration, Vec<FaultHit>)>,
+    state: Mutex<(Hold, Vec<FaultHit>)>,
 }
 
 impl DiskFaultLog {
@@ -297,14 +298,21 @@ impl DiskFaultLog {
     }
 
     /// Takes the stall time and the fault hits accumulated since the last call.
-    pub fn take(&self) -> (Duration, Vec<FaultHit>) {
+    pub fn take(&self) -> (Hold, Vec<FaultHit>) {
         std::mem::take(&mut *self.state.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl SyncHooks for DiskFaultLog {
+    fn hold(&self, hold: Hold) {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        state.0 = std::mem::take(&mut state.0) + hold;
     }
 }
 
 impl DiskHooks for DiskFaultLog {
     fn hold_up(&self, by: Duration) {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).0 += by;
+        self.hold(by.into());
     }
 
     fn sync_failed(&self, file: &str) {

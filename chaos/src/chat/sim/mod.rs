@@ -24,6 +24,7 @@ mod balancer;
 mod client;
 mod disk;
 mod dispatch;
+mod holds;
 mod members;
 mod network;
 mod node;

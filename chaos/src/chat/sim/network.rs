@@ -13,9 +13,11 @@ use paxosctl_node::wire::{
     BalancerMessage, BalancerResponse, ClientMessage, PeerMessage, ServerMessage,
 };
 use paxosctl_tables::ServerId;
+use paxosctl_tables::internal::{Hold, LinkHolds};
 use paxosctl_tables::link::{MessageKind, Side, Verdict};
 
 use super::ambient_noise::chance;
+use super::holds::handshake;
 use super::queue::{ConnEnd, NodeIndex, ProcessRun, SimEvent};
 use super::world::Simulation;
 use crate::chat::trace::MessageOutcome;
@@ -122,7 +124,7 @@ impl Simulation {
         let state = process.routes.entry(route).or_default();
         state.status = RouteStatus::Dialling(number);
         let is_refused = process.links.refuses(&peer);
-        let sent = process.links.handshake(Side::Send, &peer);
+        let sent = handshake(&mut process.links, Side::Send, &peer);
         let dial = Dial {
             from,
             to,
@@ -137,10 +139,13 @@ impl Simulation {
             let at = self.now_us + self.latency();
             self.queue
                 .schedule(at, SimEvent::DialFailed { dial: number });
-        } else if let Some(delay) = sent {
+        } else if let Some(hold) = sent {
             let handshake_us = self.latency() + self.latency() + self.latency();
-            let at = self.now_us + micros(delay) + handshake_us;
-            self.queue.schedule(at, SimEvent::Hello { dial: number });
+            self.schedule_held(
+                self.now_us + handshake_us,
+                hold,
+                SimEvent::Hello { dial: number },
+            );
         }
     }
 
@@ -173,12 +178,14 @@ impl Simulation {
                 .schedule(at, SimEvent::DialFailed { dial: number });
             return;
         };
-        let receive_delay = process.links.handshake(Side::Receive, &name);
-        let send_delay = process.links.handshake(Side::Send, &name);
-        if let (Some(receive_delay), Some(send_delay)) = (receive_delay, send_delay) {
-            let at = self.now_us + micros(receive_delay + send_delay);
-            let dial = number;
-            self.queue.schedule(at, SimEvent::Accept { dial, listener });
+        let received = handshake(&mut process.links, Side::Receive, &name);
+        let sent = handshake(&mut process.links, Side::Send, &name);
+        if let (Some(received), Some(sent)) = (received, sent) {
+            let event = SimEvent::Accept {
+                dial: number,
+                listener,
+            };
+            self.schedule_held(self.now_us, received + sent, event);
         }
     }
 
@@ -217,10 +224,8 @@ impl Simulation {
         let Some(process) = self.running(from) else {
             return;
         };
-        if let Some(delay) = process.links.handshake(Side::Receive, &to) {
-            let at = self.now_us + micros(delay);
-            self.queue
-                .schedule(at, SimEvent::Established { dial: number });
+        if let Some(hold) = handshake(&mut process.links, Side::Receive, &to) {
+            self.schedule_held(self.now_us, hold, SimEvent::Established { dial: number });
         }
     }
 
@@ -365,15 +370,14 @@ impl Simulation {
                 self.trace_message(conn, from, &packet, MessageOutcome::DroppedLeaving);
                 self.break_conn(conn);
             }
-            Verdict::Copies(delays) => {
-                for delay in delays {
+            verdict @ Verdict::Copies(_) => {
+                for hold in self.take_holds(sender, &verdict) {
                     let packet = Box::new(packet.clone());
-                    if delay.is_zero() {
+                    if hold.total().is_zero() {
                         self.transmit(conn, from, packet);
                     } else {
-                        let at = self.now_us + micros(delay);
-                        self.queue
-                            .schedule(at, SimEvent::Transmit { conn, from, packet });
+                        let event = SimEvent::Transmit { conn, from, packet };
+                        self.schedule_held(self.now_us, hold, event);
                     }
                 }
             }
@@ -401,6 +405,11 @@ impl Simulation {
         });
         self.nodes[peer].name = name;
         verdict
+    }
+
+    fn take_holds(&mut self, run: ProcessRun, verdict: &Verdict) -> Vec<Hold> {
+        let process = self.running(run);
+        process.map_or(Vec::new(), |process| process.links.take_holds(verdict))
     }
 
     /// Puts a message on the wire, subject to ambient loss and duplication.
@@ -446,15 +455,14 @@ impl Simulation {
             Verdict::Dropped | Verdict::Broken => {
                 self.trace_message(conn, from, &packet, MessageOutcome::DroppedArriving);
             }
-            Verdict::Copies(delays) => {
-                for delay in delays {
+            verdict @ Verdict::Copies(_) => {
+                for hold in self.take_holds(receiver, &verdict) {
                     let packet = packet.clone();
-                    if delay.is_zero() {
+                    if hold.total().is_zero() {
                         self.deliver(conn, from, *packet);
                     } else {
-                        let at = self.now_us + micros(delay);
-                        self.queue
-                            .schedule(at, SimEvent::Deliver { conn, from, packet });
+                        let event = SimEvent::Deliver { conn, from, packet };
+                        self.schedule_held(self.now_us, hold, event);
                     }
                 }
             }

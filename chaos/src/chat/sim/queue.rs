@@ -70,6 +70,8 @@ pub(super) enum SimEvent {
         run: ProcessRun,
         route: super::network::Route,
     },
+    /// The hold of the event with this number ends.
+    Release(u64),
     /// The process starts running.
     Start(ProcessRun),
     /// A timer is due.

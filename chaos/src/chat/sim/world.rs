@@ -11,6 +11,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::ambient_noise::AmbientNoise;
 use super::disk::Power;
+use super::holds::HeldEvents;
 use super::members::MembershipReports;
 use super::network::{Conn, Dial};
 use super::node::{NodeRole, Process, ProcessKind, ProcessState, SimNode};
@@ -28,6 +29,7 @@ pub(super) struct Simulation {
     /// Time at which the cluster became ready.
     pub ready_us: Option<u64>,
     pub queue: EventQueue,
+    pub held: HeldEvents,
     /// The balancer, all servers, then the clients in order of joining.
     pub nodes: Vec<SimNode>,
     pub conns: Vec<Conn>,
@@ -86,6 +88,7 @@ impl Simulation {
             now_us: 0,
             ready_us: None,
             queue: EventQueue::default(),
+            held: HeldEvents::default(),
             nodes,
             conns: Vec::new(),
             dials: BTreeMap::new(),
@@ -179,7 +182,7 @@ impl Simulation {
         }
     }
 
-    fn step(&mut self, event: SimEvent) {
+    pub fn step(&mut self, event: SimEvent) {
         let node = self.event_node(&event);
         if let Some(node) = node
             && self.nodes[node].paused
@@ -216,7 +219,10 @@ impl Simulation {
             | SimEvent::Terminate(run)
             | SimEvent::Farewell(run) => Some(run.node),
             // These fire even if the node is paused.
-            SimEvent::Break | SimEvent::Die(_) | SimEvent::PollReconfig(_) => None,
+            SimEvent::Break
+            | SimEvent::Release(_)
+            | SimEvent::Die(_)
+            | SimEvent::PollReconfig(_) => None,
         }
     }
 
@@ -237,6 +243,7 @@ impl Simulation {
                     self.dial(of, route);
                 }
             }
+            SimEvent::Release(number) => self.release(number),
             SimEvent::Start(run) => self.run_process(run),
             SimEvent::Wake(run) => self.wake(run),
             SimEvent::Flush(run) => self.flush(run),
@@ -451,5 +458,6 @@ impl Simulation {
             }
             RuleSet::Machine => self.reload_host_faults(run),
         }
+        self.reschedule_held();
     }
 }

@@ -82,7 +82,7 @@ pub struct FileSystem {
     /// In a simulation, the FUSE descriptor while the disk is mounted.
     pub(super) device: Option<Arc<std::fs::File>>,
     /// In a simulation, the syncs that have begun, each with the time of its end.
-    pub(super) running_syncs: Vec<(Duration, super::simulated::RunningSync)>,
+    pub(super) running_syncs: Vec<super::simulated::RunningSync>,
 }
 
 /// Undo record of a change. Paths are as of just after the change, because later changes are undone first.

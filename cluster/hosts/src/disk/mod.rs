@@ -37,7 +37,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 pub use diff::LostChange;
@@ -52,6 +52,7 @@ use paxosctl_tables::host::{
     ActiveDiskFaults, DiskHooks, FaultHit, HostFaults, LogRegion, UnsyncedPolicy,
 };
 pub use paxosctl_tables::host::{Flipped, LostData};
+use paxosctl_tables::internal::{Hold, SyncHooks, disk_faults};
 use paxosctl_tables::monotonic;
 pub use recording::{CrashState, OptionalLoss, Recording, Replay};
 pub use snapshot::DiskSnapshot;
@@ -98,8 +99,7 @@ impl Disk {
             group: id_inside(getegid().as_raw()),
         };
         let fault_state = Arc::<FaultState>::default();
-        let world: Arc<dyn DiskHooks> = Arc::clone(&fault_state) as _;
-        let faults = Arc::new(ActiveDiskFaults::new(0, world));
+        let faults = Arc::new(disk_faults(0, fault_state.clone()));
         let scratch = fs::canonicalize(scratch)?;
         if scratch.starts_with(&dir) {
             let text = "a disk's backing store cannot be inside its mount point";
@@ -185,9 +185,17 @@ impl Disk {
 
     /// Activates the table's disk fault rules and ends all others. They act on all files as they do on the chat's WAL:
     /// only fsyncs are slow or fail, and a full disk accepts writes that need no new space. A torn write also turns the
-    /// power off. Returns the final hit counts of the rules that ended.
+    /// power off. A rule that ends stops delaying the fsyncs in progress. Returns the final hit counts of the rules that ended.
     pub fn set_faults(&self, table: &HostFaults) -> Vec<FaultHit> {
-        self.faults.set(table)
+        let ended = self.faults.set(table);
+        if guest::is_simulated() {
+            simulated::reschedule_syncs(&self.store);
+        } else {
+            // Under the lock, so that a sync that is about to wait cannot miss the notification.
+            let _is_off = lock(&self.fault_state.is_off);
+            self.fault_state.changed.notify_all();
+        }
+        ended
     }
 
     /// Fault hits since the last call. A rule is reported on its first hit, and with its count so far if it hit more
@@ -252,7 +260,7 @@ impl Disk {
         let mount = lock(&self.mount.0);
         let waited =
             (self.mount.1).wait_timeout_while(mount, UNMOUNT_TIMEOUT, |mount| mount.is_some());
-        let (mount, _) = waited.unwrap_or_else(std::sync::PoisonError::into_inner);
+        let (mount, _) = waited.unwrap_or_else(PoisonError::into_inner);
         match *mount {
             None => Ok(()),
             Some(_) => Err(io::ErrorKind::ResourceBusy.into()),
@@ -291,23 +299,34 @@ impl Disk {
 struct FaultState {
     strikes: Mutex<Vec<FaultHit>>,
     is_off: Mutex<bool>,
-    turned_off: Condvar,
+    /// Notified when the power state or the rules change.
+    changed: Condvar,
 }
 
 impl FaultState {
     fn set_off(&self, is_off: bool) {
         *lock(&self.is_off) = is_off;
-        self.turned_off.notify_all();
+        self.changed.notify_all();
+    }
+}
+
+impl SyncHooks for FaultState {
+    fn hold(&self, hold: Hold) {
+        if guest::is_simulated() {
+            return simulated::HOLD.set(hold);
+        }
+        let until = hold + monotonic();
+        let mut is_off = lock(&self.is_off);
+        while !*is_off && let Some(left) = until.total().checked_sub(monotonic()) {
+            let waited = self.changed.wait_timeout(is_off, left);
+            (is_off, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        }
     }
 }
 
 impl DiskHooks for FaultState {
     fn hold_up(&self, by: Duration) {
-        if guest::is_simulated() {
-            return simulated::DELAY.set(by);
-        }
-        let is_off = lock(&self.is_off);
-        drop((self.turned_off).wait_timeout_while(is_off, by, |is_off| !*is_off));
+        self.hold(by.into());
     }
 
     fn strike(&self, strike: FaultHit) {

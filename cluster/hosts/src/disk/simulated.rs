@@ -20,6 +20,7 @@ use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_sim::guest::{self, Caller};
+use paxosctl_tables::internal::Hold;
 use paxosctl_tables::monotonic;
 
 use super::durability::SyncScope;
@@ -36,7 +37,7 @@ const UNMOUNT_TURNS: u32 = 1_000_000;
 
 thread_local! {
     /// The delay that a fault rule has asked of the current sync.
-    pub(super) static DELAY: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+    pub(super) static HOLD: Cell<Hold> = Cell::default();
 }
 
 /// Locks without a futex, which does not work between a device and a traced thread.
@@ -85,10 +86,50 @@ pub(super) fn serve(store: Arc<Mutex<FileSystem>>, fuse: OwnedFd) -> io::Result<
     Ok(())
 }
 
+/// A sync whose caller is held.
 #[derive(Debug)]
-pub(super) enum RunningSync {
+pub(super) struct RunningSync {
+    /// The time at which the supervisor releases the caller: the total of `until` when it was last read.
+    end: Duration,
+    until: Hold,
+    /// Identifies the hold to the supervisor.
+    token: u64,
+    effect: SyncEffect,
+}
+
+#[derive(Debug)]
+enum SyncEffect {
     File(PendingSync),
     Everything(SyncScope),
+    Failed,
+}
+
+impl RunningSync {
+    fn new(caller: Caller, hold: Hold, effect: SyncEffect) -> RunningSync {
+        let until = hold + caller.sync_time + monotonic();
+        RunningSync {
+            end: until.total(),
+            until,
+            // Other tokens are addresses, which are far above any thread id.
+            token: caller.thread.unsigned_abs().into(),
+            effect,
+        }
+    }
+}
+
+/// Releases callers earlier if a rule that held their syncs was removed.
+pub(super) fn reschedule_syncs(store: &Mutex<FileSystem>) {
+    let mut shortened = Vec::new();
+    for sync in &mut spin_lock(store).running_syncs {
+        let end = sync.until.total().max(monotonic());
+        if end < sync.end {
+            sync.end = end;
+            shortened.push((sync.token, end));
+        }
+    }
+    for (token, end) in shortened {
+        guest::release_after(token, end.saturating_sub(monotonic()));
+    }
 }
 
 type Observed = (Observer, FileEvent);
@@ -179,10 +220,8 @@ impl Device {
         }
         if let Some(caller) = caller.filter(|_| is_global_sync) {
             let scope = store.durability.dir_sync_scope();
-            store.running_syncs.push((
-                monotonic() + caller.sync_time,
-                RunningSync::Everything(scope),
-            ));
+            let sync = RunningSync::new(caller, Hold::default(), SyncEffect::Everything(scope));
+            store.running_syncs.push(sync);
             return Ok(());
         }
         let is_writing = caller.is_some_and(|it| it.is_writing);
@@ -271,31 +310,33 @@ fn start_sync(
         .faults
         .sync(sync.path.as_deref())
         .map_err(super::inodes::errno);
-    let delay = DELAY.take();
-    if let Some(caller) = caller {
-        let duration = caller.sync_time + delay;
-        guest::hold_caller(caller, duration, 0);
-        if result.is_ok() {
-            store
-                .running_syncs
-                .push((monotonic() + duration, RunningSync::File(sync)));
-            return Ok(());
-        }
-    }
-    store.finish_sync(&sync, result)
+    let hold = HOLD.take();
+    let Some(caller) = caller else {
+        return store.finish_sync(&sync, result);
+    };
+    let (result, effect) = match result {
+        Ok(()) => (result, SyncEffect::File(sync)),
+        Err(_) => (store.finish_sync(&sync, result), SyncEffect::Failed),
+    };
+    let duration = caller.sync_time + hold.total();
+    let running = RunningSync::new(caller, hold, effect);
+    guest::hold_caller(caller, duration, running.token);
+    store.running_syncs.push(running);
+    result
 }
 
 /// Completes the syncs whose callers have waited long enough.
 fn finish_due_syncs(store: &mut FileSystem) {
     let due: Vec<_> = store
         .running_syncs
-        .extract_if(.., |(end, _)| *end <= monotonic())
+        .extract_if(.., |sync| sync.end <= monotonic())
         .collect();
-    for (_, sync) in due {
-        match sync {
+    for sync in due {
+        match sync.effect {
+            SyncEffect::Failed => {}
             // This fails only after a power loss, which the caller did not survive.
-            RunningSync::File(sync) => _ = store.finish_sync(&sync, Ok(())),
-            RunningSync::Everything(scope) => match store.durability.synced_everything(scope) {
+            SyncEffect::File(sync) => _ = store.finish_sync(&sync, Ok(())),
+            SyncEffect::Everything(scope) => match store.durability.synced_everything(scope) {
                 Some(durable) => store.release_all(durable),
                 None => store.sync_all(),
             },

@@ -22,6 +22,7 @@ use nix::sys::time::TimeSpec;
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use nix::unistd;
 use paxosctl_sim::guest;
+use paxosctl_tables::internal::{Hold, HoldQueue, LinkHolds};
 use paxosctl_tables::link::{DelayQueue, LinkHits, LinkRules, PacketPorts, Side, Verdict};
 use paxosctl_tables::monotonic;
 
@@ -244,13 +245,15 @@ impl Switch {
         self.hosts.iter().map(|host| host.name.clone()).collect()
     }
 
-    /// Activates a validated table of rules.
+    /// Activates a validated table of rules. Frames that only the removed rules held are passed on, ahead of new frames.
     pub fn load(&mut self, table: LinkRules) {
         for link in self.links.iter_mut().flatten() {
             self.ended.extend(link.load(&table));
         }
         self.connections.load(&self.table, &table, &self.names());
         self.table = table;
+        self.delayed.reschedule();
+        self.release_due();
         self.update_bypasses();
     }
 
@@ -422,11 +425,11 @@ impl Switch {
         if verdict == Verdict::Dropped {
             link.count_lost(frame);
         }
-        for delay in verdict.copies() {
-            if delay.is_zero() {
+        for hold in link.way.take_holds(&verdict) {
+            if hold.total().is_zero() {
                 self.leave_side(route, side, frame);
             } else {
-                self.enqueue(route, side, frame, *delay);
+                self.enqueue(route, side, frame, hold);
             }
         }
     }
@@ -447,7 +450,7 @@ impl Switch {
     }
 
     /// Delays a frame, or drops it if the queue is full, as a router does.
-    fn enqueue(&mut self, route: Route, passed: Side, frame: &[u8], delay: Duration) {
+    fn enqueue(&mut self, route: Route, passed: Side, frame: &[u8], hold: Hold) {
         let link = &mut self.links[route.way.from][route.way.to];
         if link.try_reserve(frame) {
             let held = DelayedFrame {
@@ -455,7 +458,7 @@ impl Switch {
                 passed,
                 frame: frame.to_vec(),
             };
-            if self.delayed.push(monotonic() + delay, frame.len(), held) {
+            if self.delayed.hold(hold + monotonic(), frame.len(), held) {
                 return;
             }
             link.release(frame);

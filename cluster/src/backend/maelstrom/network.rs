@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use paxosctl_engine::chat::trace::MessageOutcome;
 use paxosctl_engine::system::{LatencyDistribution, MaelstromConfig};
+use paxosctl_tables::internal::{Hold, HoldQueue, LinkHolds};
 use paxosctl_tables::link::{DelayQueue, DirectedLink, Distribution, LinkHits, LinkRules, Side};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -87,6 +88,7 @@ impl Network {
             self.ended.extend(link.load(&table));
         }
         self.table = table;
+        self.in_flight.reschedule();
     }
 
     /// Hit counts of the active rules, and the final counts of those that ended since the last call.
@@ -108,8 +110,8 @@ impl Network {
         if copies.is_empty() {
             self.journal.record(&routed, MessageOutcome::DroppedLeaving);
         }
-        for delay in copies {
-            self.enqueue(now + latency + delay, routed.clone());
+        for hold in copies {
+            self.enqueue(hold + now + latency, routed.clone());
         }
     }
 
@@ -128,10 +130,10 @@ impl Network {
                 self.journal
                     .record(&routed, MessageOutcome::DroppedArriving);
             }
-            for delay in copies {
-                match delay.is_zero() && !at_once {
+            for hold in copies {
+                match hold.total().is_zero() && !at_once {
                     true => at_once = true,
-                    false => self.enqueue(now + delay, routed.clone()),
+                    false => self.enqueue(hold + now, routed.clone()),
                 }
             }
             if at_once {
@@ -146,15 +148,16 @@ impl Network {
         self.in_flight.next_due()
     }
 
-    fn enqueue(&mut self, at: Duration, routed: RoutedMessage) {
+    fn enqueue(&mut self, until: Hold, routed: RoutedMessage) {
         // A full queue drops the message, as a router does.
-        self.in_flight.push(at, routed.message.line.len(), routed);
+        self.in_flight
+            .hold(until, routed.message.line.len(), routed);
     }
 
-    /// Applies one side's rules. Returns the delay of each copy; empty if the message is dropped.
-    fn apply_rules(&mut self, routed: &RoutedMessage, side: Side) -> Vec<Duration> {
+    /// Applies one side's rules. Returns the hold of each copy; empty if the message is dropped.
+    fn apply_rules(&mut self, routed: &RoutedMessage, side: Side) -> Vec<Hold> {
         if self.table.rules.is_empty() {
-            return vec![Duration::ZERO];
+            return vec![Hold::default()];
         }
         let ends = (routed.from.clone(), routed.to.clone());
         let (seed, table) = (self.seed, &self.table);
@@ -162,7 +165,7 @@ impl Network {
         let link = link.or_insert_with_key(|(from, to)| DirectedLink::new(seed, from, to, table));
         let verdict = link.pass_typed(side, &routed.message.kind);
         let verdict = link.queue(side, verdict, || (routed.message.line.len(), routed.sent));
-        verdict.copies().to_vec()
+        link.take_holds(&verdict)
     }
 
     fn latency(&mut self) -> Duration {

@@ -9,6 +9,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::{FilePattern, HostFault, HostFaults};
+use crate::hold::{Hold, RuleToken};
 
 /// errno values for an I/O error and a full device.
 const EIO: i32 = 5;
@@ -41,10 +42,25 @@ pub trait DiskHooks: Send + Sync {
     fn strike(&self, on_hit: FaultHit);
 }
 
+/// Hooks that end the delay of a sync early when its rule is removed.
+pub trait SyncHooks: DiskHooks {
+    /// Replaces [`DiskHooks::hold_up`].
+    fn hold(&self, hold: Hold);
+}
+
+/// Like [`ActiveDiskFaults::new`], for hooks that follow heals.
+pub fn disk_faults(seed: u64, hooks: Arc<dyn SyncHooks>) -> ActiveDiskFaults {
+    ActiveDiskFaults {
+        sync_hooks: Some(hooks.clone()),
+        ..ActiveDiskFaults::new(seed, hooks)
+    }
+}
+
 /// The active disk faults, shared between the disk's users and the code that installs rules.
 pub struct ActiveDiskFaults {
     state: Mutex<State>,
     hooks: Arc<dyn DiskHooks>,
+    sync_hooks: Option<Arc<dyn SyncHooks>>,
 }
 
 struct State {
@@ -61,6 +77,7 @@ struct DiskRule {
     /// For a full-disk rule, the bytes that still fit.
     free_bytes: u64,
     last_message: String,
+    token: RuleToken,
 }
 
 impl DiskRule {
@@ -82,6 +99,7 @@ impl ActiveDiskFaults {
                 rng: ChaCha8Rng::seed_from_u64(seed),
             }),
             hooks,
+            sync_hooks: None,
         }
     }
 
@@ -107,6 +125,7 @@ impl ActiveDiskFaults {
                     _ => 0,
                 },
                 last_message: String::new(),
+                token: RuleToken::default(),
             }));
         }
         let ended = totals(state.generation, &before);
@@ -159,7 +178,7 @@ impl ActiveDiskFaults {
     /// `EIO`, if a rule fails the sync.
     pub fn sync(&self, file: Option<&Path>) -> Result<(), io::Error> {
         let mut hits = Vec::new();
-        let mut slower = Duration::ZERO;
+        let mut hold = Hold::default();
         let mut fails = false;
         let mut state = self.lock();
         let State { rules, rng, .. } = &mut *state;
@@ -176,7 +195,7 @@ impl ActiveDiskFaults {
                 } if rng.random_bool(probability) => {
                     let min_us = by_us.saturating_sub(jitter_us);
                     let longer_us = rng.random_range(min_us..=by_us.saturating_add(jitter_us));
-                    slower += Duration::from_micros(longer_us);
+                    hold.add_share(&rule.token, Duration::from_micros(longer_us));
                     let message = format!("a sync was delayed by {longer_us} µs");
                     hits.push((rule.id.clone(), rule.fault, message));
                 }
@@ -187,8 +206,10 @@ impl ActiveDiskFaults {
         for (id, fault, message) in hits {
             self.record_hit(&id, fault, message, false);
         }
-        if !slower.is_zero() {
-            self.hooks.hold_up(slower);
+        match &self.sync_hooks {
+            _ if hold.total().is_zero() => {}
+            Some(hooks) => hooks.hold(hold),
+            None => self.hooks.hold_up(hold.total()),
         }
         match fails {
             true => Err(io::Error::from_raw_os_error(EIO)),

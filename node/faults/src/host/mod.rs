@@ -3,7 +3,7 @@
 //! The types mirror the file in the server's directory, which paxosctl writes and the server loads at startup and on
 //! request.
 
-mod disk_faults;
+pub(crate) mod disk_faults;
 mod file_glob;
 mod flip;
 mod power;

@@ -8,6 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use super::{LinkFault, LinkRules, MessageKind, PacketPorts, PortRange, Rule, Side};
+use crate::hold::{Hold, RuleToken};
 
 /// Maximum number of copies of one message, however many rules duplicate it.
 pub const MAX_COPIES: u32 = 16;
@@ -39,6 +40,25 @@ impl Verdict {
     }
 }
 
+/// The rules behind the delays of a verdict.
+pub trait LinkHolds {
+    /// The rules that gave the verdict.
+    fn links(&mut self) -> &mut Links;
+
+    /// Takes the hold of each of the [copies](Verdict::copies) of `verdict`, which must be the latest verdict.
+    fn take_holds(&mut self, verdict: &Verdict) -> Vec<Hold> {
+        let mut holds = std::mem::take(&mut self.links().holds);
+        holds.resize(verdict.copies().len(), Hold::default());
+        holds
+    }
+
+    /// Takes the shortest hold of the latest verdict.
+    fn take_shortest_hold(&mut self) -> Hold {
+        let holds = self.links().holds.drain(..);
+        holds.min_by_key(Hold::total).unwrap_or_default()
+    }
+}
+
 /// The hit count of one link rule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkCount {
@@ -59,6 +79,10 @@ pub struct Links {
     counter_of: Vec<usize>,
     /// For each rule of the table, the ports that it is limited to.
     ports_of: Vec<Vec<PortRange>>,
+    /// For each rule of the table, the token that keeps its holds in force.
+    token_of: Vec<RuleToken>,
+    /// The holds of the copies of the latest verdict.
+    holds: Vec<Hold>,
     /// In the order in which the ids first appear in the table.
     counters: Vec<LinkCount>,
     rng: ChaCha8Rng,
@@ -77,6 +101,8 @@ impl Links {
             table: LinkRules::default(),
             counter_of: Vec::new(),
             ports_of: Vec::new(),
+            token_of: Vec::new(),
+            holds: Vec::new(),
             counters: Vec::new(),
             rng: ChaCha8Rng::seed_from_u64(seed),
             affecting: Vec::new(),
@@ -110,6 +136,17 @@ impl Links {
         self.busy_until
             .retain(|[id, ..], _| known.contains_key(id.as_str()));
         self.ports_of = table.rules.iter().map(Rule::ports).collect();
+        let mut tokens: Vec<_> = self
+            .table
+            .rules
+            .iter()
+            .zip(self.token_of.drain(..))
+            .collect();
+        let token = |rule| match tokens.iter().position(|(known, _)| *known == rule) {
+            Some(at) => tokens.remove(at).1,
+            None => RuleToken::default(),
+        };
+        self.token_of = table.rules.iter().map(token).collect();
         self.table = table;
         self.counter_of = counter_of;
         std::mem::replace(&mut self.counters, counters)
@@ -203,11 +240,14 @@ impl Links {
             let link = [&rule.id, from, to].map(str::to_owned);
             let busy_until = self.busy_until.entry(link).or_default();
             let mut copies = Vec::new();
-            for delay in verdict.copies() {
+            self.holds.resize(verdict.copies().len(), Hold::default());
+            // A full queue drops only the last copies, so the others keep their positions.
+            for (delay, hold) in verdict.copies().iter().zip(&mut self.holds) {
                 let queue_delay = busy_until.saturating_sub(now);
                 if queue_delay <= MAX_QUEUE_DELAY {
                     *busy_until = now + queue_delay + transmit_time;
                     copies.push(*delay + queue_delay + transmit_time);
+                    hold.add_share(&self.token_of[at], queue_delay + transmit_time);
                 }
             }
             verdict = match copies.is_empty() {
@@ -284,6 +324,7 @@ impl Links {
         to: &str,
         matches_kind: impl Fn(&Rule, &[PortRange]) -> bool,
     ) -> Verdict {
+        self.holds.clear();
         if self.is_healthy() {
             return Verdict::Untouched;
         }
@@ -308,12 +349,13 @@ impl Links {
         if self.affecting.is_empty() {
             return Verdict::Untouched;
         }
-        let mut copies = vec![Duration::ZERO];
+        self.holds.push(Hold::default());
         for &at in &self.affecting {
             self.counters[self.counter_of[at]].hits += 1;
-            apply_fault(self.table.rules[at].what, &mut copies, &mut self.rng);
+            let (fault, token) = (self.table.rules[at].what, &self.token_of[at]);
+            apply_fault(fault, token, &mut self.holds, &mut self.rng);
         }
-        Verdict::Copies(copies)
+        Verdict::Copies(self.holds.iter().map(Hold::total).collect())
     }
 }
 
@@ -331,7 +373,7 @@ fn matches_node(pattern: &str, node: &str) -> bool {
 }
 
 /// Applies one fault to the copies of a message. Each copy samples its own delay, so that duplicates drift apart.
-fn apply_fault(fault: LinkFault, copies: &mut Vec<Duration>, rng: &mut ChaCha8Rng) {
+fn apply_fault(fault: LinkFault, rule: &RuleToken, copies: &mut Vec<Hold>, rng: &mut ChaCha8Rng) {
     match fault {
         LinkFault::Drop | LinkFault::Refuse | LinkFault::Reset => copies.clear(),
         LinkFault::Bandwidth { .. } => {}
@@ -339,21 +381,23 @@ fn apply_fault(fault: LinkFault, copies: &mut Vec<Duration>, rng: &mut ChaCha8Rn
             let before = copies.len();
             let wanted = before.saturating_mul(times as usize);
             for copy in before..wanted.min(MAX_COPIES as usize) {
-                copies.push(copies[copy % before]);
+                copies.push(copies[copy % before].clone());
             }
         }
         LinkFault::Delay {
             by_us,
             jitter_us,
             distribution,
-        } => add_delay(copies, || distribution.sample(by_us, jitter_us, rng)),
-        LinkFault::Reorder { within_us } => add_delay(copies, || rng.random_range(1..=within_us)),
+        } => add_delay(copies, rule, || distribution.sample(by_us, jitter_us, rng)),
+        LinkFault::Reorder { within_us } => {
+            add_delay(copies, rule, || rng.random_range(1..=within_us))
+        }
     }
 }
 
-fn add_delay(copies: &mut [Duration], mut draw_us: impl FnMut() -> u64) {
-    for delay in copies {
-        *delay = delay.saturating_add(Duration::from_micros(draw_us()));
+fn add_delay(copies: &mut [Hold], rule: &RuleToken, mut draw_us: impl FnMut() -> u64) {
+    for hold in copies {
+        hold.add_share(rule, Duration::from_micros(draw_us()));
     }
 }
 

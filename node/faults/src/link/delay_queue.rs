@@ -4,6 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
+use crate::hold::Hold;
+
 /// A queue of items that each have a size and a due time. Items with the same due time are FIFO.
 #[derive(Debug)]
 pub struct DelayQueue<T> {
@@ -16,7 +18,9 @@ pub struct DelayQueue<T> {
 
 #[derive(Debug)]
 struct Entry<T> {
+    /// The total of `until` when it was last read.
     due: Duration,
+    until: Hold,
     seq: u64,
     bytes: usize,
     item: T,
@@ -35,18 +39,7 @@ impl<T> DelayQueue<T> {
 
     /// Holds an item until `due`. Returns false if it does not fit.
     pub fn push(&mut self, due: Duration, bytes: usize, item: T) -> bool {
-        if self.bytes + bytes > self.max_bytes {
-            return false;
-        }
-        self.bytes += bytes;
-        self.pushed += 1;
-        self.heap.push(Reverse(Entry {
-            due,
-            seq: self.pushed,
-            bytes,
-            item,
-        }));
-        true
+        self.hold(due.into(), bytes, item)
     }
 
     /// The earliest due time.
@@ -62,6 +55,41 @@ impl<T> DelayQueue<T> {
         let Reverse(entry) = self.heap.pop()?;
         self.bytes -= entry.bytes;
         Some(entry.item)
+    }
+}
+
+/// A queue whose items become due earlier when the rules that hold them are removed.
+pub trait HoldQueue<T> {
+    /// Like [`DelayQueue::push`], with a deadline that heals can advance.
+    fn hold(&mut self, until: Hold, bytes: usize, item: T) -> bool;
+
+    /// Updates the due times after a change of the rules.
+    fn reschedule(&mut self);
+}
+
+impl<T> HoldQueue<T> for DelayQueue<T> {
+    fn hold(&mut self, until: Hold, bytes: usize, item: T) -> bool {
+        if self.bytes + bytes > self.max_bytes {
+            return false;
+        }
+        self.bytes += bytes;
+        self.pushed += 1;
+        self.heap.push(Reverse(Entry {
+            due: until.total(),
+            until,
+            seq: self.pushed,
+            bytes,
+            item,
+        }));
+        true
+    }
+
+    fn reschedule(&mut self) {
+        let mut entries = std::mem::take(&mut self.heap).into_vec();
+        for Reverse(entry) in &mut entries {
+            entry.due = entry.until.total();
+        }
+        self.heap = entries.into();
     }
 }
 

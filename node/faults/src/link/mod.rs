@@ -3,9 +3,9 @@
 //! The transport calls [`Links::pass`] twice per message: at the sender as it leaves and at the receiver as it arrives.
 //! The verdict depends only on the rules, the seed and the preceding messages.
 
-mod decide;
+pub(crate) mod decide;
 mod delay_distribution;
-mod delay_queue;
+pub(crate) mod delay_queue;
 mod kind;
 mod one_way;
 mod ports;

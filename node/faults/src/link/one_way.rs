@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::decide::LinkHolds;
 use super::{LinkFault, LinkRules, Links, PacketPorts, Rule, Side, Verdict};
 
 /// The hits of a rule on one directed link since its id came into force.
@@ -29,6 +30,12 @@ pub struct DirectedLink {
     /// The receiver.
     pub to: String,
     links: Links,
+}
+
+impl LinkHolds for DirectedLink {
+    fn links(&mut self) -> &mut Links {
+        &mut self.links
+    }
 }
 
 impl DirectedLink {

@@ -30,6 +30,7 @@ impl Startup {
         let filter = process::start_up(&name, &config.dir, permanent, Reporter);
         let machine = HostFaultInjector::load(&name, &config.dir, Reporter);
         let opened = open_log(config, &machine, Reporter)?;
+        machine.end_recovery();
         Ok(Startup {
             filter,
             machine,

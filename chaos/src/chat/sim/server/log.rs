@@ -11,7 +11,7 @@ use paxosctl_node::wal::{
     Checkpoint, Identity, LogLimits, Record, RecoveredLog, open_or_set_aside,
 };
 use paxosctl_tables::ServerId;
-use paxosctl_tables::host::ActiveDiskFaults;
+use paxosctl_tables::internal::disk_faults;
 use rand::RngExt;
 
 use super::super::disk::{DiskFaultLog, FaultyDirectory, Power};
@@ -20,7 +20,6 @@ use super::super::step::{SimStep, server_at};
 use super::super::tamper::Tamper;
 use super::super::world::Simulation;
 use super::ServerProcess;
-use crate::history::micros;
 
 impl Simulation {
     /// Opens the WAL and creates the server. On failure the process exits and `None` is returned.
@@ -31,7 +30,7 @@ impl Simulation {
     ) -> Option<Box<ServerProcess>> {
         let disk = self.nodes[run.node].directory.log();
         let fault_log = Arc::new(DiskFaultLog::new(disk));
-        let faults = Arc::new(ActiveDiskFaults::new(self.rng.random(), fault_log.clone()));
+        let faults = Arc::new(disk_faults(self.rng.random(), fault_log.clone()));
         let mut machine = LocalHost::new(faults.clone());
         let name = self.nodes[run.node].name.clone();
         if let Some(table) = self.host_faults.table(&name) {
@@ -210,11 +209,11 @@ impl Simulation {
         if self.report_fault_hits(run, hits) {
             return false;
         }
-        let mut at = self.now_us + micros(stall);
+        let mut at = self.now_us;
         for _ in 0..syncs.max(1) {
             at += self.noise.sync.sample(&mut self.rng);
         }
-        self.queue.schedule(at, SimEvent::Written(run));
+        self.schedule_held(at, stall, SimEvent::Written(run));
         true
     }
 

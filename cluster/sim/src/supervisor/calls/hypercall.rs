@@ -93,7 +93,10 @@ impl Machine {
                     .threads
                     .select(|thread| thread.state == State::Held(first))
                 {
-                    self.wake(id, Wake::Event);
+                    match second as i64 {
+                        0 => self.wake(id, Wake::Event),
+                        delay => self.suspend(id, State::Held(first), Some(self.now + delay)),
+                    }
                 }
             }
             _ => return Err(Errno::EINVAL),

@@ -449,3 +449,35 @@ fn messages_queue_on_a_bandwidth_limited_link() {
     );
     assert_eq!(links.counts(), [count("narrow", 6), count("far", 1)]);
 }
+
+#[test]
+fn a_heal_ends_only_its_own_share_of_each_copy() {
+    let bytes_per_s = 1000.try_into().expect("not 0");
+    let mut rules = vec![
+        rule("far", "s1", "s2", delay(20_000, 0)),
+        rule("twice", "s1", "s2", LinkFault::Duplicate { copies: 2 }),
+        rule("narrow", "s1", "s2", LinkFault::Bandwidth { bytes_per_s }),
+        rule("near", "s1", "s2", delay(5, 0)),
+    ];
+    let mut way = crate::link::DirectedLink::new(1, "s1", "s2", &LinkRules::default());
+    let table = |rules: &[Rule]| LinkRules {
+        generation: 1,
+        rules: rules.to_vec(),
+    };
+    way.load(&table(&rules));
+    let verdict = way.pass(Side::Send);
+    let verdict = way.queue(Side::Send, verdict, || (100, ms(0)));
+    let holds = way.take_holds(&verdict);
+    let totals = || Vec::from_iter(holds.iter().map(Hold::total));
+    assert_eq!(totals(), verdict.copies());
+    assert_eq!(totals(), [ms(20_105), ms(20_205)]);
+    let all = rules.clone();
+    for expected_ms in [[105, 205], [105, 205], [5, 5], [0, 0]] {
+        rules.remove(0);
+        way.load(&table(&rules));
+        assert_eq!(totals(), expected_ms.map(ms));
+    }
+    // A fault that is injected again does not take back the messages that it released.
+    way.load(&table(&all));
+    assert_eq!(totals(), [ms(0), ms(0)]);
+}
