@@ -14,7 +14,7 @@ use paxosctl_engine::fault::{FaultKind, HealPolicy, KINDS};
 use serde_json::{Value, json};
 
 use crate::harness::{Need, require};
-use crate::overlapping_faults::register::role;
+use crate::faults::overlapping_faults::register::role;
 use crate::support::{Workdir, wait_for_exit, wait_until};
 
 /// The effect of a fault on the calls that begin before its heal.
@@ -343,7 +343,7 @@ fn a_heal_ends_only_its_own_share_of_a_delay() {
 #[apply(simulated!)]
 fn the_final_heal_releases_a_sync() {
     require(&[Need::Disks]);
-    let system = crate::overlapping_faults::register::description();
+    let system = crate::faults::overlapping_faults::register::description();
     let workdir = Workdir::new();
     let plan = format!(
         "version: 1\nsystem: {system}\ncluster: {{servers: 1}}\nsettle: 2s\n\

@@ -2,6 +2,7 @@
 
 pub mod clocks;
 mod fault_effects;
+mod heals;
 mod interactive_disk_faults;
 mod interactive_faults;
 pub mod overlapping_faults;

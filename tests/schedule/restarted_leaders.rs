@@ -287,20 +287,10 @@ fn a_later_vote_for_the_restarted_server_counts_at_once() {
 
 #[apply(costly!)]
 fn a_probe_that_delays_its_fault_is_reported() {
-    // The probe delays the fault past the beginning of the writes, or past their end.
-    for at in ["1s", "2s"] {
-        let results = pause_after_restart("sleep 0.5; echo s2", "", ":", "1300ms", at);
-        for (part, text) in [
-            ("faults", "delayed by probes for 5"),
-            ("checks", "other traffic than planned"),
-        ] {
-            let is_reported = results
-                .each_ref()
-                .map(|it| it[part].to_string().contains(text));
-            // The plain leader is tracked in the background.
-            assert_eq!(is_reported, [false, true, true], "{at}: {text}");
-        }
-    }
+    let results = pause_after_restart("sleep 0.5; echo s2", "", ":", "1300ms", "1s");
+    let is_reported = |result: &Json| result["faults"].to_string().contains("because its target was still unknown");
+    // The plain leader is tracked in the background.
+    assert_eq!(results.each_ref().map(is_reported), [false, true, true]);
 }
 
 #[apply(costly!)]

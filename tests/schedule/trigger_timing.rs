@@ -1,4 +1,4 @@
-//! Triggers on output and assertions while the leader is in doubt or another fault blocks the schedule. Each server is a Redis.
+//! Triggers on output and assertions while the leader is in doubt or another fault is in progress. Each server is a Redis.
 
 use serde_json::{Value as Json, json};
 
@@ -151,7 +151,7 @@ fn output_of_a_server_that_may_have_led_is_not_a_followers() {
 }
 
 #[apply(costly!)]
-fn a_fault_that_an_action_has_held_up_after_its_event_is_in_doubt() {
+fn a_fault_that_an_action_has_held_up_after_its_event_is_reported() {
     for (trigger, action, is_late) in [
         ("prints: {s2: DB saved}", "slow_save", true),
         ("prints: {s2: DB saved}", "two_saves", true),
@@ -173,7 +173,7 @@ fn a_fault_that_an_action_has_held_up_after_its_event_is_in_doubt() {
             result["faults"].to_string().contains("s2 paused"),
             "{trigger}"
         );
-        for part in ["faults", "reasons"] {
+        for part in ["faults", "longest_delay"] {
             let text = result[part].to_string();
             assert_eq!(
                 text.contains("late, because f2"),
@@ -185,30 +185,14 @@ fn a_fault_that_an_action_has_held_up_after_its_event_is_in_doubt() {
 }
 
 #[apply(costly!)]
-fn a_trigger_that_an_action_has_armed_late_keeps_to_the_planned_time() {
-    for (trigger, action, problem) in [
-        (
-            "prints: {s2: DB saved}, from: 500ms",
-            "late_save",
-            Some("was armed"),
-        ),
-        ("prints: {s2: DB saved}, from: 500ms", "slow_save", None),
-        (
-            "reaches: {any: s1}, from: 1s",
-            "slow_elect",
-            Some("never occurred"),
-        ),
-    ] {
-        let fault = format!("{{{trigger}}}, pause: s2, for: 100ms");
-        let others = [
-            &format!("at: 300ms, do: {{{action}: s2}}"),
-            "at: 2500ms, do: {save: s2}",
-        ];
-        let injection = &injections(PROBE, 0, &fault, &others)[0];
-        match problem {
-            Some(problem) => assert!(has_problem(injection, problem), "{trigger}: {injection}"),
-            None => assert_eq!(injection["resolved"], json!(["s2"]), "{trigger}"),
-        }
+fn a_trigger_is_armed_on_time_during_an_action() {
+    // The first action prints at 0.9 s or at 0.3 s, and the second at 2.5 s.
+    for (action, fired_ms) in [("late_save", 900..1000), ("slow_save", 2500..2600)] {
+        let fault = "{prints: {s2: DB saved}, from: 500ms}, pause: s2, for: 100ms";
+        let others = [&format!("at: 300ms, do: {{{action}: s2}}"), "at: 2500ms, do: {save: s2}"];
+        let injection = &injections(PROBE, 0, fault, &others)[0];
+        let at_ms = injection["fired_at_us"].as_u64().expect("a time") / 1000;
+        assert!(fired_ms.contains(&at_ms), "{injection}");
     }
 }
 
@@ -245,10 +229,8 @@ fn a_trigger_is_armed_from_the_beginning_of_the_earlier_faults_action() {
         "trap 'echo mark; sleep 0.5; exit' TERM",
         "{at: 300ms, restart: s1}",
     );
-    assert!(
-        has_problem(&during_shutdown, "was armed"),
-        "{during_shutdown}"
-    );
+    let fired_us = during_shutdown["fired_at_us"].as_u64().expect("a time");
+    assert!((300_000..320_000).contains(&fired_us), "{during_shutdown}");
     // The run begins after a first probe, so s1 prints at 0.7 s and 2.2 s.
     let during_probe = second_fault(
         "sleep 1.5; echo mark; sleep 1.5; echo mark",
@@ -266,7 +248,6 @@ fn an_assertion_counts_for_the_role_that_its_server_had() {
         ("leader: s3", "800ms, do: {elect: s3}", json!(["s3"])),
         ("leader: s3", "2s, do: {elect: s3}", json!([])),
         ("follower: s1", "800ms, do: {elect: s3}", json!([])),
-        // The run learns of the assertion and the election together.
         ("leader: s3", "300ms, do: {slow_elect: s3}", json!([])),
         ("follower: s1", "300ms, do: {slow_elect: s3}", json!([])),
     ] {

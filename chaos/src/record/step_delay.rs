@@ -76,7 +76,6 @@ impl PlanStep {
 impl StepDelay {
     /// Any step takes some time, so reports omit shorter delays, and they change no overlap and no duration.
     pub(crate) const MIN: Duration = Duration::from_millis(250);
-
 }
 
 /// The fault, traffic or client that the step belongs to.

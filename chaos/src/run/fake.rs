@@ -17,8 +17,8 @@ use crate::fault::{LogRegion, UnsyncedPolicy};
 use crate::history::micros;
 use crate::plan::Plan;
 use crate::under_test::{
-    Action, Backend, BackendError, Effect, Flipped, JobId, JobTable, LogSource, LostData, NodeChange, Observation,
-    Op, ReplicaLog, ServerDisks, ServerQuery,
+    Action, Backend, BackendError, Effect, Flipped, JobId, JobTable, LogSource, LostData,
+    NodeChange, Observation, Op, ReplicaLog, ServerDisks, ServerQuery,
 };
 
 /// Time between two chosen messages of a backlog.
@@ -87,7 +87,7 @@ impl FakeBackend {
             ops: Vec::new(),
             apply_latency: Duration::ZERO,
             slow_job_time: None,
-jobs: JobTable::default(),
+            jobs: JobTable::default(),
             reconfig_latency: Duration::ZERO,
             failing: BTreeSet::new(),
             applied: 0,
@@ -170,10 +170,11 @@ jobs: JobTable::default(),
                 let from = Slot(self.log.len() as u64);
                 NodeChange::Left { node: name, from }
             }
-            Action::Step { .. } => NodeChange::Stepped { node: name, printed: String::new() },
-            Action::Upgrade { .. } | Action::DamageFiles { .. } => {
-                nothing("it chats only")
-            }
+            Action::Step { .. } => NodeChange::Stepped {
+                node: name,
+                printed: String::new(),
+            },
+            Action::Upgrade { .. } | Action::DamageFiles { .. } => nothing("it chats only"),
             Action::Kill { .. } | Action::Stop { .. } if is_down => nothing("it is down"),
             Action::Stop { .. } if self.paused.contains(node) => nothing("it is paused"),
             Action::Kill { .. } | Action::Stop { .. } => {

@@ -3,9 +3,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use super::faults::{add_action, fault};
 use super::recoveries::adds;
 use super::{SyntheticRun, outcome};
-use super::faults::{add_action, fault};
 use crate::fault::tests::parse_spec;
 use crate::history::{FaultStep, Line};
 use crate::plan::{self, Fault, Plan, TriggerEvent};
@@ -56,7 +56,11 @@ pub(super) fn pause(
 /// Records that a step of the latest fault waited for its target.
 fn wait(run: &mut SyntheticRun, is_heal: bool, due_ms: u64, delay_ms: u64) {
     let (fault, firing) = (format!("f{}", run.plan.faults.len()), 1);
-    let step = if is_heal { PlanStep::Heal { fault, firing } } else { PlanStep::Injection { fault, firing } };
+    let step = if is_heal {
+        PlanStep::Heal { fault, firing }
+    } else {
+        PlanStep::Injection { fault, firing }
+    };
     run.circumstances.step_delays.push(StepDelay {
         step,
         due_us: due_ms * 1000,
@@ -71,7 +75,10 @@ fn delayed(run: &mut SyntheticRun, planned_ms: Range<u64>, delays_ms: [u64; 2]) 
     let Range { start, end } = planned_ms;
     let actual_ms = start + delays_ms[0]..end + delays_ms[0] + delays_ms[1];
     pause(run, start, end - start, actual_ms);
-    for (is_heal, due_ms, delay_ms) in [(false, start, delays_ms[0]), (true, end + delays_ms[0], delays_ms[1])] {
+    for (is_heal, due_ms, delay_ms) in [
+        (false, start, delays_ms[0]),
+        (true, end + delays_ms[0], delays_ms[1]),
+    ] {
         if delay_ms > 0 {
             wait(run, is_heal, due_ms, delay_ms);
         }
@@ -158,7 +165,9 @@ fn a_fault_lasts_at_least_as_long_as_its_own_shutdown() {
 fn a_trigger_that_holds_its_server_begins_its_fault() {
     for (event, expected) in [("syncs: {s1: '*'}", true), ("prints: {s1: x}", false)] {
         let mut run = adds(0..0, 4_000);
-        let text = format!("faults: [{{when: {{{event}}}, pause: s1}}]\ntraffic: [{{at: 0s, as: ann, read: x}}]");
+        let text = format!(
+            "faults: [{{when: {{{event}}}, pause: s1}}]\ntraffic: [{{at: 0s, as: ann, read: x}}]"
+        );
         delayed(&mut run, 1_000..1_100, [600, 0]).when = plan_with(&text).faults[0].when.clone();
         assert_eq!(deviates(&run), expected, "{event}");
     }
@@ -167,7 +176,8 @@ fn a_trigger_that_holds_its_server_begins_its_fault() {
 #[test]
 fn a_triggered_fault_is_planned_beside_the_faults_of_its_event() {
     // The first fault moves from 1 s to 2 s, and lasts 500 ms.
-    for (event_ms, delay_ms, expected) in [(2_200, 0, false), (2_200, 400, true), (1_200, 0, true)] {
+    for (event_ms, delay_ms, expected) in [(2_200, 0, false), (2_200, 400, true), (1_200, 0, true)]
+    {
         let mut run = adds(0..0, 4_000);
         delayed(&mut run, 1_000..1_500, [1_000, 0]);
         let fault = delayed(&mut run, event_ms..event_ms + 100, [delay_ms, 0]);
@@ -187,7 +197,10 @@ fn order_matters_only_to_a_plan_that_depends_on_it() {
     ] {
         let mut run = adds(0..0, 4_000);
         delayed(&mut run, 1_000..1_500, [50, 0]);
-        run.plan.traffic = plan_with(&format!("traffic: [{{at: {at_ms}ms, as: ann, read: x{sees}}}]")).traffic;
+        run.plan.traffic = plan_with(&format!(
+            "traffic: [{{at: {at_ms}ms, as: ann, read: x{sees}}}]"
+        ))
+        .traffic;
         assert_eq!(deviates(&run), expected, "{at_ms}{sees}");
     }
     let mut run = adds(0..0, 4_000);
@@ -201,7 +214,10 @@ fn order_matters_only_to_a_plan_that_depends_on_it() {
 #[test]
 fn only_a_later_violation_is_withdrawn() {
     // The heal is due at 3 s, and comes at 4 s.
-    for (outage_ms, expected) in [(600..1_800, Outcome::Violated), (4_100..5_300, Outcome::Inconclusive)] {
+    for (outage_ms, expected) in [
+        (600..1_800, Outcome::Violated),
+        (4_100..5_300, Outcome::Inconclusive),
+    ] {
         let mut run = adds(outage_ms, 6_000);
         run.plan.expect.unavailable_max = Some(Duration::from_millis(500));
         delayed(&mut run, 2_500..3_000, [0, 1_000]);

@@ -105,7 +105,10 @@ fn only_a_kill_or_a_triggered_fault_interrupts_a_shutdown() {
         ("at: 1200ms, wipe: s3", "2500 f3 damage"),
         ("when: {after: f1, and: 600ms}, wipe: s3", "1200 f3 kill"),
         ("when: {after: f1, and: 600ms}, stop: s2", "1200 f3 stop"),
-        ("when: {after: f1, and: 600ms}, restart: s3", "2500 f3 start"),
+        (
+            "when: {after: f1, and: 600ms}, restart: s3",
+            "2500 f3 start",
+        ),
     ] {
         let starts = starts(&format!(
             "{{at: 500ms, pause: s1, for: 100ms}}, {{at: 1s, stop: s3, restart_after: 4s}}, {{{fault}}}"
@@ -128,8 +131,14 @@ fn a_kill_during_a_restart_keeps_its_server_down() {
 #[test]
 fn the_final_heal_waits_only_for_the_action_that_ends_the_plan() {
     for (last, expected) in [
-        ("at: 8900ms, stop: s3", "8900 f2 stop, 9000 heal start, 10400 heal start"),
-        ("at: 8900ms, do: {backup: s1}", "8900 f2 step, 9000 heal start"),
+        (
+            "at: 8900ms, stop: s3",
+            "8900 f2 stop, 9000 heal start, 10400 heal start",
+        ),
+        (
+            "at: 8900ms, do: {backup: s1}",
+            "8900 f2 step, 9000 heal start",
+        ),
         ("at: 9s, do: {backup: s1}", "9000 f2 step, 10500 heal start"),
     ] {
         let faults = format!("{{at: 1s, kill: s2}}, {{{last}}}");
@@ -151,10 +160,20 @@ fn any_fault() -> impl Strategy<Value = String> {
         "do: {backup: NODE}",
         "do: {compact: NODE}",
     ];
-    (prop::sample::select(kinds.to_vec()), 1..=3, 1..80_u64, 1..20_u64).prop_map(|(kind, server, at, lasts)| {
-        let kind = kind.replace("NODE", &format!("s{server}"));
-        format!("{{at: {}ms, {}}}", at * 100, kind.replace("LASTS", &format!("{}ms", lasts * 100)))
-    })
+    (
+        prop::sample::select(kinds.to_vec()),
+        1..=3,
+        1..80_u64,
+        1..20_u64,
+    )
+        .prop_map(|(kind, server, at, lasts)| {
+            let kind = kind.replace("NODE", &format!("s{server}"));
+            format!(
+                "{{at: {}ms, {}}}",
+                at * 100,
+                kind.replace("LASTS", &format!("{}ms", lasts * 100))
+            )
+        })
 }
 
 proptest! {

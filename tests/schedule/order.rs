@@ -1,4 +1,4 @@
-//! Verdicts of runs in which a shutdown or an operator action holds up other steps.
+//! The times of steps beside slow shutdowns and operator actions, and the verdicts of such runs.
 
 mod clients;
 
@@ -46,67 +46,51 @@ fn faults_check(result: &Json) -> &Json {
         .expect("the check")
 }
 
-fn fired_at_ms(result: &Json, fault: &str) -> u64 {
+fn time_ms(result: &Json, fault: &str, key: &str) -> u64 {
     let mut rows = result["faults"].as_array().expect("a list").iter();
     let row = rows.find(|it| it["fault"] == fault).expect("the fault");
-    row["fired_at_us"].as_u64().expect("an injection") / 1000
+    row[key].as_u64().expect("a time") / 1000
 }
 
 #[apply(slow!)]
-fn a_kill_that_waits_for_a_shutdown_is_in_doubt_unlike_a_rolling_restart() {
-    for (fault, expected) in [("kill", "inconclusive"), ("stop", "holds")] {
-        let result = run(&format!(
-            "{{at: 300ms, stop: s3, restart_after: 200ms}}, {{at: 1s, {fault}: s2, restart_after: 100ms}}"
-        ));
-        assert_eq!(faults_check(&result)["outcome"], expected, "{result}");
-        let row = &result["faults"][1];
-        assert!(row.to_string().contains("late, because f1"), "{row}");
+fn a_step_waits_for_no_unrelated_shutdown_or_action() {
+    for (faults, key, expected_ms) in [
+        ("{at: 1200ms, kill: s2, restart_after: 100ms}, {at: 1s, stop: s3, restart_after: 2s}", "fired_at_us", 1200),
+        ("{at: 800ms, pause: s2, for: 300ms}, {at: 1s, do: {slow: s3}}", "healed_at_us", 1100),
+        ("{at: 4s, kill: s2}, {at: 4900ms, stop: s3}", "healed_at_us", 5000),
+    ] {
+        let result = run(faults);
+        assert_eq!(result["verdict"], "pass", "{result}");
+        let late_ms = time_ms(&result, "f1", key) - expected_ms;
+        assert!(late_ms < 20, "{result}");
     }
 }
 
 #[apply(slow!)]
-fn a_shutdown_holds_up_neither_a_heal_nor_its_own_trigger() {
+fn a_trigger_interrupts_the_shutdown_that_fires_it() {
     for fault in [
-        "at: 800ms, pause: s2, for: 500ms",
         "when: {reads_clock: s3, from: 999ms}, pause: s2, for: 100ms",
-        "when: {creates: {s3: 'exit'}}, kill: s3, restart_after: 100ms",
+        "when: {creates: {s3: 'exit'}}, power_off: s3, restart_after: 100ms",
     ] {
-        let result = run(&format!(
-            "{{{fault}}}, {{at: 1s, stop: s3, restart_after: 2s}}"
-        ));
+        let result = run(&format!("{{{fault}}}, {{at: 1s, stop: s3, restart_after: 2s}}"));
         assert_eq!(faults_check(&result)["outcome"], "holds", "{result}");
+        assert!(time_ms(&result, "f1", "fired_at_us") < 1100, "{result}");
         assert!(result["longest_delay"].is_null(), "{result}");
     }
 }
 
 #[apply(slow!)]
-fn an_action_waits_for_a_shutdown_despite_an_unrelated_heal_or_trigger() {
-    for (fault, servers) in [
-        ("at: 800ms, pause: s2, for: 300ms", "s3"),
-        ("when: {creates: {s3: exit}}, pause: s2, for: 2s", "s3"),
-        (
-            "when: {syncs: {s2: '*'}, from: 900ms}, kill: s2, restart_after: 2s",
-            "s2,s3",
-        ),
-    ] {
+fn a_kill_that_meets_a_slow_shutdown_deviates_unlike_a_rolling_restart() {
+    for (fault, expected, fired_ms) in [("kill", "inconclusive", 1000..1020), ("stop", "holds", 1800..1900)] {
         let result = run(&format!(
-            "{{at: 1s, stop: '{servers}', restart_after: 3s}}, {{at: 1150ms, do: {{quick: s3}}}}, {{{fault}}}"
+            "{{at: 300ms, stop: s3, restart_after: 200ms}}, {{at: 1s, {fault}: s2, restart_after: 100ms}}"
         ));
-        assert!(fired_at_ms(&result, "f2") >= 2000, "{result}");
+        assert_eq!(faults_check(&result)["outcome"], expected, "{result}");
+        assert!(fired_ms.contains(&time_ms(&result, "f2", "fired_at_us")), "{result}");
     }
 }
 
-#[apply(slow!)]
-fn only_a_trigger_of_the_stopping_server_skips_its_shutdown() {
-    let result = run(
-        "{at: 1s, stop: s3, restart_after: 3s}, {when: {creates: {s3: exit}, and: 600ms}, pause: s2, for: 2s}, \
-        {when: {syncs: {s1: '*'}, from: 1100ms}, do: {quick: s3}}",
-    );
-    assert!(fired_at_ms(&result, "f2") < 1700, "{result}");
-    assert!(fired_at_ms(&result, "f3") >= 2600, "{result}");
-}
-
-#[apply(slow!)]
+#[apply(costly!)]
 fn an_exit_that_a_prolonged_hold_may_have_caused_is_no_violation() {
     for (action, expected) in [("slow", "inconclusive"), ("brief", "violated")] {
         let result = run(&format!(
@@ -117,148 +101,85 @@ fn an_exit_that_a_prolonged_hold_may_have_caused_is_no_violation() {
 }
 
 #[apply(costly!)]
-fn every_kind_of_trigger_is_timed_from_its_event() {
-    for (trigger, expected) in [
-        ("acked: 4", "inconclusive"),
-        ("acked: 4, and: 2s", "holds"),
-        ("after: f1", "inconclusive"),
-        ("after: f2", "holds"),
-        ("syncs: {s1: '*'}, nth: 4", "inconclusive"),
-        ("syncs: {s1: '*'}, from: 1s", "inconclusive"),
-        ("syncs: {s1: '*'}, from: 2s", "holds"),
+fn a_triggered_fault_waits_for_a_foreground_action() {
+    for (trigger, expected, fired_ms) in [
+        ("acked: 4", "holds", 1800..1900),
+        ("acked: 4, and: 2s", "holds", 2600..2700),
+        ("after: f1", "holds", 1800..1900),
+        // These hold their server meanwhile.
+        ("syncs: {s1: '*'}, nth: 4", "inconclusive", 1800..1900),
+        ("syncs: {s1: '*'}, from: 1s", "inconclusive", 1800..1900),
+        ("syncs: {s1: '*'}, from: 2s", "holds", 2000..2300),
     ] {
         let result = run(&format!(
             "{{at: 100ms, do: {{job: s3}}}}, {{at: 300ms, do: {{slow: s3}}}}, {{when: {{{trigger}}}, pause: s2, for: 100ms}}"
         ));
-        let check = faults_check(&result);
-        assert_eq!(check["outcome"], expected, "{trigger}: {check}");
+        assert_eq!(faults_check(&result)["outcome"], expected, "{trigger}: {result}");
+        assert!(fired_ms.contains(&time_ms(&result, "f3", "fired_at_us")), "{trigger}: {result}");
     }
 }
 
 #[apply(costly!)]
-fn an_outage_whose_planned_length_has_changed_is_in_doubt() {
-    for (fault, expected, is_delayed) in [
-        ("stop: 's2,s3', restart_after: 200ms", "inconclusive", true),
-        ("stop: 's2,s3', restart_after: 3s", "holds", false),
-        ("restart: 's2,s3'", "holds", true),
-        (
-            "do: {slow: s3}}, {at: 1s, do: {quick: s2}}, {at: 2s, restart: s2}, {at: 3s, do: {scan: s2}",
-            "inconclusive",
-            true,
-        ),
-        (
-            "do: {scan: s2}}, {at: 400ms, restart: s3}, {at: 1s, do: {trim: s2}",
-            "holds",
-            true,
-        ),
-        (
-            "restart: s3}, {at: 1s, do: {quick: s2}}, {at: 2s, restart: s2}, {at: 3s, do: {scan: s2}",
-            "holds",
-            true,
-        ),
-        (
-            "stop: s2, restart_after: 2s}, {at: 400ms, do: {slow: s1}}, {at: 500ms, stop: 's1,s2', restart_after: 1800ms",
-            "inconclusive",
-            true,
-        ),
-        (
-            "restart: s1}, {at: 4s, stop: s2}, {at: 4900ms, do: {slow: s1}",
-            "inconclusive",
-            true,
-        ),
-        (
-            "restart: s1}, {at: 4s, stop: s2}, {at: 4900ms, stop: s3",
-            "inconclusive",
-            true,
-        ),
-        (
-            "restart: s1}, {at: 4s, stop: s2}, {at: 5s, do: {slow: s1}",
-            "holds",
-            false,
-        ),
-        (
-            "restart: s1}, {at: 4s, stop: s2}, {at: 5s, stop: s3",
-            "holds",
-            false,
-        ),
-        ("restart: s1}, {at: 4900ms, stop: 's2,s3'", "holds", true),
-        (
-            "pause: s2, for: 100ms}, {at: 390ms, do: {brief: s3}",
-            "inconclusive",
-            true,
-        ),
-        (
-            "pause: s2, for: 300ms}, {at: 590ms, do: {brief: s3}",
-            "holds",
-            false,
-        ),
-        (
-            "do: {job: s2}}, {at: 400ms, restart: s3}, {at: 1s, do: {slow: s2}",
-            "inconclusive",
-            true,
-        ),
-        (
-            "do: {quick: s3}}, {at: 400ms, restart: s3}, {at: 1s, do: {slow: s3}",
-            "holds",
-            true,
-        ),
-        ("stop: s3}, {at: 500ms, restart: s3", "holds", false),
-        ("restart: s3}, {at: 400ms, stop: s2", "inconclusive", true),
-        (
-            "stop: s2}, {at: 600ms, restart: s3}, {at: 700ms, restart: s1}, {when: {after: f3}, restart: s2",
-            "inconclusive",
-            true,
-        ),
-        (
-            "restart: s3}, {at: 400ms, restart: s1}, {when: {after: f2}, stop: s2}, {at: 2500ms, restart: s2",
-            "inconclusive",
-            true,
-        ),
-        (
-            "restart: s3}, {at: 400ms, restart: s1}, {when: {after: f2}, stop: s2}, {at: 1500ms, restart: s2",
-            "inconclusive",
-            true,
-        ),
-        (
-            "restart: s3}, {at: 400ms, stop: 's1,s2'}, {at: 2s, restart: s1",
-            "inconclusive",
-            true,
-        ),
-        (
-            "restart: s3}, {at: 400ms, stop: s2}, {at: 2s, restart: s2",
-            "inconclusive",
-            true,
-        ),
-        (
-            "restart: s3}, {at: 1s, do: {slow: s1}}, {at: 1s, pause: s2, for: 100ms",
-            "inconclusive",
-            true,
-        ),
-        (
-            "stop: 's2,s3'}, {at: 400ms, restart: s2",
-            "inconclusive",
-            true,
-        ),
-        (
-            "stop: s2}, {at: 300ms, do: {slow: s1}}, {at: 300ms, restart: s2",
-            "holds",
-            true,
-        ),
-        (
-            "stop: s2}, {at: 600ms, restart: s3}, {at: 700ms, restart: s2",
-            "inconclusive",
-            true,
-        ),
-        (
-            "do: {slow: s1}}, {at: 400ms, stop: 's2,s3', restart_after: 200ms",
-            "inconclusive",
-            true,
-        ),
+fn only_a_changed_overlap_duration_or_order_is_a_deviation() {
+    for (fault, deviation) in [
+        ("stop: 's2,s3', restart_after: 200ms", None),
+        ("restart: 's2,s3'", None),
+        ("stop: s3}, {at: 500ms, restart: s3", None),
+        ("stop: 's2,s3'}, {at: 400ms, restart: s2", None),
+        ("do: {slow: s3}}, {at: 1s, do: {quick: s2}}, {at: 2s, restart: s2}, {at: 3s, do: {scan: s2}", None),
+        ("do: {scan: s2}}, {at: 400ms, restart: s3}, {at: 1s, do: {trim: s2}", None),
+        ("restart: s1}, {at: 4s, stop: s2}, {at: 4900ms, do: {slow: s1}", None),
+        ("restart: s1}, {at: 4s, stop: s2}, {at: 5s, do: {slow: s1}", None),
+        ("pause: s2, for: 100ms}, {at: 390ms, do: {brief: s3}", None),
+        ("restart: s3}, {at: 1s, do: {slow: s1}}, {at: 1s, pause: s2, for: 100ms", None),
+        ("do: {slow: s1}}, {at: 400ms, stop: 's2,s3', restart_after: 200ms", None),
+        ("restart: s3}, {at: 400ms, stop: s2", Some("f2 lasted 3.")),
+        ("restart: s3}, {at: 400ms, stop: s2}, {at: 2s, restart: s2", Some("f2 lasted")),
+        ("stop: s2}, {at: 600ms, restart: s3}, {at: 700ms, restart: s2", Some("f1 lasted 1.")),
+        ("stop: s2, restart_after: 1s}, {at: 400ms, do: {slow: s2}", Some("f1 lasted 1.")),
+        ("pause: s2, for: 1s}, {at: 400ms, restart: s3}, {at: 500ms, restart: s1", Some("f1 and f3 did not overlap")),
+        ("do: {slow: s1}}, {at: 400ms, pause: s2, for: 100ms}, {at: 1s, pause: s3, for: 100ms", Some("f2 and f3 overlapped")),
+        ("restart: s1}, {at: 4s, do: {slow: s1}}, {at: 4500ms, do: {quick: s2}", Some("overtook it")),
     ] {
         let result = run(&format!("{{at: 300ms, {fault}}}"));
-        assert_eq!(faults_check(&result)["outcome"], expected, "{result}");
-        assert_eq!(result["longest_delay"].is_string(), is_delayed, "{result}");
+        let check = faults_check(&result);
+        match deviation {
+            None => assert_eq!(check["outcome"], "holds", "{fault}: {check}"),
+            Some(text) => {
+                assert_eq!(check["reason_code"], "deviation", "{fault}: {check}");
+                assert!(check["evidence"].to_string().contains(text), "{fault}: {check}");
+            }
+        }
     }
+}
+
+#[apply(fast!)]
+fn a_dry_run_lists_triggered_faults_and_foreseeable_waits() {
+    let workdir = Workdir::new();
+    workdir.write_file(
+        "plan.yaml",
+        "version: 1\nsystem: {servers: {start: kv, count: 3, ready: {tcp: 1}}, clients: {run: client}, do: {backup: backup}}\n\
+        traffic: [{at: 0s, for: 60s, load: {clients: 1}}]\n\
+        faults: [{at: 1s, stop: s3, restart_after: 1s}, {at: 1200ms, kill: s2}, {at: 3s, do: {backup: s1}}, {at: 4s, pause: s3}, \
+        {at: 50s, pause: s1}, {when: {acked: 7, and: 300ms}, isolate: s1, for: 1s}]\n",
+    );
+    let output = workdir.run(&["run", "plan.yaml", "--dry-run"]);
+    output.expect_code(0);
+    let rows = output.stdout.lines().map(|line| Vec::from_iter(line.split_whitespace()).join(" "));
+    let rows = Vec::from_iter(rows.skip_while(|row| !row.contains(" f1 ")));
+    assert_eq!(
+        rows[..8],
+        [
+            "1.0s f1 stop s3 s3 4",
+            "1.2s f2 kill s2 s2 4",
+            "2.0s f1 restart 4 the shutdown of f1",
+            "3.0s f3 backup s1 s1 4 the shutdown of f1",
+            "4.0s f4 pause s3 s3 4 the action of f3",
+            "50.0s f5 pause s1 s1 4",
+            "+0.3s f6 isolate s1, when 7 operations acknowledged s1->s2, s1->s3, s1->load1, s2->s1, s3->s1, load1->s1 4 the action of f3",
+            "+1.3s f6 heal the links, when 7 operations acknowledged 4",
+        ]
+    );
 }
 
 #[apply(costly!)]
@@ -297,8 +218,8 @@ fn membership_changes_may_queue_up_in_their_planned_order() {
 }
 
 #[apply(fast!)]
-fn an_overtaken_change_is_in_doubt_unless_it_lacked_a_quorum() {
-    for (paused, expected) in [("s2,s3", "holds"), ("s4", "inconclusive")] {
+fn a_queued_change_deviates_if_it_misses_the_faults_that_it_was_to_meet() {
+    for paused in ["s2,s3", "s4"] {
         let workdir = Workdir::new();
         workdir.write_file(
             "plan.yaml",
@@ -308,7 +229,7 @@ fn an_overtaken_change_is_in_doubt_unless_it_lacked_a_quorum() {
             ),
         );
         let result = workdir.simulate("plan.yaml --seed=1").json();
-        assert_eq!(faults_check(&result)["outcome"], expected, "{result}");
+        assert_eq!(faults_check(&result)["reason_code"], "deviation", "{result}");
         let delay = result["longest_delay"].to_string();
         assert!(delay.contains("another membership change"), "{delay}");
     }
@@ -328,8 +249,8 @@ fn double_failover(more_faults: &str) -> Workdir {
 }
 
 #[apply(fast!)]
-fn a_fault_may_wait_for_a_leader_unless_another_overtakes_it() {
-    for (at, expected) in [("1100ms", "inconclusive"), ("4s", "holds")] {
+fn a_fault_may_wait_for_a_leader_unless_that_changes_an_overlap() {
+    for (at, expected) in [("1100ms", "holds"), ("5100ms", "inconclusive")] {
         let workdir = double_failover(&format!(
             "{{at: {at}, for: 2s, delay: {{link: 'servers <-> servers', by: 1ms}}}}"
         ));

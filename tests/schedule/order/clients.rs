@@ -1,9 +1,8 @@
 //! Verdicts of runs in which traffic waits for its client.
 
 use std::process::Command;
-use std::time::Duration;
 
-use paxosctl_engine::under_test::{Backend, NodeChange, Op, ScheduledOp};
+use paxosctl_engine::under_test::{Action, Backend, NodeChange, Op};
 
 use super::{faults_check, run_with_script};
 use crate::harness::{Need, require};
@@ -40,78 +39,25 @@ fn a_read_need_not_see_a_write_whose_client_was_still_starting() {
 }
 
 #[apply(costly!)]
-fn an_operation_that_waits_for_its_client_is_in_doubt_unless_it_repeats_the_last() {
-    for (next, expected, is_delayed) in [
-        ("at: 1200ms, as: ann, read: x", "inconclusive", true),
-        ("at: 1200ms, as: ann, write: {x: 2}", "holds", true),
-        ("at: 1200ms, as: bob, read: x", "holds", false),
-        ("at: 1100ms, as: ann, read: x", "holds", false),
-        ("as: ann, read: x", "holds", false),
-        (
-            "at: 1650ms, as: ann, read: x, sees: 1",
-            "inconclusive",
-            true,
-        ),
-        ("at: 1750ms, as: ann, read: x, sees: 1", "holds", false),
-        (
-            "at: 1510ms, as: ann, read: z}, {as: bob, write: {y: 1}}, {at: 1600ms, as: bob, write: {y: 2}",
-            "inconclusive",
-            true,
-        ),
-        (
-            "at: 1750ms, as: ann, read: y}, {at: 1760ms, as: bob, write: {y: 2}",
-            "holds",
-            true,
-        ),
-        (
-            "at: 1750ms, as: ann, read: y, sees: 2}, {at: 1760ms, as: bob, write: {y: 2}",
-            "inconclusive",
-            true,
-        ),
-        (
-            "at: 1510ms, as: ann, read: z}, {as: ann, read: y}, {at: 1600ms, as: bob, write: {y: 2}",
-            "inconclusive",
-            true,
-        ),
-        (
-            "at: 1510ms, as: ann, write: {x: 2}}, {at: 1600ms, as: bob, read: x, sees: 1",
-            "inconclusive",
-            true,
-        ),
-        (
-            "at: 1510ms, as: ann, read: z}, {as: bob, write: {z: 2}",
-            "holds",
-            true,
-        ),
-        (
-            "at: 1200ms, as: ann, write: {x: 2}}, {at: 1200ms, as: ann, read: x",
-            "inconclusive",
-            true,
-        ),
-        (
-            "at: 1510ms, as: ann, read: y}, {at: 1600ms, as: bob, write: {y: 2}",
-            "inconclusive",
-            true,
-        ),
-        (
-            "at: 1510ms, as: ann, read: y}, {at: 1600ms, as: bob, write: {z: 2}",
-            "holds",
-            true,
-        ),
-        (
-            "at: 1200ms, as: bob, read: x}, {as: ann, read: x",
-            "inconclusive",
-            true,
-        ),
+fn an_operation_that_waits_for_its_client_deviates_only_if_a_read_may_depend_on_it() {
+    const SEES: &str = "{at: 4s, as: bob, read: w, sees: null}";
+    // ann's first write completes when the fault is healed, at 1.5 s.
+    for (next, expected) in [
+        ("{at: 1200ms, as: ann, read: x}", "holds"),
+        ("{at: 1200ms, as: ann, read: x}, SEES", "inconclusive"),
+        ("{at: 1200ms, as: bob, read: x}, SEES", "holds"),
+        ("{as: ann, read: x, sees: 1}", "holds"),
+        ("{at: 1650ms, as: ann, read: x, sees: 1}", "holds"),
+        ("{at: 1200ms, as: bob, read: x}, {as: ann, read: x}, SEES", "inconclusive"),
     ] {
-        let script = format!("{{at: 1100ms, as: ann, write: {{x: 1}}}}, {{{next}}}");
+        let next = next.replace("SEES", SEES);
+        let script = format!("{{at: 1100ms, as: ann, write: {{x: 1}}}}, {next}");
         let result = run_with_script(
             "{at: 1s, delay: {link: 's1 -> ann', by: 700ms}, for: 500ms}",
             &script,
             "",
         );
         assert_eq!(faults_check(&result)["outcome"], expected, "{next}");
-        assert_eq!(result["longest_delay"].is_string(), is_delayed, "{next}");
     }
 }
 
@@ -134,21 +80,12 @@ fn a_late_write_that_is_overtaken_in_flight_violates_no_expectation() {
 }
 
 #[apply(slow!)]
-fn the_final_heal_hides_neither_a_late_operation_nor_a_slow_recovery() {
-    let script = "{at: 4500ms, as: ann, write: {x: 1}}, {at: 4600ms, as: ann, read: x}";
-    let result = run_with_script("{at: 4400ms, pause: s1}", script, "");
-    assert_eq!(faults_check(&result)["outcome"], "inconclusive", "{result}");
-
-    let faults = "{at: 3s, delay: {link: 's1 -> ann', by: 400ms}}, {at: 3990ms, stop: s3}";
-    let result = run_with_script(
-        faults,
-        "{at: 4900ms, as: ann, write: {x: 1}}",
-        "recovered_within: 50ms",
-    );
-    assert!(
-        result["reasons"].to_string().contains("late to restart"),
-        "{result}"
-    );
+fn an_operation_that_the_final_heal_overtakes_deviates_only_beside_sees() {
+    for (sees, expected) in [("", "holds"), (", sees: 1", "inconclusive")] {
+        let script = format!("{{at: 4500ms, as: ann, write: {{x: 1}}}}, {{at: 4600ms, as: ann, read: x{sees}}}");
+        let result = run_with_script("{at: 4400ms, pause: s1}", &script, "");
+        assert_eq!(faults_check(&result)["outcome"], expected, "{result}");
+    }
 }
 
 #[apply(fast!)]
@@ -173,33 +110,27 @@ fn a_waiting_join_does_not_postpone_the_final_heal() {
         .expect("a heal");
     assert_eq!(healed_us / 100_000, 40, "{result}");
     assert_eq!(result["clients"][0]["acked"], 2, "{result}");
-    assert_eq!(faults_check(&result)["outcome"], "inconclusive", "{result}");
+    assert!(result["longest_delay"].is_string(), "{result}");
 }
 
 #[apply(fast!)]
 fn the_chats_traffic_continues_while_a_server_starts() {
     let workdir = Workdir::new();
     let mut backend = stub_cluster::start(&workdir);
-    // s2 becomes ready only after ann's read. The restart of ann must keep that read back.
+    // s2 becomes ready only after ann's read.
     workdir.write_file("nodes/awaits-read-s2", "");
-    for (node, submitted) in [("ann", 0), ("s2", 1)] {
-        stub_cluster::kill(&mut backend, &[node]);
-        let reads = [Duration::ZERO, Duration::MAX].map(|at| ScheduledOp {
-            index: 0,
-            at,
-            after: None,
-            op: Op::Read {
-                client: "ann".into(),
-            },
-        });
-        backend.begin_meanwhile(&mut reads.into_iter());
-        let changes = stub_cluster::restart(&mut backend, &[node]);
-        assert!(
-            matches!(changes[..], [NodeChange::Started { .. }]),
-            "{changes:?}"
-        );
-        assert_eq!(backend.end_meanwhile().len(), submitted, "{node}");
-    }
+    stub_cluster::kill(&mut backend, &["s2"]);
+    let nodes = stub_cluster::names(&["s2"]);
+    let job = backend.begin_action(&Action::Start { nodes }).expect("a job");
+    assert_eq!(backend.poll_action(job), None);
+    backend.submit(Op::Read { client: "ann".into() });
+    let changes = loop {
+        backend.poll(backend.now() + crate::support::TEST_TIMEOUT);
+        if let Some(changes) = backend.poll_action(job) {
+            break changes;
+        }
+    };
+    assert!(matches!(changes[..], [NodeChange::Started { .. }]), "{changes:?}");
 }
 
 #[apply(slow!)]
