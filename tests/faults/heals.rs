@@ -13,8 +13,8 @@ use std::{env, process, thread};
 use paxosctl_engine::fault::{FaultKind, HealPolicy, KINDS};
 use serde_json::{Value, json};
 
-use crate::harness::{Need, require};
 use crate::faults::overlapping_faults::register::role;
+use crate::harness::{Need, require};
 use crate::support::{Workdir, wait_for_exit, wait_until};
 
 /// The effect of a fault on the calls that begin before its heal.

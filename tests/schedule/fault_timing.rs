@@ -68,9 +68,9 @@ cluster: {{servers: 1}}
 }
 
 #[apply(slow!)]
-fn operations_continue_during_a_step_but_overtake_no_fault() {
-    // The step waits for two elements, and prints the element count a little later.
-    let step = "until test $(wc -l <added) -ge 2; do sleep 0.02; done; sleep 0.5; wc -l <added";
+fn operations_continue_during_an_action_and_overtake_the_fault_that_waits() {
+    // The step waits for three elements, and prints the element count a little later.
+    let step = "until test $(wc -l <added) -ge 3; do sleep 0.02; done; sleep 0.5; wc -l <added";
     let rest = "\
 traffic:
   - {at: 200ms, as: ann, add: 1}
@@ -82,8 +82,11 @@ faults:
 ";
     let result = run("", &plan("true", step, rest));
     let effect = result["faults"][0]["effect"].as_str().expect("an effect");
-    assert!(effect.ends_with(": 2"), "{result}");
-    assert_eq!(result["traffic"]["acked"], 3, "{result}");
+    assert!(effect.ends_with(": 3"), "{result}");
+    assert!(
+        result["reasons"][0].to_string().contains("overtook it"),
+        "{result}"
+    );
 }
 
 #[apply(simulated!)]

@@ -29,7 +29,8 @@ fn run(probe_seconds: f64, plan: &str) -> Json {
 fn fired_ms(result: &Json) -> Vec<(String, u64)> {
     let rows = result["faults"].as_array().expect("a list").iter();
     let time = |row: &Json| row["fired_at_us"].as_u64().expect("a time") / 100_000 * 100;
-    rows.map(|row| (row["fault"].as_str().expect("an id").to_owned(), time(row))).collect()
+    rows.map(|row| (row["fault"].as_str().expect("an id").to_owned(), time(row)))
+        .collect()
 }
 
 #[apply(slow!)]

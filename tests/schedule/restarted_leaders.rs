@@ -288,7 +288,11 @@ fn a_later_vote_for_the_restarted_server_counts_at_once() {
 #[apply(costly!)]
 fn a_probe_that_delays_its_fault_is_reported() {
     let results = pause_after_restart("sleep 0.5; echo s2", "", ":", "1300ms", "1s");
-    let is_reported = |result: &Json| result["faults"].to_string().contains("because its target was still unknown");
+    let is_reported = |result: &Json| {
+        result["faults"]
+            .to_string()
+            .contains("because its target was still unknown")
+    };
     // The plain leader is tracked in the background.
     assert_eq!(results.each_ref().map(is_reported), [false, true, true]);
 }

@@ -189,7 +189,10 @@ fn a_trigger_is_armed_on_time_during_an_action() {
     // The first action prints at 0.9 s or at 0.3 s, and the second at 2.5 s.
     for (action, fired_ms) in [("late_save", 900..1000), ("slow_save", 2500..2600)] {
         let fault = "{prints: {s2: DB saved}, from: 500ms}, pause: s2, for: 100ms";
-        let others = [&format!("at: 300ms, do: {{{action}: s2}}"), "at: 2500ms, do: {save: s2}"];
+        let others = [
+            &format!("at: 300ms, do: {{{action}: s2}}"),
+            "at: 2500ms, do: {save: s2}",
+        ];
         let injection = &injections(PROBE, 0, fault, &others)[0];
         let at_ms = injection["fired_at_us"].as_u64().expect("a time") / 1000;
         assert!(fired_ms.contains(&at_ms), "{injection}");

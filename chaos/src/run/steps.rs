@@ -17,6 +17,9 @@ use crate::under_test::HOLD_LIMIT;
 /// Interval between the attempts of an injection that waits for its target or its turn.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
+/// The usual lateness of an injection on a busy machine.
+const JITTER: Duration = Duration::from_millis(20);
+
 /// A step's place in the plan: its planned time, and its task.
 type StepKey = (Duration, Task);
 
@@ -279,6 +282,9 @@ impl Run<'_> {
         let (fault, now) = (&self.plan.faults[injection.fault], self.backend.now());
         let due = step.due.unwrap_or(planned);
         step.wait_for(None, now);
+        // Mere jitter does not move the heal, which would then follow the steps that the plan puts after it.
+        let tolerance = JITTER.min(fault.lasts.unwrap_or_default() / 10);
+        let is_on_time = step.longest_wait.is_none() && now <= planned + tolerance;
         match step.longest_wait {
             Some((cause, _)) => self.record_wait(task, due..now, cause),
             None if fault.is_stall() => {}
@@ -298,7 +304,7 @@ impl Run<'_> {
         let needs_heal = fault.lasts.is_some() || !effect.is_instantaneous();
         let early_end = self.plan.faults_until.filter(|_| needs_heal);
         // A fault lasts as long as planned, however late it is injected.
-        let ends = [planned, now].map(|from| {
+        let ends = [planned, if is_on_time { planned } else { now }].map(|from| {
             let end = fault.lasts.map(|lasts| from + lasts);
             end.into_iter().chain(early_end).min()
         });

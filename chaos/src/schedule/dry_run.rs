@@ -36,9 +36,9 @@ pub struct DryRunRow {
 /// A row of the dry run, with what its step depends on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForeseenStep {
-    /// With a trigger, its time counts from the event.
     pub row: DryRunRow,
-    pub trigger: Option<String>,
+    /// Whether its time counts from the event of a trigger.
+    pub is_triggered: bool,
     /// What it may wait for, besides its trigger.
     pub waits: Vec<String>,
 }
@@ -47,7 +47,7 @@ pub struct ForeseenStep {
 pub fn dry_run(plan: &Plan, seed: u64) -> Vec<DryRunRow> {
     let steps = foreseen_steps(plan, seed).into_iter();
     steps
-        .filter(|step| step.trigger.is_none())
+        .filter(|step| !step.is_triggered)
         .map(|step| step.row)
         .collect()
 }
@@ -66,7 +66,7 @@ pub fn foreseen_steps(plan: &Plan, seed: u64) -> Vec<ForeseenStep> {
                 action,
                 on: String::new(),
             },
-            trigger: None,
+            is_triggered: false,
             waits: Vec::from_iter(follows.then(|| "the previous operation".to_owned())),
         }
     });
@@ -80,7 +80,9 @@ pub fn foreseen_steps(plan: &Plan, seed: u64) -> Vec<ForeseenStep> {
     {
         let fault = &plan.faults[step.fault];
         let mut subject = fault.id.clone();
-        if fault.times > 1 {
+        if fault.rearms() {
+            subject = format!("{subject} (up to {} times)", fault.times);
+        } else if fault.times > 1 {
             subject = format!("{subject} ({} of {})", step.firing, fault.times);
         }
         let mut rng = injection_rng(seed, &fault.id, step.firing);
@@ -97,7 +99,7 @@ pub fn foreseen_steps(plan: &Plan, seed: u64) -> Vec<ForeseenStep> {
             nodes: &nodes,
         };
         let mut waits = Vec::from_iter(awaited_step(plan, own, step.at, &slow_steps));
-        let (action, on) = match resolved {
+        let (mut action, on) = match resolved {
             _ if is_heal => (heal_text(fault).to_owned(), String::new()),
             Ok(resolved) => (
                 fault.spec.to_string(),
@@ -110,6 +112,9 @@ pub fn foreseen_steps(plan: &Plan, seed: u64) -> Vec<ForeseenStep> {
                 (fault.spec.to_string(), "resolved when it fires".to_owned())
             }
         };
+        if !is_heal && let Some(trigger) = &fault.when {
+            action = format!("{action}, when {trigger}");
+        }
         let is_slow = fault.spec.effect().is_maintenance() && !is_heal;
         slow_steps.extend(is_slow.then_some((step.at, fault, nodes)));
         rows.push(ForeseenStep {
@@ -120,11 +125,17 @@ pub fn foreseen_steps(plan: &Plan, seed: u64) -> Vec<ForeseenStep> {
                 action,
                 on,
             },
-            trigger: fault.when.as_ref().map(ToString::to_string),
+            is_triggered: fault.when.is_some(),
             waits,
         });
     }
-    rows.order_by(|step| step.trigger.as_ref().map_or(step.row.at, |_| Duration::MAX));
+    rows.order_by(|step| {
+        if step.is_triggered {
+            Duration::MAX
+        } else {
+            step.row.at
+        }
+    });
     rows
 }
 
@@ -136,7 +147,8 @@ fn triggered_steps(plan: &Plan) -> impl Iterator<Item = TimelineStep> {
         .enumerate()
         .filter(|(_, fault)| fault.when.is_some());
     triggered.flat_map(|(index, fault)| {
-        (1..=fault.times).flat_map(move |number| fault_steps(index, fault, number))
+        let last = if fault.rearms() { 1 } else { fault.times };
+        (1..=last).flat_map(move |number| fault_steps(index, fault, number))
     })
 }
 
@@ -171,9 +183,7 @@ fn awaited_step(
             order::dependency(plan, step, other, stage)?;
             // The time of a trigger is unknown.
             let is_near = step.fault.when.is_some() || at < *begins_at + limit;
-            let is_own_injection =
-                std::ptr::eq(*fault, step.fault) && fault.rearms() && !step.is_heal;
-            (is_near && !is_own_injection).then(|| format!("the {name} of {}", fault.id))
+            is_near.then(|| format!("the {name} of {}", fault.id))
         })
 }
 

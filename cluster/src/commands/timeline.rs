@@ -14,12 +14,9 @@ pub fn render(plan: &Plan, seed: u64) -> String {
     header.extend(has_waits.then_some("MAY WAIT FOR"));
     let rows = steps.into_iter().map(|step| {
         let (row, waits) = (step.row, step.waits.join(", "));
-        let at = format!("{:.1}s", row.at.as_secs_f64());
-        let (at, action) = match step.trigger {
-            Some(trigger) => (format!("+{at}"), format!("{}, when {trigger}", row.action)),
-            None => (at, row.action),
-        };
-        let cells = [at, row.subject, action, row.on, row.line.to_string()];
+        let sign = if step.is_triggered { "+" } else { "" };
+        let at = format!("{sign}{:.1}s", row.at.as_secs_f64());
+        let cells = [at, row.subject, row.action, row.on, row.line.to_string()];
         cells
             .into_iter()
             .chain(has_waits.then_some(waits))

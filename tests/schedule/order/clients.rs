@@ -48,7 +48,10 @@ fn an_operation_that_waits_for_its_client_deviates_only_if_a_read_may_depend_on_
         ("{at: 1200ms, as: bob, read: x}, SEES", "holds"),
         ("{as: ann, read: x, sees: 1}", "holds"),
         ("{at: 1650ms, as: ann, read: x, sees: 1}", "holds"),
-        ("{at: 1200ms, as: bob, read: x}, {as: ann, read: x}, SEES", "inconclusive"),
+        (
+            "{at: 1200ms, as: bob, read: x}, {as: ann, read: x}, SEES",
+            "inconclusive",
+        ),
     ] {
         let next = next.replace("SEES", SEES);
         let script = format!("{{at: 1100ms, as: ann, write: {{x: 1}}}}, {next}");
@@ -82,7 +85,9 @@ fn a_late_write_that_is_overtaken_in_flight_violates_no_expectation() {
 #[apply(slow!)]
 fn an_operation_that_the_final_heal_overtakes_deviates_only_beside_sees() {
     for (sees, expected) in [("", "holds"), (", sees: 1", "inconclusive")] {
-        let script = format!("{{at: 4500ms, as: ann, write: {{x: 1}}}}, {{at: 4600ms, as: ann, read: x{sees}}}");
+        let script = format!(
+            "{{at: 4500ms, as: ann, write: {{x: 1}}}}, {{at: 4600ms, as: ann, read: x{sees}}}"
+        );
         let result = run_with_script("{at: 4400ms, pause: s1}", &script, "");
         assert_eq!(faults_check(&result)["outcome"], expected, "{result}");
     }
@@ -121,16 +126,23 @@ fn the_chats_traffic_continues_while_a_server_starts() {
     workdir.write_file("nodes/awaits-read-s2", "");
     stub_cluster::kill(&mut backend, &["s2"]);
     let nodes = stub_cluster::names(&["s2"]);
-    let job = backend.begin_action(&Action::Start { nodes }).expect("a job");
+    let job = backend
+        .begin_action(&Action::Start { nodes })
+        .expect("a job");
     assert_eq!(backend.poll_action(job), None);
-    backend.submit(Op::Read { client: "ann".into() });
+    backend.submit(Op::Read {
+        client: "ann".into(),
+    });
     let changes = loop {
         backend.poll(backend.now() + crate::support::TEST_TIMEOUT);
         if let Some(changes) = backend.poll_action(job) {
             break changes;
         }
     };
-    assert!(matches!(changes[..], [NodeChange::Started { .. }]), "{changes:?}");
+    assert!(
+        matches!(changes[..], [NodeChange::Started { .. }]),
+        "{changes:?}"
+    );
 }
 
 #[apply(slow!)]

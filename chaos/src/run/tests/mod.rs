@@ -221,10 +221,10 @@ fn a_stop_heals_first() {
     assert_eq!(
         history[history.len() - 4..],
         [
-            "4.8s -- Heal",
-            "4.8s heal.1 heal resume [s2] s2 resumed",
-            "4.8s heal.1 heal start [s1] s1 up",
-            "4.8s interrupted",
+            "4.6s -- Heal",
+            "4.6s heal.1 heal resume [s2] s2 resumed",
+            "4.6s heal.1 heal start [s1] s1 up",
+            "4.6s interrupted",
         ][..]
             .iter()
             .map(|line| line.to_string())

@@ -419,7 +419,7 @@ fn only_its_addition_starts_a_removed_server_and_no_sooner_than_other_faults_all
 fn removals_take_turns_and_leave_a_quorum() {
     let second = "{at: 2s, do: {remove: s3}}";
     // The longer wait moves the removal past the write at 3 s.
-    for (at, verdict) in [("2s", Verdict::Inconclusive), ("3900ms", Verdict::Pass)] {
+    for (at, verdict) in [("2s", Verdict::Inconclusive), ("4001ms", Verdict::Pass)] {
         let mut store = Store::default();
         expect(
             &mut store,

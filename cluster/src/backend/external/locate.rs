@@ -262,10 +262,11 @@ impl ExternalBackend {
         }
         // Other faults go on meanwhile, and may have hit the server since it was named.
         round.votes.retain(|_, leader| {
-            let counts = round.candidates.contains_key(leader) && self.is_running(leader);
+            let has_restarted = self.servers.iter().any(|server| server.name == *leader && server.started_at > round.begun);
+            let counts = round.candidates.contains_key(leader) && self.is_running(leader) && !has_restarted;
             if !counts {
                 round.problem = Some(format!(
-                    "the leader probe named {leader}, which is not one of its running servers"
+                    "the leader probe named {leader}, which was not one of its running servers throughout"
                 ));
             }
             counts
