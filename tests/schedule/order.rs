@@ -151,6 +151,11 @@ fn only_a_changed_overlap_duration_or_order_is_a_deviation() {
     for (fault, deviation) in [
         ("stop: 's2,s3', restart_after: 200ms", None),
         ("restart: 's2,s3'", None),
+        (
+            "stop: s3}, {at: 300ms, do: {slow: s3}}, {at: 300ms, restart: s3",
+            None,
+        ),
+        ("pause: s3}, {at: 1s, stop: s3, restart_after: 200ms", None),
         ("stop: s3}, {at: 500ms, restart: s3", None),
         ("stop: 's2,s3'}, {at: 400ms, restart: s2", None),
         (
@@ -361,4 +366,19 @@ fn every_report_of_a_series_mentions_a_delay() {
             std::fs::remove_file(path).unwrap();
         }
     }
+}
+
+#[apply(fast!)]
+fn a_deviation_excuses_no_violation_of_the_chats_safety() {
+    let workdir = double_failover("{at: 5100ms, for: 1s, pause: balancer}");
+    let command = "plan.yaml --seed=1 --plant=acks-without-majority";
+    let result = workdir.simulate(command).json();
+    assert_eq!(
+        faults_check(&result)["reason_code"],
+        "deviation",
+        "{result}"
+    );
+    assert_eq!(result["verdict"], "violated", "{result}");
+    let mut checks = result["checks"].as_array().expect("a list").iter();
+    assert!(checks.all(|check| check["withdrawn"].is_null()), "{result}");
 }

@@ -3,7 +3,7 @@
 use paxosctl_judge::workloads::Amount;
 use paxosctl_text::time;
 
-use super::{CheckBase, Findings};
+use super::{CheckBase, Findings, OpenRequest};
 use crate::check_spec::{CheckSpec, Timing};
 use crate::history::micros;
 use crate::plan::AckLatency;
@@ -11,15 +11,28 @@ use crate::result::ReasonCode::NoTraffic;
 use crate::result::{CheckResult, Latency};
 
 /// `sorted` holds all latencies from sending to acknowledgement, ascending.
-pub(crate) fn check(base: &CheckBase, sorted: &[u64]) -> Vec<CheckResult> {
+pub(crate) fn check(
+    base: &CheckBase,
+    sorted: &[u64],
+    requests: impl Iterator<Item = OpenRequest>,
+) -> Vec<CheckResult> {
     let expected = base.plan.expect.ack_latency;
-    check_limits(
+    let mut checks = check_limits(
         base,
         Timing::AckLatency,
         expected,
         "acknowledged request",
         sorted,
-    )
+    );
+    // One request violates the maximum, which is checked last. A percentile is known only at the end.
+    if let Some(limit_us) = expected.max.map(micros)
+        && let Some(damage) = checks.last_mut().and_then(|check| check.damage.as_mut())
+    {
+        let slow =
+            requests.filter(|request| request.acked && request.to_us > request.from_us + limit_us);
+        damage.first_observed_us = slow.map(|request| request.from_us + limit_us).min();
+    }
+    checks
 }
 
 /// Compares the percentiles of `sorted`, which holds one latency per `unit`, with the `expected` limits.

@@ -97,7 +97,11 @@ pub(crate) fn first(base: &CheckBase) -> Option<Deviation> {
         return None;
     }
     let mut spans = fault_spans(base, &waits);
-    let mut found = Vec::from_iter(spans.iter().filter_map(changed_duration));
+    let mut found = Vec::from_iter(
+        spans
+            .iter()
+            .filter_map(|span| changed_duration(span, &spans)),
+    );
     let faults = spans.len();
     let is_ordered = depends_on_order(base.plan);
     if is_ordered {
@@ -196,8 +200,8 @@ fn fault_spans<'a>(base: &'a CheckBase, waits: &'a [StepDelay]) -> Vec<Span<'a>>
         };
         due.after_waits(waits_of(injection, true))
     };
-    // A `restart`, or the heal of a kill, also ends the other faults on its nodes.
-    let ended_by_other = |injection: &Injection| {
+    // A `restart`, or the heal of a kill, also ends the other faults on its nodes. A pause ends with the kill itself.
+    let ended_by_other = |injection: &Injection, is_pause: bool| {
         let line = injection
             .heals
             .last()
@@ -207,14 +211,14 @@ fn fault_spans<'a>(base: &'a CheckBase, waits: &'a [StepDelay]) -> Vec<Span<'a>>
             others.find(|other| other.fault == line.fault && other.number == line.firing)?;
         let fault = base.fault_of(other)?;
         Some(match line.step {
-            FaultStep::Break => start_of(fault, other),
-            FaultStep::Heal => heal_of(fault, other),
+            FaultStep::Heal if !is_pause => heal_of(fault, other),
+            _ => start_of(fault, other),
         })
     };
     let spans = base.injections.iter().filter_map(|injection| {
         let fault = base.fault_of(injection)?;
         let is_action = matches!(fault.spec.effect(), FaultEffect::Step(_));
-        let end = ended_by_other(injection)
+        let end = ended_by_other(injection, fault.spec.effect() == FaultEffect::Pause)
             .filter(|_| !is_action && !fault.spec.effect().is_instantaneous());
         (injection.was_attempted() && fault.drawn_by.is_none()).then(|| Span {
             name: PlanStep::Injection {
@@ -266,19 +270,29 @@ fn deviation(moments: &[Moment], at_us: u64, consequence: String) -> Option<Devi
     Some(Deviation { at_us, description })
 }
 
-fn changed_duration(span: &Span) -> Option<Deviation> {
+fn changed_duration(span: &Span, faults: &[Span]) -> Option<Deviation> {
     let (fault, injection) = span.fault?;
     let Span { start, end, .. } = *span;
     let planned_us = end.planned_us.saturating_sub(start.planned_us);
-    // A trigger that holds its server begins the fault. No fault can end before its own nodes have exited.
+    // A trigger that holds its server begins the fault.
     let from_us = if fault.holds_server() {
         start.planned_us
     } else {
         start.actual_us
     };
-    let onset_us = injection.in_force_us().saturating_sub(injection.begun_us());
+    // No fault ends before its own shutdown, nor before an action that the plan puts at the same time as its end.
+    let actions = faults
+        .iter()
+        .filter(|other| other.start.planned_us == end.planned_us);
+    let actions = actions
+        .filter_map(|other| Some(other.fault?.1))
+        .filter(|other| other.is_operator_action());
+    let earliest_end_us = actions
+        .map(Injection::in_force_us)
+        .fold(injection.in_force_us(), u64::max);
+    let min_us = earliest_end_us.saturating_sub(injection.begun_us());
     let actual_us = end.actual_us.saturating_sub(from_us);
-    let gained_us = actual_us.saturating_sub(planned_us.max(onset_us));
+    let gained_us = actual_us.saturating_sub(planned_us.max(min_us));
     let change_us = gained_us.max(planned_us.saturating_sub(actual_us));
     let is_doubled = gained_us >= planned_us.max(MIN_SHIFT_US);
     if !is_doubled && change_us < MIN_DURATION_CHANGE_US.max(planned_us / 4) {

@@ -4,6 +4,7 @@
 //! covers. [`apply`] combines the doubts, and its result does not depend on their order. docs/design/exemptions.md lists the sources.
 
 use super::{CheckBase, deviation, starvation};
+use crate::check_spec::Subject;
 use crate::result::{CheckResult, Outcome, ReasonCode, RunResult};
 use crate::under_test::ExitStatus;
 
@@ -82,8 +83,8 @@ pub(crate) fn qualify(
     result.machine = starvation::delays(base, &result.checks);
 }
 
-/// Withdraws the violations that were first observed after the run deviated from its plan. A crash is a bug under any schedule.
-/// The deviation also prevents a pass, through `faults-bit`.
+/// Withdraws the violations that were first observed after the run deviated from its plan. A crash is a bug under any schedule,
+/// and so is a violation of the chat's safety. The deviation also prevents a pass, through `faults-bit`.
 fn after_deviation(base: &CheckBase, checks: &[CheckResult]) -> Vec<Doubt> {
     let Some(deviation) = deviation::first(base) else {
         return Vec::new();
@@ -95,7 +96,9 @@ fn after_deviation(base: &CheckBase, checks: &[CheckResult]) -> Vec<Doubt> {
             !matches!(status, ExitStatus::Code(_)) || status.crash(&death.last_lines).is_some()
         });
     let later = checks.iter().filter(|check| {
+        let is_safety = matches!(check.spec().subject, Subject::Data | Subject::Protocol);
         deviation.at_us < check.observed_us()
+            && !(is_safety && base.plan.system.description().is_none())
             && !(has_crash && check.property == "nodes-alive")
             && !base.plan.expect.accepts(&check.property)
     });

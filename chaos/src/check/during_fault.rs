@@ -35,7 +35,7 @@ pub(crate) fn check<T>(
                 }
                 tried_here += 1;
                 if let Some(event) = happened(index, to_us) {
-                    findings.violate_observed(|| describe(index, event, injection));
+                    findings.violate(|| describe(index, event, injection));
                 }
             }
         }

@@ -63,7 +63,7 @@ impl<'c> Extent<'c> {
         }
     }
 
-    /// Records a time by which a violation had been observed. Nothing that happened later can excuse it.
+    /// Records a time by which a violation had been observed, if that is not the end of its interval.
     pub fn observe(&mut self, at_us: u64) {
         self.observed_us = Some(
             self.observed_us
@@ -89,7 +89,7 @@ impl<'c> Extent<'c> {
         damage.acknowledged = self.acknowledged;
         (damage.from_us, damage.to_us) = self.span_us.unzip();
         damage.observed_us = self.intervals_us.iter().map(|&(_, to_us)| to_us).max();
-        damage.first_observed_us = self.observed_us;
+        damage.first_observed_us = self.observed_us.or(self.first_us.map(|(_, to_us)| to_us));
         damage.servers = self.servers.iter().map(|name| sanitize(name)).collect();
         damage.servers.order_by(String::len);
         damage.add_lines(self.lines);

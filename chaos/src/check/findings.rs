@@ -48,15 +48,6 @@ impl<'c> Findings<'c> {
         self.list(None, || violation);
     }
 
-    /// As [`Findings::violate`], for a violation that its last operation reveals, or else its own time.
-    pub fn violate_observed(&mut self, describe: impl FnOnce() -> Violation) {
-        let violation = describe();
-        if let Some((_, to_us)) = violation.interval_us() {
-            self.extent.observe(to_us);
-        }
-        self.violate(|| violation);
-    }
-
     /// Counts further violations without details.
     pub fn and_more(&mut self, number: u64) {
         self.inner.and_more(number);

@@ -67,7 +67,7 @@ pub(crate) fn check(base: &CheckBase, processes: usize) -> CheckResult {
         )
     });
     for (at_us, node, status, last_lines, event) in deaths.chain(crashes) {
-        findings.violate_observed(|| {
+        findings.violate(|| {
             let output = excerpt(last_lines);
             let output: Vec<&str> = output.iter().map(String::as_str).collect();
             let status = sanitize(status);

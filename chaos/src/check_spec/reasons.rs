@@ -22,9 +22,9 @@ reasons! {
     SidecarExited "sidecar-exited" "A time limit was missed while a sidecar was down."
         "Find the cause of the exit in the sidecar's log.";
     StrandedWrites "stranded-writes" "Only writes that were cut off from their server, or overtaken by later writes, missed the limit."
-        "Keep a steady load running until 5 s after the system has recovered from the last fault, with at least one client per server.";
+        "Give the load clients on servers that the fault spares, or let them fail over. Keep it running until 5 s after the last recovery.";
     Deviation "deviation" "A step waited for another, so the run did not follow its plan."
-        "Leave more time between the steps, or order them with `when: {after: f1}`.";
+        "Leave more time between the steps that the report names, or let one follow the other with `when: {after: NAME}`.";
     OmittedFault "omitted-fault" "The violated check may depend on a planned fault that was not injected."
         "Resolve what `faults-bit` reports, or declare the operator action `safe` if it is.";
     Starved "starved" "The machine was overloaded for long enough to explain a missed time limit."

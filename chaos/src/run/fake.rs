@@ -174,7 +174,7 @@ impl FakeBackend {
                 node: name,
                 printed: String::new(),
             },
-            Action::Upgrade { .. } | Action::DamageFiles { .. } => nothing("it chats only"),
+            Action::DamageFiles { .. } => nothing("it chats only"),
             Action::Kill { .. } | Action::Stop { .. } if is_down => nothing("it is down"),
             Action::Stop { .. } if self.paused.contains(node) => nothing("it is paused"),
             Action::Kill { .. } | Action::Stop { .. } => {
@@ -183,8 +183,8 @@ impl FakeBackend {
                 let kill = matches!(action, Action::Kill { .. });
                 exited(if kill { "signal 9" } else { "exit 0" })
             }
-            Action::Start { .. } if !is_down => nothing("it is up"),
-            Action::Start { .. } => {
+            Action::Start { .. } | Action::Upgrade { .. } if !is_down => nothing("it is up"),
+            Action::Start { .. } | Action::Upgrade { .. } => {
                 self.down.remove(node);
                 if self.servers.contains(&name) {
                     let upto = Slot(self.log.len() as u64);

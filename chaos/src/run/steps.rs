@@ -170,7 +170,7 @@ impl Run<'_> {
     ) -> Result<Option<PlanStep>, ResolveError> {
         let is_injection = matches!(key.1, Task::Inject(_));
         if is_injection && !step.is_released {
-            self.check_hold(injection, key.0)?;
+            self.check_hold(injection, key.0, step)?;
         }
         if let Some((other, dependency)) = self.blocker(key, &step.nodes) {
             if dependency != Dependency::Node {
@@ -195,14 +195,27 @@ impl Run<'_> {
     }
 
     /// Fails if the trigger has held a server for this injection, and does so no longer.
-    fn check_hold(&mut self, injection: InjectionId, due: Duration) -> Result<(), ResolveError> {
+    fn check_hold(
+        &mut self,
+        injection: InjectionId,
+        due: Duration,
+        step: &OpenStep,
+    ) -> Result<(), ResolveError> {
         let fault = &self.plan.faults[injection.fault];
         let has_expired = fault.holds_server()
             && (injection.number == 1 || fault.rearms())
             && self.backend.now() >= due + HOLD_LIMIT;
         if has_expired || self.backend.has_lost_thread(injection.fault) {
-            let reason = "the thread that its trigger held had gone on or ended before the fault could be injected";
-            return Err(ResolveError(reason.to_owned()));
+            let reason =
+                "the thread that its trigger held had gone on or ended before the injection";
+            let cause = step
+                .wait
+                .as_ref()
+                .map(|(cause, _)| format!(", which waited for {cause}"));
+            return Err(ResolveError(format!(
+                "{reason}{}",
+                cause.unwrap_or_default()
+            )));
         }
         Ok(())
     }

@@ -163,6 +163,8 @@ fn awaited_step(
         .iter()
         .rev()
         .find_map(|(begins_at, fault, nodes)| {
+            let is_after_heal = step.fault.when.is_none()
+                && fault.lasts.is_some_and(|lasts| *begins_at + lasts <= at);
             let (stage, name, limit) = match fault.spec.effect() {
                 _ if is_foreground_action(plan, fault) => {
                     (Stage::InProgress, "action", ACTION_TIMEOUT)
@@ -173,6 +175,8 @@ fn awaited_step(
                         && plan.changes_members(step.fault);
                     return is_queued.then(|| format!("the membership change of {}", fault.id));
                 }
+                // The step waits for the restart, which waits for the shutdown.
+                _ if is_after_heal => (Stage::InProgress, "shutdown", STOP_TIMEOUT),
                 _ => (Stage::Shutdown, "shutdown", STOP_TIMEOUT),
             };
             let other = Step {

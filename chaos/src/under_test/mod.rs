@@ -381,8 +381,8 @@ impl Effect {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "change", rename_all = "snake_case")]
 pub enum NodeChange {
-    /// The process exited; `status` is human-readable: `signal 9`, `exit 0`. In older histories, a process that was slow
-    /// to shut down also counts, and its status says so.
+    /// The process exited; `status` is human-readable: `signal 9`, `exit 0`. A process that was still shutting down
+    /// when it was recorded also counts, and its status says so.
     Exited { node: String, status: String },
     /// The process runs and reported that it is ready.
     Started { node: String, pid: u32 },

@@ -293,6 +293,16 @@ pub(super) fn check_lost(context: &Context, mut findings: OpFindings) -> Checked
         if let Some(read) = highest.filter(|_| counter.has_loss()) {
             // A sum does not show which additions it lacks: any since the first may be lost.
             report_read(context, read, counter.first_acked, &mut findings);
+            // If reads must be current, the first that is too low dates the loss.
+            let is_low = |read: &&BoundedRead| context.is_linearizable() && !read.is_current;
+            if let Some(first) = counter
+                .reads
+                .iter()
+                .find(is_low)
+                .filter(|first| !first.is_final)
+            {
+                findings.affect(&[first.index]);
+            }
         }
     }
     findings.set_amount(lost_amount(&counters));

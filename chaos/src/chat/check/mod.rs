@@ -105,7 +105,7 @@ const LIVENESS_CHECKS: [CheckFn; 12] = [
     |context| Vec::from_iter(learned::check(context)),
     |context| Vec::from_iter(check_acked_share(context)),
     |context| Vec::from_iter(unavailable::check(context)),
-    |context| ack_latency::check(context, &context.latencies()),
+    |context| ack_latency::check(context, &context.latencies(), context.requests()),
     |context| Vec::from_iter(recovery::check(context)),
     |context| Vec::from_iter(no_ack_during::check(context)),
     |context| Vec::from_iter(nothing_chosen_during::check(context)),

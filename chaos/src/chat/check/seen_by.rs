@@ -53,6 +53,9 @@ pub(crate) fn check(context: &ChatContext) -> Option<CheckResult> {
                 (None, _) => format!("was never delivered to {}", truncate(viewer, 40)),
             };
             let interval_us = (message.said_us, seen_us.unwrap_or(history.end_us));
+            findings
+                .extent
+                .observe(within.map_or(interval_us.1, |limit| message.said_us + micros(limit)));
             findings.violate_during((message.said_us, None), interval_us, || Violation {
                 message: format!(
                     "{} {problem} (line {} of the plan)",

@@ -65,7 +65,7 @@ pub(super) fn check(context: &Context, rows: &[AssertionRow]) -> Option<CheckRes
     let mut evaluated = BTreeSet::new();
     for (at_us, record) in records(context) {
         if record.status() == AssertionStatus::Violated {
-            findings.violate_observed(|| Violation {
+            findings.violate(|| Violation {
                 message: describe(&record),
                 kind: ViolationKind::Assertion {
                     id: sanitize(&record.id),

@@ -48,7 +48,7 @@ pub(crate) fn check(context: &Context) -> Option<CheckResult> {
         comparisons += 1;
         if !context.history.asked.values.is(read.value, sees) {
             context.mark(&[index], OpDamage::Other);
-            findings.violate_observed(|| {
+            findings.violate(|| {
                 let wanted = truncate(&sees.to_string(), 80);
                 let message = format!(
                     "{}; the plan expects {wanted} {line}",

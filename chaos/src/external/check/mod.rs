@@ -307,7 +307,10 @@ fn liveness_checks(context: &Context, keys: &KeyAvailability) -> Vec<CheckResult
     checks.extend(expected_read::check(context));
     checks.extend(check_acked_share(context));
     checks.extend(OutageLimit::Unavailable.check(context, keys));
-    checks.extend(ack_latency::check(context, &context.latencies()));
+    let requests = context
+        .service_ops()
+        .map(|(_, op)| context.history.open_request(op, op.returned_us));
+    checks.extend(ack_latency::check(context, &context.latencies(), requests));
     checks.extend(broadcast_cost::check(context));
     checks.extend(OutageLimit::Recovered.check(context, keys));
 

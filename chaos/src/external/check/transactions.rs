@@ -48,7 +48,7 @@ pub(crate) fn check(context: &Context) -> Vec<CheckResult> {
         );
     }
     for found in result.anomalies.iter().filter(|found| found.forbidden) {
-        findings.violate_observed(|| to_violation(context, found, &events));
+        findings.violate(|| to_violation(context, found, &events));
     }
     if let Some(amount) = anomaly_amount(&result) {
         findings.set_amount(amount);

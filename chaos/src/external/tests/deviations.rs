@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use super::faults::{add_action, fault};
 use super::recoveries::adds;
-use super::{SyntheticRun, outcome};
+use super::{SyntheticRun, outcome, synthetic_run};
 use crate::fault::tests::parse_spec;
 use crate::history::{FaultStep, Line};
 use crate::plan::{self, Fault, Plan, TriggerEvent};
 use crate::record::{PlanStep, ProbeDelay, StepDelay};
 use crate::result::Outcome;
+use crate::system::Claim;
 use crate::under_test::{Action, NodeChange};
+use crate::workload::Model;
 
 /// Adds a pause of s1 that was planned for `due_ms` and this duration, and was in force during `actual_ms`.
 pub(super) fn pause(
@@ -222,6 +224,29 @@ fn only_a_later_violation_is_withdrawn() {
         run.plan.expect.unavailable_max = Some(Duration::from_millis(500));
         delayed(&mut run, 2_500..3_000, [0, 1_000]);
         assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
+    }
+}
+
+#[test]
+fn a_loss_or_a_slow_request_is_dated_by_its_first_sign() {
+    for (first_ms, expected) in [(1_000, Outcome::Violated), (5_000, Outcome::Inconclusive)] {
+        let script = format!(
+            "ann 10..20 add 1\nann {first_ms}..{} add 1\nbob {}..{} read 1\nann 7000..7300 add 1\nfinal 9000\nbob 9010..9020 read 2",
+            first_ms + 300,
+            first_ms + 400,
+            first_ms + 410
+        );
+        let mut run = synthetic_run(Model::Counter, Claim::Linearizable, &script);
+        run.plan.expect.ack_latency.max = Some(Duration::from_millis(200));
+        delayed(&mut run, 2_500..3_000, [0, 1_000]);
+        let result = run.check();
+        for check in ["lost", "ack-latency-max"] {
+            assert_eq!(
+                outcome(&result, check),
+                Some(expected),
+                "{check} {first_ms}"
+            );
+        }
     }
 }
 

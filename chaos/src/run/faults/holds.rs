@@ -19,8 +19,11 @@ pub(super) struct Holds(BTreeMap<String, (Hold, BTreeSet<InjectionId>)>);
 
 impl Holds {
     pub fn add(&mut self, node: &str, hold: Hold, injection: InjectionId) {
+        // A server that is down takes over its processes: they start with it, and not before.
+        if server_of(node) != node && self.keeps_down(server_of(node)) {
+            return;
+        }
         if hold == Hold::Down {
-            // A server that is down takes over its processes: they start with it, and not before.
             self.0
                 .retain(|other, _| other == node || server_of(other) != node);
         }
@@ -75,8 +78,12 @@ impl Holds {
         held.map(|(node, _)| node.clone()).collect()
     }
 
-    /// Whether some firing keeps the node in this state.
-    pub fn has(&self, node: &str, hold: Hold) -> bool {
+    /// Whether some firing keeps the node down, or the server of this process.
+    pub fn keeps_down(&self, node: &str) -> bool {
+        self.has(node, Hold::Down) || self.has(server_of(node), Hold::Down)
+    }
+
+    fn has(&self, node: &str, hold: Hold) -> bool {
         self.0.get(node).is_some_and(|(held, _)| *held == hold)
     }
 

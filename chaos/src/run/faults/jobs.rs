@@ -1,6 +1,5 @@
 //! Executes actions on nodes as jobs, which the run loop polls. An action enters the history when it has ended.
 
-use super::holds::Hold;
 use super::{ActionOrigin, InjectionId};
 use crate::history::micros;
 use crate::run::{Run, Task};
@@ -66,10 +65,30 @@ impl Job {
     }
 }
 
+fn still_stopping(node: &str) -> NodeChange {
+    NodeChange::Exited {
+        node: node.to_owned(),
+        status: ExitStatus::Stopping.to_string(),
+    }
+}
+
 impl Run<'_> {
-    /// Begins an action on nodes.
-    pub(super) fn act(&mut self, cause: &ActionOrigin, action: Action) {
-        self.run_job(Job::new(cause, action));
+    /// Begins an action on nodes. A start completes the upgrades that were interrupted.
+    pub(super) fn act(&mut self, cause: &ActionOrigin, mut action: Action) {
+        if let Action::Start { nodes } | Action::Upgrade { nodes, .. } = action.clone() {
+            for node in nodes {
+                if let Some(program) = self.faults.upgrades.remove(&node)
+                    && let Action::Start { nodes } = &mut action
+                {
+                    nodes.retain(|other| *other != node);
+                    let nodes = vec![node];
+                    self.run_job(Job::new(cause, Action::Upgrade { nodes, program }));
+                }
+            }
+        }
+        if !action.has_no_nodes() {
+            self.run_job(Job::new(cause, action));
+        }
     }
 
     pub(in crate::run) fn has_job(&self, injection: InjectionId) -> bool {
@@ -133,10 +152,7 @@ impl Run<'_> {
         let mut changes = action.advance(self.backend);
         if is_new && ends_processes {
             // A node counts as down from its signal on, so that no selector takes it for a leader or a spare.
-            changes.extend(action.pending_nodes().map(|node| NodeChange::Exited {
-                node: node.clone(),
-                status: ExitStatus::Stopping.to_string(),
-            }));
+            changes.extend(action.pending_nodes().map(|node| still_stopping(node)));
         }
         self.apply_changes(&changes, at_us);
         if action.is_done() {
@@ -161,22 +177,33 @@ impl Run<'_> {
             return;
         };
         // A fault that has struck during the shutdown keeps its nodes down.
-        if let Action::Start { nodes } = &mut next {
-            nodes.retain(|node| !self.faults.holds.has(node, Hold::Down));
+        if let Action::Upgrade { nodes, program } = &next {
+            let held = nodes
+                .iter()
+                .filter(|node| self.faults.holds.keeps_down(node));
+            self.faults
+                .upgrades
+                .extend(held.map(|node| (node.clone(), program.clone())));
         }
         if let Action::Start { nodes } | Action::Upgrade { nodes, .. } = &mut next {
-            nodes.retain(|node| self.tracker.down().contains(node));
+            nodes.retain(|node| {
+                self.tracker.down().contains(node) && !self.faults.holds.keeps_down(node)
+            });
         }
-        if !next.has_no_nodes() {
-            self.act(&cause, next);
-        }
+        self.act(&cause, next);
     }
 
     /// Records the jobs in progress as interrupted.
     pub(in crate::run) fn abandon_jobs(&mut self) {
         for mut job in std::mem::take(&mut self.jobs) {
             if let Some((action, at_us)) = job.running.take() {
-                let changes = action.finish(self.backend);
+                let stopping =
+                    Vec::from_iter(action.pending_nodes().map(|node| still_stopping(node)));
+                let mut changes = action.finish(self.backend);
+                if job.stage() == Stage::Shutdown {
+                    changes.retain(|change| !matches!(change, NodeChange::Nothing { .. }));
+                    changes.extend(stopping);
+                }
                 job.next = None;
                 self.finish_job(job, at_us, (changes, None));
             }

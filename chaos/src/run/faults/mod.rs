@@ -54,6 +54,8 @@ pub(super) struct ActiveFaults {
     links: BTreeMap<InjectionId, Vec<Rule>>,
     host_faults: ActiveHostFaults,
     reconfigs: PendingReconfigs,
+    /// The next program of each node that another fault has kept down in the midst of its upgrade.
+    upgrades: BTreeMap<String, String>,
     pub presumed_leaders: Vec<PresumedLeader>,
 }
 

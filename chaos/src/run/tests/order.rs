@@ -118,14 +118,28 @@ fn only_a_kill_or_a_triggered_fault_interrupts_a_shutdown() {
 }
 
 #[test]
-fn a_kill_during_a_restart_keeps_its_server_down() {
-    assert_eq!(
-        starts(
-            "{at: 500ms, isolate: s1, for: 100ms}, {at: 1s, restart: s3}, \
-            {when: {after: f1, and: 600ms}, kill: s3, restart_after: 3s}"
-        ),
-        "500 f1 links, 600 f1 links, 1000 f2 stop, 1200 f3 kill, 4200 f3 start"
-    );
+fn a_kill_during_a_restart_or_an_upgrade_keeps_its_server_down() {
+    for (restart, start) in [("s3", "start"), ("{node: s3, program: kv2}", "upgrade")] {
+        assert_eq!(
+            starts(&format!(
+                "{{at: 500ms, isolate: s1, for: 100ms}}, {{at: 1s, restart: {restart}}}, \
+                {{when: {{after: f1, and: 600ms}}, kill: s3, restart_after: 3s}}"
+            )),
+            format!("500 f1 links, 600 f1 links, 1000 f2 stop, 1200 f3 kill, 4200 f3 {start}")
+        );
+    }
+}
+
+#[test]
+fn a_process_that_is_killed_in_its_servers_shutdown_starts_with_the_server() {
+    let text = "version: 1\nsystem: redis\ncluster: {servers: 3}\nsettle: 1s\ntraffic: [{at: 9s, as: ann, read: x}]\n\
+        faults: [{at: 1s, stop: s3, restart_after: 3s}, {at: 1200ms, kill: s3/sentinel, restart_after: 200ms}]\n";
+    let plan = plan::parse(Path::new("a.yaml"), text).unwrap_or_else(|errors| panic!("{errors}"));
+    let mut fake = FakeBackend::new(&plan);
+    fake.slow_job_time = Some(Duration::from_millis(1500));
+    let mut starts = actions(&plan, &mut fake);
+    starts.retain(|action| action.ends_with(" up"));
+    assert_eq!(starts, ["4s f1.1 heal start [s3] s3 up"]);
 }
 
 #[test]
