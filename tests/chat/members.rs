@@ -386,7 +386,13 @@ settle: 60s
 ";
     workdir.write_file("waits.yaml", plan);
     let run = workdir.run(&["run", "waits.yaml", "--report", "json=result.json"]);
-    run.expect_code(0);
+    // The replacement was planned for the pause, and comes after it.
+    run.expect_code(4);
+    assert!(
+        run.stdout.contains("f1 and f4 did not overlap"),
+        "{}",
+        run.stdout
+    );
     let result = fs::read(workdir.path().join("result.json")).expect("a report");
     let result: Value = serde_json::from_slice(&result).expect("JSON");
     let at = |fault: &str, key: &str| {

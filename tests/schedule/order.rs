@@ -152,6 +152,10 @@ fn only_a_changed_overlap_duration_or_order_is_a_deviation() {
         ("stop: 's2,s3', restart_after: 200ms", None),
         ("restart: 's2,s3'", None),
         (
+            "stop: s2}, {at: 1s, do: {slow: s2}}, {at: 1s, restart: s2",
+            None,
+        ),
+        (
             "stop: s3}, {at: 300ms, do: {slow: s3}}, {at: 300ms, restart: s3",
             None,
         ),

@@ -4,14 +4,13 @@
 //! machine changes no comparison. The rule has no exceptions: if it flags a harmless wait, remove the wait in `schedule::order`.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use paxosctl_text::time;
 
 use super::CheckBase;
 use crate::fault::FaultEffect;
 use crate::history::{FaultStep, HEAL, Injection, Phase, micros};
-use crate::plan::{Fault, Plan, unsafe_action};
+use crate::plan::{Fault, Plan, depends_on_order};
 use crate::record::{PlanStep, StepDelay};
 use crate::result::FaultRow;
 
@@ -30,6 +29,8 @@ pub(crate) struct Deviation {
 struct Moment<'a> {
     planned_us: u64,
     actual_us: u64,
+    /// Orders the steps of one time: heals come first, and then injections by their number in the plan.
+    rank: usize,
     /// The longest of the waits that have moved it.
     wait: Option<&'a StepDelay>,
 }
@@ -39,6 +40,7 @@ impl<'a> Moment<'a> {
         Moment {
             planned_us: at_us,
             actual_us: at_us,
+            rank: 0,
             wait: None,
         }
     }
@@ -55,10 +57,12 @@ impl<'a> Moment<'a> {
         self
     }
 
+    /// The end of something that begins at this moment.
     fn plus(self, length_us: u64) -> Self {
         Moment {
             planned_us: self.planned_us.saturating_add(length_us),
             actual_us: self.actual_us.saturating_add(length_us),
+            rank: 0,
             ..self
         }
     }
@@ -84,7 +88,10 @@ impl<'a> Span<'a> {
         let is_triggered = other.fault.is_some_and(|(fault, _)| fault.when.is_some());
         let moments = [self.start, self.end];
         if is_triggered && self.start.actual_us <= other.start.planned_us {
-            return moments.map(|moment| Moment::on_time(moment.actual_us));
+            return moments.map(|moment| Moment {
+                rank: moment.rank,
+                ..Moment::on_time(moment.actual_us)
+            });
         }
         moments
     }
@@ -128,14 +135,6 @@ pub(crate) fn first(base: &CheckBase) -> Option<Deviation> {
         }
     }
     found.into_iter().min_by_key(|deviation| deviation.at_us)
-}
-
-/// Whether a correct system may miss the plan's expectations if its steps run in another order.
-fn depends_on_order(plan: &Plan) -> bool {
-    let mut faults = plan.faults.iter();
-    plan.expects_reads()
-        || !plan.expect.no_ack_during.is_empty()
-        || faults.any(|fault| unsafe_action(plan, fault).is_some())
 }
 
 /// All waits. Older histories list the probes apart.
@@ -182,7 +181,16 @@ fn fault_spans<'a>(base: &'a CheckBase, waits: &'a [StepDelay]) -> Vec<Span<'a>>
                 .map(|wait| wait.due_us)
                 .fold(injection.begun_us(), u64::min),
         };
-        Moment::on_time(planned_us).after_waits(waits_of(injection, false))
+        let index = base
+            .plan
+            .faults
+            .iter()
+            .position(|other| other.id == fault.id);
+        let planned = Moment {
+            rank: index.map_or(0, |index| index + 1),
+            ..Moment::on_time(planned_us)
+        };
+        planned.after_waits(waits_of(injection, false))
     };
     let heal_of = |fault: &Fault, injection: &'a Injection| {
         let start = start_of(fault, injection);
@@ -314,19 +322,15 @@ fn changed_duration(span: &Span, faults: &[Span]) -> Option<Deviation> {
 fn changed_overlap(one: &Span, other: &Span) -> Option<Deviation> {
     other.fault?;
     let ([start, end], [other_start, other_end]) = (one.beside(other), other.beside(one));
-    // A step without a duration overlaps a fault that surrounds it. At equal times, heals come first.
-    let common = |a: Range<u64>, b: Range<u64>| {
-        (a.start < b.end && b.start < a.end).then(|| a.start.max(b.start))
-    };
-    let planned = common(
-        start.planned_us..end.planned_us,
-        other_start.planned_us..other_end.planned_us,
-    );
-    let actual = common(
-        start.actual_us..end.actual_us,
-        other_start.actual_us..other_end.actual_us,
-    );
     let moments = [start, end, other_start, other_end];
+    // A step without a duration overlaps a fault that surrounds it.
+    let overlap_from = |time: fn(Moment) -> u64| {
+        let [start, end, other_start, other_end] =
+            moments.map(|moment| (time(moment), moment.rank));
+        (start < other_end && other_start < end).then(|| start.max(other_start).0)
+    };
+    let planned = overlap_from(|moment| moment.planned_us);
+    let actual = overlap_from(|moment| moment.actual_us);
     if moments
         .iter()
         .all(|moment| moment.shift_us() < MIN_SHIFT_US)

@@ -9,8 +9,8 @@
 //! are documented in the modules that parse them, and the letters of a mode in [`paxosctl_node::link::Mode`]'s module.
 //! The fault kinds are declared in [`crate::fault`].
 
-mod actions;
 mod capabilities;
+mod ordering;
 
 mod compose;
 mod confusables;
@@ -54,7 +54,6 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-pub(crate) use actions::{is_foreground_action, unsafe_action};
 pub use compose::{ComposeProject, Scaffold, resolve_secret};
 use error::{Diagnostics, FileId};
 pub use error::{PlanError, PlanErrors, error_message};
@@ -67,6 +66,7 @@ pub use load::Load;
 #[cfg(test)]
 pub(crate) use lower::roles_tests;
 pub use node_names::FaultContext;
+pub(crate) use ordering::{depends_on_order, is_foreground_action, unsafe_action};
 pub(crate) use overrides::overrides;
 pub use path_suggestions::nearest;
 pub use project::{Project, is_repository, lint as checkout_lint};

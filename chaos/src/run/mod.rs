@@ -30,9 +30,9 @@ mod triggers;
 use std::time::Duration;
 
 use crate::history::{self, Line, Phase, RunHeader, micros};
-use crate::plan::Plan;
 pub use crate::plan::shell_quote;
-use crate::record::{Circumstances, Digests};
+use crate::plan::{Plan, depends_on_order};
+use crate::record::{Circumstances, Digests, StepDelay};
 use crate::result::RunResult;
 use crate::schedule;
 use crate::under_test::{Backend, BackendError, ExecutionMode, Observation, Op};
@@ -249,7 +249,10 @@ impl Run<'_> {
         let is_measured = !circumstances.cpu_waits.is_empty();
         (circumstances.cpu_waits).retain(|sample| sample.share() >= MIN_STORED_SHARE);
         circumstances.presumed_leaders = std::mem::take(&mut self.faults.presumed_leaders);
-        circumstances.step_delays = std::mem::take(&mut self.steps.delays);
+        let is_notable = |wait: &StepDelay| wait.delay_us >= micros(StepDelay::MIN);
+        if depends_on_order(self.plan) || self.steps.delays.iter().any(is_notable) {
+            circumstances.step_delays = std::mem::take(&mut self.steps.delays);
+        }
         let lateness = self.steps.lateness;
         circumstances.fault_delay_us =
             (is_measured && lateness >= MIN_STORED_DELAY).then(|| micros(lateness));

@@ -132,7 +132,7 @@ fn a_kill_during_a_restart_or_an_upgrade_keeps_its_server_down() {
 
 #[test]
 fn a_process_that_is_killed_in_its_servers_shutdown_starts_with_the_server() {
-    let text = "version: 1\nsystem: redis\ncluster: {servers: 3}\nsettle: 1s\ntraffic: [{at: 9s, as: ann, read: x}]\n\
+    let text = "version: 1\nsystem: redis\ncluster: {servers: 3}\nsettle: 1s\ntraffic: [{at: 9s, as: ann, read: all}]\n\
         faults: [{at: 1s, stop: s3, restart_after: 3s}, {at: 1200ms, kill: s3/sentinel, restart_after: 200ms}]\n";
     let plan = plan::parse(Path::new("a.yaml"), text).unwrap_or_else(|errors| panic!("{errors}"));
     let mut fake = FakeBackend::new(&plan);

@@ -1,4 +1,4 @@
-//! The properties of a plan's operator actions.
+//! The properties of a plan that decide the order of its steps.
 
 use super::{Fault, Plan};
 use crate::fault::FaultEffect;
@@ -25,4 +25,12 @@ pub(crate) fn is_foreground_action(plan: &Plan, fault: &Fault) -> bool {
         .map(|system| &system.operator.actions);
     matches!(fault.spec.effect(), FaultEffect::Step(name)
         if !background.is_some_and(|actions| actions.contains_key(&name)))
+}
+
+/// Whether a correct system may miss the plan's expectations if its steps run in another order.
+pub(crate) fn depends_on_order(plan: &Plan) -> bool {
+    let mut faults = plan.faults.iter();
+    plan.expects_reads()
+        || !plan.expect.no_ack_during.is_empty()
+        || faults.any(|fault| unsafe_action(plan, fault).is_some())
 }
