@@ -82,6 +82,10 @@ struct Span<'a> {
 }
 
 impl<'a> Span<'a> {
+    fn has_waited(&self) -> bool {
+        self.start.wait.is_some() || self.end.wait.is_some()
+    }
+
     /// Its start and end, as the plan relates them to another span. A triggered fault is planned for its event, beside the steps
     /// that had really begun by then.
     fn beside(&self, other: &Span) -> [Moment<'a>; 2] {
@@ -116,21 +120,12 @@ pub(crate) fn first(base: &CheckBase) -> Option<Deviation> {
         found.extend(waits.iter().filter_map(overtaken_operation));
     }
     for (index, one) in spans[..faults].iter().enumerate() {
-        for other in spans[index + 1..].iter().filter(|other| {
-            one.end
-                .wait
-                .or(one.start.wait)
-                .or(other.end.wait)
-                .or(other.start.wait)
-                .is_some()
-        }) {
+        let others = spans[index + 1..].iter();
+        for other in others.filter(|other| one.has_waited() || other.has_waited()) {
             found.extend(changed_overlap(one, other));
             if is_ordered {
-                found.extend(
-                    [reordering(one, other), reordering(other, one)]
-                        .into_iter()
-                        .flatten(),
-                );
+                found.extend(reordering(one, other));
+                found.extend(reordering(other, one));
             }
         }
     }

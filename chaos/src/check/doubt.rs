@@ -97,10 +97,10 @@ fn after_deviation(base: &CheckBase, checks: &[CheckResult]) -> Vec<Doubt> {
         });
     let later = checks.iter().filter(|check| {
         let is_safety = matches!(check.spec().subject, Subject::Data | Subject::Protocol);
-        deviation.at_us < check.observed_us()
-            && !(is_safety && base.plan.system.description().is_none())
-            && !(has_crash && check.property == "nodes-alive")
-            && !base.plan.expect.accepts(&check.property)
+        let is_always_a_bug = (is_safety && base.plan.system.description().is_none())
+            || (has_crash && check.property == "nodes-alive");
+        let stands = is_always_a_bug || base.plan.expect.accepts(&check.property);
+        deviation.at_us < check.observed_us() && !stands
     });
     let text = || deviation.description.clone();
     let doubts =

@@ -45,6 +45,7 @@ struct OpenStep {
     wait: Option<(PlanStep, Duration)>,
     /// The cause that has lasted longest so far, and its length.
     longest_wait: Option<(PlanStep, Duration)>,
+    /// Zero during the first attempt to find its target.
     retry_at: Duration,
     search: TargetSearch,
     target: Option<ResolvedTarget>,
@@ -93,6 +94,13 @@ impl Steps {
     pub fn next_retry(&self, now: Duration) -> Option<Duration> {
         let times = self.open.values().map(|step| step.retry_at);
         times.filter(|at| *at > now).min()
+    }
+
+    /// Discards the probes' answers that name this node, because a fault has hit it.
+    pub fn forget_answers(&mut self, node: &str) {
+        self.open
+            .values_mut()
+            .for_each(|step| step.search.forget(node));
     }
 
     /// Adds the part of the final heal that starts these nodes of an injection.
@@ -282,9 +290,22 @@ impl Run<'_> {
         let running = running.filter_map(|job| Some((job.task()?, job.nodes(), job.stage())));
         // Membership changes run in the background, and so does their queue.
         let earlier = self.steps.open.range(..key).rev();
-        let queued = earlier
-            .filter(|(_, step)| !step.awaits_turn())
-            .map(|((_, task), step)| (*task, &step.nodes[..], Stage::Queued));
+        let queued =
+            earlier
+                .filter(|(_, step)| !step.awaits_turn())
+                .map(|((planned, task), step)| {
+                    let is_probing =
+                        *planned == key.0 && step.search.is_probing() && step.retry_at.is_zero();
+                    (
+                        *task,
+                        &step.nodes[..],
+                        if is_probing {
+                            Stage::Probing
+                        } else {
+                            Stage::Queued
+                        },
+                    )
+                });
         running.chain(queued).find_map(|(task, nodes, stage)| {
             let dependency = order::dependency(self.plan, own, step(task, nodes)?, stage)?;
             Some((task, dependency))

@@ -38,6 +38,8 @@ pub(crate) struct Step<'a> {
 pub(crate) enum Stage {
     /// It has not begun, and is planned before the other step.
     Queued,
+    /// It is planned before the other step but for the same time, and the first probe for its target is running.
+    Probing,
     /// Its nodes have been asked to stop, and still run.
     Shutdown,
     InProgress,
@@ -62,15 +64,18 @@ pub(crate) fn dependency(plan: &Plan, step: Step, other: Step, stage: Stage) -> 
     if (step.is_heal && !starts_nodes(step)) || fault.is_stall() {
         return None;
     }
-    if is_triggered && stage == Stage::Queued {
+    let has_begun = !matches!(stage, Stage::Queued | Stage::Probing);
+    if is_triggered && !has_begun {
         return None;
     }
     let is_action = matches!(other.fault.spec.effect(), FaultEffect::Step(_));
     if !step.is_heal && is_foreground_action(plan, other.fault) {
         return Some(Dependency::ForegroundAction);
     }
-    let is_in_background = is_action && stage != Stage::Queued;
-    if !step.is_heal && !is_triggered && !is_in_background && continues(plan, fault, other.fault) {
+    let is_in_background = is_action && has_begun;
+    // An injection of the same time could change the probe's answer.
+    let is_next = stage == Stage::Probing || continues(plan, fault, other.fault);
+    if !step.is_heal && !is_triggered && !is_in_background && is_next {
         return Some(Dependency::Procedure);
     }
     // A trigger may hold the shutdown up, and a kill ends a stop.

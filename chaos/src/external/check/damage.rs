@@ -7,6 +7,7 @@ use paxosctl_judge::workloads::{Impact, NEVER, Operation};
 use super::context::Context;
 use crate::check::Findings;
 use crate::check_spec::{CheckSpec, Tag};
+use crate::history::Phase;
 use crate::result::{OpDamage, Outcome, RunResult};
 use crate::workload::{Model, OpKind};
 
@@ -39,11 +40,20 @@ impl Context<'_> {
         // The search of a register stops at the first response that cannot be linearized. The related operations are only its context.
         let is_search =
             findings.property == "linearizable" && self.plan.workload == Model::Register;
+        let final_us = self
+            .history
+            .course
+            .phase(Phase::FinalReads)
+            .unwrap_or(self.history.end_us);
         for (index, op) in impact.affected.iter().zip(affected()) {
             let at_us = if are_writes { end_us(op) } else { op.called_us };
             let interval_us = (!shown_us.contains_key(index)).then(|| (start_us(op), end_us(op)));
             findings.extent.add(Some(at_us), interval_us);
             match shown_us.get(index) {
+                // If replicas may lag, only the final reads show a loss.
+                shown_us if is_loss && !self.workload.is_linearizable() => findings
+                    .extent
+                    .observe(shown_us.map_or(final_us, |at_us| final_us.max(*at_us))),
                 Some(&last_us) if !is_search => findings.extent.observe(end_us(op).max(last_us)),
                 // A write does not reveal its own loss.
                 None if are_writes => {}
@@ -51,6 +61,12 @@ impl Context<'_> {
             }
             if let Some(server) = self.history.asked.server(op) {
                 findings.extent.add_server(server);
+            }
+        }
+        if is_loss && self.plan.workload == Model::Queue && self.workload.is_linearizable() {
+            let acks_us = affected().map(|enqueue| enqueue.returned_us);
+            if let Some(at_us) = self.first_empty_dequeue_us(acks_us.collect()) {
+                findings.extent.observe(at_us);
             }
         }
         for &(one, other) in &impact.related {
@@ -113,6 +129,28 @@ impl Context<'_> {
             OpDamage::Other
         };
         self.mark(&impact.affected, kind);
+    }
+
+    /// The first time that a dequeue found the queue empty, although more of the elements with these acknowledgements were in it
+    /// than indeterminate dequeues can have taken.
+    fn first_empty_dequeue_us(&self, mut acks_us: Vec<u64>) -> Option<u64> {
+        acks_us.sort_unstable();
+        let dequeues = || {
+            self.history
+                .asked
+                .operations
+                .iter()
+                .filter(|op| op.function == OpKind::Dequeue)
+        };
+        let unknown = dequeues().filter(|op| op.outcome == crate::workload::Outcome::Unknown);
+        let unknown_us = Vec::from_iter(unknown.map(|op| op.called_us));
+        let empty = dequeues().filter(|op| {
+            let present = acks_us.partition_point(|at_us| *at_us < op.called_us);
+            op.is_ok()
+                && op.value.is_null()
+                && present > unknown_us.partition_point(|at_us| *at_us <= op.returned_us)
+        });
+        empty.map(|op| op.returned_us).min()
     }
 
     /// Marks operations as affected. Of several kinds of damage, an operation keeps the gravest.

@@ -251,6 +251,27 @@ fn a_loss_or_a_slow_request_is_dated_by_its_first_sign() {
 }
 
 #[test]
+fn only_a_response_that_the_claim_forbids_dates_a_loss() {
+    let set = "ann 10..20 add 1\nbob 1000..1010 read []\nfinal 9000\nbob 9010..9020 read []";
+    let queue = "ann 10..20 enqueue 1\nbob 1000..1010 dequeue null\nfinal 9000\nbob 9010..9020 dequeue null";
+    for (model, script) in [(Model::Set, set), (Model::Queue, queue)] {
+        for (claim, expected) in [
+            (Claim::Linearizable, Outcome::Violated),
+            (Claim::Durable, Outcome::Inconclusive),
+        ] {
+            let mut run = synthetic_run(model, claim, script);
+            assert_eq!(outcome(&run.check(), "lost"), Some(Outcome::Violated));
+            delayed(&mut run, 2_500..3_000, [0, 1_000]);
+            assert_eq!(
+                outcome(&run.check(), "lost"),
+                Some(expected),
+                "{model:?} {claim:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_probe_of_an_older_history_is_a_wait_for_the_target() {
     let mut run = adds(0..0, 4_000);
     pause(&mut run, 1_000, 500, 1_800..2_300);

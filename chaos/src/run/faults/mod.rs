@@ -306,6 +306,9 @@ impl Run<'_> {
             self.faults.holds.observe(change);
             self.triggers
                 .record_change(change, at_us, !reports_readiness);
+            if let NodeChange::Exited { node, .. } | NodeChange::Paused { node } = change {
+                self.steps.forget_answers(node);
+            }
             // A server may have reported that it leads before its start was complete.
             if let NodeChange::Started { node, .. } = change
                 && self.tracker.leader() == Some(node)

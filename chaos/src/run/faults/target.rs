@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::InjectionId;
 use crate::fault::NodeSelector;
+use crate::name::server_of;
 use crate::record::PresumedLeader;
 use crate::run::Run;
 use crate::run::leader_doubt::LeaderDoubt;
@@ -24,6 +25,11 @@ pub(in crate::run) struct TargetSearch {
 impl TargetSearch {
     pub fn is_probing(&self) -> bool {
         self.probe.is_some()
+    }
+
+    pub fn forget(&mut self, node: &str) {
+        self.answers
+            .retain(|_, answer| answer.as_deref() != Ok(server_of(node)));
     }
 
     /// Ends the attempt.

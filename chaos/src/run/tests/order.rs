@@ -90,6 +90,10 @@ fn a_procedure_keeps_its_order() {
             "1000 f1 stop, 2500 f2 step, 4000 f1 start",
         ),
         (
+            "{at: 1s, pause: 'ahead()', for: 1s}, {at: 1s, kill: s2, restart_after: 2s}",
+            "1300 f1 pause, 1300 f2 kill, 2300 f1 resume, 3300 f2 start",
+        ),
+        (
             "{at: 1s, kill: 'ahead()', restart_after: 3s}, {at: 1s, do: {backup: s2}}",
             "1300 f1 kill, 1300 f2 step, 4300 f1 start",
         ),
@@ -161,6 +165,20 @@ fn the_final_heal_waits_only_for_the_action_that_ends_the_plan() {
         let healed_us = crate::history::injections(&actions)[0].healed_us();
         assert_eq!(healed_us == Some(9_000_000), !last.contains("9s"));
     }
+}
+
+#[test]
+fn an_answer_is_dropped_if_its_server_is_hit_during_the_next_probe() {
+    let text = "version: 1\nsystem: redis-cluster\nsettle: 1s\ntraffic: [{at: 0s, for: 9s, load: {clients: 1}}]\n\
+        faults: [{at: 1s, pause: 'leader(k0),leader(k1)', for: 1s}, {at: 1400ms, kill: s1, restart_after: 10ms}]\n";
+    let plan = plan::parse(Path::new("a.yaml"), text).unwrap_or_else(|errors| panic!("{errors}"));
+    let mut fake = FakeBackend::new(&plan);
+    fake.slow_job_time = Some(Duration::ZERO);
+    let actions = actions(&plan, &mut fake);
+    assert!(
+        actions[2].starts_with("1.9s f1.1 break pause"),
+        "{actions:#?}"
+    );
 }
 
 fn any_fault() -> impl Strategy<Value = String> {

@@ -41,7 +41,12 @@ impl ChatBackend {
             return Ok(vec![NodeChange::noop(name, &reason)]);
         }
         let bytes = wal_bytes(&self.spec.dir.join(name)).unwrap_or_default();
-        let mut changes = self.empty_disk(server)?;
+        // A graceful stop could take long, and its data is discarded anyway.
+        let mut changes = self.complete(&Action::Kill {
+            nodes: vec![name.to_owned()],
+        });
+        changes.retain(|change| matches!(change, NodeChange::Exited { .. }));
+        changes.extend(self.empty_disk(server)?);
         changes.push(NodeChange::Wiped {
             node: name.to_owned(),
             bytes,
@@ -74,27 +79,67 @@ impl ChatBackend {
         let Some(mut reconfig) = self.pending_reconfig.take() else {
             return;
         };
-        let Some(from) = self.advance_reconfig(&mut reconfig) else {
-            self.pending_reconfig = Some(reconfig);
-            return;
-        };
         let (MembershipGoal::Joins(server) | MembershipGoal::Leaves(server)) = reconfig.wanted;
-        let node = server.to_string();
         let changes = match reconfig.wanted {
-            MembershipGoal::Joins(_) => match self.copy_logs(std::slice::from_ref(&node)) {
-                Ok(()) => vec![NodeChange::Joined { node, from }],
-                Err(error) => vec![NodeChange::noop(&node, &error.0)],
-            },
-            MembershipGoal::Leaves(_) => {
-                let ended = self.retire_server(server);
-                let ended = ended.unwrap_or_else(|error| vec![NodeChange::noop(&node, &error.0)]);
-                let left = NodeChange::Left { node, from };
-                [left].into_iter().chain(ended).collect()
-            }
+            MembershipGoal::Joins(_) => self.poll_joined(server, &mut reconfig),
+            MembershipGoal::Leaves(_) => self.poll_left(server, &mut reconfig),
         };
         let server = server.to_string();
-        let changed = Observation::MembersChanged { server, changes };
-        self.inbox.push(changed);
+        match changes {
+            Some(changes) => self
+                .inbox
+                .push(Observation::MembersChanged { server, changes }),
+            None => self.pending_reconfig = Some(reconfig),
+        }
+    }
+
+    fn poll_joined(
+        &mut self,
+        server: ServerId,
+        reconfig: &mut PendingReconfig,
+    ) -> Option<Vec<NodeChange>> {
+        let (from, node) = (self.advance_reconfig(reconfig)?, server.to_string());
+        Some(match self.copy_logs(std::slice::from_ref(&node)) {
+            Ok(()) => vec![NodeChange::Joined { node, from }],
+            Err(error) => vec![NodeChange::noop(&node, &error.0)],
+        })
+    }
+
+    /// Stops the server once it has left. The change is complete when the server has exited.
+    fn poll_left(
+        &mut self,
+        server: ServerId,
+        reconfig: &mut PendingReconfig,
+    ) -> Option<Vec<NodeChange>> {
+        let node = server.to_string();
+        if reconfig.shutdown.is_none() {
+            let (from, nodes) = (self.advance_reconfig(reconfig)?, vec![node.clone()]);
+            let is_paused = self.find(&node).is_some_and(Node::is_paused);
+            let action = if is_paused {
+                Action::Kill { nodes }
+            } else {
+                Action::Stop { nodes }
+            };
+            reconfig.shutdown = self.begin_job(&action).map(|job| (from, job));
+        }
+        let (from, job) = reconfig.shutdown.clone()?;
+        let mut changes = vec![NodeChange::Left {
+            node: node.clone(),
+            from,
+        }];
+        changes.extend(match self.poll_job(job)? {
+            exited @ NodeChange::Exited { .. } => vec![exited],
+            // It was down already, or did not exit in time.
+            _ => self.complete(&Action::Kill {
+                nodes: vec![node.clone()],
+            }),
+        });
+        changes.retain(|change| !matches!(change, NodeChange::Nothing { .. }));
+        changes.extend(
+            self.retire_server(server)
+                .unwrap_or_else(|error| vec![NodeChange::noop(&node, &error.0)]),
+        );
+        Some(changes)
     }
 
     /// Requests a membership change until it is complete, and returns the slot from which it takes effect.

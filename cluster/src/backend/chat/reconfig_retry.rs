@@ -7,6 +7,7 @@ use std::time::Duration;
 use paxosctl_node::ids::Slot;
 
 use super::ChatBackend;
+use super::actions::Job;
 use super::node::Node;
 use crate::program::clock::monotonic;
 use crate::program::membership::{MembershipGoal, MembershipView};
@@ -22,6 +23,8 @@ pub(super) struct PendingReconfig {
     /// Description of the change's progress.
     pub progress: String,
     stage: ReconfigStage,
+    /// Once a server has left: the slot from which it has, and the stop of its process.
+    pub shutdown: Option<(Slot, Job)>,
 }
 
 #[derive(Debug)]
@@ -39,6 +42,7 @@ impl PendingReconfig {
             wanted,
             progress: "no server was asked yet".into(),
             stage: ReconfigStage::Waiting(Duration::ZERO),
+            shutdown: None,
         }
     }
 }
