@@ -17,6 +17,7 @@ pub(crate) mod nodes_alive;
 pub(crate) mod other_ports;
 pub(crate) mod presuppositions;
 pub(crate) mod recovery;
+mod restart_readiness;
 mod simulation;
 #[cfg(test)]
 mod starting_tests;

@@ -4,13 +4,10 @@
 //! A recovery is timed from the first outstanding request, without the periods that required no response. It is too slow only if
 //! requests failed or waited beyond the limit, before a further fault could explain that.
 
-use std::collections::BTreeSet;
-
 use paxosctl_text::{count, time};
 
 use super::{Attempts, CheckBase, Findings, Gap};
 use crate::history::{HEAL, Injection, micros};
-use crate::name::server_of;
 use crate::result::{CheckResult, ReasonCode};
 use crate::under_test::{Action, NodeChange};
 
@@ -39,45 +36,7 @@ pub(crate) struct AckRecovery {
     pub took_us: Option<u64>,
 }
 
-/// Readiness of the servers that an injection took down, after their restart.
-#[derive(Debug, Default)]
-pub(super) struct RestartReadiness {
-    /// Time from their restart until the last was ready. `None` if none was down, or readiness is not recorded.
-    pub ready_us: Option<u64>,
-    /// Servers that never became ready.
-    pub never: Vec<String>,
-}
-
 impl CheckBase<'_> {
-    /// Measures how long the servers that an injection took down needed to become ready, if the history records it.
-    pub(super) fn restart_readiness(&self, injection: &Injection) -> RestartReadiness {
-        let mut readiness = RestartReadiness::default();
-        let own = injection.breaks.iter().flat_map(|line| &line.resolved);
-        let own: BTreeSet<&str> = own.map(|node| server_of(node)).collect();
-        for line in injection.breaks.iter().chain(&injection.heals) {
-            for change in &line.changes {
-                let NodeChange::Started { node, .. } = change else {
-                    continue;
-                };
-                let server = server_of(node);
-                let reports = self.record.readiness.iter();
-                let mut reports =
-                    reports.filter(|report| report.server == server && report.at_us >= line.at_us);
-                if !own.contains(server) || reports.next().is_none() {
-                    continue;
-                }
-                match reports.find(|report| report.is_ready) {
-                    Some(ready) => {
-                        let took_us = ready.at_us.saturating_sub(line.done_us);
-                        readiness.ready_us = readiness.ready_us.max(Some(took_us));
-                    }
-                    None => readiness.never.push(server.to_owned()),
-                }
-            }
-        }
-        readiness
-    }
-
     /// Whether a trigger fired again so shortly before the end of the traffic that no acknowledgement could be expected
     /// afterwards, judging by the fault's other recoveries. A plan cannot prevent such a firing.
     pub(crate) fn is_late_firing(&self, injection: &Injection) -> bool {

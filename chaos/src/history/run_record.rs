@@ -94,6 +94,16 @@ impl RunRecord {
         found.map(|&(at_us, _)| at_us)
     }
 
+    /// A server's readiness changes at or after this time.
+    pub(crate) fn readiness_since(
+        &self,
+        server: &str,
+        at_us: u64,
+    ) -> impl Iterator<Item = &Readiness> {
+        let first = (self.readiness).partition_point(|report| report.at_us < at_us);
+        (self.readiness[first..].iter()).filter(move |report| report.server == server)
+    }
+
     /// All injections that were started, in order of their start.
     pub fn injections(&self) -> Vec<Injection<'_>> {
         injections(&self.actions)

@@ -16,8 +16,8 @@ pub(super) fn sidecar_startups(
     let mut startups = Vec::new();
     for sidecar in sidecars {
         for down in states.down.get(sidecar).into_iter().flatten() {
-            let mut later = record.readiness.iter().filter(|it| it.at_us >= down.to_us);
-            let ready = later.find(|it| it.is_ready && it.server == *sidecar);
+            let mut later = record.readiness_since(sidecar, down.to_us);
+            let ready = later.find(|report| report.is_ready);
             startups.extend(ready.map(|ready| (down.to_us, ready.at_us)));
         }
     }
