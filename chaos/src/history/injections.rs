@@ -1,5 +1,7 @@
 //! Groups a run's actions by the fault injection that they belong to.
 
+use std::collections::BTreeMap;
+
 use paxosctl_judge::OrderBy;
 
 use super::{ActionLine, FaultStep, HEAL};
@@ -135,20 +137,22 @@ impl Injection<'_> {
 /// All injections that were started, in order of their start.
 pub fn injections(actions: &[ActionLine]) -> Vec<Injection<'_>> {
     let mut injections: Vec<Injection> = Vec::new();
-    for line in actions.iter().filter(|line| line.fault != HEAL) {
-        let known = injections
-            .iter()
-            .position(|injection| injection.fault == line.fault && injection.number == line.firing);
-        let index = known.unwrap_or_else(|| {
-            injections.push(Injection {
-                fault: &line.fault,
-                number: line.firing,
-                planned: &line.planned,
-                breaks: Vec::new(),
-                heals: Vec::new(),
+    let mut index_of = BTreeMap::new();
+    let (final_heal, planned): (Vec<_>, Vec<_>) =
+        actions.iter().partition(|line| line.fault == HEAL);
+    for line in planned {
+        let index = *index_of
+            .entry((&line.fault, line.firing))
+            .or_insert_with(|| {
+                injections.push(Injection {
+                    fault: &line.fault,
+                    number: line.firing,
+                    planned: &line.planned,
+                    breaks: Vec::new(),
+                    heals: Vec::new(),
+                });
+                injections.len() - 1
             });
-            injections.len() - 1
-        });
         match line.step {
             FaultStep::Break => injections[index].breaks.push(line),
             FaultStep::Heal => injections[index].heals.push(line),
@@ -156,12 +160,14 @@ pub fn injections(actions: &[ActionLine]) -> Vec<Injection<'_>> {
     }
     // A heal without a break is not an injection: there was nothing to observe.
     injections.retain(|injection| !injection.breaks.is_empty());
+    let starts = starts(actions);
     for injection in &mut injections {
         if injection.heals.is_empty() {
             let begun_us = injection.begun_us();
-            let final_heal = actions
+            let final_heal = final_heal
                 .iter()
-                .filter(|line| line.fault == HEAL && line.at_us >= begun_us);
+                .copied()
+                .filter(|line| line.at_us >= begun_us);
             let (first, mut second): (Vec<_>, Vec<_>) =
                 final_heal.partition(|line| line.firing == 1);
             // The second round starts the nodes that were still busy in the first.
@@ -171,7 +177,7 @@ pub fn injections(actions: &[ActionLine]) -> Vec<Injection<'_>> {
             });
             injection.heals = if second.is_empty() { first } else { second };
         }
-        let (mut restarts, is_complete) = restarts(injection, actions);
+        let (mut restarts, is_complete) = restarts(injection, actions, &starts);
         if !is_complete {
             restarts.append(&mut injection.heals);
         }
@@ -181,9 +187,30 @@ pub fn injections(actions: &[ActionLine]) -> Vec<Injection<'_>> {
     injections
 }
 
+/// For each node, the indexes of the actions that started it, each with the latest `at_us` of these actions so far. Actions are
+/// recorded as they finish, so `at_us` itself need not ascend.
+type Starts<'a> = BTreeMap<&'a str, Vec<(usize, u64)>>;
+
+fn starts(actions: &[ActionLine]) -> Starts<'_> {
+    let mut starts = Starts::new();
+    for (index, line) in actions.iter().enumerate() {
+        for change in &line.changes {
+            if let NodeChange::Started { node, .. } = change {
+                let own = starts.entry(node).or_default();
+                own.push((index, own.last().map_or(0, |last| last.1).max(line.at_us)));
+            }
+        }
+    }
+    starts
+}
+
 /// The actions of other faults that restarted the nodes which an injection terminated or paused, before its heal did,
 /// and whether they ended the injection. They do not if it also installed rules, which outlast a restart.
-fn restarts<'a>(injection: &Injection, actions: &'a [ActionLine]) -> (Vec<&'a ActionLine>, bool) {
+fn restarts<'a>(
+    injection: &Injection,
+    actions: &'a [ActionLine],
+    starts: &Starts,
+) -> (Vec<&'a ActionLine>, bool) {
     let heal_us = injection.heals.iter().map(|line| line.at_us).min();
     let mut restarts: Vec<&ActionLine> = Vec::new();
     let mut has_all = true;
@@ -197,15 +224,18 @@ fn restarts<'a>(injection: &Injection, actions: &'a [ActionLine]) -> (Vec<&'a Ac
             let (NodeChange::Exited { node, .. } | NodeChange::Paused { node }) = change else {
                 continue;
             };
-            let starts_node = |change: &NodeChange| {
-                matches!(change, NodeChange::Started { node: started, .. }
-                    if started == node || started == name::server_of(node))
+            let next_start = |node: &str| {
+                let own = starts.get(node)?;
+                let first = own.partition_point(|&(_, latest_us)| latest_us < line.at_us);
+                // A node can start again while the others of its action still shut down.
+                own[first..].iter().map(|&(index, _)| index).find(|&index| {
+                    actions[index].at_us > line.at_us || actions[index].at_us == line.done_us
+                })
             };
-            // A node can start again while the others of its action still shut down.
-            let mut later = actions
-                .iter()
-                .filter(|other| other.at_us > line.at_us || other.at_us == line.done_us);
-            let restart = later.find(|other| other.changes.iter().any(starts_node));
+            let next = [node, name::server_of(node)]
+                .into_iter()
+                .filter_map(next_start);
+            let restart = next.min().map(|index| &actions[index]);
             let restart = restart.filter(|restart| {
                 ![HEAL, injection.fault].contains(&&*restart.fault)
                     && heal_us.is_none_or(|heal_us| restart.at_us < heal_us)
