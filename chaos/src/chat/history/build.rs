@@ -15,7 +15,7 @@ use super::index::{Ack, ChatHistory, HOLE, Replica, ServerRecord, StrayAck};
 use super::sessions::acknowledge;
 use super::{ByClient, apply};
 use crate::history::{HistoryEnding, Line, OLDEST_VERSION, RunHeader, RunRecord, VERSION};
-use crate::under_test::LogSource;
+use crate::under_test::{LogSource, NodeChange};
 
 /// More slots than any history holds; a larger number in a file is corruption.
 const MAX_SLOT: u64 = 1 << 30;
@@ -34,6 +34,8 @@ pub struct HistoryBuilder {
     /// Acknowledgements that came before their message in the file.
     early_acks: Vec<(ClientId, u64, Ack)>,
     last_ballot: u32,
+    /// For each server, the latest time at which a fault rolled its WAL back.
+    rolled_back_us: BTreeMap<String, u64>,
 }
 
 impl HistoryBuilder {
@@ -64,6 +66,14 @@ impl HistoryBuilder {
             } => return self.add_slot(server, slot, value),
             line => line,
         };
+        if let Line::Action(action) = &line {
+            for change in &action.changes {
+                if let NodeChange::RolledBack { node } = change {
+                    let latest_us = self.rolled_back_us.entry(node.clone()).or_default();
+                    *latest_us = action.at_us.max(*latest_us);
+                }
+            }
+        }
         let history = open_history(&mut self.history)?;
         let Some(line) = history.course.absorb(line) else {
             return Ok(());

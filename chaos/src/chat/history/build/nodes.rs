@@ -383,7 +383,7 @@ impl HistoryBuilder {
         let since_us = self.server(node_ref)?.recovered_us();
         let history = open_history(&mut self.history)?;
         let name = &history.nodes[node_ref.node as usize].name;
-        Ok(since_us.is_some_and(|since_us| history.rolled_back_since(name, since_us)))
+        Ok(since_us.is_some() && since_us <= self.rolled_back_us.get(name).copied())
     }
 
     fn server(&mut self, node_ref: NodeRef) -> Result<&mut ServerRecord, String> {
