@@ -7,7 +7,7 @@ use paxosctl_text::{sanitize, truncate};
 
 use super::check::ChatContext;
 use super::history::{ChatHistory, ServerEventKind, ServerRecord, Session};
-use crate::history::Connectivity;
+use crate::history::{Connectivity, in_range};
 use crate::report::Timeline;
 use crate::report::timeline::{
     Connection, Lane, LaneKind, LeaderTerm, OpColumns, OpOutcome, StepSeries, TimelineOp, bands,
@@ -108,7 +108,11 @@ fn leaderships(history: &ChatHistory, reach: &Connectivity) -> Vec<Vec<LeaderTer
     let servers = history.servers.iter().zip(&history.header.servers);
     servers
         .map(|(server, name)| {
-            let down = reach.lifetimes.down.get(name);
+            let down = reach
+                .lifetimes
+                .down
+                .get(name)
+                .map_or(&[][..], Vec::as_slice);
             let mut leaderships = Vec::new();
             let mut open: Option<(u64, u32)> = None;
             let mut close = |open: &mut Option<(u64, u32)>, at_us: u64| {
@@ -116,14 +120,11 @@ fn leaderships(history: &ChatHistory, reach: &Connectivity) -> Vec<Vec<LeaderTer
                     return;
                 };
                 // A killed process does not report stepping down.
-                let died = down.into_iter().flatten().map(|span| span.from_us);
-                let to_us = died
-                    .filter(|&down_us| down_us >= from_us)
-                    .fold(at_us, u64::min);
-                let higher = elections.iter().find(|&&(at_us, other)| {
-                    at_us >= from_us
-                        && at_us < to_us
-                        && history.ballots[other as usize] > history.ballots[ballot as usize]
+                let died = in_range(down, from_us..at_us, |span| span.from_us).first();
+                let to_us = died.map_or(at_us, |span| span.from_us);
+                let during = in_range(&elections, from_us..to_us, |&(at_us, _)| at_us);
+                let higher = during.iter().find(|&&(_, other)| {
+                    history.ballots[other as usize] > history.ballots[ballot as usize]
                 });
                 leaderships.push(LeaderTerm {
                     from_us,

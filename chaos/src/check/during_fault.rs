@@ -3,7 +3,7 @@
 use paxosctl_text::count;
 
 use super::{CheckBase, Findings};
-use crate::history::Injection;
+use crate::history::{Injection, IntervalIndex};
 use crate::result::{CheckResult, ReasonCode, Violation};
 
 /// Calls `happened` for every request made while one of the `faults` faults was certainly in force, to see whether a
@@ -24,15 +24,19 @@ pub(crate) fn check<T>(
     }
     let mut findings = Findings::new(base, property);
     let mut tried = 0;
+    let requests = IntervalIndex::new(Vec::from_iter(0..invoked_us.len()), |&index| {
+        (invoked_us[index], invoked_us[index])
+    });
     for fault in faults {
         let mut tried_here = 0;
         for injection in base.injections.iter().filter(|f| f.fault == fault) {
             let from_us = injection.in_force_us();
             let to_us = injection.heal_started_us().unwrap_or(u64::MAX);
-            for (index, &invoked_us) in invoked_us.iter().enumerate() {
-                if invoked_us <= from_us || invoked_us >= to_us {
-                    continue;
-                }
+            let mut during = requests
+                .candidates(from_us.saturating_add(1), to_us.saturating_sub(1))
+                .to_vec();
+            during.sort_unstable();
+            for index in during {
                 tried_here += 1;
                 if let Some(event) = happened(index, to_us) {
                     findings.violate(|| describe(index, event, injection));

@@ -6,7 +6,7 @@ use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::Amount;
 use paxosctl_text::sanitize;
 
-use crate::history::Injection;
+use crate::history::{Injection, IntervalIndex};
 use crate::result::{Damage, OperationRow};
 
 /// What a check's violations have touched so far.
@@ -95,10 +95,10 @@ impl<'c> Extent<'c> {
         damage.add_lines(self.lines);
         damage.first_wrong_response = self.first_wrong_response;
         damage.first_violation_lines = self.first_lines;
-        let is_relevant = |lifetime_us: (u64, u64)| {
-            let mut intervals_us = self.intervals_us.iter();
-            self.intervals_us.is_empty() || intervals_us.any(|&one| overlap(one, lifetime_us))
-        };
+        let is_timeless = self.intervals_us.is_empty();
+        let intervals_us = IntervalIndex::new(self.intervals_us, |&interval_us| interval_us);
+        let is_relevant =
+            |(from_us, to_us)| is_timeless || !intervals_us.candidates(from_us, to_us).is_empty();
         damage.faults = describe(self.injections.iter(), is_relevant);
         if let Some(first_us) = self.first_us
             && faults_between(self.injections, first_us).is_empty()
@@ -122,12 +122,12 @@ fn describe<'a>(
     injections: impl Iterator<Item = &'a Injection<'a>>,
     is_wanted: impl Fn((u64, u64)) -> bool,
 ) -> Vec<String> {
-    let mut faults = Vec::new();
+    let (mut faults, mut seen) = (Vec::new(), BTreeSet::new());
     for injection in injections.filter(|injection| injection.was_attempted()) {
         let healed_us = injection.healed_us().unwrap_or(u64::MAX);
         if is_wanted((injection.begun_us(), healed_us)) {
             let description = injection.describe();
-            if !faults.contains(&description) {
+            if seen.insert(description.clone()) {
                 faults.push(description);
             }
         }

@@ -1,10 +1,12 @@
 //! Observed impact of each fault injection on the system under test.
 
+use std::ptr;
+
 use paxosctl_tables::link::{LinkFault, Rule};
 use paxosctl_text::{count, sanitize};
 
 use super::CheckBase;
-use crate::history::{ActionLine, Injection};
+use crate::history::{ActionLine, Injection, IntervalIndex};
 use crate::name::server_of;
 use crate::result::{FaultRow, LinkRow};
 use crate::under_test::{
@@ -66,13 +68,13 @@ pub(crate) trait FaultImpact {
 
 /// Number of packets per link that a fault's rules affected in the generations `from..to`, sorted by link.
 pub(crate) fn packets_hit(
-    hits: &[LinkHits],
+    hits: &IntervalIndex<LinkHits>,
     fault: &str,
     from: u64,
     to: u64,
 ) -> Vec<(String, u64)> {
     let mut links: Vec<(String, u64)> = Vec::new();
-    let hits = hits.iter();
+    let hits = hits.candidates(from, to).iter();
     let hits = hits.filter(|hits| hits.rule == fault && (from..to).contains(&hits.generation));
     for (link, packets) in hits.flat_map(|hits| &hits.links) {
         match links.iter_mut().find(|(known, _)| known == link) {
@@ -193,12 +195,12 @@ fn clock_drift_us(base: &CheckBase, injection: &Injection, node: &str) -> Option
         })
     };
     let (mut drift_us, mut set_us) = (0, None);
-    for line in base
-        .record
-        .actions
-        .iter()
-        .skip_while(|line| !injection.breaks.contains(line))
-    {
+    // The injection borrows its lines from the record's actions.
+    let (actions, first) = (
+        &base.record.actions,
+        ptr::from_ref(*injection.breaks.first()?),
+    );
+    for line in &actions[actions.partition_point(|line| ptr::from_ref(line) < first)..] {
         if let Some((before_us, after_us)) = offsets(line) {
             drift_us += set_us
                 .replace(after_us)
@@ -248,21 +250,23 @@ fn missed_serving_nodes(
     }
     let from_us = injection.in_force_us();
     let to_us = injection.healed_us().unwrap_or(u64::MAX).max(from_us);
-    let lifetimes = &base.connectivity.lifetimes;
+    let (lifetimes, processes) = (&base.connectivity.lifetimes, &base.connectivity.processes);
     let mut idle: Vec<&str> = Vec::new();
     let targets = affected_targets(injection, impact);
     for target in &targets {
         let ends = target.split("->");
         let before = idle.len();
-        let hit_us = impact.last_hit_us(injection.fault, generation_range(injection), target);
+        let hit_us = || impact.last_hit_us(injection.fault, generation_range(injection), target);
         let was_recovering = |end: &str| {
-            let mut starts = lifetimes.starting.get(end).into_iter().flatten();
-            starts.any(|start| {
-                let was_hit = !injection.is_link_fault() || Some(start.from_us) < hit_us;
-                start.from_us <= to_us && from_us < start.to_us && was_hit
-            })
+            let starts = lifetimes.starts_since(end, from_us).iter();
+            starts
+                .take_while(|start| start.from_us <= to_us)
+                .any(|start| {
+                    let was_hit = !injection.is_link_fault() || Some(start.from_us) < hit_us();
+                    from_us < start.to_us && was_hit
+                })
         };
-        let is_idle = |end: &&str| !lifetimes.may_have_served(end, from_us, to_us);
+        let is_idle = |end: &&str| !processes.may_have_served(end, from_us, to_us);
         idle.extend(ends.filter(is_idle).filter(|end| !was_recovering(end)));
         if idle.len() == before {
             return None;

@@ -2,15 +2,33 @@
 //! exceeded what a cluster must survive.
 
 use super::{CheckBase, Gap};
+use crate::history::{Injection, IntervalIndex};
 use crate::result::WindowRow;
 
 /// Maximum number of windows reported; a run with more has worse problems.
 const MAX_WINDOWS: usize = 1_000;
 
 pub(crate) fn windows(base: &CheckBase) -> Vec<WindowRow> {
+    let attempted = base
+        .injections
+        .iter()
+        .filter(|injection| injection.was_attempted());
+    let injections = IntervalIndex::new(attempted.collect(), |injection| {
+        (
+            injection.begun_us(),
+            injection.healed_us().unwrap_or(u64::MAX),
+        )
+    });
     let listed = base.gaps.reported.iter().take(MAX_WINDOWS);
     listed
-        .map(|&(gap, required)| row(base, gap, required))
+        .map(|&(gap, required)| {
+            row(
+                base,
+                injections.candidates(gap.from_us, gap.to_us),
+                gap,
+                required,
+            )
+        })
         .collect()
 }
 
@@ -18,8 +36,9 @@ pub(crate) fn windows(base: &CheckBase) -> Vec<WindowRow> {
 fn starting_quorum<'a>(base: &'a CheckBase, gap: Gap) -> Option<Vec<&'a str>> {
     let connectivity = &base.connectivity;
     let (states, at_us) = (&connectivity.lifetimes, gap.from_us + gap.length_us() / 2);
-    let serves =
-        |server: &str| !states.was_starting(server, at_us) && !states.maybe_out(server, at_us);
+    let serves = |server: &str| {
+        !states.was_starting(server, at_us) && !connectivity.processes.maybe_out(server, at_us)
+    };
     let has_quorum = match connectivity.layout.is_structured {
         true => connectivity.layout.has_quorums(serves),
         false => connectivity.are_majority(at_us, |index| serves(&connectivity.servers[index])),
@@ -31,12 +50,10 @@ fn starting_quorum<'a>(base: &'a CheckBase, gap: Gap) -> Option<Vec<&'a str>> {
     (!has_quorum && !starting.is_empty()).then_some(starting)
 }
 
-fn row(base: &CheckBase, gap: Gap, required: bool) -> WindowRow {
-    let no_quorum = base
-        .gaps
-        .no_quorum
-        .iter()
-        .any(|&(from_us, to_us)| from_us < gap.to_us && to_us > gap.from_us);
+fn row(base: &CheckBase, injections: &[&Injection], gap: Gap, required: bool) -> WindowRow {
+    let spans = &base.gaps.no_quorum;
+    let next = spans.get(spans.partition_point(|&(_, to_us)| to_us <= gap.from_us));
+    let no_quorum = next.is_some_and(|&(from_us, _)| from_us < gap.to_us);
     let failed = base
         .failed_disks
         .iter()
@@ -65,15 +82,11 @@ fn row(base: &CheckBase, gap: Gap, required: bool) -> WindowRow {
         to_us: gap.to_us,
         owed: required,
         why: reason.to_string(),
-        faults: base
-            .injections
-            .iter()
+        faults: (injections.iter())
             .filter(|injection| {
-                injection.was_attempted()
-                    && injection.begun_us() <= gap.to_us
-                    && injection
-                        .healed_us()
-                        .is_none_or(|healed| healed > gap.from_us)
+                injection
+                    .healed_us()
+                    .is_none_or(|healed| healed > gap.from_us)
             })
             .map(|injection| injection.describe())
             .filter(|fault| seen.insert(fault.clone()))

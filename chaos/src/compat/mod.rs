@@ -1,6 +1,7 @@
 //! Released methods of the types that `paxosctl-chaos` re-exports. A method must be defined in its type's crate, so
 //! these cannot be in the facade. The engine and the program use none of them.
 
+mod process_states;
 mod renamed_methods;
 
 use crate::record::{AssertionRecord, ClockGaps, Fact, OutsideData, Record, UnreadAssertions};

@@ -21,6 +21,7 @@ pub struct OpHistory {
     pub planned: BTreeMap<u32, u32>,
     /// Leader changes with their times; `None` if no leader is known.
     pub leaders: Vec<(u64, Option<String>)>,
+    /// In time order.
     pub hits: Vec<LinkHits>,
     pub records: Vec<Record>,
     pub circumstances: Circumstances,

@@ -9,14 +9,14 @@ use paxosctl_judge::OrderBy;
 use paxosctl_tables::ServerId;
 use paxosctl_tables::link::{LinkFault, MessageKind, Rule, Side};
 
-use super::{FaultSpan, ProcessStates, RunRecord};
+use super::{FaultSpan, IntervalIndex, ProcessIndex, ProcessStates, RunRecord};
 use crate::name;
 use crate::record::{Removal, ThreadHold};
 use crate::system::Layout;
 use crate::under_test::{Action, LinkHits, NodeChange};
 
 /// By sender and receiver, the spans in which all messages were dropped.
-type Cuts = BTreeMap<String, BTreeMap<String, Vec<FaultSpan>>>;
+type Cuts<Spans> = BTreeMap<String, BTreeMap<String, Spans>>;
 
 /// State of a run's processes and links over time.
 ///
@@ -26,15 +26,18 @@ type Cuts = BTreeMap<String, BTreeMap<String, Vec<FaultSpan>>>;
 #[derive(Debug)]
 pub struct Connectivity {
     pub lifetimes: ProcessStates,
-    cuts: Cuts,
+    pub(crate) processes: ProcessIndex,
+    cuts: Cuts<IntervalIndex<FaultSpan>>,
+    /// The packets that link faults affected, by the generation of their rules.
+    pub(crate) hits: IntervalIndex<LinkHits>,
     pub(crate) servers: Vec<String>,
-    /// For each server, the spans in which it does not vote because its promises were lost.
+    /// For each server, the spans in which it does not vote because its promises were lost. They are sorted and disjoint.
     non_voting: Vec<Vec<FaultSpan>>,
     voter_sets: Vec<VoterSet>,
     pub(crate) layout: Layout,
     /// Spans in which some sidecar did not serve, besides those in which a fault kept it down.
-    sidecar_outages: Vec<(u64, u64)>,
-    removals: Vec<Removal>,
+    sidecar_outages: IntervalIndex<(u64, u64)>,
+    removals: IntervalIndex<Removal>,
     /// Times at which anything changes, ascending from 0.
     pub(crate) change_times: Vec<u64>,
 }
@@ -85,7 +88,8 @@ impl Connectivity {
     ) -> Connectivity {
         let added = &record.header.servers[record.formed_with()..];
         let process_states = ProcessStates::new(record, added);
-        let cuts = cuts(record, hits, &layout.sidecars, &process_states);
+        let processes = ProcessIndex::new(&process_states);
+        let cuts = cuts(record, hits, &layout.sidecars, &processes);
         let mut change_times: Vec<u64> = process_states.change_times().collect();
         let cut = cuts.values().flat_map(BTreeMap::values).flatten();
         for span in cut.chain(non_voting.iter().flatten()) {
@@ -104,11 +108,22 @@ impl Connectivity {
         change_times.sort_unstable();
         change_times.dedup();
         let startups = groups::sidecar_startups(record, &layout.sidecars, &process_states);
+        let index = |(to, spans)| {
+            (
+                to,
+                IntervalIndex::new(spans, |span: &FaultSpan| (span.from_us, span.to_us)),
+            )
+        };
+        let cuts = cuts
+            .into_iter()
+            .map(|(from, cuts)| (from, cuts.into_iter().map(index).collect()));
         let mut connectivity = Connectivity {
-            sidecar_outages: Vec::new(),
-            removals: Vec::new(),
+            sidecar_outages: IntervalIndex::default(),
+            removals: IntervalIndex::default(),
             lifetimes: process_states,
-            cuts,
+            processes,
+            cuts: cuts.collect(),
+            hits: IntervalIndex::new(hits.to_vec(), |hits| (hits.generation, hits.generation)),
             servers: record.header.servers.clone(),
             non_voting,
             voter_sets,
@@ -121,7 +136,9 @@ impl Connectivity {
 
     /// Counts removed servers as possibly down, even while they run.
     pub(crate) fn with_removals(mut self, removals: &[Removal]) -> Connectivity {
-        self.removals = removals.to_vec();
+        self.removals = IntervalIndex::new(removals.to_vec(), |removal| {
+            (removal.from_us, removal.to_us.unwrap_or(u64::MAX))
+        });
         let times = removals.iter().flat_map(|it| [Some(it.from_us), it.to_us]);
         self.change_times.extend(times.flatten());
         self.change_times.sort_unstable();
@@ -136,6 +153,7 @@ impl Connectivity {
     ) -> Connectivity {
         if !holds.is_empty() {
             self.lifetimes.add_thread_holds(record, holds);
+            self.processes = ProcessIndex::new(&self.lifetimes);
             self.change_times.extend(self.lifetimes.change_times());
             self.change_times.sort_unstable();
             self.change_times.dedup();
@@ -145,7 +163,11 @@ impl Connectivity {
 
     /// Whether an operator action may have removed the server at this time.
     pub(crate) fn is_absent(&self, server: &str, at_us: u64) -> bool {
-        let mut own = self.removals.iter().filter(|it| it.server == server);
+        let mut own = self
+            .removals
+            .candidates(at_us, at_us)
+            .iter()
+            .filter(|it| it.server == server);
         own.any(|it| it.from_us <= at_us && it.to_us.is_none_or(|to_us| at_us < to_us))
     }
 
@@ -201,12 +223,8 @@ impl Connectivity {
         for (&from_us, &to_us) in times.iter().zip(times.iter().skip(1)) {
             // A server is not ready either while it is being stopped or started, which takes a while after a power loss.
             let is_starting = |name: &str| {
-                self.lifetimes.maybe_out(name, from_us)
-                    || starting
-                        .get(name)
-                        .into_iter()
-                        .flatten()
-                        .any(|span| (span.from_us..span.to_us).contains(&from_us))
+                self.processes.maybe_out(name, from_us)
+                    || self.lifetimes.was_starting(name, from_us + 1)
             };
             if self.lacks_majority(from_us, is_starting) && !self.lacks_majority(from_us, |_| false)
             {
@@ -218,10 +236,9 @@ impl Connectivity {
 
     /// Whether there is certainly no quorum at this time without the excluded servers.
     fn lacks_majority(&self, at_us: u64, is_excluded: impl Fn(&str) -> bool) -> bool {
-        let open = self.open_links(
-            |span| span.surely(at_us),
-            |name| self.lifetimes.surely_out(name, at_us) || is_excluded(name),
-        );
+        let open = self.open_links(at_us, FaultSpan::surely, |name| {
+            self.processes.surely_out(name, at_us) || is_excluded(name)
+        });
         let open = components(open);
         if self.layout.is_structured {
             return self.lacks_group_quorum(&open);
@@ -256,16 +273,17 @@ impl Connectivity {
     /// For each server that could lead at this time, because it certainly has two-way connectivity with a quorum: the
     /// servers connected to it, through which it can serve clients.
     pub(crate) fn serving(&self, at_us: u64) -> Vec<Vec<&str>> {
-        let open = self.open_links(
-            |span| span.maybe(at_us),
-            |name| self.lifetimes.maybe_out(name, at_us) || self.is_absent(name, at_us),
-        );
+        let open = self.open_links(at_us, FaultSpan::maybe, |name| {
+            self.processes.maybe_out(name, at_us) || self.is_absent(name, at_us)
+        });
         if self.layout.is_structured {
             return self.serving_in_groups(&open, at_us);
         }
         let both = |a: usize, b: usize| open[a][b] && open[b][a];
         let votes = |server: usize| {
-            !self.non_voting[server].iter().any(|span| span.maybe(at_us))
+            let spans = &self.non_voting[server];
+            let next = spans.get(spans.partition_point(|span| span.to_us <= at_us));
+            !next.is_some_and(|span| span.maybe(at_us))
                 && self.reaches_sidecars(&self.servers[server], at_us)
         };
         let all = 0..self.servers.len();
@@ -284,8 +302,8 @@ impl Connectivity {
 
     /// Whether both nodes were certainly running and connected in both directions.
     pub(crate) fn surely_connected(&self, one: &str, other: &str, at_us: u64) -> bool {
-        !self.lifetimes.maybe_out(one, at_us)
-            && !self.lifetimes.maybe_out(other, at_us)
+        !self.processes.maybe_out(one, at_us)
+            && !self.processes.maybe_out(other, at_us)
             && !self.maybe_cut(one, other, at_us)
             && !self.maybe_cut(other, one, at_us)
     }
@@ -318,18 +336,30 @@ impl Connectivity {
     }
 
     fn maybe_cut(&self, from: &str, to: &str, at_us: u64) -> bool {
-        self.is_cut(from, to, |span| span.maybe(at_us))
+        self.is_cut(from, to, at_us, FaultSpan::maybe)
     }
 
-    fn is_cut(&self, from: &str, to: &str, predicate: impl Fn(&FaultSpan) -> bool) -> bool {
+    fn is_cut(
+        &self,
+        from: &str,
+        to: &str,
+        at_us: u64,
+        is_in_force: fn(&FaultSpan, u64) -> bool,
+    ) -> bool {
         let spans = self.cuts.get(from).and_then(|cuts| cuts.get(to));
-        spans.is_some_and(|spans| spans.iter().any(predicate))
+        spans.is_some_and(|spans| {
+            spans
+                .candidates(at_us, at_us)
+                .iter()
+                .any(|span| is_in_force(span, at_us))
+        })
     }
 
     /// Adjacency matrix of the servers' working links. A running server reaches itself.
     fn open_links(
         &self,
-        cut: impl Fn(&FaultSpan) -> bool,
+        at_us: u64,
+        cut: fn(&FaultSpan, u64) -> bool,
         out: impl Fn(&str) -> bool,
     ) -> Vec<Vec<bool>> {
         let out: Vec<bool> = self.servers.iter().map(|name| out(name)).collect();
@@ -338,7 +368,7 @@ impl Connectivity {
         for from in 0..count {
             for to in 0..count {
                 let is_cut =
-                    from != to && self.is_cut(&self.servers[from], &self.servers[to], &cut);
+                    from != to && self.is_cut(&self.servers[from], &self.servers[to], at_us, cut);
                 open[from][to] = !out[from] && !out[to] && !is_cut;
             }
         }
@@ -393,8 +423,8 @@ fn cuts(
     record: &RunRecord,
     hits: &[LinkHits],
     sidecars: &[String],
-    process_states: &ProcessStates,
-) -> Cuts {
+    processes: &ProcessIndex,
+) -> Cuts<Vec<FaultSpan>> {
     let hit_links: BTreeSet<(&str, &str)> = (hits.iter())
         .flat_map(|hits| hits.links.iter().map(|(link, _)| (&*hits.rule, &**link)))
         .collect();
@@ -411,7 +441,7 @@ fn cuts(
             .map(String::as_str),
     );
     names.push("balancer");
-    let mut cuts = Cuts::new();
+    let mut cuts = Cuts::<Vec<FaultSpan>>::new();
     let mut rule_sets: Vec<_> = record
         .actions
         .iter()
@@ -428,7 +458,7 @@ fn cuts(
             line.changes.iter().any(|change| match change {
                 NodeChange::Links { node: changed, .. } => changed == node,
                 NodeChange::LinksLater { node: changed, .. } => {
-                    changed == node && !process_states.maybe_paused(node, line.done_us)
+                    changed == node && !processes.maybe_paused(node, line.done_us)
                 }
                 _ => false,
             })

@@ -1,6 +1,6 @@
 //! Observed periods in which each process was down, starting or paused.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use paxosctl_judge::OrderBy;
 
@@ -100,9 +100,13 @@ impl ProcessStates {
             actions: record.actions.clone(),
             ..RunRecord::new(record.header.clone())
         };
-        others
-            .actions
-            .retain(|line| !holds.iter().any(|it| it.is_stall && it.fault == line.fault));
+        let stalls = BTreeSet::from_iter(
+            holds
+                .iter()
+                .filter(|hold| hold.is_stall)
+                .map(|hold| &hold.fault),
+        );
+        others.actions.retain(|line| !stalls.contains(&line.fault));
         self.paused = ProcessStates::new(&others, &[]).paused;
         for ThreadHold {
             server,
@@ -131,10 +135,8 @@ impl ProcessStates {
             }
             let mut later = readiness[index + 1..].iter();
             let next_us = later.find(|later| later.server == began.server);
-            let down = self.down.get(&began.server).into_iter().flatten();
-            let ends = down
-                .map(|span| span.from_us)
-                .filter(|&at_us| at_us > began.at_us);
+            let down = first_span(&self.down, &began.server, |span| span.from_us > began.at_us);
+            let ends = down.map(|span| span.from_us).into_iter();
             let to_us = ends.chain(next_us.map(|next| next.at_us)).min();
             let to_us = to_us.unwrap_or(u64::MAX);
             let spans = self.starting.entry(began.server.clone()).or_default();
@@ -149,25 +151,15 @@ impl ProcessStates {
 
     /// Whether the server was running but not ready just before this time.
     pub fn was_starting(&self, server: &str, at_us: u64) -> bool {
-        let within = |span: &FaultSpan| span.from_us < at_us && at_us <= span.to_us;
-        any_span(&self.starting, server, within)
+        self.starts_since(server, at_us)
+            .first()
+            .is_some_and(|span| span.from_us < at_us)
     }
 
-    /// Whether the process may have been serving at some time in this interval, being neither down nor starting.
-    pub fn may_have_served(&self, node: &str, from_us: u64, to_us: u64) -> bool {
-        let all = [&self.down, &self.starting];
-        let spans = all.into_iter().filter_map(|all| all.get(node)).flatten();
-        let mut spans: Vec<&FaultSpan> = spans.collect();
-        spans.order_by(|span| span.from_us);
-        // The process certainly did not serve up to this time.
-        let mut until_us = from_us;
-        for span in spans {
-            if span.surely_from_us > until_us {
-                break;
-            }
-            until_us = until_us.max(span.to_us);
-        }
-        until_us <= to_us
+    /// The server's starting spans that end at or after this time. They are sorted and disjoint.
+    pub(crate) fn starts_since(&self, server: &str, at_us: u64) -> &[FaultSpan] {
+        let spans = self.starting.get(server).map_or(&[][..], Vec::as_slice);
+        &spans[spans.partition_point(|span| span.to_us < at_us)..]
     }
 
     /// State of the process at the end of the history.
@@ -187,33 +179,16 @@ impl ProcessStates {
         }
     }
 
-    /// Whether the process was certainly down or paused.
-    pub fn surely_out(&self, node: &str, at_us: u64) -> bool {
-        let surely = |span: &FaultSpan| span.surely(at_us);
-        any_span(&self.down, node, surely) || any_span(&self.paused, node, surely)
-    }
-
     /// Whether the process was certainly down, so that any later process is a new run.
     pub fn surely_down(&self, node: &str, at_us: u64) -> bool {
-        any_span(&self.down, node, |span| span.surely(at_us))
+        first_span(&self.down, node, |span| span.surely_to_us > at_us)
+            .is_some_and(|span| span.surely(at_us))
     }
 
     /// The first time at or after `at_us` at which the process was certainly down; `u64::MAX` if there is none.
     pub fn next_down(&self, node: &str, at_us: u64) -> u64 {
-        let mut spans = self.down.get(node).into_iter().flatten();
-        let next = spans.find(|span| span.surely_to_us > at_us);
+        let next = first_span(&self.down, node, |span| span.surely_to_us > at_us);
         next.map_or(u64::MAX, |span| span.surely_from_us.max(at_us))
-    }
-
-    /// Whether the process may have been down or paused.
-    pub fn maybe_out(&self, node: &str, at_us: u64) -> bool {
-        let maybe = |span: &FaultSpan| span.maybe(at_us);
-        any_span(&self.down, node, maybe) || any_span(&self.paused, node, maybe)
-    }
-
-    /// Whether the process may have been paused, and not down.
-    pub fn maybe_paused(&self, node: &str, at_us: u64) -> bool {
-        any_span(&self.paused, node, |span| span.maybe(at_us))
     }
 
     /// All times at which a down or paused span changes.
@@ -297,12 +272,14 @@ impl ProcessStates {
     }
 }
 
-fn any_span(
-    spans: &BTreeMap<String, Vec<FaultSpan>>,
+/// The first of a node's spans that is late enough. Among `down` spans, both `from_us` and `surely_to_us` ascend.
+fn first_span<'a>(
+    spans: &'a BTreeMap<String, Vec<FaultSpan>>,
     node: &str,
-    predicate: impl Fn(&FaultSpan) -> bool,
-) -> bool {
-    spans.get(node).into_iter().flatten().any(predicate)
+    is_late_enough: impl Fn(&FaultSpan) -> bool,
+) -> Option<&'a FaultSpan> {
+    let spans = spans.get(node)?;
+    spans.get(spans.partition_point(|span| !is_late_enough(span)))
 }
 
 fn close(spans: &mut BTreeMap<String, Vec<FaultSpan>>, node: &str, at_us: u64, done_us: u64) {

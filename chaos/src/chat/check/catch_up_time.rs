@@ -12,7 +12,7 @@ pub(crate) fn catch_up_us(context: &ChatContext, healed_us: u64) -> Option<u64> 
     let servers = context.history.header.servers.iter();
     servers
         .zip(&context.history.servers)
-        .filter(|(name, _)| !context.connectivity.lifetimes.maybe_out(name, healed_us))
+        .filter(|(name, _)| !context.connectivity.processes.maybe_out(name, healed_us))
         .map(|(_, server)| {
             let events = &server.events;
             let healed = events.partition_point(|event| event.at_us <= healed_us);

@@ -14,10 +14,10 @@ use crate::chat::history::{
     AppliedMessage, ChatHistory, ConfigEpochs, HOLE, Message, NO_MESSAGE, Replica, ServerRecord,
 };
 use crate::check::{AckGaps, CheckBase, OpenRequest};
-use crate::history::{Connectivity, HistoryEnding, Phase, ProcessState};
+use crate::history::{Connectivity, HistoryEnding, IntervalIndex, Phase, ProcessState};
 use crate::plan::{Plan, TrafficAction};
 use crate::result::ReasonCode;
-use crate::under_test::{LogSource, NodeChange};
+use crate::under_test::{LinkHits, LogSource, NodeChange};
 
 /// The history and the plan with data derived from them, shared by the checks and the report.
 pub struct ChatContext<'a> {
@@ -31,6 +31,10 @@ pub struct ChatContext<'a> {
     pub(crate) chosen_front: Vec<(u64, u32)>,
     /// For slot 1, 2, … of the longest log: the digest of its value; `None` for a hole.
     pub(crate) log_digests: Vec<Option<u32>>,
+    /// The packets that link faults affected, by the generation of their rules.
+    pub(super) packets_hit: IntervalIndex<LinkHits>,
+    /// The `link_hits` of all nodes, by their generation.
+    pub(super) messages_hit: IntervalIndex<&'a (u64, String, u64)>,
     /// Reason that the tail of the log may be lost, if any. Acknowledged or delivered messages may then lie beyond the
     /// end of all logs.
     pub(crate) lost_tail: Option<(ReasonCode, String)>,
@@ -87,8 +91,13 @@ impl<'a> ChatContext<'a> {
         else {
             unreachable!("the parts come in their order");
         };
+        let messages_hit = history.nodes.iter().flat_map(|node| &node.link_hits);
         ChatContext {
             history,
+            packets_hit: IntervalIndex::new(history.packets_hit.clone(), |hits| {
+                (hits.generation, hits.generation)
+            }),
+            messages_hit: IntervalIndex::new(messages_hit.collect(), |hits| (hits.0, hits.0)),
             lost_tail: lost_tail(history, &connectivity),
             all_wiped_us: match epochs.is_single() {
                 true => (0..history.servers.len()).try_fold(0, |latest, server| {

@@ -18,15 +18,14 @@ impl FaultImpact for ChatContext<'_> {
     fn hits(&self, fault: &str, from: u64, to: u64) -> u64 {
         let packets = self.links_hit(fault, from, to);
         let packets: u64 = packets.iter().map(|(_, packets)| packets).sum();
-        let nodes = self.history.nodes.iter();
-        let hits = nodes.flat_map(|node| &node.link_hits);
+        let hits = self.messages_hit.candidates(from, to).iter();
         let messages =
             hits.filter(|(generation, rule, _)| rule == fault && (from..to).contains(generation));
         packets + messages.map(|(_, _, hits)| hits).sum::<u64>()
     }
 
     fn links_hit(&self, fault: &str, from: u64, to: u64) -> Vec<(String, u64)> {
-        packets_hit(&self.history.packets_hit, fault, from, to)
+        packets_hit(&self.packets_hit, fault, from, to)
     }
 
     fn host_fault_problem(&self, injection: &Injection) -> Option<String> {

@@ -6,7 +6,7 @@ use paxosctl_text::{count, sanitize};
 use super::context::ChatContext;
 use crate::chat::history::{ClockSet, DiskFaultHit, HostFaultRecord};
 use crate::fault::{DiskDamage, FaultEffect};
-use crate::history::{ActionLine, Injection};
+use crate::history::{ActionLine, Injection, in_range};
 use crate::under_test::{Action, NodeChange, clock_offset as offset, describe_clock_change};
 
 /// Reason that an injection of a disk or clock fault did not have its planned effect. `None` if it did, and for other
@@ -106,12 +106,7 @@ fn describe_damage(context: &ChatContext, injection: &Injection, node: &str) -> 
 }
 
 fn planned_host_fault(context: &ChatContext, injection: &Injection) -> Option<HostFault> {
-    let mut faults = context.plan.faults.iter();
-    match faults
-        .find(|fault| fault.id == injection.fault)?
-        .spec
-        .effect()
-    {
+    match context.fault_of(injection)?.spec.effect() {
         FaultEffect::Machine(host_fault) => Some(host_fault),
         _ => None,
     }
@@ -165,7 +160,7 @@ fn damage_report<'a>(
     reports.find(|(at_us, _)| (injection.begun_us()..until_us.unwrap_or(u64::MAX)).contains(at_us))
 }
 
-/// Generations of the host fault rules that were in force from an injection to its heal.
+/// Generations of the host fault rules that were in force from an injection to its heal. Those in a node's reports ascend.
 struct GenerationRange {
     from: u64,
     to: u64,
@@ -188,9 +183,8 @@ impl GenerationRange {
         injection: &Injection,
         record: &'a HostFaultRecord,
     ) -> Option<&'a DiskFaultHit> {
-        let strikes = record.strikes.iter().filter(|hit| {
-            hit.rule == injection.fault && (self.from..self.to).contains(&hit.generation)
-        });
+        let strikes = in_range(&record.strikes, self.from..self.to, |hit| hit.generation);
+        let strikes = strikes.iter().filter(|hit| hit.rule == injection.fault);
         strikes.max_by_key(|hit| hit.hits)
     }
 
@@ -200,13 +194,12 @@ impl GenerationRange {
 
     /// The first clock report within this range.
     fn first_clock<'a>(&self, record: &'a HostFaultRecord) -> Option<&'a ClockSet> {
-        let mut clocks = record.clocks.iter();
-        clocks.find(|set| (self.from..self.to).contains(&set.generation))
+        in_range(&record.clocks, self.from..self.to, |set| set.generation).first()
     }
 
     /// The first clock report after this range.
     fn next_clock<'a>(&self, record: &'a HostFaultRecord) -> Option<&'a ClockSet> {
-        record.clocks.iter().find(|set| set.generation >= self.to)
+        in_range(&record.clocks, self.to..u64::MAX, |set| set.generation).first()
     }
 }
 

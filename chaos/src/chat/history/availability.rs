@@ -74,7 +74,9 @@ impl Availability {
             let ServiceLevel::Only(servers) = service else {
                 continue;
             };
-            for (stay, (since_us, server)) in server_timeline.iter().enumerate() {
+            let first = server_timeline.partition_point(|(since_us, _)| since_us <= from_us) - 1;
+            let stays = (first..).zip(&server_timeline[first..]);
+            for (stay, (since_us, server)) in stays.take_while(|(_, stay)| stay.0 < to_us) {
                 let until_us = server_timeline
                     .get(stay + 1)
                     .map_or(u64::MAX, |next| next.0);

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use paxosctl_text::sanitize;
 
 use super::context::Context;
-use crate::history::Injection;
+use crate::history::{Injection, IntervalIndex};
 use crate::record::{ClockGaps, Fact};
 use crate::result::{CheckResult, Conclusion, FaultRow, Outcome, ReasonCode};
 use crate::under_test::NodeChange;
@@ -76,11 +76,11 @@ pub(super) fn check(context: &Context, others: &[CheckResult]) -> Option<CheckRe
 
 /// Adds the gaps that were seen during each firing to its row.
 pub(super) fn annotate(context: &Context, rows: &mut [FaultRow]) {
-    for (at_us, record) in records(context) {
-        for (injection, row) in context.injections.iter().zip(&mut *rows) {
-            let end_us = injection.heals.iter().map(|line| line.done_us).max();
-            let is_during = (injection.begun_us()..=end_us.unwrap_or(u64::MAX)).contains(&at_us);
-            if !is_during || !sets_clock(injection, |node| node == record.server) {
+    let records = IntervalIndex::new(records(context).collect(), |&(at_us, _)| (at_us, at_us));
+    for (injection, row) in context.injections.iter().zip(rows) {
+        let end_us = injection.heals.iter().map(|line| line.done_us).max();
+        for (_, record) in records.candidates(injection.begun_us(), end_us.unwrap_or(u64::MAX)) {
+            if !sets_clock(injection, |node| node == record.server) {
                 continue;
             }
             for sentence in record.gaps.iter().map(|gap| sentence(&record.server, gap)) {

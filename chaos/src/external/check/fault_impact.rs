@@ -1,6 +1,6 @@
 //! The observed impact of faults: packets counted by the virtual switch, and disk requests affected.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use paxosctl_tables::host::HostFault;
@@ -10,8 +10,8 @@ use super::context::Context;
 use crate::check::{FaultImpact, other_ports, packets_hit};
 use crate::external::OpHistory;
 use crate::fault::FaultEffect;
-use crate::history::{Injection, ProcessStates};
-use crate::plan::Plan;
+use crate::history::{Injection, ProcessStates, in_range};
+use crate::plan::{Fault, Plan};
 use crate::under_test::NodeChange;
 
 /// Measures impact by the packets that the virtual switch counted.
@@ -25,11 +25,11 @@ impl FaultImpact for Context<'_> {
     }
 
     fn links_hit(&self, fault: &str, from: u64, to: u64) -> Vec<(String, u64)> {
-        packets_hit(&self.history.hits, fault, from, to)
+        packets_hit(&self.connectivity.hits, fault, from, to)
     }
 
     fn last_hit_us(&self, fault: &str, (from, to): (u64, u64), link: &str) -> Option<u64> {
-        let hits = self.history.hits.iter();
+        let hits = self.connectivity.hits.candidates(from, to).iter();
         hits.filter(|hits| hits.rule == fault && (from..to).contains(&hits.generation))
             .filter(|hits| hits.links.iter().any(|(hit, _)| hit == link))
             .map(|hits| hits.at_us)
@@ -88,8 +88,9 @@ impl FaultImpact for Context<'_> {
 impl Context<'_> {
     /// The remainder of the write that a `torn_write` injection cut short, if the history records it.
     fn cut_write(&self, injection: &Injection, server: &str) -> Option<String> {
-        let writes = self.history.circumstances.cut_writes.iter();
-        let mut later = writes.filter(|write| write.at_us >= injection.begun_us());
+        let writes = &self.history.circumstances.cut_writes;
+        let mut later =
+            in_range(writes, injection.begun_us()..u64::MAX, |write| write.at_us).iter();
         let write = later.find(|write| write.fault == injection.fault && write.server == server)?;
         Some(sanitize(&write.description))
     }
@@ -105,15 +106,16 @@ impl Context<'_> {
                 _ => None,
             })
             .collect();
-        let within = || {
-            states
-                .change_times()
-                .filter(|at_us| (span[0]..span[1]).contains(at_us))
-        };
+        let within = in_range(
+            &self.connectivity.change_times,
+            span[0]..span[1],
+            |&at_us| at_us,
+        );
         let was_down = |server: &&str| {
-            within()
-                .chain(span)
-                .all(|at_us| states.surely_down(server, at_us))
+            within
+                .iter()
+                .chain(&span)
+                .all(|&at_us| states.surely_down(server, at_us))
         };
         let first = servers.first().filter(|_| servers.iter().all(was_down))?;
         Some(format!("{first} was down while its clock was skewed"))
@@ -121,10 +123,14 @@ impl Context<'_> {
 
     /// The number of times that a disk fault took effect on each server; `None` for other faults.
     fn disk_hits(&self, injection: &Injection) -> Option<(HostFault, BTreeMap<String, u64>)> {
-        let host_fault = disk_fault(self.plan, injection.fault)?;
-        let time = injection.begun_us()..=injection.healed_us().unwrap_or(u64::MAX);
-        let hits = self.history.hits.iter();
-        let hits = hits.filter(|hits| hits.rule == injection.fault && time.contains(&hits.at_us));
+        let host_fault = disk_fault(self.fault_of(injection)?)?;
+        let until_us = injection
+            .healed_us()
+            .map_or(u64::MAX, |at_us| at_us.saturating_add(1));
+        let hits = in_range(&self.history.hits, injection.begun_us()..until_us, |hits| {
+            hits.at_us
+        });
+        let hits = hits.iter().filter(|hits| hits.rule == injection.fault);
         let mut hit_counts: BTreeMap<String, u64> = BTreeMap::new();
         for (server, times) in hits.flat_map(|hits| &hits.links) {
             *hit_counts.entry(server.clone()).or_default() += times;
@@ -133,9 +139,8 @@ impl Context<'_> {
     }
 }
 
-/// The disk fault with this id; `None` for other faults.
-fn disk_fault(plan: &Plan, id: &str) -> Option<HostFault> {
-    let fault = plan.faults.iter().find(|fault| fault.id == id)?;
+/// The effect of a disk fault; `None` for other faults.
+fn disk_fault(fault: &Fault) -> Option<HostFault> {
     match fault.spec.effect() {
         // A clock fault's effect is recorded with its injection.
         FaultEffect::Machine(HostFault::Clock { .. }) => None,
@@ -152,15 +157,19 @@ pub(super) fn disk_failure_spans<'a>(
     lifetimes: &ProcessStates,
 ) -> Vec<(&'a str, Range<u64>)> {
     // No process survives a torn write.
-    let fails = |rule: &str| {
-        disk_fault(plan, rule)
-            .is_some_and(|fault| fault.is_fatal() && fault != HostFault::TornAppend)
+    let fails = |fault: &&Fault| {
+        disk_fault(fault).is_some_and(|fault| fault.is_fatal() && fault != HostFault::TornAppend)
     };
+    let failing = BTreeSet::from_iter(plan.faults.iter().filter(fails).map(|fault| &fault.id));
     let mut spans: Vec<(&str, Range<u64>)> = Vec::new();
-    for hits in history.hits.iter().filter(|hits| fails(&hits.rule)) {
+    for hits in history
+        .hits
+        .iter()
+        .filter(|hits| failing.contains(&hits.rule))
+    {
         for (server, _) in &hits.links {
-            let mut known = spans.iter();
-            if !known.any(|(known, time)| known == server && time.contains(&hits.at_us)) {
+            let last = spans.iter().rfind(|(known, _)| known == server);
+            if !last.is_some_and(|(_, time)| time.contains(&hits.at_us)) {
                 spans.push((server, hits.at_us..lifetimes.next_down(server, hits.at_us)));
             }
         }

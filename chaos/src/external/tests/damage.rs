@@ -7,7 +7,7 @@ use super::faults::add_action;
 use super::{SyntheticRun, synthetic_run};
 use crate::external::check::{Context, judge_context};
 use crate::external::timeline;
-use crate::history::{Connectivity, FaultSpan, FaultStep, Line, VoterSet};
+use crate::history::{Connectivity, FaultSpan, FaultStep, Line, ProcessIndex, VoterSet};
 use crate::report::TerminalStyle;
 use crate::result::{Damage, RunResult};
 use crate::system::Claim;
@@ -317,5 +317,6 @@ fn the_timeline_shows_when_a_majority_needs_a_starting_server() {
         .lifetimes
         .down
         .insert("s2".to_owned(), vec![restart]);
+    connectivity.processes = ProcessIndex::new(&connectivity.lifetimes);
     assert_eq!(connectivity.majority_starting(), [(10, 50)]);
 }

@@ -4,7 +4,7 @@
 //! fully connected set of servers, and that set reaches every sidecar.
 
 use super::Connectivity;
-use crate::history::{ProcessStates, RunRecord};
+use crate::history::{IntervalIndex, ProcessStates, RunRecord};
 use crate::system::Layout;
 
 /// The spans from the restart of a sidecar that a fault terminated until it was ready.
@@ -27,7 +27,8 @@ pub(super) fn sidecar_startups(
 impl Connectivity {
     /// Requires no progress in these spans, in which a sidecar did not serve.
     pub(crate) fn add_sidecar_outages(&mut self, spans: &[(u64, u64)]) {
-        self.sidecar_outages.extend(spans);
+        let all = [self.sidecar_outages.candidates(0, u64::MAX), spans].concat();
+        self.sidecar_outages = IntervalIndex::new(all, |&span| span);
         let times = spans.iter().flat_map(|&(from_us, to_us)| [from_us, to_us]);
         (self.change_times).extend(times.filter(|&at_us| at_us != u64::MAX));
         self.change_times.sort_unstable();
@@ -37,7 +38,7 @@ impl Connectivity {
     /// Whether the node certainly has two-way connectivity with every sidecar.
     pub(super) fn reaches_sidecars(&self, node: &str, at_us: u64) -> bool {
         let mut sidecars = self.layout.sidecars.iter();
-        let mut outages = self.sidecar_outages.iter();
+        let mut outages = self.sidecar_outages.candidates(at_us, at_us).iter();
         sidecars.all(|sidecar| self.surely_connected(node, sidecar, at_us))
             && !outages.any(|&(from_us, to_us)| (from_us..to_us).contains(&at_us))
     }

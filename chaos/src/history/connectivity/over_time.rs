@@ -1,6 +1,6 @@
 //! Temporal reachability: whether a quorum could be collected one server after another.
 
-use super::Connectivity;
+use super::{Connectivity, FaultSpan};
 
 /// Propagation state of one proposal and its acceptances.
 struct Propagation {
@@ -66,9 +66,9 @@ impl Connectivity {
     fn propagate(&self, state: &mut Propagation, at_us: u64) {
         let servers = 0..self.servers.len();
         let out: Vec<bool> = (self.servers.iter())
-            .map(|name| self.lifetimes.surely_out(name, at_us))
+            .map(|name| self.processes.surely_out(name, at_us))
             .collect();
-        let sends = self.open_links(|span| span.surely(at_us), |_| false);
+        let sends = self.open_links(at_us, FaultSpan::surely, |_| false);
         let mut changed = true;
         while changed {
             changed = false;
