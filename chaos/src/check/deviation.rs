@@ -3,8 +3,9 @@
 //! The run loop records every wait. A step's actual time is its planned time plus its waits, so that the ordinary jitter of a
 //! machine changes no comparison. The rule has no exceptions: if it flags a harmless wait, remove the wait in `schedule::order`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use paxosctl_judge::OrderBy;
 use paxosctl_text::time;
 
 use super::CheckBase;
@@ -86,6 +87,15 @@ impl<'a> Span<'a> {
         self.start.wait.is_some() || self.end.wait.is_some()
     }
 
+    /// The interval that contains its planned and its actual times.
+    fn bounds_us(&self) -> (u64, u64) {
+        let (start, end) = (self.start, self.end);
+        (
+            start.planned_us.min(end.planned_us),
+            start.actual_us.max(end.actual_us),
+        )
+    }
+
     /// Its start and end, as the plan relates them to another span. A triggered fault is planned for its event, beside the steps
     /// that had really begun by then.
     fn beside(&self, other: &Span) -> [Moment<'a>; 2] {
@@ -108,27 +118,47 @@ pub(crate) fn first(base: &CheckBase) -> Option<Deviation> {
         return None;
     }
     let mut spans = fault_spans(base, &waits);
+    let mut action_ends_us = BTreeMap::new();
+    for span in &spans {
+        if let Some((_, action)) = span
+            .fault
+            .filter(|(_, injection)| injection.is_operator_action())
+        {
+            let end_us = action_ends_us.entry(span.start.planned_us).or_insert(0);
+            *end_us = action.in_force_us().max(*end_us);
+        }
+    }
     let mut found = Vec::from_iter(
         spans
             .iter()
-            .filter_map(|span| changed_duration(span, &spans)),
+            .filter_map(|span| changed_duration(span, &action_ends_us)),
     );
-    let faults = spans.len();
     let is_ordered = depends_on_order(base.plan);
     if is_ordered {
         spans.extend(traffic_spans(base.plan, &waits));
         found.extend(waits.iter().filter_map(overtaken_operation));
     }
-    for (index, one) in spans[..faults].iter().enumerate() {
-        let others = spans[index + 1..].iter();
-        for other in others.filter(|other| one.has_waited() || other.has_waited()) {
-            found.extend(changed_overlap(one, other));
-            if is_ordered {
-                found.extend(reordering(one, other));
-                found.extend(reordering(other, one));
+    // Only spans whose bounds intersect can overlap or change their order.
+    let mut order = Vec::from_iter(0..spans.len());
+    order.order_by(|&index| spans[index].bounds_us());
+    let mut of_pairs = Vec::new();
+    for (position, &index) in order.iter().enumerate() {
+        let intersects = |next: &&usize| spans[**next].bounds_us().0 <= spans[index].bounds_us().1;
+        for &next in order[position + 1..].iter().take_while(intersects) {
+            let pair = (index.min(next), index.max(next));
+            let (one, other) = (&spans[pair.0], &spans[pair.1]);
+            if one.fault.is_some() && (one.has_waited() || other.has_waited()) {
+                let mut changes = Vec::from_iter(changed_overlap(one, other));
+                if is_ordered {
+                    changes.extend(reordering(one, other));
+                    changes.extend(reordering(other, one));
+                }
+                of_pairs.extend(changes.into_iter().map(|change| (pair, change)));
             }
         }
     }
+    of_pairs.order_by(|(pair, _)| *pair);
+    found.extend(of_pairs.into_iter().map(|(_, change)| change));
     found.into_iter().min_by_key(|deviation| deviation.at_us)
 }
 
@@ -169,6 +199,8 @@ fn fault_spans<'a>(base: &'a CheckBase, waits: &'a [StepDelay]) -> Vec<Span<'a>>
         let found = by_step.get(&(injection.fault, injection.number, is_heal));
         found.into_iter().flatten().copied()
     };
+    let ranks = BTreeMap::from_iter(base.plan.faults.iter().map(|fault| &fault.id).zip(1..));
+    let injections = base.injections_by_id();
     let start_of = |fault: &Fault, injection: &'a Injection| {
         let planned_us = match fault.when {
             None => micros(fault.injection_time(injection.number)),
@@ -176,13 +208,8 @@ fn fault_spans<'a>(base: &'a CheckBase, waits: &'a [StepDelay]) -> Vec<Span<'a>>
                 .map(|wait| wait.due_us)
                 .fold(injection.begun_us(), u64::min),
         };
-        let index = base
-            .plan
-            .faults
-            .iter()
-            .position(|other| other.id == fault.id);
         let planned = Moment {
-            rank: index.map_or(0, |index| index + 1),
+            rank: ranks[&fault.id],
             ..Moment::on_time(planned_us)
         };
         planned.after_waits(waits_of(injection, false))
@@ -209,9 +236,7 @@ fn fault_spans<'a>(base: &'a CheckBase, waits: &'a [StepDelay]) -> Vec<Span<'a>>
             .heals
             .last()
             .filter(|line| ![HEAL, injection.fault].contains(&line.fault.as_str()))?;
-        let mut others = base.injections.iter();
-        let other =
-            others.find(|other| other.fault == line.fault && other.number == line.firing)?;
+        let other = *injections.get(&(line.fault.as_str(), line.firing))?;
         let fault = base.fault_of(other)?;
         Some(match line.step {
             FaultStep::Heal if !is_pause => heal_of(fault, other),
@@ -273,7 +298,8 @@ fn deviation(moments: &[Moment], at_us: u64, consequence: String) -> Option<Devi
     Some(Deviation { at_us, description })
 }
 
-fn changed_duration(span: &Span, faults: &[Span]) -> Option<Deviation> {
+/// `action_ends_us` gives, by their planned start, the time at which the last of the operator actions ended.
+fn changed_duration(span: &Span, action_ends_us: &BTreeMap<u64, u64>) -> Option<Deviation> {
     let (fault, injection) = span.fault?;
     let Span { start, end, .. } = *span;
     let planned_us = end.planned_us.saturating_sub(start.planned_us);
@@ -284,15 +310,8 @@ fn changed_duration(span: &Span, faults: &[Span]) -> Option<Deviation> {
         start.actual_us
     };
     // No fault ends before its own shutdown, nor before an action that the plan puts at the same time as its end.
-    let actions = faults
-        .iter()
-        .filter(|other| other.start.planned_us == end.planned_us);
-    let actions = actions
-        .filter_map(|other| Some(other.fault?.1))
-        .filter(|other| other.is_operator_action());
-    let earliest_end_us = actions
-        .map(Injection::in_force_us)
-        .fold(injection.in_force_us(), u64::max);
+    let action_end_us = action_ends_us.get(&end.planned_us).copied();
+    let earliest_end_us = injection.in_force_us().max(action_end_us.unwrap_or(0));
     let min_us = earliest_end_us.saturating_sub(injection.begun_us());
     let actual_us = end.actual_us.saturating_sub(from_us);
     let gained_us = actual_us.saturating_sub(planned_us.max(min_us));
@@ -369,15 +388,19 @@ fn overtaken_operation(wait: &StepDelay) -> Option<Deviation> {
 
 /// Describes the longest notable wait of a planned fault or of traffic.
 pub(crate) fn longest_delay(base: &CheckBase) -> Option<String> {
-    let is_random = |id: &str| {
-        base.plan
-            .faults
-            .iter()
-            .any(|fault| fault.id == id && fault.drawn_by.is_some())
-    };
+    let random = base
+        .plan
+        .faults
+        .iter()
+        .filter(|fault| fault.drawn_by.is_some());
+    let random = BTreeSet::from_iter(random.map(|fault| fault.id.as_str()));
     let mut waits = waits(base);
     waits.retain(|wait| {
-        wait.delay_us >= MIN_SHIFT_US && wait.step.injection().is_none_or(|(id, _)| !is_random(id))
+        wait.delay_us >= MIN_SHIFT_US
+            && wait
+                .step
+                .injection()
+                .is_none_or(|(id, _)| !random.contains(id))
     });
     let longest = waits.iter().max_by_key(|wait| wait.delay_us);
     longest.map(ToString::to_string)
@@ -385,13 +408,16 @@ pub(crate) fn longest_delay(base: &CheckBase) -> Option<String> {
 
 /// Adds the notable waits of each injection to its row.
 pub(crate) fn annotate(base: &CheckBase, rows: &mut [FaultRow]) {
+    let ids = rows.iter().map(|row| (row.fault.clone(), row.firing));
+    let index_of = BTreeMap::from_iter(ids.zip(0..));
     for wait in waits(base)
         .iter()
         .filter(|wait| wait.delay_us >= MIN_SHIFT_US)
     {
-        let is_own = |row: &&mut FaultRow| wait.step.injection() == Some((&row.fault, row.firing));
-        if let Some(row) = rows.iter_mut().find(is_own) {
-            row.effect += &format!("; {wait}");
+        if let Some((fault, firing)) = wait.step.injection()
+            && let Some(&index) = index_of.get(&(fault.to_owned(), firing))
+        {
+            rows[index].effect += &format!("; {wait}");
         }
     }
 }

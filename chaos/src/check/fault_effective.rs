@@ -20,6 +20,15 @@ use crate::result::{CheckResult, ReasonCode};
 /// Among this many generated link faults, at least one is expected to hit a message.
 const MIN_LINK_FAULTS_FOR_HIT: u64 = 4;
 
+impl<'a> CheckBase<'a> {
+    /// The injections by their fault and their number.
+    pub(super) fn injections_by_id(&self) -> BTreeMap<(&str, u32), &Injection<'a>> {
+        let all = self.injections.iter();
+        all.map(|injection| ((injection.fault, injection.number), injection))
+            .collect()
+    }
+}
+
 /// The problem of a `random` block none of whose port faults had an effect. Its other faults must not hide a wrong port.
 fn missed_ports(base: &CheckBase, impact: &dyn FaultImpact, random: &str) -> Option<String> {
     let is_generated = |injection: &&Injection| {
@@ -43,12 +52,10 @@ pub(crate) fn check(base: &CheckBase, impact: &dyn FaultImpact) -> CheckResult {
     let (mut planned, mut on_idle_links) = (0, 0);
     // Per `random` block: the number of generated faults, and the reason for each that had no effect.
     let mut generated: BTreeMap<&str, (u64, Vec<String>)> = BTreeMap::new();
+    let injections = base.injections_by_id();
     for fault in &base.plan.faults {
         for number in 1..=fault.times {
-            let injected = base
-                .injections
-                .iter()
-                .find(|injection| injection.fault == fault.id && injection.number == number);
+            let injected = injections.get(&(&fault.id, number)).copied();
             let is_too_late = |injection| {
                 base.is_late_firing(injection) && why_ineffective(base, injection, impact).is_some()
             };

@@ -1,5 +1,7 @@
 //! Emits failed checks as GitHub Actions workflow commands, which annotate the plan's lines.
 
+use std::collections::BTreeMap;
+
 use paxosctl_judge::OrderBy;
 
 use super::text::{count, sanitize, truncate};
@@ -119,12 +121,14 @@ pub fn workflow_commands(marks: impl IntoIterator<Item = Annotation>) -> (Vec<St
 /// The plan line that a check refers to: the fault that had no effect, or the expectation.
 fn plan_line(check: &CheckResult, result: &RunResult, plan: &Plan) -> usize {
     if check.property == "faults-bit" {
-        let was_injected = |id: &str| result.faults.iter().any(|row| row.fault == id);
-        let ineffective = |id: &str| result.faults.iter().any(|row| row.fault == id && !row.bit);
+        let mut is_effective = BTreeMap::new();
+        for row in &result.faults {
+            *is_effective.entry(&row.fault).or_insert(true) &= row.bit;
+        }
         let culprit = plan
             .faults
             .iter()
-            .find(|fault| ineffective(&fault.id) || !was_injected(&fault.id));
+            .find(|fault| is_effective.get(&fault.id) != Some(&true));
         return culprit.map_or(1, |fault| fault.line);
     }
     let first = check.violations.first();
