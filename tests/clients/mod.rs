@@ -1,5 +1,6 @@
 //! The built-in clients, and the restarts of client processes.
 
+mod answer_pointer;
 pub mod client_matrix;
 mod client_restarts;
 mod protocols;

@@ -19,6 +19,8 @@ macro_rules! reasons {
 }
 
 reasons! {
+    AnswerUnmatched "answer-unmatched" "The HTTP client's `answer` pointer matched no response, so every read returned nothing."
+        "Compare the pointer with the quoted body; it has no wildcards. If the pointer is right, the data may be lost: let the load read before the first fault.";
     SidecarExited "sidecar-exited" "A time limit was missed while a sidecar was down."
         "Find the cause of the exit in the sidecar's log.";
     StrandedWrites "stranded-writes" "Only writes that were cut off from their server, or overtaken by later writes, missed the limit."

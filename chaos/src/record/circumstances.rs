@@ -22,6 +22,8 @@ pub struct Circumstances {
     pub cut_writes: Vec<CutWrite>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub recreations: Vec<Recreation>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unmatched_answer: Option<Box<super::UnmatchedAnswer>>,
     /// In time order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub role_leaders: Vec<RoleLeader>,

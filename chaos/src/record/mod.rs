@@ -8,6 +8,7 @@ mod digests;
 mod lenient_json;
 mod outside;
 mod step_delay;
+mod unmatched_answer;
 
 pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
@@ -20,6 +21,7 @@ pub(crate) use digests::NO_REPLICA;
 pub use digests::{Digests, ShardDigests};
 pub use outside::{Fate, OutsideData};
 pub use step_delay::{PlanStep, StepDelay};
+pub use unmatched_answer::UnmatchedAnswer;
 
 /// A fact with the time at which it was observed.
 #[derive(Debug, Clone, PartialEq, Eq)]

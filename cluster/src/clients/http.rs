@@ -6,10 +6,12 @@ use std::rc::Rc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use paxosctl_engine::record::UnmatchedAnswer;
 use paxosctl_engine::system::ResponseMatchers;
 use serde_json::Value;
 
 use super::address::Address;
+use super::answer_pointer::{PointerEvidence, PointerResult};
 use super::args::ApiArgs;
 use super::http_status;
 use super::http1::{HttpConnection, HttpResponse};
@@ -19,6 +21,9 @@ use super::protocol::Protocol;
 use super::stream::{BufferedStream, OpError, excerpt};
 use super::value_codec::{canonical_json, decode_value, encode_value};
 
+/// Bytes of a body that a message quotes.
+const MAX_QUOTED_BYTES: usize = 300;
+
 pub struct HttpApi {
     args: ApiArgs,
     headers: String,
@@ -26,6 +31,7 @@ pub struct HttpApi {
     has_login: bool,
     /// Host of the most recent redirect.
     redirect_host: RefCell<Option<String>>,
+    pointer_evidence: PointerEvidence,
 }
 
 /// A request with placeholders for the key and values.
@@ -99,6 +105,7 @@ impl HttpApi {
             has_login: login.has_credentials(),
             headers,
             redirect_host: RefCell::default(),
+            pointer_evidence: PointerEvidence::default(),
         })
     }
 
@@ -144,14 +151,14 @@ impl HttpApi {
             matchers.as_ref()?.check(operation, *status, body)
         };
         let describe = |describe: &str| {
-            let body = excerpt(body, 300);
+            let body = excerpt(body, MAX_QUOTED_BYTES);
             let body = match body.trim() {
                 "" => String::new(),
                 body => format!(": {body}"),
             };
             http_status::encode(*status, &format!("{describe}{body}"))
         };
-        let reads = action.is_read_only() || matches!(action, Action::Dequeue);
+        let reads = returns_value(action);
         if let Some(Ok(())) = check_match(failed) {
             return Err(match action {
                 Action::Cas { .. } => OpError::Rejected(describe("")),
@@ -210,6 +217,29 @@ impl HttpApi {
         };
         value.filter(|value| !value.is_null()).cloned()
     }
+
+    /// The result of the `answer` pointer for a successful operation that returned `value`. A `null` at the pointer is a
+    /// match. A response that means "absent" under every pointer has no result.
+    fn pointer_result(
+        &self,
+        action: &Action,
+        response: &HttpResponse,
+        value: Option<&Value>,
+    ) -> Option<PointerResult> {
+        let (pointer, body) = (&self.args.answer, response.body.trim_ascii());
+        let is_absent =
+            value.is_none() && (body.is_empty() || matches!(response.status, 404 | 410));
+        if pointer.is_empty() || !returns_value(action) || is_absent {
+            return None;
+        }
+        if value.is_some() || decode_value(body).pointer(pointer).is_some() {
+            return Some(PointerResult::Matched);
+        }
+        Some(PointerResult::Unmatched(UnmatchedAnswer {
+            pointer: pointer.clone(),
+            body: excerpt(body, MAX_QUOTED_BYTES),
+        }))
+    }
 }
 
 impl Protocol for HttpApi {
@@ -250,7 +280,14 @@ impl Protocol for HttpApi {
         let response = http
             .call(template.method, &path, &self.headers, body.as_bytes())
             .await?;
-        self.outcome(action, &response)
+        let value = self.outcome(action, &response)?;
+        let result = self.pointer_result(action, &response, value.as_ref());
+        self.pointer_evidence.add(result);
+        Ok(value)
+    }
+
+    fn take_pointer_result(&self) -> Option<PointerResult> {
+        self.pointer_evidence.take()
     }
 
     /// Picks the target of the last redirect, otherwise the next server in round-robin order.
@@ -274,6 +311,10 @@ impl Protocol for HttpApi {
         }
         Ok(())
     }
+}
+
+fn returns_value(action: &Action) -> bool {
+    action.is_read_only() || matches!(action, Action::Dequeue)
 }
 
 /// Basic authentication for a user; a password alone is a bearer token.

@@ -19,6 +19,7 @@ use paxosctl_text::{message, truncate};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::answer_pointer::{PointerEvidence, PointerResult};
 use super::login::mask_output;
 pub use line_splitter::{LineSplitter, MAX_LINE_BYTES, TooLong};
 
@@ -138,6 +139,11 @@ pub fn write_request(
 impl ClientResponse {
     /// Appends the response to `out` as a newline-terminated line.
     pub fn write(&self, out: &mut Vec<u8>) {
+        self.write_with(None, out);
+    }
+
+    /// Like [`ClientResponse::write`], with a field that this released type cannot gain.
+    pub(crate) fn write_with(&self, answer_pointer: Option<PointerResult>, out: &mut Vec<u8>) {
         let (kind, value, error) = match &self.outcome {
             Outcome::Ok { value } => (Kind::Ok, value.as_ref(), None),
             Outcome::Fail { error } => (Kind::Fail, None, Some(error.as_str())),
@@ -156,6 +162,8 @@ impl ClientResponse {
             server: Option<&'a str>,
             #[serde(skip_serializing_if = "Option::is_none")]
             session: Option<&'a Value>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            answer_pointer: Option<PointerResult>,
         }
         let line = Line {
             id: self.id,
@@ -164,6 +172,7 @@ impl ClientResponse {
             error,
             server: self.server.as_deref(),
             session: self.session.as_ref(),
+            answer_pointer,
         };
         write_line(out, &line);
     }
@@ -185,6 +194,8 @@ fn write_line(out: &mut Vec<u8>, line: &impl Serialize) {
 #[derive(Debug, Default)]
 pub struct Reader {
     lines: LineSplitter,
+    /// Collects the field `answer_pointer` of the parsed lines.
+    pointer_evidence: PointerEvidence,
 }
 
 impl Reader {
@@ -192,15 +203,24 @@ impl Reader {
         Reader::default()
     }
 
+    pub(crate) fn with_evidence(pointer_evidence: PointerEvidence) -> Reader {
+        Reader {
+            lines: LineSplitter::default(),
+            pointer_evidence,
+        }
+    }
+
     /// Parses the lines that end in `bytes` and appends them to `parsed`.
     pub fn feed(&mut self, bytes: &[u8], parsed: &mut Vec<ClientLine>) {
-        self.lines
-            .feed(bytes, |line| parsed.extend(parse_split_line(line)));
+        self.lines.feed(bytes, |line| {
+            parsed.extend(parse_split_line(line, &self.pointer_evidence))
+        });
     }
 
     /// Handles EOF: parses the last line even if it has no newline.
     pub fn end(&mut self, parsed: &mut Vec<ClientLine>) {
-        self.lines.end(|line| parsed.extend(parse_split_line(line)));
+        self.lines
+            .end(|line| parsed.extend(parse_split_line(line, &self.pointer_evidence)));
     }
 }
 
@@ -231,17 +251,22 @@ struct Line {
     concurrency: Option<u32>,
     #[serde(default)]
     session: Option<Value>,
+    #[serde(default)]
+    answer_pointer: Option<Value>,
 }
 
-fn parse_split_line(line: Result<&[u8], TooLong>) -> Option<ClientLine> {
+fn parse_split_line(
+    line: Result<&[u8], TooLong>,
+    evidence: &PointerEvidence,
+) -> Option<ClientLine> {
     match line {
-        Ok(line) => parse_line(line),
+        Ok(line) => parse_line(line, evidence),
         Err(long) => Some(malformed(long.to_string(), &long.begin)),
     }
 }
 
 /// Parses a line. Returns `None` if it is blank.
-fn parse_line(line: &[u8]) -> Option<ClientLine> {
+fn parse_line(line: &[u8], evidence: &PointerEvidence) -> Option<ClientLine> {
     if line.iter().all(u8::is_ascii_whitespace) {
         return None;
     }
@@ -249,8 +274,11 @@ fn parse_line(line: &[u8]) -> Option<ClientLine> {
     if line.trim_ascii_start().first() != Some(&b'{') {
         return Some(malformed("not a JSON object".into(), line));
     }
-    Some(match interner::parse(line) {
-        Ok(read) => validate_line(read).unwrap_or_else(|reason| malformed(reason.into(), line)),
+    Some(match interner::parse::<Line>(line) {
+        Ok(mut read) => {
+            evidence.add(read.answer_pointer.take().and_then(pointer_result));
+            validate_line(read).unwrap_or_else(|reason| malformed(reason.into(), line))
+        }
         Err(error) => malformed(describe_json_error(&error), line),
     })
 }
@@ -281,6 +309,17 @@ fn validate_line(line: Line) -> Result<ClientLine, &'static str> {
             .map(|server| truncate(&server, MAX_EXCERPT_CHARS)),
         session: line.session,
     }))
+}
+
+/// Parses the field `answer_pointer`, and masks its texts. Any other JSON is ignored, like an unknown field.
+fn pointer_result(field: Value) -> Option<PointerResult> {
+    let mut result = serde_json::from_value(field).ok()?;
+    if let PointerResult::Unmatched(unmatched) = &mut result {
+        for text in [&mut unmatched.pointer, &mut unmatched.body] {
+            *text = message(&mask_output(text));
+        }
+    }
+    Some(result)
 }
 
 /// Formats a client's `error` field: usually a string, but any JSON is accepted.

@@ -55,7 +55,7 @@ pub async fn serve<P: Protocol>(
                 let mut done = Some(done);
                 while let Some(answered) = done {
                     let response = answered.expect("a speaker does not panic");
-                    response.write(&mut out);
+                    response.write_with(shared.protocol.take_pointer_result(), &mut out);
                     done = busy.try_join_next();
                 }
                 flush(&mut out)?;

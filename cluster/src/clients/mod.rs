@@ -9,6 +9,7 @@
 //! other error is *indeterminate* (P9 in docs/checks.md).
 
 mod address;
+pub(crate) mod answer_pointer;
 mod args;
 mod bank;
 mod chat;

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use serde_json::Value;
 
 use super::address::Address;
+use super::answer_pointer::PointerResult;
 use super::feed::FeedRequest;
 use super::leaders::{self, LeaderView};
 use super::operation::{Model, Operation};
@@ -79,6 +80,11 @@ pub trait Protocol: Sized + 'static {
 
     /// The server that answered the last operation, in systems that redirect operations to other servers.
     fn answered_by(&self, _connection: &Self::Connection) -> Option<String> {
+        None
+    }
+
+    /// The strongest result of the `answer` pointer since the last call, in clients that have that option.
+    fn take_pointer_result(&self) -> Option<PointerResult> {
         None
     }
 

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use paxosctl_engine::history::Line;
 use paxosctl_hosts::{Condition, DiskSnapshot, LostChange, Recording};
 use paxosctl_judge::OrderBy;
 
@@ -73,6 +74,8 @@ pub enum LossTest {
     NoWrites,
     /// The queues of the recording were not drained, so no crash state was tested.
     NotDrained,
+    /// The `answer` pointer never matched in the recording, so no crash state was tested.
+    AnswerUnmatched,
     /// `may_lose` covers every write of the recording.
     WithinMayLose,
     /// The time ran out before a state was tested in which a write must survive.
@@ -203,6 +206,14 @@ pub fn explore_crash_states(
     progress: &(dyn Fn(usize, usize, usize) + Sync),
 ) -> Result<Exploration, Failure> {
     let recorded = context.acked.recorded;
+    if let Some(Line::End { circumstances, .. }) = recorded.lines.last()
+        && circumstances.unmatched_answer.is_some()
+    {
+        return Ok(Exploration {
+            loss_test: LossTest::AnswerUnmatched,
+            ..Exploration::default()
+        });
+    }
     if !is_drained(&recorded.lines) {
         return Ok(Exploration {
             loss_test: LossTest::NotDrained,

@@ -69,7 +69,7 @@ impl RecordedRun {
             let mut lines = Vec::new();
             for line in BufReader::new(File::open(run.history())?).lines() {
                 let line = Line::read(line?.as_bytes())?;
-                if let Line::Run(_) | Line::Call(_) | Line::Return(_) = line {
+                if let Line::Run(_) | Line::Call(_) | Line::Return(_) | Line::End { .. } = line {
                     lines.push(line);
                 }
             }

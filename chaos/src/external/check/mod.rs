@@ -33,6 +33,7 @@ mod sidecar_exits;
 mod storage;
 mod stranded_writes;
 mod transactions;
+mod unmatched_answer;
 mod watch;
 mod write_stall;
 
@@ -91,6 +92,7 @@ pub fn judge_context(context: &Context) -> RunResult {
         checks.push(CheckResult::new("settled", conclusion, reason.to_owned()));
     }
     doubts.extend(omitted_faults::doubts(context, &checks));
+    doubts.extend(unmatched_answer::doubts(context, &checks));
     let mut faults = check::fault_rows(context, context);
     storage::annotate(context, &mut faults);
     clock_skew::annotate(context, &mut faults);

@@ -29,6 +29,7 @@ mod simulation;
 mod starvation;
 mod store;
 mod transactions;
+mod unmatched_answer;
 mod watch;
 mod watch_reference;
 mod workloads;

@@ -188,7 +188,7 @@ impl Client {
             input: input.into(),
             unsent: Vec::new(),
             output: output.into(),
-            reader: Reader::new(),
+            reader: Reader::with_evidence(map.pointer_evidence.clone()),
             concurrency: 0,
             open: BTreeMap::new(),
             server: map.own_server_name(&self.name, share),

@@ -21,6 +21,7 @@ use paxosctl_tables::ServerId;
 use super::client_access::tls_files;
 use super::image::Images;
 use crate::program::backend::common::programs::{program_paths, search_path, unhosted_command};
+use crate::program::clients::answer_pointer::PointerEvidence;
 use crate::program::clients::jsonl::LEADER_KEY_ENV;
 use crate::program::process::nth_address;
 use crate::program::process::trial::is_trial;
@@ -147,6 +148,7 @@ pub struct NodeMap {
     pub(super) images: Images,
     pub(super) bundled: Option<BundledDir>,
     pub(super) creations: super::recreations::CreationLog,
+    pub(super) pointer_evidence: PointerEvidence,
     pub(super) assertion_outputs: super::assertions::Outputs,
 }
 
@@ -228,6 +230,7 @@ impl NodeMap {
             own_servers: plan.cluster.own_servers.clone(),
             images: Images::new(),
             creations: Default::default(),
+            pointer_evidence: Default::default(),
             assertion_outputs: Default::default(),
             bundled: BundledDir::new(plan, description, dir),
         }

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use paxosctl_engine::plan::{self, Cluster, Plan};
+use paxosctl_engine::record::UnmatchedAnswer;
 use paxosctl_engine::system::{Description, System};
 use paxosctl_engine::under_test::{Action, Backend, NodeChange, Observation, Op};
 use paxosctl_engine::workload::{Model, Operation, Outcome, Return};
@@ -285,6 +286,7 @@ impl SmokeCluster {
         self.system.submit(Op::Leave { client });
         self.system.workload = workload;
         self.system.map.set_workload(workload);
+        self.system.map.pointer_evidence = Default::default();
         self.system.join(self.client, 1)?;
         let mut silent = |_: Duration, _: &[NotReadyInfo]| {};
         let mut progress = ProgressReporter::new(Duration::MAX, &mut silent);
@@ -354,6 +356,11 @@ impl SmokeCluster {
         client.map_or_else(Vec::new, |worker| {
             worker.client.last_lines(&self.system.map)
         })
+    }
+
+    /// The `answer` pointer, if it has not matched since the client was started.
+    pub(crate) fn unmatched_answer(&self) -> Option<UnmatchedAnswer> {
+        self.system.map.pointer_evidence.unmatched()
     }
 
     /// The most informative server to kill: the client's own, unless it is the leader.

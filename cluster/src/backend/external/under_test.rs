@@ -156,6 +156,7 @@ impl Backend for ExternalBackend {
         }
         Circumstances {
             recreations,
+            unmatched_answer: self.map.pointer_evidence.unmatched().map(Box::new),
             events: self.take_events(),
             cpu_waits: self.cpu.waits().to_vec(),
             ..self.circumstances.clone()

@@ -223,7 +223,8 @@ impl Recorder<'_> {
                             refuses_writes: service.refuses_writes(),
                         });
                     }
-                    if let Line::Run(_) | Line::Call(_) | Line::Return(_) = line {
+                    if let Line::Run(_) | Line::Call(_) | Line::Return(_) | Line::End { .. } = line
+                    {
                         lines.push(line);
                     }
                 },

@@ -46,6 +46,8 @@ impl Exploration {
             Conclusion::Inconclusive(ReasonCode::Starved)
         } else if self.unconfirmed.is_some() {
             Conclusion::Inconclusive(ReasonCode::Unreproduced)
+        } else if self.loss_test == LossTest::AnswerUnmatched {
+            Conclusion::Inconclusive(ReasonCode::AnswerUnmatched)
         } else if self.loss_test != LossTest::Tested || is_few {
             Conclusion::Inconclusive(ReasonCode::FewCrashStates)
         } else {
@@ -119,6 +121,9 @@ impl Exploration {
             LossTest::NotDrained => {
                 return "no crash state was tested, because the recording did not drain the queue: a dequeue from an empty \
                         queue must return null, or fail with the error `empty`".to_owned();
+            }
+            LossTest::AnswerUnmatched => {
+                return "no crash state was tested, because the `answer` pointer never matched in the recording".to_owned();
             }
             LossTest::WithinMayLose => Some("`may_lose` is longer than the recording"),
             LossTest::NotReached => Some("none of these states had to keep a write"),

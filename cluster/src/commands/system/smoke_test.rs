@@ -28,6 +28,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_FIRST_RESPONSE: Duration = Duration::from_secs(1);
 /// Lines of each server's output that are quoted after a failed operation.
 const SERVER_LINES: usize = 4;
+const ANSWER_HELP: &str = "set `answer` to the JSON pointer of the value in that response, such as /node/value; a pointer has no wildcards";
 
 /// Reason that the smoke test cannot continue.
 enum Abort {
@@ -233,10 +234,16 @@ impl SmokeTest<'_> {
             } else {
                 slowest = slowest.max(begun.elapsed());
             }
-            let Err(problem) = checked else { continue };
+            let Err(mut problem) = checked else { continue };
             if op.operation.function == OpKind::Cas && response == Outcome::Fail {
                 without_cas = true;
                 continue;
+            }
+            if response == Outcome::Ok
+                && let Some(unmatched) = self.trial.unmatched_answer()
+            {
+                problem.message += &format!(": {unmatched}");
+                problem.help = Some(ANSWER_HELP.to_owned());
             }
             return Ok(Some(self.with_context(model, op, response, problem)));
         }
