@@ -10,3 +10,4 @@ mod sessions;
 mod shards;
 mod tampered_history;
 mod watch_workload;
+mod witness_keys;

@@ -1,6 +1,6 @@
 //! Seeded generator of a load's operations against an external system.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ops::RangeInclusive;
 
 use rand::{RngExt, SeedableRng};
@@ -54,12 +54,23 @@ pub struct OpGenerator {
     has_collection_keys: bool,
 }
 
+/// The keys that a plan's loads and scripted operations share. No load takes one of them as a private key.
+#[derive(Debug, Clone, Default)]
+pub struct SharedKeys {
+    /// The largest number of keys of any load.
+    pub count: u32,
+    pub scripted: HashSet<String>,
+}
+
 /// State for leaving data untouched, so that some unchanged data spans each fault: retired register keys, and elements
 /// that stay in a queue.
 #[derive(Debug, Default)]
 struct Witnesses {
     /// Maps a key index to the private key of this load that replaced it.
     keys: HashMap<u32, u32>,
+    /// The candidate for the next private key. The loads interleave their candidates.
+    next_key: u32,
+    scripted_keys: HashSet<String>,
     /// Number of private keys used, number of writes so far, and the write count at which the next key is retired.
     own_keys: u32,
     writes: u32,
@@ -75,6 +86,15 @@ impl Witnesses {
     /// key is read at the end.
     const RETIRE_INTERVAL: u32 = 8;
     const BACKOFF_DIVISOR: u32 = 16;
+
+    fn fresh_key(&mut self, stride: u32) -> u32 {
+        while self.scripted_keys.contains(&format!("k{}", self.next_key)) {
+            self.next_key += stride;
+        }
+        self.own_keys += 1;
+        self.next_key += stride;
+        self.next_key - stride
+    }
 }
 
 impl OpGenerator {
@@ -130,7 +150,16 @@ impl OpGenerator {
     /// From now on, periodically leaves data untouched, for `claims: durable`. Does not change the seeded random
     /// sequence.
     pub fn enable_witnesses(&mut self) {
-        self.witnesses.get_or_insert_default();
+        self.enable_witnesses_among(&SharedKeys::default());
+    }
+
+    /// Like [`OpGenerator::enable_witnesses`], in a plan with other traffic. All its loads must get the same `shared` keys.
+    pub fn enable_witnesses_among(&mut self, shared: &SharedKeys) {
+        self.witnesses.get_or_insert_with(|| Witnesses {
+            next_key: shared.count.max(self.work.keys).max(1) + self.load_index,
+            scripted_keys: shared.scripted.clone(),
+            ..Witnesses::default()
+        });
     }
 
     /// Generates the next operation.
@@ -321,11 +350,7 @@ impl OpGenerator {
         witnesses.retire_at = witnesses.writes
             + Witnesses::RETIRE_INTERVAL.min(witnesses.own_keys + 1)
             + witnesses.own_keys / Witnesses::BACKOFF_DIVISOR;
-        let (keys, stride) = (self.work.keys.max(1) + self.load_index, self.stride as u32);
-        let mut fresh = || {
-            witnesses.own_keys += 1;
-            keys + (witnesses.own_keys - 1) * stride
-        };
+        let mut fresh = || witnesses.fresh_key(self.stride as u32);
         let key = known.unwrap_or_else(&mut fresh);
         let next = fresh();
         witnesses.keys.insert(index, next);
@@ -369,8 +394,6 @@ impl OpGenerator {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::HashSet;
-
     use super::*;
 
     fn generator(
@@ -446,6 +469,17 @@ mod tests {
         let apart = last.windows(2).map(|pair| pair[1] - pair[0]).max();
         assert!(apart < Some(60), "{last:?}");
         assert!(last.len() < 100, "{}", last.len());
+    }
+
+    #[test]
+    fn the_private_keys_of_a_single_load_follow_its_own_keys() {
+        let mut generator = generator(Model::Register, None, (0, 0), (0, 1));
+        generator.enable_witnesses_among(&SharedKeys {
+            count: 10,
+            scripted: ["k3", "k010", "k4000000000", "x"].map(String::from).into(),
+        });
+        assert_eq!(generator.key_for(OpKind::Write), 10);
+        assert_eq!(generator.witnesses.expect("enabled").next_key, 12);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use std::fmt;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 
-pub use generator::OpGenerator;
+pub use generator::{OpGenerator, SharedKeys};
 pub use kafka::{KafkaGenerator, KafkaOptions};
 pub use model::{Model, Workload};
 pub use paxosctl_judge::interner;

@@ -7,7 +7,7 @@ use paxosctl_engine::plan::{Load, Plan, Traffic, TrafficAction};
 use paxosctl_engine::system::Description;
 use paxosctl_engine::workload::watch::{FinalPolls, WatchGenerator};
 use paxosctl_engine::workload::{
-    KafkaGenerator, Model, OpGenerator, OpKind, OpMix, Operation, Outcome,
+    KafkaGenerator, Model, OpGenerator, OpKind, OpMix, Operation, Outcome, SharedKeys,
 };
 use paxosctl_judge::workloads::kafka;
 use paxosctl_node::client::Pacer;
@@ -24,6 +24,24 @@ pub fn count(plan: &Plan) -> u64 {
     let loads = plan.traffic.iter();
     let loads = loads.filter(|traffic| matches!(traffic.what, TrafficAction::Load { .. }));
     loads.count() as u64
+}
+
+/// The keys that no load may take as a private key.
+pub fn shared_keys(plan: &Plan) -> SharedKeys {
+    let mut shared = SharedKeys::default();
+    for traffic in &plan.traffic {
+        match &traffic.what {
+            TrafficAction::Load { load, .. } => {
+                shared.count = shared.count.max(work(load, plan.workload).keys);
+            }
+            TrafficAction::Do { operation, .. } => {
+                let key = operation.key.as_ref().and_then(|key| key.as_str());
+                shared.scripted.extend(key.map(str::to_owned));
+            }
+            _ => {}
+        }
+    }
+    shared
 }
 
 fn work(load: &Load, model: Model) -> OpMix {
@@ -148,8 +166,8 @@ impl RunningLoad {
     }
 
     /// Makes the load stop writing some keys now and then, so that unchanged data spans each fault.
-    pub fn rest_keys(&mut self) {
-        self.generator.enable_witnesses();
+    pub fn rest_keys(&mut self, shared: &SharedKeys) {
+        self.generator.enable_witnesses_among(shared);
     }
 
     /// Makes the operations of a set, log or queue name their key even if there is only one: it selects the shard.

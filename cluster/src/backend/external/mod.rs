@@ -77,7 +77,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_engine::history::micros;
 use paxosctl_engine::record::{Circumstances, Fact, Record, ShutdownCrash, SidecarState};
 use paxosctl_engine::under_test::{Backend, HostFaultTables, JobTable, Observation, Readiness};
-use paxosctl_engine::workload::Model;
+use paxosctl_engine::workload::{Model, SharedKeys};
 use paxosctl_hosts::{Disk, Network, Recording};
 
 pub(crate) use super::common::final_read_ops::FinalReadOps;
@@ -105,6 +105,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub struct ExternalBackend {
     workload: Model,
     loads: u64,
+    shared_keys: SharedKeys,
     map: NodeMap,
     network: Network,
     interrupt: Interrupt,
@@ -366,7 +367,7 @@ impl ExternalBackend {
         }
         if self.map.claim().allows_stale_reads() {
             // A key that is not written for a while reveals a loss in the final reads.
-            generated.rest_keys();
+            generated.rest_keys(&self.shared_keys);
         }
         let source = OpSource::Load(Box::new(generated));
         if let Err(error) = self.join(name, load.clients) {

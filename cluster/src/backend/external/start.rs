@@ -239,6 +239,7 @@ impl ExternalBackend {
                 .settle
                 .min(plan.expect.converged_within.unwrap_or(plan.settle)),
             loads: crate::program::backend::common::load::count(plan),
+            shared_keys: crate::program::backend::common::load::shared_keys(plan),
             map,
             network,
             interrupt,
