@@ -245,6 +245,7 @@ impl HttpApi {
 impl Protocol for HttpApi {
     type Connection = HttpConnection;
     const DEFAULT_PORT: u16 = 80;
+    const CLOSES_IDLE_CONNECTIONS: bool = true;
 
     fn supports(model: Model) -> bool {
         matches!(

@@ -20,6 +20,8 @@ pub trait Protocol: Sized + 'static {
     const DEFAULT_PORT: u16;
     /// Whether [`Protocol::handshake`] negotiates TLS itself, after an exchange in plaintext.
     const NEGOTIATES_TLS: bool = false;
+    /// Whether healthy servers close connections between operations, so that a closed one says nothing about the leader.
+    const CLOSES_IDLE_CONNECTIONS: bool = false;
 
     /// Whether this client supports `model`.
     fn supports(model: Model) -> bool;

@@ -181,8 +181,12 @@ impl<P: Protocol> Worker<P> {
     ) -> Result<&mut P::Connection, OpError> {
         if let Some((_, connection)) = &mut self.connections[channel as usize] {
             let open = timeout_at(deadline, self.shared.protocol.is_open(connection)).await;
-            if open != Ok(true) {
-                self.disconnect(channel);
+            match open {
+                Ok(true) => {}
+                Ok(false) if P::CLOSES_IDLE_CONNECTIONS => {
+                    self.close(channel);
+                }
+                Ok(false) | Err(_) => self.disconnect(channel),
             }
         }
         if self.connections[channel as usize].is_none() {
@@ -260,10 +264,16 @@ impl<P: Protocol> Worker<P> {
 
     /// Drops a channel's connection. Its next operation reconnects.
     fn disconnect(&mut self, channel: Channel) {
-        if let Some((server, _)) = self.connections[channel as usize].take() {
-            self.session += 1;
+        if let Some(server) = self.close(channel) {
             self.invalidate_leader(server);
         }
+    }
+
+    /// Closes a channel's connection, if it has one, and returns its server.
+    fn close(&mut self, channel: Channel) -> Option<usize> {
+        let (server, _) = self.connections[channel as usize].take()?;
+        self.session += 1;
+        Some(server)
     }
 
     /// Clears the cached leader, unless another worker has already found a new one.
