@@ -1,5 +1,6 @@
 //! Workloads and their checkers, on real servers and on saved histories.
 
+mod availability;
 mod exported_runs;
 mod imported_histories;
 mod kafka_workload;

@@ -216,6 +216,7 @@ claims: durable
 cluster: {servers: 3, clients: {ann: s3}}
 traffic: [{at: 0s, as: ann, append: 7}, {at: 500ms, as: ann, append: 8}]
 faults: [{at: 200ms, kill: s1}]
+probe: false
 settle: 1s
 ";
     let (outcomes, _) = outcomes("log", "", rest);

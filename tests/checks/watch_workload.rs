@@ -19,6 +19,7 @@ traffic:
   - {as: ann, send: {x: null}}
   - {as: ann, send: {y: 2}}
   - {as: ann, poll: {from: 11}}
+probe: false
 settle: 60s
 "#;
     workdir.write_file("plan.yaml", &plan.replace("BUG", bug));

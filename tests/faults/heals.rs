@@ -289,6 +289,7 @@ fn a_heal_releases_syncs_and_packets_in_real_time() {
     assert_heals_end(&kinds, 2000);
 }
 
+#[apply(costly!)]
 #[apply(simulated!)]
 fn a_healed_stall_holds_no_thread() {
     let fault = "{when: {reads_clock: s1, nth: 3}, for: 500ms, stall: trigger()}";

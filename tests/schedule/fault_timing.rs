@@ -72,6 +72,7 @@ fn operations_continue_during_an_action_and_overtake_the_fault_that_waits() {
     // The step waits for three elements, and prints the element count a little later.
     let step = "until test $(wc -l <added) -ge 3; do sleep 0.02; done; sleep 0.5; wc -l <added";
     let rest = "\
+probe: false
 traffic:
   - {at: 200ms, as: ann, add: 1}
   - {as: bob, add: 2}

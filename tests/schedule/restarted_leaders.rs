@@ -132,7 +132,7 @@ fn a_server_that_is_still_named_is_presumed_to_lead_after_a_write() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_fault_is_not_postponed_until_a_write() {
     for result in pause_after_restart("echo s1", "", ":", "1300ms", "405ms") {
         let fault = &result["faults"][1];

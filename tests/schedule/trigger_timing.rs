@@ -111,7 +111,7 @@ fn a_doubt_after_the_match_does_not_withhold_the_fault() {
     }
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_second_firing_that_doubt_may_have_hidden_is_reported() {
     let fault = "{prints: {leader: DB saved}}, times: 2, kill: trigger(), restart_after: 10ms";
     // The first doubt ends with the writes. The second begins after the last write, and so outlasts the traffic.

@@ -120,7 +120,7 @@ fn rename_before_fsync_may_leave_an_empty_file() {
     );
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn missing_directory_fsync_loses_acknowledged_writes() {
     let (symptom, minimal_loss) = first_violation("no-sync-of-the-directory");
     assert!(symptom.starts_with("lost: "), "{symptom}");

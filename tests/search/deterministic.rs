@@ -190,7 +190,7 @@ fn write_plan(workdir: &Workdir, role: &str, call: i64) {
     let plan = format!(
         "version: 1
 system:
-  servers: {{count: 1, start: \"{{here}}/start.sh '{}' {ROLE_FLAG} {role}\", env: {{CALL: \"{call}\"}}, ready: {{tcp: 7000}}}}
+  servers: {{count: 1, start: \"{{here}}/start.sh '{}' {ROLE_FLAG} {role}\", env: {{CALL: \"{call}\"}}, ready: {{tcp: 7000}}, needs_operator: true}}
   clients: {{speaks: lines}}
   workloads: [unique-ids]
 faults: [{{at: 0s, for: 3s, clock: {{node: s1, jump: 1s}}}}]

@@ -112,13 +112,15 @@ fn worst_lags(context: &ChatContext) -> Vec<u64> {
 pub(crate) fn traffic(context: &ChatContext) -> TrafficSummary {
     let history = context.history;
     let sorted = context.latencies();
-    let sent = history.messages.len() as u64;
+    let sent = context.own_messages().count() as u64;
     let acked = sorted.len() as u64;
     let unknown_in_log = history
         .messages
         .iter()
         .zip(&context.index_of)
-        .filter(|(message, index)| message.ack.is_none() && **index != 0)
+        .filter(|(message, index)| {
+            message.ack.is_none() && **index != 0 && !context.is_probe(message)
+        })
         .count() as u64;
     let gap = context.gaps.longest;
     TrafficSummary {

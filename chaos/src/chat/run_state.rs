@@ -43,6 +43,9 @@ pub(crate) struct ChatRunState {
     open: FxHashMap<String, BTreeMap<ClientId, PendingOps>>,
     sent: u64,
     acked: u64,
+    /// The name of the probe, which no selector finds, and its number of acknowledgements.
+    probe: String,
+    probe_acks: u64,
     open_count: u64,
     /// Highest chat index acknowledged to any client.
     last_index: u64,
@@ -74,12 +77,13 @@ impl ChatRunState {
             servers: plan.servers(),
             to_add: plan.added_servers().map(str::to_owned).collect(),
             clients: plan.cluster.clients.clone(),
+            probe: crate::plan::probe::client_name(plan),
             ..ChatRunState::default()
         }
     }
 
     fn joined(&mut self, client: &str) {
-        if !self.clients.iter().any(|other| other == client) {
+        if client != self.probe && !self.clients.iter().any(|other| other == client) {
             self.clients.push(client.to_owned());
         }
         self.down.remove(client);
@@ -124,7 +128,7 @@ impl ChatRunState {
                 self.server_of.insert(node.to_owned(), server.to_string());
             }
             Event::Say { client, seq, .. } => {
-                self.sent += 1;
+                self.sent += u64::from(node != self.probe);
                 self.confirm_op(node);
                 if !self.down.contains(node) && self.session(node, *client).messages.insert(*seq) {
                     self.open_count += 1;
@@ -133,7 +137,8 @@ impl ChatRunState {
             Event::Acked {
                 client, seq, index, ..
             } => {
-                self.acked += 1;
+                self.acked += u64::from(node != self.probe);
+                self.probe_acks += u64::from(node == self.probe);
                 self.last_index = self.last_index.max(*index);
                 if self.session(node, *client).messages.remove(seq) {
                     self.open_count -= 1;
@@ -197,7 +202,12 @@ impl StateTracker for ChatRunState {
         ClusterView {
             servers: self.servers.clone(),
             clients: self.clients.clone(),
-            loads: self.loads.keys().cloned().collect(),
+            loads: self
+                .loads
+                .keys()
+                .filter(|name| **name != self.probe)
+                .cloned()
+                .collect(),
             // A paused server does not lead; its successor will be reported.
             leader: (self.leader())
                 .filter(|leader| !self.paused.contains(*leader))
@@ -352,6 +362,10 @@ impl StateTracker for ChatRunState {
     /// Numbers of sent, acknowledged and pending messages.
     fn counts(&self) -> (u64, u64, u64) {
         (self.sent, self.acked, self.open_count)
+    }
+
+    fn probe_acks(&self) -> u64 {
+        self.probe_acks
     }
 
     fn observe(&mut self, observation: &Observation) {

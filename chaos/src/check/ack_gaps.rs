@@ -3,8 +3,6 @@
 //! No acknowledgement is required while a quorum was impossible, or while the requester was down or could not reach a
 //! serving server: the faults then exceeded what a cluster must survive.
 
-use std::collections::BTreeSet;
-
 /// A time interval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Gap {
@@ -13,23 +11,33 @@ pub(crate) struct Gap {
 }
 
 impl Gap {
+    pub const ALWAYS: Gap = Gap {
+        from_us: 0,
+        to_us: u64::MAX,
+    };
+
     pub fn length_us(self) -> u64 {
         self.to_us - self.from_us
     }
 
-    /// The parts that none of these spans covers. The spans must be sorted by their start.
+    /// The parts that none of these spans covers. The spans must be sorted and disjoint.
     pub fn without(self, spans: &[(u64, u64)]) -> Vec<Gap> {
-        let (mut parts, mut from_us) = (Vec::new(), self.from_us);
-        for &(begun_us, ended_us) in spans.iter().chain([&(self.to_us, self.to_us)]) {
-            let to_us = begun_us.min(self.to_us);
-            parts.extend((from_us < to_us).then_some(Gap { from_us, to_us }));
-            from_us = from_us.max(ended_us);
-        }
+        let mut parts = Vec::new();
+        owed(self.from_us, self.to_us, spans, |from_us, to_us| {
+            parts.push(Gap { from_us, to_us })
+        });
         parts
     }
 
-    pub fn total_us(gaps: &[Gap]) -> u64 {
-        gaps.iter().map(|it| it.length_us()).sum()
+    /// The parts that these spans cover, which may be instants. The spans must be sorted and disjoint.
+    pub fn within(self, spans: &[(u64, u64)]) -> impl Iterator<Item = Gap> {
+        let later = spans[spans.partition_point(|it| it.1 <= self.from_us)..].iter();
+        later
+            .take_while(move |it| it.0 < self.to_us)
+            .map(move |it| Gap {
+                from_us: it.0.max(self.from_us),
+                to_us: it.1.min(self.to_us),
+            })
     }
 }
 
@@ -57,25 +65,12 @@ pub(crate) struct AckGaps {
     pub reported: Vec<(Gap, bool)>,
     /// Sorted, disjoint spans in which some pending request required an acknowledgement.
     pub ack_required: Vec<(u64, u64)>,
-    /// Present if requests can fail, and the plan limits outages or recoveries.
-    pub attempts: Option<Attempts>,
-    /// The gaps that exempt periods interrupted, each as the parts in which an acknowledgement was required.
-    pub interrupted: Vec<Vec<Gap>>,
     /// The time of every acknowledgement, ascending.
     pub acks: Vec<u64>,
     /// Spans in which no quorum was possible.
     pub no_quorum: Vec<(u64, u64)>,
     /// Per requester, the spans in which its requests required no response.
     exemptions: Vec<Vec<(u64, u64)>>,
-}
-
-/// The requests of clients that do not retry.
-#[derive(Debug)]
-pub(crate) struct Attempts {
-    /// Like [`AckGaps::ack_required`], without the pauses between a failure and the next request.
-    pub in_flight: Vec<(u64, u64)>,
-    /// The time of each acknowledgement and of its invocation, ascending.
-    pub acked: Vec<(u64, u64)>,
 }
 
 /// Kinds of sweep event, in the order in which they apply at equal times.
@@ -111,7 +106,6 @@ impl AckGaps {
     fn sweep(&mut self, steps: Vec<u64>) {
         let (mut open, mut required) = (0_u64, 0_u64);
         let mut since_us = 0;
-        let mut parts = Vec::new();
         for step in steps {
             let (at_us, kind) = (step >> KIND_BITS, step & ((1 << KIND_BITS) - 1));
             let before = (open > 0, required > 0);
@@ -134,12 +128,6 @@ impl AckGaps {
                     to_us: at_us,
                 };
                 self.record(gap, before.1);
-                parts.extend(before.1.then_some(gap));
-            }
-            if acked || !after.0 {
-                self.interrupted
-                    .extend((parts.len() > 1).then(|| parts.clone()));
-                parts.clear();
             }
             since_us = at_us;
         }
@@ -163,22 +151,6 @@ impl AckGaps {
         }
     }
 
-    /// All gaps of more than `limit_us` throughout which an acknowledgement was required.
-    pub fn longer_than(&self, limit_us: u64) -> Vec<Gap> {
-        let mut gaps = Vec::new();
-        for &(mut from_us, end_us) in &self.ack_required {
-            let first = self.acks.partition_point(|&at_us| at_us <= from_us);
-            let acks = self.acks[first..].iter().copied();
-            for to_us in acks.take_while(|&at_us| at_us < end_us).chain([end_us]) {
-                if to_us - from_us > limit_us {
-                    gaps.push(Gap { from_us, to_us });
-                }
-                from_us = to_us;
-            }
-        }
-        gaps
-    }
-
     /// The first time at or after `from_us` at which a pending request required an acknowledgement.
     pub fn next_required_us(&self, from_us: u64) -> Option<u64> {
         let next = self
@@ -189,92 +161,18 @@ impl AckGaps {
             .map(|&(since_us, _)| since_us.max(from_us))
     }
 
-    /// The time until which the requests within a gap show an outage: that of the last failure, plus the wait of the request that
-    /// was pending at its end. The idle time between those two shows nothing.
-    pub fn outage_end_us(&self, gap: Gap) -> u64 {
-        let spans = self
-            .attempts
-            .as_ref()
-            .map_or(&self.ack_required, |it| &it.in_flight);
-        let (ended, later) = spans.split_at(spans.partition_point(|span| span.1 < gap.to_us));
-        let failed_us = ended.last().map_or(0, |span| span.1).max(gap.from_us);
-        failed_us
-            + later
-                .first()
-                .map_or(0, |span| gap.to_us.saturating_sub(span.0.max(gap.from_us)))
-    }
-
-    /// The length of a stall, without the idle time after its last failure.
-    pub fn proven_us(&self, stall: Gap) -> u64 {
-        // A request that failed just as the stall ended is its last failure.
-        let to_us = stall.to_us + u64::from(self.acks.binary_search(&stall.to_us).is_err());
-        self.outage_end_us(Gap { to_us, ..stall }).min(stall.to_us) - stall.from_us
-    }
-
-    /// The parts of a gap that required no acknowledgement, because of an exemption that began in it. They are sorted and disjoint.
-    pub fn exempt_parts(&self, gap: Gap) -> Vec<Gap> {
-        let spans = self
-            .no_quorum
-            .iter()
-            .chain(self.exemptions.iter().flatten())
-            .copied();
-        let mut spans = Vec::from_iter(spans.filter(|it| (gap.from_us..gap.to_us).contains(&it.0)));
-        spans.sort_unstable();
-        let (mut parts, mut covered_us) = (Vec::new(), 0);
-        for (from_us, to_us) in spans {
-            owed(
-                from_us.max(covered_us),
-                to_us.min(gap.to_us),
-                &self.ack_required,
-                |from_us, to_us| parts.push(Gap { from_us, to_us }),
-            );
-            covered_us = covered_us.max(to_us);
-        }
-        parts
-    }
-
-    /// The parts of a gap in which one of these requesters was not exempt. They are sorted and disjoint.
-    pub fn required_parts(&self, gap: Gap, requesters: &BTreeSet<u32>) -> Vec<Gap> {
-        let mut spans = Vec::new();
-        for &requester in requesters {
-            let exemptions = &self.exemptions[requester as usize];
-            owed(gap.from_us, gap.to_us, exemptions, |from_us, to_us| {
-                spans.push((from_us, to_us))
-            });
-        }
-        spans.sort_unstable();
-        let exempt = gap.without(&spans).into_iter();
-        gap.without(&Vec::from_iter(exempt.map(|it| (it.from_us, it.to_us))))
+    /// The parts of a request's wait in which an acknowledgement was required.
+    pub fn required_parts(&self, request: &OpenRequest) -> Vec<Gap> {
+        let wait = Gap {
+            from_us: request.from_us,
+            to_us: request.to_us,
+        };
+        wait.without(&self.exemptions[request.requester as usize])
     }
 
     /// Whether an acknowledgement was required at any time while this request was pending.
     pub fn required_ack(&self, request: &OpenRequest) -> bool {
-        let exemptions = &self.exemptions[request.requester as usize];
-        let mut is_required = false;
-        owed(request.from_us, request.to_us, exemptions, |_, _| {
-            is_required = true
-        });
-        is_required
-    }
-
-    /// Like [`AckGaps::next_ack_us`], for the requests that were invoked from `invoked_us` on.
-    pub fn next_fresh_ack_us(&self, from_us: u64, invoked_us: impl FnOnce() -> u64) -> Option<u64> {
-        let Some(Attempts { acked, .. }) = self.attempts.as_ref() else {
-            return self.next_ack_us(from_us);
-        };
-        let invoked_us = invoked_us();
-        acked[acked.partition_point(|it| it.0 < from_us)..]
-            .iter()
-            .find(|it| it.1 >= invoked_us)
-            .map(|it| it.0)
-    }
-
-    /// The parts into which acknowledgements divide a gap.
-    pub fn split_at_acks(&self, gap: Gap) -> Vec<Gap> {
-        let later = self.acks[self.acks.partition_point(|it| *it < gap.from_us)..].iter();
-        gap.without(&Vec::from_iter(
-            later.take_while(|it| **it < gap.to_us).map(|it| (*it, *it)),
-        ))
+        !self.required_parts(request).is_empty()
     }
 
     /// Time of the first acknowledgement at or after `from_us`.

@@ -402,9 +402,7 @@ pub(crate) fn rows(base: &CheckBase, impact: &dyn FaultImpact) -> Vec<FaultRow> 
                 resolved,
                 effect: describe_effect(base, injection, impact),
                 healed_at_us: injection.healed_us(),
-                recovery_us: base
-                    .ack_recovery(injection)
-                    .and_then(|readiness| readiness.took_us),
+                recovery_us: base.ack_recovery_us(injection),
                 ready_us: readiness.ready_us,
                 never_ready: readiness.never,
                 level_us: impact.catch_up_us(injection),

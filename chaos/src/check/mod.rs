@@ -15,8 +15,9 @@ mod fault_impact;
 mod findings;
 pub(crate) mod nodes_alive;
 pub(crate) mod other_ports;
+pub(crate) mod outages;
 pub(crate) mod presuppositions;
-pub(crate) mod recovery;
+mod recovery;
 mod restart_readiness;
 mod simulation;
 #[cfg(test)]
@@ -25,16 +26,16 @@ mod starvation;
 mod time_limits;
 pub(crate) mod traffic;
 mod unavailability_windows;
-pub(crate) mod unavailable;
 mod verdict;
 
-pub(crate) use ack_gaps::{AckGaps, Attempts, Gap, OpenRequest};
+pub(crate) use ack_gaps::{AckGaps, Gap, OpenRequest};
 pub(crate) use doubt::Doubt;
 pub(crate) use fault_impact::{FaultImpact, packets_hit, rows as fault_rows};
 pub(crate) use findings::Findings;
 pub(crate) use unavailability_windows::windows;
 pub(crate) use verdict::{STORAGE, decide_verdict, empty_result};
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::history::{Connectivity, Injection, RunRecord};
@@ -45,6 +46,8 @@ use crate::record::Circumstances;
 pub struct CheckBase<'a> {
     pub(crate) record: &'a RunRecord,
     pub(crate) plan: &'a Plan,
+    /// The plan's faults by id.
+    pub(crate) faults: BTreeMap<&'a str, &'a Fault>,
     pub(crate) injections: Vec<Injection<'a>>,
     pub(crate) connectivity: Connectivity,
     pub(crate) gaps: AckGaps,
@@ -59,6 +62,6 @@ pub struct CheckBase<'a> {
 impl<'a> CheckBase<'a> {
     /// The plan's fault that an injection belongs to.
     pub(crate) fn fault_of(&self, injection: &Injection) -> Option<&'a Fault> {
-        self.plan.faults.iter().find(|it| it.id == injection.fault)
+        self.faults.get(injection.fault).copied()
     }
 }

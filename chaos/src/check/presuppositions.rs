@@ -7,10 +7,11 @@ use paxosctl_text::sanitize;
 
 use crate::check_spec::{CheckSpec, Subject};
 use crate::fault::FaultEffect;
-use crate::plan::{AckLatency, Expect, Fault, Plan, TrafficAction, unsafe_action};
+use crate::plan::{AckLatency, Expect, Fault, Plan, TrafficAction, probe, unsafe_action};
 
 /// Removes the expectations of all checks but this one, and their entries in `expect.violated`.
 pub(crate) fn retain_only(plan: &mut Plan, check: &str) {
+    let had_probe = probe::is_active(plan);
     let old = std::mem::take(&mut plan.expect);
     let is_kept =
         |name: &&str| *name == check || CheckSpec::named(name).subject != Subject::Expectation;
@@ -26,6 +27,7 @@ pub(crate) fn retain_only(plan: &mut Plan, check: &str) {
         converged_within: old
             .converged_within
             .filter(|it| *it > plan.settle || ["converged", "convergence"].contains(&check)),
+        error_rate: kept(old.error_rate, check == "error-rate"),
         acked: kept(old.acked, check == "acked"),
         unavailable_max: kept(old.unavailable_max, check == "unavailable"),
         recovered_within: kept(old.recovered_within, check == "recovered"),
@@ -38,6 +40,10 @@ pub(crate) fn retain_only(plan: &mut Plan, check: &str) {
         rerouted: kept(old.rerouted, check == "rerouted"),
         ..old
     };
+    // The probe's writes may be part of the failure.
+    if had_probe && !probe::is_active(plan) {
+        plan.probe = Some(true);
+    }
     for traffic in &mut plan.traffic {
         match &mut traffic.what {
             TrafficAction::Do { sees, .. } if check != "sees" => *sees = None,
@@ -113,7 +119,11 @@ fn has_expected_read(plan: &Plan) -> bool {
 /// Whether the plan expects the value of a read, or a statistic of its operations. Fewer or retimed operations would change those.
 pub(crate) fn presupposes_traffic(plan: &Plan) -> bool {
     let expect = &plan.expect;
-    expect.acked.or(expect.messages_per_op).is_some()
+    expect
+        .acked
+        .or(expect.error_rate)
+        .or(expect.messages_per_op)
+        .is_some()
         || [expect.ack_latency, expect.stable_latency] != [AckLatency::default(); 2]
         || has_expected_read(plan)
 }

@@ -89,12 +89,19 @@ impl Starvation<'_> {
         CpuWait::total(self.waits, 0, self.base.record.end_us)
     }
 
+    fn has_silent_servers(&self) -> bool {
+        let mut roll_call = self.base.circumstances.roll_call.iter();
+        roll_call.any(|it| !it.shortfalls(&self.base.connectivity.layout).is_empty())
+    }
+
     /// The loss of time that explains every violation of a check.
     fn excuse(&self, check: &CheckResult) -> Option<CpuWait> {
         let (spec, record) = (check.spec(), self.base.record);
         let limit = time_limit(spec, self.base.plan, Duration::from_micros(record.end_us));
         let limit = limit.filter(|_| check.outcome == Outcome::Violated)?;
         match spec.timing {
+            // The roll call has a period of its own, and excuses that itself.
+            Timing::Readiness if self.has_silent_servers() => None,
             Timing::Readiness => {
                 let phases = [Phase::Converged, Phase::FinalReads];
                 self.after_healing(limit, phases.into_iter().find_map(|it| record.phase(it)))

@@ -12,9 +12,9 @@
 //! others send. Neither does a run in which nothing was read.
 
 use paxosctl_tables::link::LinkFault;
-use paxosctl_text::count;
+use paxosctl_text::{count, timestamp};
 
-use super::{CheckBase, Findings, OpenRequest};
+use super::{CheckBase, Findings, Gap, OpenRequest, outages};
 use crate::fault::FaultEffect;
 use crate::history::Injection;
 use crate::result::{CheckResult, ReasonCode};
@@ -58,13 +58,7 @@ pub(crate) fn check(
     for injection in &injections {
         let from_us = injection.begun_us();
         let healed_us = injection.healed_us().unwrap_or(u64::MAX);
-        let momentary = injection.heal_started_us() == Some(injection.in_force_us())
-            || injection.is_healed_by_others()
-            || base.plan.faults.iter().any(|fault| {
-                fault.id == injection.fault
-                    && (acts_afterwards(&fault.spec.effect()) || fault.is_stall())
-            });
-        let to_us = if momentary { u64::MAX } else { healed_us };
+        let to_us = end_of_harm_us(base, injection);
 
         let until =
             |times: &[u64], at_us: u64| times.partition_point(|&request| request <= at_us) as u64;
@@ -102,6 +96,48 @@ pub(crate) fn check(
         text.push_str(&format!("; traffic around each of {injection_count}"));
     }
     findings.finish(comparisons, text)
+}
+
+/// The time until which an injection can harm requests. A momentary fault harms those that follow it.
+fn end_of_harm_us(base: &CheckBase, injection: &Injection) -> u64 {
+    let is_momentary = injection.heal_started_us() == Some(injection.in_force_us())
+        || injection.is_healed_by_others()
+        || (base.fault_of(injection))
+            .is_some_and(|fault| acts_afterwards(&fault.spec.effect()) || fault.is_stall());
+    injection
+        .healed_us()
+        .filter(|_| !is_momentary)
+        .unwrap_or(u64::MAX)
+}
+
+/// The note on the faults during which none of these `writes` was outstanding.
+pub(crate) fn unexercised_note(
+    base: &CheckBase,
+    writes: impl Iterator<Item = OpenRequest>,
+) -> Option<String> {
+    let mut waits = Vec::from_iter(writes.map(|it| (it.from_us, it.to_us + 1)));
+    waits.sort_unstable();
+    let waits = outages::join(waits, 0);
+    let mut idle = base.injections.iter().filter(|it| {
+        let harm = Gap {
+            from_us: it.begun_us(),
+            to_us: end_of_harm_us(base, it),
+        };
+        it.was_attempted() && harm.within(&waits).next().is_none()
+    });
+    let first = idle.next()?;
+    let (earlier, later) = waits.split_at(waits.partition_point(|it| it.0 < first.begun_us()));
+    let mut note = format!(
+        "no write of the plan was outstanding during {}, from {} to {}",
+        first.describe(),
+        timestamp(earlier.last().map_or(0, |it| it.1)),
+        timestamp(later.first().map_or(base.record.end_us, |it| it.0))
+    );
+    let others = idle.count() as u64;
+    if others > 0 {
+        note += &format!(", nor during {}", count(others, "other firing"));
+    }
+    Some(note)
 }
 
 /// Whether a kept plan's own fault changed nothing. `faults-bit` reports that, and a second doubt would keep the run from being replaced.

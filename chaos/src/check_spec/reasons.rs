@@ -23,8 +23,6 @@ reasons! {
         "Compare the pointer with the quoted body; it has no wildcards. If the pointer is right, the data may be lost: let the load read before the first fault.";
     SidecarExited "sidecar-exited" "A time limit was missed while a sidecar was down."
         "Find the cause of the exit in the sidecar's log.";
-    StrandedWrites "stranded-writes" "Only writes that were cut off from their server, or overtaken by later writes, missed the limit."
-        "Give the load clients on servers that the fault spares, or let them fail over. Keep it running until 5 s after the last recovery.";
     Deviation "deviation" "A step waited for another, so the run did not follow its plan."
         "Leave more time between the steps that the report names, or let one follow the other with `when: {after: NAME}`.";
     OmittedFault "omitted-fault" "The violated check may depend on a planned fault that was not injected."
@@ -59,12 +57,8 @@ reasons! {
         "Fix the quoted error. `paxosctl system check --try` tests the client.";
     WritesStalled "writes-stalled" "Writes stopped succeeding, but too few were attempted to prove an outage."
         "Read the servers' logs, and lengthen the traffic to see whether the system recovers.";
-    SparseTraffic "sparse-traffic" "The traffic was too sparse to time an outage or a recovery."
-        "Keep a steady load running from each heal on, for longer than the limit.";
-    HiddenOutage "hidden-outage" "A limit on outages may have held only because few writes were sent."
-        "Add a steady load that only writes, with a client that survives connection errors.";
-    OverlappingFaults "overlapping-faults" "A fault was still active while an outage or a recovery was timed."
-        "Give each fault a duration shorter than the run, and leave the time limit between faults.";
+    OutageUnclear "outage-unclear" "An outage may have exceeded its limit, but is not proven to."
+        "Move the limit out of the reported range. If there was no probe, allow one, or add a steady load of writes on all servers.";
     ScriptFailed "script-failed" "A scripted operation or message with an expectation did not complete."
         "Move that line of the plan to a time at which its client can reach a quorum.";
     NothingCompared "nothing-compared" "The history has nothing that could have violated the check."

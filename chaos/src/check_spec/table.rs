@@ -88,6 +88,7 @@ pub(super) static CHECKS: &[CheckSpec] = &[
     check("stable-latency-p95",    External, Expectation, StableLatency, "p95 stable latency within its limit"),
     check("stable-latency-p99",    External, Expectation, StableLatency, "p99 stable latency within its limit"),
     check("stable-latency-max",    External, Expectation, StableLatency, "maximum stable latency within its limit"),
+    check("error-rate",            External, Expectation, Service,       "error rate within its limit"),
     check("messages-per-op",       External, Expectation, Untimed,       "message cost within its limit"),
 
     check("agreement",             Any,      Data,        Lag,           "replicas agree"),

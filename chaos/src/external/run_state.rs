@@ -15,6 +15,9 @@ pub(crate) struct ExternalRunState {
     servers: Vec<String>,
     clients: Vec<String>,
     sidecars: Vec<String>,
+    /// The name of the probe, and its operations in flight.
+    probe: String,
+    probe_ops: BTreeSet<u64>,
     /// Whether each load still starts operations.
     loads: BTreeMap<String, bool>,
     down: BTreeSet<String>,
@@ -38,6 +41,7 @@ impl ExternalRunState {
         ExternalRunState {
             servers: plan.servers(),
             clients: plan.cluster.clients.clone(),
+            probe: crate::plan::probe::client_name(plan),
             sidecars: ClusterView::from_plan(plan).others,
             ..ExternalRunState::default()
         }
@@ -116,6 +120,10 @@ impl StateTracker for ExternalRunState {
 
     fn observe(&mut self, observation: &Observation) {
         match observation {
+            Observation::Call(call) if call.client == self.probe => {
+                self.probe_ops.insert(call.id);
+            }
+            Observation::Return(response) if self.probe_ops.remove(&response.id) => {}
             Observation::Call(call) => {
                 self.called += 1;
                 self.open.insert(call.id, call.client.clone());
@@ -123,9 +131,9 @@ impl StateTracker for ExternalRunState {
             Observation::Return(response) => {
                 let client = self.open.remove(&response.id);
                 self.complete(response.id);
-                self.acked += u64::from(response.outcome == Outcome::Ok);
-                if let (Some(client), Some(server)) = (client, &response.server) {
-                    self.server_of.insert(client, server.clone());
+                if response.outcome == Outcome::Ok {
+                    self.acked += 1;
+                    self.server_of.extend(client.zip(response.server.clone()));
                 }
             }
             Observation::Refused { id } => self.complete(*id),

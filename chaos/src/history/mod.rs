@@ -142,7 +142,7 @@ pub struct RunHeader {
     /// Initial number of servers, if not all. They come first in `servers`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub formed_with: Option<u16>,
-    /// All clients that the plan names, including loads and those that join later.
+    /// All clients that the plan names, including loads and those that join later, and the probe if it writes throughout.
     pub clients: Vec<String>,
     /// The command that repeats this run.
     pub command: String,

@@ -54,7 +54,7 @@ const EXTERNAL_ONLY_HINT: &str =
     "the chat has a fixed workload and fixed checks; choose another system: system: etcd";
 
 /// Keys that only external systems support.
-const EXTERNAL_ONLY: [Restriction; 25] = [
+const EXTERNAL_ONLY: [Restriction; 26] = [
     (
         "cluster.clocks",
         "the chat does not depend on wall clocks; to skew one, use a fault: {at: 1s, clock: {node: s2, jump: 30s}}",
@@ -81,6 +81,10 @@ const EXTERNAL_ONLY: [Restriction; 25] = [
     ("traffic.sees", SAY_HINT),
     ("traffic.key", SAY_HINT),
     ("expect.anomalies", EXTERNAL_ONLY_HINT),
+    (
+        "expect.error_rate",
+        "the chat's clients retry until they succeed; use acked: 100%",
+    ),
     (
         "traffic.load.keys",
         "only key-value stores have keys: system: etcd",

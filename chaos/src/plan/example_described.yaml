@@ -72,11 +72,13 @@ faults:
 # require: [lost-quorum]          # a run without these events is inconclusive
 # release: current                # or previous, if the system description names that release
 # fail_fast: true                 # end the run soon after a crash, or another violation that waiting cannot undo
+# probe: false                    # no writes of paxosctl's own, which measure outages and test each server
 # regression: {runs: 12, sim: true}   # how `run --regression` runs this plan; `paxosctl keep` writes it
 # prepare_for: [remove]           # the servers get the `server_args` of these actions, even without such a fault
 settle: 15s
 expect:
   recovered_within: 5s
+  # error_rate: 5%                # the share of operations that may still end in errors after the last recovery
   # stable_latency: {p50: 400ms, max: 600ms}   # for sets: time until an element is in every read
   # messages_per_op: 30           # for Maelstrom nodes: messages between servers
   # violated: [linearizable]      # an expected failure: the run passes if exactly these checks are violated

@@ -11,7 +11,7 @@ pub struct Expect {
     pub converged_within: Option<Duration>,
     /// Minimum fraction of messages that must be acknowledged by the end, from 0 to 1.
     pub acked: Option<f64>,
-    /// Maximum time without any acknowledgement while requests are pending.
+    /// Maximum length of an outage.
     pub unavailable_max: Option<Duration>,
     pub ack_latency: AckLatency,
     /// The ids of faults during which no message that was sent may be acknowledged.
@@ -41,6 +41,9 @@ pub struct Expect {
     /// Maximum average number of server-to-server messages per operation.
     #[serde(default)]
     pub messages_per_op: Option<f64>,
+    /// Maximum fraction of the operations after the last recovery that end in errors, from 0 to 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_rate: Option<f64>,
 }
 
 /// Minimum traffic around each injection of each fault; with less the run is inconclusive. `None` uses the check's
@@ -67,7 +70,7 @@ pub struct AckLatency {
 pub(crate) const MAY_VIOLATE: &str = "may_violate";
 
 /// Every other key of `expect`.
-pub(crate) const EXPECTATIONS: [(&str, ExpectationType); 15] = {
+pub(crate) const EXPECTATIONS: [(&str, ExpectationType); 16] = {
     use ExpectationType::*;
     [
         ("agreement", True),
@@ -88,6 +91,7 @@ pub(crate) const EXPECTATIONS: [(&str, ExpectationType); 15] = {
         ("anomalies", Anomalies(|e| &mut e.anomalies)),
         ("stable_latency", Latency(|e| &mut e.stable_latency)),
         ("messages_per_op", Messages(|e| &mut e.messages_per_op)),
+        ("error_rate", Share(|e| &mut e.error_rate)),
     ]
 };
 

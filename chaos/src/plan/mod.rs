@@ -33,6 +33,7 @@ mod node_names;
 mod overrides;
 mod partition_shapes;
 mod path_suggestions;
+pub mod probe;
 mod project;
 mod raw;
 mod regression;
@@ -121,6 +122,8 @@ pub fn require_released_features(plan: Plan) -> Result<Plan, PlanErrors> {
         None if !plan.prepare_for.is_empty() => "`prepare_for` has no Rust API".to_owned(),
         None if !plan.events.is_empty() => "`events` and `require` have no Rust API".to_owned(),
         None if plan.has_failpoints() => "failpoints have no Rust API".to_owned(),
+        None if plan.probe.is_some() => "`probe` has no Rust API".to_owned(),
+        None if plan.expect.error_rate.is_some() => "`error_rate` has no Rust API".to_owned(),
         None if !plan.release.is_current() => "`release` has no Rust API".to_owned(),
         None if plan.workload.is_released() => return Ok(plan),
         None => format!("the {} workload has no Rust API", plan.workload.as_str()),
@@ -292,6 +295,9 @@ pub struct Plan {
     /// Whether the run ends soon after a violation that no waiting can undo.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fail_fast: bool,
+    /// `false` forbids the probe's writes, and `true` makes it write although the plan has no limit on outages.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub probe: Option<bool>,
     /// Describes this plan only, so derived plans do not inherit it.
     #[serde(skip)]
     pub regression: Option<Regression>,

@@ -130,7 +130,8 @@ keys! {
         version: "version", name: "name", seed: "seed", project: "project", system: "system", workload: "workload",
         claims: "claims", cluster: "cluster", script: "script", traffic: "traffic",
         faults: "faults", stalls: "stalls", prepare_for: "prepare_for", settle: "settle", expect: "expect",
-        events: "events", require: "require", release: "release", fail_fast: "fail_fast", regression: "regression",
+        events: "events", require: "require", release: "release", fail_fast: "fail_fast", probe: "probe",
+        regression: "regression",
     }
 }
 

@@ -7,6 +7,7 @@ mod clock_gaps;
 mod digests;
 mod lenient_json;
 mod outside;
+mod roll_call;
 mod step_delay;
 mod unmatched_answer;
 
@@ -20,6 +21,7 @@ pub use clock_gaps::ClockGaps;
 pub(crate) use digests::NO_REPLICA;
 pub use digests::{Digests, ShardDigests};
 pub use outside::{Fate, OutsideData};
+pub use roll_call::{Answers, Attendance, RollCall, Shortfall};
 pub use step_delay::{PlanStep, StepDelay};
 pub use unmatched_answer::UnmatchedAnswer;
 

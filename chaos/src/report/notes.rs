@@ -38,6 +38,7 @@ pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
     let withdrawn = result.checks.iter().filter_map(withdrawn_violation);
     withdrawn
         .chain(remedies(result).into_iter().map(ReasonCode::remedy_line))
+        .chain(result.notes.iter().map(|note| format!("note: {note}")))
         .chain(notes.into_iter().flatten())
         .chain(simulation)
         .chain(

@@ -41,6 +41,7 @@ impl CheckResult {
             plan_line: None,
             reason_code: None,
             withdrawn: None,
+            outage: None,
         }
     }
 

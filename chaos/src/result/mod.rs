@@ -34,8 +34,8 @@ pub use key_event::{KeyEvent, KeyEventKind};
 pub use loss::Loss;
 pub use model::{
     CheckResult, FaultRow, GroupRow, HeldValue, InconclusiveCause, LinkRow, MemberRow,
-    OperationRow, Outcome, ReplicaRow, RunResult, RunResults, SCHEMA_VERSION, Verdict, Violation,
-    WindowRow, Withdrawn, mode_name,
+    OperationRow, OutageBounds, Outcome, ReplicaRow, RunResult, RunResults, SCHEMA_VERSION,
+    Verdict, Violation, WindowRow, Withdrawn, mode_name,
 };
 pub(crate) use reason::EXAMPLE;
 pub use reason::Reason;

@@ -121,6 +121,9 @@ pub struct RunResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "String"))]
     pub longest_delay: Option<String>,
+    /// Remarks on what the run did not exercise or limit, such as a limit that was judged without a probe.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
 }
 
 /// The servers of one role or shard.
@@ -198,6 +201,22 @@ pub struct CheckResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(with = "Withdrawn"))]
     pub withdrawn: Option<Box<Withdrawn>>,
+    /// For `unavailable` and `recovered`, the longest outage that the limit covers, if there was any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "OutageBounds"))]
+    pub outage: Option<OutageBounds>,
+}
+
+/// The bounds on the length of an outage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct OutageBounds {
+    /// The earliest time at which it may have begun.
+    pub at_us: u64,
+    /// The time for which writes kept failing or waiting.
+    pub proven_us: u64,
+    /// The time without an acknowledgement.
+    pub possible_us: u64,
 }
 
 /// The violations of a check that something other than a bug may explain.
@@ -512,6 +531,7 @@ impl RunResult {
             explanation: None,
             replaced_runs: Vec::new(),
             longest_delay: None,
+            notes: Vec::new(),
             write_stall: None,
             events: BTreeMap::new(),
         }

@@ -17,6 +17,7 @@ mod faults;
 mod final_polls;
 mod final_reads;
 mod leader_doubt;
+mod probe;
 mod progress;
 mod record;
 mod state_tracker;
@@ -211,6 +212,10 @@ impl Run<'_> {
             command = format!("{command} --plant {bug}");
         }
         let description = self.plan.system.description();
+        let mut clients = schedule::clients(self.plan);
+        if crate::plan::probe::is_active(self.plan) {
+            clients.push(crate::plan::probe::client_name(self.plan));
+        }
         let header = RunHeader {
             version: description.map_or(history::VERSION, |_| history::OPERATIONS_VERSION),
             system: description.map(|description| description.name.clone()),
@@ -222,7 +227,7 @@ impl Run<'_> {
                 .added_servers()
                 .next()
                 .map(|_| self.plan.cluster.servers),
-            clients: schedule::clients(self.plan),
+            clients,
             command,
             world: crate::under_test::recorded_mode(self.backend.world()),
             planted,
@@ -265,6 +270,7 @@ impl Run<'_> {
         ended?;
         self.final_heal()?;
         self.finish_actions()?;
+        self.release_probe()?;
         let mut limit = TimeLimit {
             from: self.backend.now(),
             length: self.plan.settle,
@@ -275,9 +281,12 @@ impl Run<'_> {
         }
         self.settle(limit)?;
         self.abandon_reconfigs();
+        // Replicas get the whole limit for the probe's last write.
+        limit.from = limit.from.max(self.await_probe()?);
         self.final_reads(limit)?;
         self.digests = self.compare_digests(limit)?;
-        self.final_polls(limit)
+        self.final_polls(limit)?;
+        self.roll_call(limit)
     }
 
     /// Waits until all pending requests have completed.

@@ -52,8 +52,13 @@ pub trait StateTracker {
     /// Whether the final reads are complete.
     fn has_read_all(&self) -> bool;
 
-    /// Numbers of requests sent, acknowledged and pending.
+    /// Numbers of requests sent, acknowledged and pending, without those of the probe.
     fn counts(&self) -> (u64, u64, u64);
+
+    /// Number of acknowledgements that the chat's probe has received.
+    fn probe_acks(&self) -> u64 {
+        0
+    }
 
     fn down(&self) -> &BTreeSet<String>;
 

@@ -52,6 +52,7 @@ impl Run<'_> {
         self.steps.planned_end = timeline.ends_at;
         self.await_triggers();
         self.phase(Phase::Run, timeline.ends_at);
+        self.begin_probe();
         // Collect the observations from cluster startup: the leader, and where clients joined.
         let now = self.backend.now();
         self.poll(now, false)?;

@@ -3,6 +3,7 @@
 mod builtin;
 mod claim;
 mod client_access;
+mod client_route;
 mod container;
 mod description;
 mod events;
@@ -26,6 +27,7 @@ use serde::{Deserialize, Serialize};
 pub use builtin::{BuiltIn, builtin, builtins};
 pub use claim::{Claim, SessionScope};
 pub use client_access::{ClientAccess, ClientTls};
+pub use client_route::ClientRoute;
 pub use container::{
     Container, Mount, MountMode, MountSource, Sidecar, SidecarLifetime, StartCondition, UidMode,
 };

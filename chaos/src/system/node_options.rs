@@ -34,6 +34,8 @@ pub struct NodeOptions {
     /// The server's client port, if it differs from the port in `clients`.
     pub port: Option<u16>,
     pub local_image: Option<LocalImage>,
+    /// Whether a fault may leave the server unable to serve until an operator acts.
+    pub needs_operator: bool,
 }
 
 impl NodeOptions {
@@ -56,6 +58,7 @@ impl NodeOptions {
             publish,
             port,
             local_image,
+            needs_operator,
         } = other;
         replace(&mut self.service, service);
         replace(&mut self.restart_policy, restart_policy);
@@ -68,6 +71,7 @@ impl NodeOptions {
         replace(&mut self.publish, publish);
         replace(&mut self.port, port);
         replace(&mut self.local_image, local_image);
+        replace(&mut self.needs_operator, needs_operator);
     }
 }
 

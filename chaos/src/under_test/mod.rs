@@ -211,6 +211,16 @@ pub trait Backend {
         false
     }
 
+    /// Lets the backend's own probe end with the next write that succeeds. Returns the time at which it ended, once it has.
+    fn release_probe(&mut self) -> Option<Duration> {
+        Some(Duration::ZERO)
+    }
+
+    /// Advances the roll call after the run, and returns whether it goes on. `is_late` says whether its time limit has passed.
+    fn poll_roll_call(&mut self, _is_late: bool) -> bool {
+        false
+    }
+
     /// Access to background commands and membership changes, if the backend runs a description's commands.
     fn operator(&mut self) -> Option<&mut dyn OperatorBackend> {
         None

@@ -96,7 +96,7 @@ pub struct Return {
     /// Reason that the operation failed or is indeterminate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// The responding server, if the client reported it.
+    /// The server that answered, or to which an operation without success was sent. Older histories name it only for a success.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server: Option<String>,
     /// For session guarantees: the session in which the operation completed, identified by the id of its first

@@ -40,7 +40,9 @@ impl ExternalBackend {
         interrupt: Interrupt,
         report: &mut dyn FnMut(&str),
     ) -> Result<ExternalBackend, StartError> {
-        let (plan, description) = (plan.to_engine(), description.to_engine());
+        let (mut plan, description) = (plan.to_engine(), description.to_engine());
+        // The released run loop has no probe.
+        plan.probe = Some(false);
         ExternalBackend::start_cluster(&plan, &description, dir, disks, seed, interrupt, report)
     }
 }

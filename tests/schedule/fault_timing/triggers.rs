@@ -56,6 +56,8 @@ fn crashes_at_a_restart() {
 /// A plan for the register, with a second process on each server.
 fn plan(side: &str, servers: u32, traffic: &str, faults: &[String]) -> String {
     let mut system = register::description();
+    // The side processes act soon after their start, so no roll call may delay the run.
+    system["servers"]["needs_operator"] = true.into();
     let start = &mut system["servers"]["start"];
     *start = json!({"store": *start, "side": side});
     format!(

@@ -145,12 +145,12 @@ fn the_chats_traffic_continues_while_a_server_starts() {
     );
 }
 
-#[apply(slow!)]
+#[apply(costly!)]
 fn a_client_that_is_pinned_to_a_faulty_server_proves_no_outage() {
     for (fault, expected) in [
-        ("pause: s1, for: 2s", "inconclusive"),
-        ("partition: 'clients | s1', for: 2s", "inconclusive"),
-        ("kill: s1, restart_after: 2s", "inconclusive"),
+        ("pause: s1, for: 2s", "pass"),
+        ("partition: 'clients | s1', for: 2s", "pass"),
+        ("kill: s1, restart_after: 2s", "pass"),
         (
             "delay: {link: 's1 -> clients', by: 1s}, for: 2s",
             "violated",

@@ -133,7 +133,7 @@ fn a_replay_with_coverage_is_identical_and_lists_what_never_ran() {
     let workdir = build("");
     write_plan(
         &workdir,
-        "faults: [{when: {calls: {any: allocate}}, stall: trigger(), for: 10ms}]",
+        "probe: false\nfaults: [{when: {calls: {any: allocate}}, stall: trigger(), for: 10ms}]",
     );
     simulate(&workdir, "plain", &["plan.yaml"]);
     let result = simulate(&workdir, "covered", &["plain", "--coverage"]);

@@ -1,6 +1,7 @@
 //! The plan model and its parser.
 
 pub mod emit;
+mod expect;
 mod model;
 mod traffic;
 
@@ -13,13 +14,14 @@ use crate::system::{Description, System};
 
 pub use paxosctl_engine::plan::{
     AckLatency, Activity, Arrivals, Burst, Cluster, ComposeProject, DiskKind, EXAMPLE,
-    EXAMPLE_EXTERNAL, Expect, Failpoint, FileActivity, Learned, Lint, MAX_SCALE, MIN_SCALE,
-    MinTraffic, Mix, PlanError, PlanErrors, Scaffold, Watch, closest, describe_compose,
-    describes_system, is_compose, join_words, nearest, parse_duration, parse_http_matchers,
+    EXAMPLE_EXTERNAL, Failpoint, FileActivity, Learned, Lint, MAX_SCALE, MIN_SCALE, MinTraffic,
+    Mix, PlanError, PlanErrors, Scaffold, Watch, closest, describe_compose, describes_system,
+    is_compose, join_words, nearest, parse_duration, parse_http_matchers,
 };
 
 #[doc(hidden)]
 pub use crate::aliases::plan::*;
+pub use expect::Expect;
 pub use model::{Fault, Plan, RandomFaults, Trigger};
 pub use traffic::{Load, Traffic, TrafficAction};
 

@@ -47,17 +47,17 @@ pub struct Plan {
 }
 
 convert_struct!(Plan = engine::plan::Plan {
-    path, source, name, seed, cluster, settle, expect, time_scale; workload, claims, traffic, faults
+    path, source, name, seed, cluster, settle, time_scale; expect, workload, claims, traffic, faults
 } into_engine(system, random) {
     let mut random = random.into_engine();
     for block in &mut random {
         block.ports = system.random_ports(&block.id);
     }
     let (system, stalls, prepare_for) = (system.into_engine(), None, Vec::new());
-    let (events, release, fail_fast, regression, faults_until) = Default::default();
-} from_engine(system, random, stalls, prepare_for, events, release, fail_fast, regression, faults_until) {
+    let (events, release, fail_fast, probe, regression, faults_until) = Default::default();
+} from_engine(system, random, stalls, prepare_for, events, release, fail_fast, probe, regression, faults_until) {
     // Only a saved run gets here with these, and its checks do not depend on them.
-    let _ = (stalls, prepare_for, events, release);
+    let _ = (stalls, prepare_for, events, release, probe);
     // Without this, a violated run only takes longer.
     let _ = fail_fast;
     // Only the program reads these.

@@ -134,6 +134,7 @@ impl Convert for RunResult {
             explanation: None,
             replaced_runs: Vec::new(),
             longest_delay: None,
+            notes: Vec::new(),
             write_stall: None,
             events: Default::default(),
         };
@@ -175,6 +176,7 @@ impl Convert for RunResult {
             explanation: _,
             replaced_runs: _,
             longest_delay: _,
+            notes: _,
             write_stall: _,
             events: _,
         } = value;
@@ -321,6 +323,7 @@ impl Convert for CheckResult {
             loss: _,
             reason_code: _,
             withdrawn: _,
+            outage: _,
         } = value;
         CheckResult {
             property,

@@ -39,15 +39,12 @@ pub fn run(
     let tracker = Box::new(state_tracker::UserTracker(tracker));
     let backend = &mut crate::under_test::UserBackend(backend);
     let sink = &mut |line| sink(released(line));
-    engine::run::run(
-        &plan.to_engine(),
-        seed,
-        tracker,
-        backend,
-        sink,
-        progress,
-        stop,
-    )
+    // A caller's backend and tracker know only the plan's own clients.
+    let plan = engine::plan::Plan {
+        probe: Some(false),
+        ..plan.to_engine()
+    };
+    engine::run::run(&plan, seed, tracker, backend, sink, progress, stop)
 }
 
 /// The command line that reproduces a run.

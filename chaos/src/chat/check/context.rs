@@ -15,12 +15,14 @@ use crate::chat::history::{
 };
 use crate::check::{AckGaps, CheckBase, OpenRequest};
 use crate::history::{Connectivity, HistoryEnding, IntervalIndex, Phase, ProcessState};
-use crate::plan::{Plan, TrafficAction};
+use crate::plan::{Plan, TrafficAction, probe};
 use crate::result::ReasonCode;
 use crate::under_test::{LinkHits, LogSource, NodeChange};
 
 /// The history and the plan with data derived from them, shared by the checks and the report.
 pub struct ChatContext<'a> {
+    /// The name of the probe, if the run had one.
+    probe: String,
     pub(crate) history: &'a ChatHistory,
     base: CheckBase<'a>,
     /// For each message: its index in the chat of the longest log, or 0.
@@ -75,8 +77,9 @@ impl<'a> ChatContext<'a> {
             epochs.electorates(history),
         );
         let connectivity = Connectivity::new(&history.course, silenced, electorates);
+        let probe = probe::client_name(plan);
         let mut shared = in_order(threads_for(history), 4, |part| match part {
-            0 => DerivedPart::Gaps(gaps(history, &connectivity)),
+            0 => DerivedPart::Gaps(gaps(history, &connectivity, &probe)),
             1 => DerivedPart::LogDigests(log_digests(history)),
             2 => DerivedPart::Acceptances(AcceptanceIndex::new(history, &epochs)),
             _ => DerivedPart::ChosenFront(chosen_front(history)),
@@ -98,6 +101,7 @@ impl<'a> ChatContext<'a> {
                 (hits.generation, hits.generation)
             }),
             messages_hit: IntervalIndex::new(messages_hit.collect(), |hits| (hits.0, hits.0)),
+            probe,
             lost_tail: lost_tail(history, &connectivity),
             all_wiped_us: match epochs.is_single() {
                 true => (0..history.servers.len()).try_fold(0, |latest, server| {
@@ -111,6 +115,7 @@ impl<'a> ChatContext<'a> {
                 circumstances: &history.circumstances,
                 record: &history.course,
                 plan,
+                faults: plan.faults.iter().map(|it| (&*it.id, it)).collect(),
                 injections: history.injections(),
                 connectivity,
                 gaps,
@@ -126,21 +131,36 @@ impl<'a> ChatContext<'a> {
         }
     }
 
-    /// Send time of each message.
+    /// Send time of each message. Those of the probe count as sent before every fault.
     pub(crate) fn send_times_us(&self) -> Vec<u64> {
-        self.requests().map(|request| request.from_us).collect()
+        let messages = self.history.messages.iter();
+        messages
+            .map(|it| if self.is_probe(it) { 0 } else { it.said_us })
+            .collect()
     }
 
-    /// The messages as generic requests.
+    pub(crate) fn is_probe(&self, message: &Message) -> bool {
+        self.history.sender(message) == self.probe
+    }
+
+    /// The messages of the plan's clients.
+    pub(crate) fn own_messages(&self) -> impl Iterator<Item = &'a Message> + Clone {
+        self.history
+            .messages
+            .iter()
+            .filter(|message| !self.is_probe(message))
+    }
+
+    /// The messages of the plan's clients as generic requests.
     pub(crate) fn requests(&self) -> impl Iterator<Item = OpenRequest> {
-        let messages = self.history.messages.iter();
-        messages.map(|message| open_request(self.history, message))
+        self.own_messages()
+            .map(|message| open_request(self.history, message))
     }
 
     /// All latencies from sending to acknowledgement, ascending.
     pub(crate) fn latencies(&self) -> Vec<u64> {
-        let messages = self.history.messages.iter();
-        let mut sorted: Vec<u64> = messages
+        let mut sorted: Vec<u64> = self
+            .own_messages()
             .filter_map(|message| Some(message.ack?.at_us.saturating_sub(message.said_us)))
             .collect();
         sorted.sort_unstable();
@@ -265,11 +285,12 @@ impl<'a> ChatContext<'a> {
             .filter(|replica| replica.source == LogSource::Served)
     }
 
-    /// Whether the process is a load and not a chat client.
+    /// Whether the process is a load or the probe, and not a chat client.
     pub(crate) fn is_load(&self, node: &str) -> bool {
-        self.plan.traffic.iter().any(
-            |traffic| matches!(&traffic.what, TrafficAction::Load { name, .. } if name == node),
-        )
+        node == self.probe
+            || self.plan.traffic.iter().any(
+                |traffic| matches!(&traffic.what, TrafficAction::Load { name, .. } if name == node),
+            )
     }
 
     /// Whether the process runs until the end of the run, according to the history.
@@ -298,7 +319,7 @@ pub(crate) fn open_request(history: &ChatHistory, message: &Message) -> OpenRequ
     }
 }
 
-fn gaps(history: &ChatHistory, connectivity: &Connectivity) -> AckGaps {
+fn gaps(history: &ChatHistory, connectivity: &Connectivity, probe: &str) -> AckGaps {
     let mut availability = BTreeMap::new();
     let sessions = history.sessions.iter();
     let exemptions = sessions.map(|session| {
@@ -309,7 +330,10 @@ fn gaps(history: &ChatHistory, connectivity: &Connectivity) -> AckGaps {
         availability.unavailable_spans(session)
     });
     let exemptions = exemptions.collect();
-    let messages = history.messages.iter();
+    let messages = history
+        .messages
+        .iter()
+        .filter(|it| history.sender(it) != probe);
     let requests = messages.map(|message| open_request(history, message));
     AckGaps::new(requests, connectivity.maybe_no_majority(), exemptions)
 }

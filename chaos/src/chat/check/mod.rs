@@ -34,6 +34,7 @@ mod no_duplicates;
 mod nothing_chosen_during;
 mod nothing_invented;
 mod one_value;
+mod outage_scopes;
 mod pages;
 mod plan_messages;
 mod prefix;
@@ -60,9 +61,10 @@ use std::time::{Duration, Instant};
 
 use crate::chat::history::ChatHistory;
 use crate::chat::rows;
+use crate::check::outages::Limit;
 use crate::check::{
     self, ack_latency, acked_share, decide_verdict, empty_result, fault_effective, nodes_alive,
-    recovery, traffic, unavailable,
+    outages, traffic,
 };
 use crate::history::HistoryEnding;
 use crate::plan::Plan;
@@ -104,9 +106,9 @@ const LIVENESS_CHECKS: [CheckFn; 12] = [
     |context| Vec::from_iter(seen_by::check(context)),
     |context| Vec::from_iter(learned::check(context)),
     |context| Vec::from_iter(check_acked_share(context)),
-    |context| Vec::from_iter(unavailable::check(context)),
+    |context| check_outages(context, "unavailable"),
     |context| ack_latency::check(context, &context.latencies(), context.requests()),
-    |context| Vec::from_iter(recovery::check(context)),
+    |context| check_outages(context, "recovered"),
     |context| Vec::from_iter(no_ack_during::check(context)),
     |context| Vec::from_iter(nothing_chosen_during::check(context)),
     |context| Vec::from_iter(told_no_majority::check(context)),
@@ -161,6 +163,11 @@ pub fn check_timed(context: &ChatContext, took: &mut dyn FnMut(&str, Duration)) 
         result.extend(results);
     }
     took("the report's rows", rows_took);
+    if history.ending == HistoryEnding::Complete && result.checks.iter().all(CheckResult::passes) {
+        result
+            .notes
+            .extend(traffic::unexercised_note(context, context.requests()));
+    }
     check::doubt::qualify(context, None, &mut result, Vec::new());
     decide_verdict(&mut result, &history.course, context.plan);
     result
@@ -182,20 +189,37 @@ pub(crate) fn threads_for(history: &ChatHistory) -> usize {
 
 /// The result without its checks.
 fn without_checks(context: &ChatContext) -> RunResult {
+    let (mut faults, mut notes) = (check::fault_rows(context, context), Vec::new());
+    if let Some(limit) = Limit::all(context.plan).next() {
+        let evidence = outage_scopes::evidence(context, limit);
+        outages::time_recoveries(&evidence, &mut faults);
+        notes.extend(outages::unprobed_note(context, &evidence));
+    }
     RunResult {
         replicas: rows::replicas(context),
-        faults: check::fault_rows(context, context),
+        faults,
+        notes,
         traffic: rows::traffic(context),
         clients: rows::clients(context),
         ..empty_result(context)
     }
 }
 
+fn check_outages(context: &ChatContext, name: &str) -> Vec<CheckResult> {
+    let limits = Limit::all(context.plan).filter(|limit| limit.check_name() == name);
+    limits
+        .map(|limit| outages::check(context, limit, &outage_scopes::evidence(context, limit)))
+        .collect()
+}
+
 fn check_acked_share(context: &ChatContext) -> Option<CheckResult> {
-    let messages = &context.history.messages;
-    let acked = messages.iter().filter(|m| m.ack.is_some()).count() as u64;
-    acked_share::check(context, (acked, messages.len() as u64), || {
-        let open = messages.iter().find(|message| message.ack.is_none());
-        open.map(|message| context.describe(message))
-    })
+    let acked = context.own_messages().filter(|m| m.ack.is_some()).count() as u64;
+    acked_share::check(
+        context,
+        (acked, context.own_messages().count() as u64),
+        || {
+            let open = context.own_messages().find(|message| message.ack.is_none());
+            open.map(|message| context.describe(message))
+        },
+    )
 }

@@ -133,6 +133,7 @@ fn window_has_the_violating_operations_and_server_traffic() {
         cause: None,
         reason_code: None,
         withdrawn: None,
+        outage: None,
         plan_line: None,
     });
     let sequence = sequence_of_messages(&steps, &result).expect("something is violated");

@@ -142,6 +142,7 @@ fn checked(plan: &Plan, check: &str, outcome: Outcome, message: &str) -> RunResu
         cause: None,
         reason_code: None,
         withdrawn: None,
+        outage: None,
         plan_line: None,
     });
     let rows = plan.faults.iter().map(|fault| FaultRow {

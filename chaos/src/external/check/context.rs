@@ -1,29 +1,26 @@
 //! State shared by the checks of an external system, computed once per run.
 
-use std::collections::HashSet;
 use std::ops::Deref;
-use std::sync::{Mutex, OnceLock};
+use std::sync::Mutex;
 
 use paxosctl_judge::OrderBy;
 use paxosctl_judge::workloads::{self, Checked, History, NEVER, Operation};
 use paxosctl_text::sanitize;
 
-use super::overtakers::Overtakers;
-use crate::check::{self, AckGaps, Attempts, CheckBase, OpenRequest};
+use crate::check::{self, AckGaps, CheckBase, OpenRequest};
 use crate::external::history::OpHistory;
 use crate::history::Connectivity;
-use crate::plan::Plan;
+use crate::plan::{Plan, probe};
 use crate::result::{
     self, CheckResult, InconclusiveCause, OpDamage, OperationRow, ReasonCode, Violation,
 };
 use crate::system::{Claim, Description};
 use crate::workload::Model;
-use crate::workload::interner::ValueId;
 use crate::workload::{OpKind, Outcome};
 
 /// If an unacknowledged operation is followed by another within this time, the interval between them counts as waiting:
 /// the client is retrying.
-pub(super) const RETRY_WINDOW_US: u64 = 1_000_000;
+const RETRY_WINDOW_US: u64 = 1_000_000;
 
 /// The history and the plan, with derived data, shared by the checks and the report.
 pub struct Context<'a> {
@@ -36,80 +33,20 @@ pub struct Context<'a> {
     pub(crate) exported_faults_us: Option<Vec<(u64, u64)>>,
     /// The damage of each operation, once a check has found any.
     pub(super) marks: Mutex<Option<Vec<OpDamage>>>,
-    /// The error texts of a `cas` that are no mismatch, once a check has needed them.
-    pub(super) cas_errors: OnceLock<HashSet<ValueId>>,
-}
-
-/// Selects the requests that begin or end an outage.
-pub(super) type Selection<'a> = &'a dyn Fn(&Operation) -> bool;
-
-/// Overrides for measuring outages in a recheck.
-#[derive(Default)]
-struct Assumptions<'a> {
-    /// The spans that required no response.
-    exempt: &'a [(u64, u64)],
-    unsent: &'a [OpenRequest],
-    overtakers: Overtakers,
-    only: Option<Selection<'a>>,
-    /// Replaces [`RETRY_WINDOW_US`].
-    retry_window_us: Option<u64>,
-}
-
-impl Assumptions<'_> {
-    fn counts(&self, operation: &Operation) -> bool {
-        self.only.is_none_or(|selects| selects(operation))
-    }
+    /// The index of the probe among the history's clients.
+    probe: Option<u32>,
 }
 
 impl<'a> Context<'a> {
     /// Computes the derived data.
     pub fn new(history: &'a OpHistory, plan: &'a Plan) -> Context<'a> {
-        Context::with_exempt_spans(history, plan, &[])
-    }
-
-    /// Like [`Context::new`], but requires no response in these spans.
-    pub(super) fn with_exempt_spans(
-        history: &'a OpHistory,
-        plan: &'a Plan,
-        outages: &[(u64, u64)],
-    ) -> Context<'a> {
-        Context::build(
-            history,
-            plan,
-            &Assumptions {
-                exempt: outages,
-                ..Default::default()
-            },
-        )
-    }
-
-    fn build(history: &'a OpHistory, plan: &'a Plan, assumptions: &Assumptions) -> Context<'a> {
-        let mut reach = history.reach(plan.layout());
-        reach.add_sidecar_outages(assumptions.exempt);
+        let reach = history.reach(plan.layout());
         let end = history.end(&reach);
-        let with_window =
-            |window_us| gaps(history, &reach, end.last_reads_us, assumptions, window_us);
-        let mut gaps = with_window(assumptions.retry_window_us.unwrap_or(RETRY_WINDOW_US));
-        let limit = plan.expect.recovered_within.or(plan.expect.unavailable_max);
-        gaps.attempts = limit.map(|_| {
-            let all = service_ops(&history.asked, end.last_reads_us).map(|it| it.1);
-            let mut acked = Vec::from_iter(
-                all.filter(|it| it.is_ok() && assumptions.counts(it))
-                    .map(|it| (it.returned_us, it.called_us)),
-            );
-            acked.extend(
-                assumptions
-                    .unsent
-                    .iter()
-                    .filter(|it| it.acked)
-                    .map(|it| (it.to_us, it.from_us)),
-            );
-            acked.sort_unstable();
-            Attempts {
-                in_flight: with_window(0).ack_required,
-                acked,
-            }
-        });
+        let name = probe::client_name(plan);
+        let probe = (0..)
+            .zip(&history.asked.clients)
+            .find_map(|(index, client)| (*client == name).then_some(index));
+        let gaps = gaps(history, &reach, end.last_reads_us, probe);
         let claim = Claim::for_plan(plan);
         let is_linearizable = claim == Claim::Linearizable;
         let mut workload =
@@ -124,6 +61,7 @@ impl<'a> Context<'a> {
                 circumstances: &history.circumstances,
                 record: &history.course,
                 plan,
+                faults: plan.faults.iter().map(|it| (&*it.id, it)).collect(),
                 injections: history.injections(),
                 failed_disks: super::fault_impact::disk_failure_spans(
                     history,
@@ -138,41 +76,8 @@ impl<'a> Context<'a> {
             claim,
             exported_faults_us: None,
             marks: Mutex::default(),
-            cas_errors: OnceLock::new(),
+            probe,
         }
-    }
-
-    /// The same run with only the selected requests, if the `unsent` ones had been outstanding too.
-    pub(super) fn with_requests(
-        &self,
-        selects: Selection,
-        unsent: &[OpenRequest],
-        retry_window_us: u64,
-    ) -> Context<'a> {
-        let assumptions = Assumptions {
-            unsent,
-            only: Some(selects),
-            retry_window_us: Some(retry_window_us),
-            ..Default::default()
-        };
-        Context {
-            cas_errors: self.cas_errors.clone(),
-            ..Context::build(self.history, self.plan, &assumptions)
-        }
-    }
-
-    /// The same run, if writes stopped waiting once they were overtaken, and these spans required no response.
-    pub(super) fn without_overtaken(&self, exempt: &[(u64, u64)]) -> Context<'a> {
-        let overtakers = Overtakers::new(self.service_ops().map(|it| it.1));
-        Context::build(
-            self.history,
-            self.plan,
-            &Assumptions {
-                exempt,
-                overtakers,
-                ..Default::default()
-            },
-        )
     }
 
     /// The skipped check, if the plan expects only other violations. A check that is newer than its workload must not change
@@ -266,7 +171,12 @@ impl<'a> Context<'a> {
             .first()
             .map(|&index| self.workload.operation(index));
         let servers = operations.iter().filter_map(|&index| {
-            let server = self.history.asked.server(self.workload.operation(index))?;
+            let operation = self.workload.operation(index);
+            let server = self
+                .history
+                .asked
+                .server(operation)
+                .filter(|_| operation.is_ok())?;
             Some(sanitize(server))
         });
         let mut servers: Vec<String> = servers.collect();
@@ -305,30 +215,36 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// The operations that measure availability, without the final reads. Reads count only if there is nothing else,
-    /// because a server may serve them although it cannot store anything.
+    /// The plan's operations that count as service. Reads count only if there is nothing else, because a server may serve them
+    /// although it cannot store anything.
     pub(crate) fn service_ops(&self) -> impl DoubleEndedIterator<Item = (usize, &'a Operation)> {
-        service_ops(&self.history.asked, self.workload.end.last_reads_us)
+        service_ops(
+            &self.history.asked,
+            self.workload.end.last_reads_us,
+            self.probe,
+        )
     }
 
-    /// All requests before the final reads, including reads. A request that ended without a response was open until
-    /// then.
-    pub(super) fn all_requests(&self) -> impl Iterator<Item = OpenRequest> {
+    pub(super) fn is_probe(&self, operation: &Operation) -> bool {
+        self.probe == Some(self.history.asked.client_index(operation))
+    }
+
+    /// The operations of the plan's clients: neither the probe's, nor the final reads.
+    pub(super) fn own_ops(&self) -> impl DoubleEndedIterator<Item = &'a Operation> {
         let operations = self.history.asked.operations.iter();
-        operations
-            .filter(|operation| !self.workload.is_final(operation))
-            .map(|operation| {
-                let to_us = operation.returned_us.max(operation.called_us);
-                self.history.open_request(operation, to_us)
-            })
+        operations.filter(|it| !self.workload.is_final(it) && !self.is_probe(it))
+    }
+
+    /// An operation as a request. Without a response, it was open until the end of the run.
+    pub(super) fn request(&self, operation: &Operation) -> OpenRequest {
+        let to_us = operation.returned_us.min(self.history.end_us);
+        self.history
+            .open_request(operation, to_us.max(operation.called_us))
     }
 
     /// Whether the system ever had to respond to any of this client's requests.
     pub(super) fn was_response_due(&self, client: u32) -> bool {
-        let request = self.service_ops().map(|(_, operation)| {
-            let to_us = operation.returned_us.min(self.history.end_us);
-            self.history.open_request(operation, to_us)
-        });
+        let request = self.service_ops().map(|(_, it)| self.request(it));
         let mut own = request.filter(|request| request.requester == client);
         own.any(|request| self.gaps.required_ack(&request))
     }
@@ -390,9 +306,12 @@ impl<'a> Deref for Context<'a> {
 fn service_ops(
     history: &History,
     last_reads_us: u64,
+    probe: Option<u32>,
 ) -> impl DoubleEndedIterator<Item = (usize, &Operation)> + Clone {
     let before = history.operations.iter().enumerate();
-    let before = before.filter(move |(_, operation)| operation.called_us < last_reads_us);
+    let before = before.filter(move |(_, operation)| {
+        operation.called_us < last_reads_us && probe != Some(history.client_index(operation))
+    });
     let is_passive = |op: &Operation| {
         op.function.is_read_only() || workloads::kafka::is_availability_neutral(history, op)
     };
@@ -411,16 +330,10 @@ fn gaps(
     history: &OpHistory,
     connectivity: &Connectivity,
     last_reads_us: u64,
-    assumptions: &Assumptions,
-    retry_window_us: u64,
+    probe: Option<u32>,
 ) -> AckGaps {
-    let wanted = || {
-        service_ops(&history.asked, last_reads_us)
-            .map(|it| it.1)
-            .filter(|it| assumptions.counts(it))
-    };
+    let wanted = || service_ops(&history.asked, last_reads_us, probe).map(|it| it.1);
     let mut called_us: Vec<u64> = wanted().map(|operation| operation.called_us).collect();
-    called_us.extend(assumptions.unsent.iter().map(|it| it.from_us));
     called_us.sort_unstable();
     let end_us = history.end_us.min(last_reads_us);
     let until_us = |operation: &Operation| {
@@ -432,22 +345,15 @@ fn gaps(
         let returned_us = returned_us.max(operation.called_us + 1);
         let next = called_us.partition_point(|&at_us| at_us < returned_us);
         let next_us = called_us.get(next).copied().unwrap_or(returned_us);
-        match next_us - returned_us <= retry_window_us {
+        match next_us - returned_us <= RETRY_WINDOW_US {
             true => next_us,
             false => returned_us,
         }
     };
-    let requests = wanted()
-        .map(|operation| history.open_request(operation, until_us(operation)))
-        .flat_map(|it| assumptions.overtakers.shorten(it))
-        .flatten();
+    let requests = wanted().map(|operation| history.open_request(operation, until_us(operation)));
     let clients = history.asked.clients.iter();
     let exemptions = clients
         .map(|client| connectivity.unavailable_spans(client))
         .collect();
-    AckGaps::new(
-        requests.chain(assumptions.unsent.iter().copied()),
-        connectivity.maybe_no_majority(),
-        exemptions,
-    )
+    AckGaps::new(requests, connectivity.maybe_no_majority(), exemptions)
 }

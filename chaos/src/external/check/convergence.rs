@@ -1,12 +1,17 @@
 //! The `settled` check: after all faults are healed, the system is ready again within the plan's limit (P4). If a load
-//! had to be stopped because it did not finish in that time, the limit counts from the last response.
+//! had to be stopped because it did not finish in that time, the limit counts from the last response. As many servers as before
+//! the run must also answer the roll call.
+
+use std::collections::BTreeSet;
 
 use paxosctl_judge::workloads::Amount;
-use paxosctl_text::{count, time};
+use paxosctl_text::{count, sanitize, time, truncate};
 
 use super::context::Context;
+use super::error_rate::MAX_CHARS;
 use crate::check::Findings;
 use crate::history::{HEAL, Phase, ProcessState, micros};
+use crate::plan::probe;
 use crate::result::{CheckResult, ReasonCode, Violation};
 use crate::under_test::Action;
 
@@ -74,6 +79,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     }
     check_rejoins(context, limit_us, &mut findings);
     findings.count_as(None, "cluster", &predicate);
+    check_roll_call(context, stopped_us, &mut findings);
     let mut down = 0;
     let servers = history.header.servers.iter();
     let members: Vec<&String> = servers
@@ -96,6 +102,70 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     // One comparison with the time limit, and one of each server's state.
     let comparisons = 1 + members.len() as u64;
     findings.finish(comparisons, format!("{servers}{after}"))
+}
+
+/// The note on a roll call that could not test writes, although the plan allows them.
+pub(super) fn untested_writes_note(context: &Context) -> Option<String> {
+    let mut servers = context.circumstances.roll_call.as_ref()?.servers.iter();
+    (probe::obstacle(context.plan).is_none() && !servers.any(|it| it.write.before)).then(|| {
+        "no server accepted the roll call's write before the run, so none was asked for a write afterwards".to_owned()
+    })
+}
+
+fn check_roll_call(context: &Context, healed_us: u64, findings: &mut Findings) {
+    let Some(roll_call) = &context.circumstances.roll_call else {
+        return;
+    };
+    let mut silent = BTreeSet::new();
+    for shortfall in roll_call.shortfalls(&context.connectivity.layout) {
+        if findings.excuse_delay((healed_us, roll_call.to_us), micros(context.plan.settle)) {
+            return;
+        }
+        let mut servers =
+            Vec::from_iter(shortfall.silent.iter().filter_map(|it| it.0.map(sanitize)));
+        crate::name::sort(&mut servers);
+        let who = if servers.is_empty() {
+            "the system".to_owned()
+        } else {
+            servers.join(", ")
+        };
+        let error = shortfall.silent.iter().find_map(|it| it.1.error.as_deref());
+        let message = format!(
+            "{who} answered a {} before the run, but none in the {} after healing; {} of the {} that should answer did; the last error: {}",
+            shortfall.kind,
+            time(roll_call.to_us.saturating_sub(healed_us)),
+            shortfall.after,
+            count(shortfall.before as u64, "server"),
+            truncate(&sanitize(error.unwrap_or("no answer")), MAX_CHARS)
+        );
+        silent.extend(shortfall.silent.iter().map(|it| it.0));
+        findings.violate_during(
+            (roll_call.to_us, None),
+            (healed_us, roll_call.to_us),
+            || Violation {
+                message,
+                servers: servers.clone(),
+                at_us: Some(roll_call.to_us),
+                ..Violation::default()
+            },
+        );
+        servers
+            .iter()
+            .for_each(|server| findings.extent.add_server(server));
+    }
+    let mut names = Vec::from_iter(silent.iter().flatten().map(|it| sanitize(it)));
+    crate::name::sort(&mut names);
+    let names = if names.is_empty() {
+        String::new()
+    } else {
+        format!(": {}", names.join(", "))
+    };
+    let amount = Amount::new(
+        silent.len() as u64,
+        "server",
+        &format!("did not serve clients again{names}"),
+    );
+    findings.set_amount(amount.of(roll_call.servers.len() as u64));
 }
 
 /// A server that was added again has the same time to become ready as one that was restarted.

@@ -59,7 +59,7 @@ impl Context<'_> {
                 None if are_writes => {}
                 _ => findings.extent.observe(end_us(op)),
             }
-            if let Some(server) = self.history.asked.server(op) {
+            if let Some(server) = self.history.asked.server(op).filter(|_| op.is_ok()) {
                 findings.extent.add_server(server);
             }
         }

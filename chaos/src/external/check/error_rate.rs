@@ -19,6 +19,9 @@ use crate::workload::{OpKind, Outcome};
 const MAX_PERCENT: u64 = 90;
 /// Number of writes outside faults after which a key without any acknowledgement counts as unreachable.
 const MIN_ATTEMPTS: u64 = 20;
+/// The same in a sharded system, unless so many later writes succeeded that every shard must be serving.
+const MIN_SHARD_ATTEMPTS: u64 = 3;
+const MIN_RECOVERED: usize = 100;
 /// The longest error text that is quoted or searched, in characters.
 pub(super) const MAX_CHARS: usize = 200;
 
@@ -106,8 +109,44 @@ fn of_one_key(context: &Context, faults_us: Vec<(u64, u64)>) -> Option<String> {
     Some(describe_unwritten(context, last.key, last))
 }
 
+/// Describes a key of a sharded system that never acknowledged a write, although several were sent outside faults and restarts.
+pub(super) fn unwritten_key(context: &Context, mut faults_us: Vec<(u64, u64)>) -> Option<String> {
+    if !context.is_sharded() {
+        return None;
+    }
+    let first_fault_us = faults_us.first().map_or(u64::MAX, |it| it.0);
+    let writes = || {
+        context
+            .service_ops()
+            .map(|it| it.1)
+            .filter(|it| !it.key.is_null())
+    };
+    let served: HashSet<ValueId> = writes().filter(|it| it.is_ok()).map(|it| it.key).collect();
+    let starting = context.connectivity.lifetimes.starting.values().flatten();
+    faults_us.extend(starting.map(|span| (span.from_us, span.to_us)));
+    let errors = outside_faults(context, faults_us)
+        .filter(|it| !it.function.is_read_only() && !it.key.is_null() && is_error(context, it));
+    let errors = Vec::from_iter(errors);
+    // A load retires keys, so a key may have been in use only while its shard recovered from a fault.
+    let last_error_us = errors.last()?.called_us;
+    let has_recovered = writes()
+        .filter(|it| it.is_ok() && it.returned_us > last_error_us)
+        .count()
+        >= MIN_RECOVERED;
+    let mut attempts: HashMap<ValueId, u64> = HashMap::new();
+    let mut unserved = errors.iter().filter(|it| {
+        !served.contains(&it.key) && (it.returned_us < first_fault_us || !has_recovered)
+    });
+    let last = unserved.find(|write| {
+        let attempts = attempts.entry(write.key).or_default();
+        *attempts += 1;
+        *attempts >= MIN_SHARD_ATTEMPTS
+    })?;
+    Some(describe_unwritten(context, last.key, last))
+}
+
 /// Describes a key that never acknowledged a write, with the error of one attempt.
-pub(super) fn describe_unwritten(context: &Context, key: ValueId, attempt: &Operation) -> String {
+fn describe_unwritten(context: &Context, key: ValueId, attempt: &Operation) -> String {
     let values = &context.history.asked.values;
     format!(
         "no write to the key {} was acknowledged, even outside faults: {}",
@@ -243,10 +282,8 @@ fn outside_faults<'a>(
     for index in 1..faults.len() {
         faults[index].1 = faults[index].1.max(faults[index - 1].1);
     }
-    let operations = context.history.asked.operations.iter();
-    operations.filter(move |operation| {
+    context.own_ops().filter(move |operation| {
         let begun = faults.partition_point(|&(from_us, _)| from_us <= operation.returned_us);
-        let overlaps = begun > 0 && faults[begun - 1].1 >= operation.called_us;
-        !overlaps && !context.workload.is_final(operation)
+        begun == 0 || faults[begun - 1].1 < operation.called_us
     })
 }

@@ -2,11 +2,8 @@
 
 mod agreement;
 mod assertions;
-mod blocked_clients;
 mod broadcast_cost;
-mod cas_errors;
 pub(crate) mod claimed;
-mod client_routes;
 mod clock_skew;
 mod context;
 mod convergence;
@@ -16,22 +13,17 @@ mod digests;
 mod error_rate;
 mod events;
 mod expected_read;
-mod failure_series;
 mod fault_impact;
-mod final_outage;
-mod hidden_outages;
 mod ignored_keys;
-mod key_outages;
-mod key_writes;
+mod lasting_errors;
 mod loss;
 mod omitted_faults;
-mod outage_limits;
-mod overtakers;
+mod outage_scopes;
 mod reads_observed;
+mod routes;
 mod rows;
 mod sidecar_exits;
 mod storage;
-mod stranded_writes;
 mod transactions;
 mod unmatched_answer;
 mod watch;
@@ -42,9 +34,8 @@ pub use context::Context;
 use paxosctl_judge::workloads;
 use paxosctl_text::{count, timestamp};
 
-use self::key_outages::KeyAvailability;
-use self::outage_limits::OutageLimit;
 use super::OpHistory;
+use crate::check::outages::{self, Evidence, Limit};
 use crate::check::{
     self, Doubt, ack_latency, acked_share, decide_verdict, empty_result, fault_effective,
     nodes_alive, traffic,
@@ -72,20 +63,34 @@ pub fn judge_context(context: &Context) -> RunResult {
     let assertions = assertions::rows(context);
     checks.extend(assertions::check(context, &assertions));
     let mut doubts = Vec::new();
+    let limits =
+        Limit::all(context.plan).map(|limit| (limit, outage_scopes::evidence(context, limit, &[])));
+    let limits = Vec::from_iter(limits);
+    let mut notes = Vec::new();
     // Liveness is not checked in an interrupted run.
     if context.history.ending == HistoryEnding::Complete {
-        let keys = KeyAvailability::new(context);
-        checks.extend(liveness_checks(context, &keys));
-        doubts.extend(stranded_writes::doubts(context, &mut checks));
+        checks.extend(liveness_checks(context, &limits));
         digests::mention_divergence(context, &mut checks);
         doubts.extend(sidecar_exits::doubts(context, &checks));
-        let hidden = hidden_outages::doubts(context, &checks);
-        if hidden.is_empty() && would_pass(&checks) {
+        notes.extend(
+            limits
+                .first()
+                .and_then(|(_, evidence)| outages::unprobed_note(context, evidence)),
+        );
+        notes.extend(convergence::untested_writes_note(context));
+        notes.extend(lasting_errors::note(context));
+        if would_pass(&checks) {
             let model = context.plan.workload;
             doubts.extend(claimed::doubt(&checks, model, context.claim));
-            doubts.extend(traffic_shortfall(context, &keys));
+            doubts.extend(traffic_shortfall(context));
+            let writes = context
+                .own_ops()
+                .filter(|it| outage_scopes::stores(context, it));
+            notes.extend(traffic::unexercised_note(
+                context,
+                writes.map(|it| context.request(it)),
+            ));
         }
-        doubts.extend(hidden);
     } else if context.circumstances.failed_fast {
         let reason = "the run ended early, after a violation (`fail_fast`)";
         let conclusion = Conclusion::Inconclusive(FailedFast);
@@ -94,6 +99,9 @@ pub fn judge_context(context: &Context) -> RunResult {
     doubts.extend(omitted_faults::doubts(context, &checks));
     doubts.extend(unmatched_answer::doubts(context, &checks));
     let mut faults = check::fault_rows(context, context);
+    if let Some((_, evidence)) = limits.first() {
+        outages::time_recoveries(evidence, &mut faults);
+    }
     storage::annotate(context, &mut faults);
     clock_skew::annotate(context, &mut faults);
     check::deviation::annotate(context, &mut faults);
@@ -101,6 +109,7 @@ pub fn judge_context(context: &Context) -> RunResult {
     let mut result = RunResult {
         replicas: rows::servers(context),
         faults,
+        notes,
         traffic: rows::traffic(context),
         clients: rows::clients(context),
         errors: rows::errors(context),
@@ -148,15 +157,17 @@ fn mention_recreation(context: &Context, checks: &mut [CheckResult]) {
 }
 
 /// Blocks the pass of a run that tested next to nothing. A run that does not pass has a better reason.
-fn traffic_shortfall(context: &Context, keys: &KeyAvailability) -> Option<Doubt> {
+fn traffic_shortfall(context: &Context) -> Option<Doubt> {
     let doubt = |code, text: Option<String>| Some(Doubt::blocking(code, "traffic", text?));
     let faults_us = context.history.fault_intervals_us();
-    doubt(TooManyErrors, error_rate::excess(context, faults_us))
-        .or_else(|| doubt(FinalReads, reads_observed::unanswered_final_reads(context)))
-        .or_else(|| doubt(KeysUnread, reads_observed::unread_registers(context)))
-        .or_else(|| doubt(TooManyErrors, keys.never_written()))
-        .or_else(|| doubt(WritesStalled, write_stall::after_fault(context)))
-        .or_else(|| doubt(WritesStalled, final_outage::unexplained(context)))
+    doubt(
+        TooManyErrors,
+        error_rate::excess(context, faults_us.clone()),
+    )
+    .or_else(|| doubt(FinalReads, reads_observed::unanswered_final_reads(context)))
+    .or_else(|| doubt(KeysUnread, reads_observed::unread_registers(context)))
+    .or_else(|| doubt(TooManyErrors, error_rate::unwritten_key(context, faults_us)))
+    .or_else(|| doubt(WritesStalled, write_stall::after_fault(context)))
 }
 
 fn would_pass(checks: &[CheckResult]) -> bool {
@@ -303,25 +314,29 @@ fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
     checks.collect()
 }
 
-fn liveness_checks(context: &Context, keys: &KeyAvailability) -> Vec<CheckResult> {
+fn liveness_checks(context: &Context, limits: &[(Limit, Evidence)]) -> Vec<CheckResult> {
+    let check_limit = |name| {
+        let (limit, evidence) = limits.iter().find(|it| it.0.check_name() == name)?;
+        Some(outages::check(context, *limit, evidence))
+    };
     let mut checks = vec![convergence::check(context)];
     checks.extend(digests::check(context));
     checks.extend(expected_read::check(context));
     checks.extend(check_acked_share(context));
-    checks.extend(OutageLimit::Unavailable.check(context, keys));
+    checks.extend(check_limit("unavailable"));
     let requests = context
         .service_ops()
         .map(|(_, op)| context.history.open_request(op, op.returned_us));
     checks.extend(ack_latency::check(context, &context.latencies(), requests));
     checks.extend(broadcast_cost::check(context));
-    checks.extend(OutageLimit::Recovered.check(context, keys));
-
+    checks.extend(check_limit("recovered"));
+    checks.extend(lasting_errors::check(context));
     checks.extend(no_ack_during(context));
     checks.push(fault_effective::check(context, context));
     let reasons = reads_observed::no_reads_reason(context).into_iter();
     let reasons = reasons.chain(unacknowledged_loads(context));
     let unanswered = reads_observed::unanswered_requests(context);
-    let requests = context.all_requests();
+    let requests = context.own_ops().map(|it| context.request(it));
     checks.push(traffic::check(context, requests, &unanswered, reasons));
     checks
 }

@@ -97,10 +97,7 @@ pub(super) fn traffic(context: &Context) -> TrafficSummary {
         stable: may_be_stale.then(|| stable(context)).flatten(),
         ..TrafficSummary::default()
     };
-    for operation in &context.history.asked.operations {
-        if context.workload.is_final(operation) {
-            continue;
-        }
+    for operation in context.own_ops() {
         if is_read(context, operation) {
             traffic.reads += 1;
             continue;
@@ -160,7 +157,11 @@ pub(super) fn clients(context: &Context) -> Vec<ClientRow> {
             Outcome::Fail => row.failed += 1,
             Outcome::Unknown => row.unknown += 1,
         }
-        let Some(server) = history.asked.server(operation) else {
+        let Some(server) = history
+            .asked
+            .server(operation)
+            .filter(|_| operation.is_ok())
+        else {
             continue;
         };
         // Several sessions have no common route, so list their servers as a sorted set.
@@ -195,7 +196,7 @@ pub(super) fn errors(context: &Context) -> Vec<ErrorRow> {
     let mut times = BTreeMap::new();
     for operation in &history.asked.operations {
         let is_refusal = operation.function == OpKind::Cas && operation.outcome == Outcome::Fail;
-        if !operation.error.is_null() && !is_refusal {
+        if !operation.error.is_null() && !is_refusal && !context.is_probe(operation) {
             let client = history.asked.client_index(operation);
             *times.entry((client, operation.error)).or_default() += 1;
         }

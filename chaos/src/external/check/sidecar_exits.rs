@@ -6,8 +6,9 @@
 use paxosctl_text::{sanitize, timestamp};
 
 use super::context::Context;
-use super::outage_limits::OutageLimit;
+use super::outage_scopes::evidence;
 use crate::check::Doubt;
+use crate::check::outages::{self, Limit};
 use crate::check_spec::Timing;
 use crate::external::OpHistory;
 use crate::history::Phase;
@@ -38,10 +39,6 @@ fn outages(history: &OpHistory) -> Vec<Outage<'_>> {
     outages
 }
 
-pub(super) fn spans(history: &OpHistory) -> Vec<(u64, u64)> {
-    Vec::from_iter(outages(history).iter().map(|it| (it.from_us, it.to_us)))
-}
-
 /// Makes inconclusive the violated liveness `checks` that an outage can explain.
 pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
     let mut doubts = Vec::new();
@@ -51,19 +48,26 @@ pub(super) fn doubts(context: &Context, checks: &[CheckResult]) -> Vec<Doubt> {
     if outages.is_empty() || !checks.iter().any(is_violated) {
         return doubts;
     }
-    let excused = Context::with_exempt_spans(history, context.plan, &spans(history));
+    let spans = Vec::from_iter(outages.iter().map(|it| (it.from_us, it.to_us)));
     let phase_us = |phase| history.phase(phase).unwrap_or(history.end_us);
     for check in checks.iter().filter(|check| is_violated(check)) {
-        let is_explained = match OutageLimit::of(context, check) {
-            Some((limit, _)) => limit.violation(&excused).is_none(),
-            // These checks excuse no period.
-            None => {
-                matches!(check.spec().timing, Timing::Service | Timing::AckLatency)
-            }
-        };
+        let is_explained =
+            match Limit::all(context.plan).find(|it| it.check_name() == check.property) {
+                Some(limit) => !is_violated(&outages::check(
+                    context,
+                    limit,
+                    &evidence(context, limit, &spans),
+                )),
+                // These checks excuse no period.
+                None => {
+                    matches!(check.spec().timing, Timing::Service | Timing::AckLatency)
+                }
+            };
         let cause = outages.iter().find(|outage| match check.spec().timing {
             Timing::Readiness => {
-                outage.from_us < phase_us(Phase::Converged) && outage.to_us > phase_us(Phase::Heal)
+                let roll_call_us = history.circumstances.roll_call.as_ref().map(|it| it.to_us);
+                outage.from_us < roll_call_us.unwrap_or(phase_us(Phase::Converged))
+                    && outage.to_us > phase_us(Phase::Heal)
             }
             Timing::Watches => outage.to_us > phase_us(Phase::Heal),
             _ => is_explained && outage.from_us < phase_us(Phase::FinalReads),

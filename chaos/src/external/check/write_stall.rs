@@ -4,13 +4,12 @@
 //! dequeue or a read-only transaction, or come just before the system turns read-only.
 
 use paxosctl_judge::workloads::{Operation, steps};
-use paxosctl_text::{count, time, timestamp};
+use paxosctl_text::timestamp;
 
 use super::context::Context;
 use super::{error_rate, rows};
-use crate::check::Findings;
-use crate::history::{Injection, Phase, micros};
-use crate::result::{CheckResult, Outcome, WriteStall};
+use crate::history::{Injection, Phase};
+use crate::result::WriteStall;
 use crate::workload::{Model, OpKind};
 
 /// Fewer failed writes, or a shorter period, are ordinary errors.
@@ -19,8 +18,6 @@ const MIN_LENGTH_US: u64 = 500_000;
 /// Writes that fail for this long after a fault, and until the end, prevent a pass.
 const MIN_SUSPICIOUS_US: u64 = 1_000_000;
 const MAX_ACTION_OUTAGE_US: u64 = 3_000_000;
-/// The failed writes after the last heal that violate `recovered`. A few may all have gone to one faulty server.
-const MIN_CONCLUSIVE: usize = 20;
 
 /// The period at the end of the traffic in which every write failed.
 pub(super) fn find(context: &Context) -> Option<WriteStall> {
@@ -54,21 +51,6 @@ pub(super) fn after_fault(context: &Context) -> Option<String> {
                 undisturbed_failures(context, |it| !it.is_operator_action()),
                 MAX_ACTION_OUTAGE_US,
             )
-        })
-        .or_else(|| {
-            // A fault under which writes succeeded does not explain why they fail after a later one.
-            let limit_us = micros(context.plan.expect.recovered_within?);
-            let ended = context.injections.iter().rfind(|it| {
-                it.was_attempted()
-                    && it
-                        .healed_us()
-                        .is_some_and(|at_us| Some(at_us) < context.history.phase(Phase::Heal))
-            })?;
-            let tolerated_until_us = last_acked_us?.min(ended.begun_us());
-            stalled_from(
-                undisturbed_failures(context, |it| it.begun_us() >= tolerated_until_us),
-                limit_us.max(MIN_SUSPICIOUS_US),
-            )
         });
     if let Some(from_us) = stalled_us
         && let Some(fault) = context
@@ -99,40 +81,6 @@ pub(super) fn after_fault(context: &Context) -> Option<String> {
                 format!("no write was acknowledged from {from} on, although {fault} had ended")
             })
         })
-}
-
-/// Replaces a `recovered` check that is not violated if writes then failed, with no fault active, for longer than its limit.
-pub(super) fn refine_recovered(context: &Context, check: CheckResult) -> CheckResult {
-    let limit_us = context.plan.expect.recovered_within.map(micros);
-    let Some(limit_us) = limit_us.filter(|_| check.outcome != Outcome::Violated) else {
-        return check;
-    };
-    let calls_us = undisturbed_failures(context, |_| true);
-    let Some((&from_us, &to_us)) = calls_us.iter().min().zip(calls_us.iter().max()) else {
-        return check;
-    };
-    if calls_us.len() < MIN_CONCLUSIVE || to_us - from_us <= limit_us {
-        return check;
-    }
-    let mut findings = Findings::new(context, "recovered");
-    if findings.excuse_delay((from_us, to_us), limit_us) {
-        return findings.finish(1, String::new());
-    }
-    let heals = context.injections.iter().filter_map(Injection::healed_us);
-    let healed_us = heals.filter(|&at_us| at_us <= from_us).max().unwrap_or(0);
-    findings.extent.add(None, Some((healed_us, to_us)));
-    findings.extent.observe(from_us + limit_us);
-    findings.violate_with(Some(from_us), || {
-        format!(
-            "all faults were healed, but no write was acknowledged from {} on, in {} over {}",
-            timestamp(from_us),
-            count(calls_us.len() as u64, "attempt"),
-            time(to_us - from_us)
-        )
-    });
-    let predicate = format!("of writes exceeded the limit of {}", time(limit_us));
-    findings.count_as(None, "outage", &predicate);
-    findings.finish(1, String::new())
 }
 
 /// The invocation times of the longest series of [`last_failures`] during which none of the selected faults was active.

@@ -31,12 +31,12 @@ fn permutations(doubts: &[Doubt]) -> Vec<Vec<Doubt>> {
 
 #[test]
 fn the_order_of_doubts_does_not_matter() {
-    use ReasonCode::{Deviation, HiddenOutage, NothingCompared, Starved};
+    use ReasonCode::{Deviation, NothingCompared, OutageUnclear, Starved};
     let doubts = [
         Doubt::withdrawing(Starved, "acked", "busy".to_owned()),
         Doubt::withdrawing(Deviation, "acked", "f2 was late".to_owned()),
         Doubt::withdrawing(Deviation, "acked", "f1 was late".to_owned()),
-        Doubt::blocking(HiddenOutage, "acked", "idle".to_owned()),
+        Doubt::blocking(OutageUnclear, "acked", "idle".to_owned()),
         Doubt::withdrawing(Starved, "stale", "busy".to_owned()),
         Doubt::blocking(NothingCompared, "stale", "no read".to_owned()),
     ];

@@ -1,9 +1,7 @@
 //! Tests of the checks on synthetic runs of external systems.
 
 mod attribution;
-mod blocked_clients;
 mod calibration;
-mod cas_errors;
 mod checks;
 mod counts;
 mod damage;
@@ -11,20 +9,20 @@ mod data_spans_fault;
 mod deviations;
 mod doubts;
 mod export;
-mod failure_series;
 mod faults;
 mod imported;
 mod invariance;
-mod key_outages;
 mod keys;
 mod limits;
 mod omitted_faults;
+mod outages;
 mod reading;
 mod recoveries;
 mod reference;
 mod reports;
 mod roles;
 mod script;
+mod shards;
 mod simulation;
 mod starvation;
 mod store;

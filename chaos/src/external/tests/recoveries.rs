@@ -3,27 +3,16 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use paxosctl_tables::link::{LinkFault, Rule, Side};
 use serde_json::json;
 
-use super::faults::{add_action, kill};
+use super::faults::kill;
 use super::{SyntheticRun, outcome, synthetic_run};
-use crate::history::{FaultStep, HEAL, Line};
-use crate::record::{ClientOutage, SidecarState, ThreadHold};
+use crate::history::Line;
 use crate::report::TerminalStyle;
 use crate::result::{Outcome, Verdict};
 use crate::system::Claim;
-use crate::under_test::{Action, NodeChange, Readiness};
+use crate::under_test::Readiness;
 use crate::workload::Model;
-
-/// Leaves ann without a client process.
-pub(super) fn exit_client(run: &mut SyntheticRun, during_ms: Range<u64>) {
-    run.circumstances.client_outages.push(ClientOutage {
-        client: "ann".to_owned(),
-        from_us: during_ms.start * 1_000,
-        to_us: during_ms.end * 1_000,
-    });
-}
 
 /// Adds an element every 10 ms until `end`. The adds fail during `outage`.
 pub(super) fn adds(outage: Range<u64>, end: u64) -> SyntheticRun {
@@ -41,7 +30,10 @@ pub(super) fn adds(outage: Range<u64>, end: u64) -> SyntheticRun {
         at + 20,
         json!(acked)
     );
-    synthetic_run(Model::Set, Claim::Durable, &script)
+    SyntheticRun {
+        heal_ms: Some(end),
+        ..synthetic_run(Model::Set, Claim::Durable, &script)
+    }
 }
 
 fn parse_plan(rest: &str) -> crate::plan::Plan {
@@ -60,31 +52,6 @@ fn readiness(server: &str, at_ms: u64, is_ready: bool) -> Line {
         server,
         is_ready,
     })
-}
-
-#[test]
-fn an_outage_that_a_sidecars_exit_explains_is_inconclusive() {
-    for (down, expected) in [
-        ([1_000, 2_900], Outcome::Inconclusive),
-        ([1_000, 1_200], Outcome::Violated),
-        ([3_200, 3_900], Outcome::Violated),
-    ] {
-        let mut run = adds(1_000..3_000, 4_000);
-        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
-        for (at_ms, is_up) in down.into_iter().zip([false, true]) {
-            let (at_us, sidecar) = (at_ms * 1_000, "zk".to_owned());
-            run.circumstances.sidecar_states.push(SidecarState {
-                at_us,
-                sidecar,
-                is_up,
-            });
-        }
-        assert_eq!(
-            outcome(&run.check(), "unavailable"),
-            Some(expected),
-            "{down:?}"
-        );
-    }
 }
 
 #[test]
@@ -202,231 +169,18 @@ fn dequeues_and_read_only_transactions_are_no_recovery() {
 }
 
 #[test]
-fn a_register_that_accepts_only_cas_has_not_recovered() {
-    let pair = |at: u64| {
-        let (to, old) = (at + 1, at - 50);
-        format!("ann {at}..{to}! write x {to}\nbob {at}..{to} cas x [{old},{at}]\n")
-    };
-    let pairs: String = (600..4_000).step_by(50).map(pair).collect();
-    let script = format!("ann 10..20 write x 550\n{pairs}final 9000");
-    let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
-    kill(&mut run);
-    run.plan.expect.recovered_within = Some(Duration::from_secs(2));
-    assert_eq!(outcome(&run.check(), "recovered"), Some(Outcome::Violated));
-}
-
-#[test]
-fn a_fault_that_was_tolerated_does_not_excuse_a_later_outage() {
-    for (outage, expected) in [
-        (700..4_000, Outcome::Inconclusive),
-        (3_500..4_000, Outcome::Holds),
-    ] {
-        let mut run = adds(outage, 4_000);
-        // s2 is down from 300 ms on, and s1 from 400 to 600 ms.
-        kill(&mut run);
-        let first = run.lines.iter().find(|it| matches!(it, Line::Action(_)));
-        let lasting =
-            serde_json::from_str(&json!(first).to_string().replace("s1", "s2")).expect("a line");
-        for line in &mut run.lines {
-            if let Line::Action(action) = line {
-                (action.at_us, action.done_us, action.firing) =
-                    (action.at_us + 100_000, action.done_us + 100_000, 2);
-            }
-        }
-        run.lines.insert(0, lasting);
-        let started = NodeChange::Started {
-            node: "s2".to_owned(),
-            pid: 8,
-        };
-        let start = Action::Start {
-            nodes: vec!["s2".to_owned()],
-        };
-        add_action(&mut run, FaultStep::Heal, 9_000, start, vec![started]);
-        if let Some(Line::Action(last)) = run.lines.last_mut() {
-            last.fault = HEAL.to_owned();
-        }
-        run.lines.push(readiness("s1", 610, true));
-        run.plan.expect.recovered_within = Some(Duration::from_secs(1));
-        let result = run.check();
-        assert_eq!(
-            outcome(&result, "traffic"),
-            Some(expected),
-            "{:?}",
-            result.reasons
-        );
-    }
-}
-
-#[test]
-fn a_load_without_a_process_shows_no_availability() {
-    for (to_ms, expected) in [(900, Outcome::Holds), (3_000, Outcome::Inconclusive)] {
-        let script = "ann 10..11 add 1\nann 390..391 add 2\nann 3000..3001 add 3\nfinal 9000\nbob 9010..9020 read [1,2,3]";
-        let mut run = synthetic_run(Model::Set, Claim::Durable, script);
-        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
-        exit_client(&mut run, 400..to_ms);
-        assert_eq!(outcome(&run.check(), "unavailable"), Some(expected));
-    }
-}
-
-#[test]
-fn a_later_loss_of_quorum_excuses_only_its_own_time() {
-    // The heal is at 500 ms, and the next acknowledgement at 3,000 ms.
-    for (lost_ms, expected) in [
-        (600..2_900, Outcome::Holds),
-        (600..700, Outcome::Inconclusive),
-        (1_600..2_900, Outcome::Violated),
-    ] {
-        let mut run = adds(300..3_000, 4_000);
-        kill(&mut run);
-        run.plan.expect.recovered_within = Some(Duration::from_secs(1));
-        lose_quorum(&mut run, &lost_ms);
-        assert_eq!(
-            outcome(&run.check(), "recovered"),
-            Some(expected),
-            "{lost_ms:?}"
-        );
-    }
-}
-
-pub(super) fn lose_quorum(run: &mut SyntheticRun, ms: &Range<u64>) {
-    run.circumstances
-        .thread_holds
-        .extend(["s1", "s2", "s3"].map(|server| ThreadHold {
-            fault: "f2".to_owned(),
-            is_stall: false,
-            server: server.to_owned(),
-            from_us: ms.start * 1_000,
-            to_us: ms.end * 1_000,
-        }));
-}
-
-#[test]
-fn brief_or_repeated_exemptions_hide_no_outage() {
-    for (length_ms, times, expected) in [
-        (20, 1, Outcome::Inconclusive),
-        (200, 1, Outcome::Holds),
-        (200, 2, Outcome::Inconclusive),
-    ] {
-        let mut run = adds(200..900 + 1_000 * times, 4_000);
-        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
-        for second in 1..=times {
-            lose_quorum(&mut run, &(second * 1_000..second * 1_000 + length_ms));
-        }
-        assert_eq!(
-            outcome(&run.check(), "unavailable"),
-            Some(expected),
-            "{times} of {length_ms} ms"
-        );
-    }
-}
-
-#[test]
-fn a_client_outage_neither_violates_nor_satisfies_recovered() {
-    let slow_start = "ann 510..511! add 3\nann 3000..3001 add 4";
-    for rest in [slow_start, "ann 510..511 add 4"] {
+fn a_lock_may_stay_taken_after_the_last_recovery() {
+    for (acquired_ms, expected) in [(600, Outcome::Holds), (100, Outcome::Violated)] {
+        let refusals = (700..4_000)
+            .step_by(50)
+            .map(|at| format!("bob {at}..{at}! acquire k0\n"));
         let script = format!(
-            "ann 10..11 add 1\nann 390..391 add 2\n{rest}\nfinal 9000\nbob 9010..9020 read [1,2,4]"
+            "ann {acquired_ms}..{acquired_ms} acquire k0\n{}final 4000",
+            String::from_iter(refusals)
         );
-        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
+        let mut run = synthetic_run(Model::Mutex, Claim::Linearizable, &script);
         kill(&mut run);
-        run.plan.expect.recovered_within = Some(Duration::from_secs(1));
-        exit_client(&mut run, 512..3_000);
-        assert_eq!(
-            outcome(&run.check(), "recovered"),
-            Some(Outcome::Inconclusive),
-            "{rest}"
-        );
-    }
-}
-
-#[test]
-fn only_requests_show_a_slow_recovery() {
-    use Outcome::{Holds, Inconclusive, Violated};
-    // The heal is at 500 ms, and the limit is 1 s. `!` marks a failure.
-    for (requests, lost_ms, expected) in [
-        ("510..511! 1400..1401", None, Holds),
-        ("510..511! 1300..1301! 2100..2101", None, Inconclusive),
-        ("510..511! 1490..1530", None, Inconclusive),
-        (
-            "510..511! 1300..1301! 1600..1601! 2100..2101",
-            None,
-            Violated,
-        ),
-        ("510..1600", None, Violated),
-        ("510..511! 3000..3001! 3100..3101", None, Inconclusive),
-        (
-            "510..511! 3000..3001! 4100..4101! 4200..4201",
-            None,
-            Violated,
-        ),
-        (
-            "510..511! 3000..3001! 4100..4101! 4200..4201",
-            Some(2_800..2_900),
-            Inconclusive,
-        ),
-        ("3000..3001", None, Holds),
-        ("3000..3001! 3100..3101", None, Inconclusive),
-        ("3000..3800", None, Inconclusive),
-        ("3000..3800", Some(2_800..2_900), Inconclusive),
-        ("3000..3800", Some(600..2_900), Holds),
-        ("1300..1301! 2200..2201", None, Inconclusive),
-        (
-            "290..510 520..521! 1300..1301! 1600..1601! 2100..2101",
-            None,
-            Violated,
-        ),
-        ("290..510", None, Inconclusive),
-        ("290..1100 1101..1900", None, Inconclusive),
-    ] {
-        let adds = requests
-            .split(' ')
-            .zip(1..)
-            .map(|(span, element)| format!("ann {span} add {element}\n"));
-        let script = format!("ann 10..11 add 0\n{}final 9000", String::from_iter(adds));
-        let mut run = synthetic_run(Model::Set, Claim::Durable, &script);
-        kill(&mut run);
-        run.plan.expect.recovered_within = Some(Duration::from_secs(1));
-        lost_ms.iter().for_each(|ms| lose_quorum(&mut run, ms));
-        assert_eq!(
-            outcome(&run.check(), "recovered"),
-            Some(expected),
-            "{requests} {lost_ms:?}"
-        );
-    }
-}
-
-#[test]
-fn refused_connections_prove_no_outage() {
-    for (healed_ms, expected) in [(2_900, Outcome::Inconclusive), (900, Outcome::Violated)] {
-        let mut run = adds(300..3_000, 4_000);
-        let [id, from, to] = ["f2", "ann", "*"].map(str::to_owned);
-        let rule = Rule {
-            id,
-            from,
-            to,
-            kinds: Vec::new(),
-            types: Vec::new(),
-            on: Side::Send,
-            probability: 1.0,
-            what: LinkFault::Refuse,
-        };
-        kill(&mut run);
-        for (step, at_ms, rules) in [
-            (FaultStep::Break, 700, vec![rule]),
-            (FaultStep::Heal, healed_ms, Vec::new()),
-        ] {
-            add_action(&mut run, step, at_ms, Action::Links { rules }, Vec::new());
-            if let Some(Line::Action(last)) = run.lines.last_mut() {
-                last.fault = "f2".to_owned();
-            }
-        }
-        let limit = Some(Duration::from_secs(1));
-        (
-            run.plan.expect.recovered_within,
-            run.plan.expect.unavailable_max,
-        ) = (limit, limit);
-        for check in ["recovered", "unavailable"] {
-            assert_eq!(outcome(&run.check(), check), Some(expected), "{check}");
-        }
+        run.plan.expect.recovered_within = Some(Duration::from_secs(2));
+        assert_eq!(outcome(&run.check(), "recovered"), Some(expected));
     }
 }

@@ -35,6 +35,8 @@ pub(crate) struct SyntheticRun {
     pub plan: Plan,
     pub servers: u16,
     pub final_ms: u64,
+    /// The end of the traffic, unless it is just before the final reads.
+    pub heal_ms: Option<u64>,
     pub circumstances: crate::record::Circumstances,
 }
 
@@ -50,6 +52,7 @@ pub(crate) fn synthetic_run(model: Model, claim: Claim, script: &str) -> Synthet
         plan: plan(model, claim),
         servers: 3,
         final_ms: 1_000,
+        heal_ms: None,
         circumstances: Default::default(),
     };
     for (id, line) in (1..).zip(script.lines().map(str::trim)) {
@@ -155,7 +158,10 @@ impl SyntheticRun {
         let phase = |at_us, phase| Line::Phase { at_us, phase };
         lines.extend([
             phase(0, Phase::Run),
-            phase(final_us - 400, Phase::Heal),
+            phase(
+                self.heal_ms.map_or(final_us - 400, |it| it * 1_000),
+                Phase::Heal,
+            ),
             phase(final_us - 300, Phase::Drain),
             phase(final_us - 200, Phase::Settle),
             phase(final_us - 100, Phase::Converged),
@@ -270,6 +276,7 @@ fn plan(model: Model, claim: Claim) -> Plan {
         events: Default::default(),
         release: Default::default(),
         fail_fast: false,
+        probe: None,
         settle: Duration::from_secs(10),
         expect: Expect::default(),
         time_scale: 1.0,

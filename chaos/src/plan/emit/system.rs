@@ -313,11 +313,13 @@ fn options_map(options: &NodeOptions) -> YamlMap {
         publish,
         port,
         local_image,
+        needs_operator,
     } = options;
     let mut map = YamlMap::default();
     map.put_some("service", service.as_deref().map(quoted));
     let policy = restart_policy.map(|policy| quoted(&policy.to_string()));
     map.put_some("restart_policy", policy);
+    map.put_some("needs_operator", needs_operator.then(|| "true".to_owned()));
     if *health != HealthTiming::default() {
         map.put("health", health_map(health).flow());
     }

@@ -226,6 +226,9 @@ impl Lowering {
             .map_or(Vec::new(), |entry| self.prepared_actions(entry));
         let expect = self.expect(raw.expect, &faults);
         let (events, fail_fast) = (self.plan_events(&raw), self.is_set(raw.fail_fast));
+        let probe = raw
+            .probe
+            .and_then(|entry| self.parse_scalar(entry, crate::units::boolean));
         let release = raw
             .release
             .and_then(|entry| self.release(entry))
@@ -248,6 +251,7 @@ impl Lowering {
             events,
             release,
             fail_fast,
+            probe,
             regression,
             faults_until: None,
             settle: settle?,

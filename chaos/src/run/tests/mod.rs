@@ -500,7 +500,9 @@ fn every_plan_completes_and_each_fault_takes_effect() {
             continue;
         }
         count += 1;
-        let plan = plan::load(&path).unwrap_or_else(|errors| panic!("{errors}"));
+        let mut plan = plan::load(&path).unwrap_or_else(|errors| panic!("{errors}"));
+        // The fake's loads send nothing.
+        plan.probe = Some(false);
         let (lines, outcome) = run_fake(&plan, &mut FakeBackend::new(&plan));
         assert!(matches!(outcome, RunOutcome::Complete));
         let mut effective = BTreeSet::new();

@@ -19,11 +19,18 @@ use crate::program::clock::monotonic;
 /// Time for which a load's session holds a lock: long enough for others to contend for it.
 const LOCK_HOLD_TIME: Duration = Duration::from_millis(20);
 
-/// Number of loads in a plan.
+/// The highest number of a plan's loads, which is the stride of their values. A derived plan may lack some of the lower numbers.
 pub fn count(plan: &Plan) -> u64 {
-    let loads = plan.traffic.iter();
-    let loads = loads.filter(|traffic| matches!(traffic.what, TrafficAction::Load { .. }));
-    loads.count() as u64
+    let numbers = plan
+        .traffic
+        .iter()
+        .filter_map(|traffic| match &traffic.what {
+            TrafficAction::Load { name, .. } => {
+                Some(name.trim_start_matches("load").parse().unwrap_or(1))
+            }
+            _ => None,
+        });
+    numbers.max().unwrap_or(0)
 }
 
 /// The keys that no load may take as a private key.
@@ -96,6 +103,12 @@ pub enum OpSource {
     FinalReads(PendingReads),
     /// The backend invokes these itself, because they depend on the membership.
     FinalPolls(Box<FinalPolls>),
+}
+
+impl Default for OpSource {
+    fn default() -> OpSource {
+        OpSource::Single(VecDeque::new())
+    }
 }
 
 /// State of a running load.
@@ -368,5 +381,19 @@ impl PendingReads {
         if !is_read || has_more {
             self.waiting.push_back(completed.operation.clone());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_values_of_loads_stay_apart_if_one_is_left_out() {
+        let load = "{at: 0s, for: 1s, load: {clients: 1}}";
+        let text = format!(
+            "version: 1\nsystem: etcd\ncluster: {{servers: 1}}\ntraffic: [{load}, {load}, {load}]"
+        );
+        let mut plan = paxosctl_engine::plan::parse("plan.yaml".as_ref(), &text).expect("a plan");
+        plan.traffic.remove(1);
+        assert_eq!(super::count(&plan), 3);
     }
 }

@@ -15,7 +15,7 @@ use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::Signal;
 use nix::unistd::{Pid, pipe2};
-use paxosctl_engine::system::Claim;
+use paxosctl_engine::system::{Claim, ClientRoute};
 use paxosctl_engine::workload::watch::FinalMark;
 use paxosctl_engine::workload::{OpKind, Operation};
 use paxosctl_hosts::{Host, HostError, Network, Program};
@@ -25,7 +25,7 @@ use paxosctl_text::message;
 use super::diagnose::FLUSH_HINT;
 use super::node_map::{NodeMap, ProcessShare, READER};
 use super::sandbox::Sandbox;
-use super::start::{LAST_LINES, StartError};
+use super::start::{CLIENT_TIMEOUT, LAST_LINES, StartError};
 use crate::program::backend::common::load::CompletedOp;
 use crate::program::backend::common::output_capture::{OutputCapture, OutputLog, last_lines};
 use crate::program::clients::jsonl::{
@@ -37,7 +37,7 @@ use process::{ClientProcess, PendingOp};
 use session::SessionTracker;
 
 /// Time after which an operation without a response is indeterminate.
-const OP_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const OP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Delay before a client process that exited is replaced. It grows with each exit before becoming ready, up to this factor.
 const RESPAWN_DELAY: Duration = Duration::from_millis(100);
 const MAX_RESPAWN_FACTOR: u32 = 10;
@@ -46,13 +46,33 @@ const EXIT_STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 /// Number of exits before becoming ready at which a client program is given up.
 const MAX_EARLY_EXITS: u32 = 3;
 
+/// The probe's number of concurrent operations, and the most processes that it spends on them unless there are more servers.
+const PROBE_SESSIONS: u32 = 24;
+const MAX_PROBE_PROCESSES: usize = 9;
+/// Time beyond twice the first process's startup for which the probe's other processes are awaited.
+const STARTUP_MARGIN: Duration = Duration::from_secs(1);
+
+/// The purpose of a client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClientKind {
+    /// A client of the plan or of the final reads, with this many concurrent operations.
+    Plan(u32),
+    /// Has a process for each server, and enough sessions for operations that hang.
+    Probe,
+    /// Has a process for each server, which asks only that server.
+    RollCall,
+}
+
 /// A client node.
 #[derive(Debug)]
 pub struct Client {
     pub name: String,
     pub sandbox: Sandbox,
     /// The number of concurrent operations that the client should support.
-    wanted: u32,
+    pub wanted: u32,
+    kind: ClientKind,
+    /// The number of servers that its processes are spread over; 1 if the program chooses its server by itself.
+    lanes: usize,
     processes: Vec<ClientProcess>,
     /// Round-robin index of the process that gets the next operation, if it is free.
     next_process: usize,
@@ -87,7 +107,7 @@ impl Client {
     /// The host cannot be created, or the program cannot be started.
     pub fn start(
         name: &str,
-        wanted: u32,
+        kind: ClientKind,
         map: &NodeMap,
         network: &Network,
     ) -> Result<Client, StartError> {
@@ -95,7 +115,20 @@ impl Client {
         let path = stderr_path(name, map);
         map.creations.add_client_log(path.clone());
         let stderr_log = OutputLog::open(&path).map_err(|error| StartError::File(path, error))?;
+        let has_own_server = map.own_server_name(name, ProcessShare::WHOLE).is_some();
+        let lanes = if has_own_server {
+            map.layout.client_servers().len()
+        } else {
+            1
+        };
+        let wanted = match kind {
+            ClientKind::Plan(sessions) => sessions,
+            ClientKind::Probe => PROBE_SESSIONS.next_multiple_of(lanes as u32),
+            ClientKind::RollCall => lanes as u32,
+        };
         let mut client = Client {
+            kind,
+            lanes,
             name: name.to_owned(),
             sandbox,
             wanted,
@@ -138,6 +171,9 @@ impl Client {
             process: process as u32,
             concurrency: match serves {
                 Some(_) => 1,
+                None if !matches!(self.kind, ClientKind::Plan(_)) => {
+                    self.wanted / self.lanes as u32
+                }
                 // All processes of the final reads use one server.
                 None if self.name == READER => share(self.wanted, self.expected(), process, 1),
                 None => share(
@@ -148,8 +184,12 @@ impl Client {
                 ),
             },
         };
+        let command = match self.kind {
+            ClientKind::RollCall => &map.description.direct_client(),
+            _ => &map.description.client,
+        };
         let argv = map
-            .argv(&map.description.client, &self.name, share)
+            .argv(command, &self.name, share)
             .map_err(StartError::Description)?;
         let mut env = map.env(&self.name).map_err(StartError::Description)?;
         let access = map.access_env(&map.description.client, &self.name);
@@ -159,7 +199,10 @@ impl Client {
         env.extend(checks_sessions.then(|| (SESSIONS_ENV.into(), "1".into())));
         let reads_locally = self.name == READER && map.claim().allows_stale_reads();
         env.extend(reads_locally.then(|| (LOCAL_READS_ENV.into(), "1".into())));
-        env.extend((self.name == READER).then(|| (FINAL_READS_ENV.into(), "1".into())));
+        env.extend(
+            (self.name == READER || self.kind == ClientKind::RollCall)
+                .then(|| (FINAL_READS_ENV.into(), "1".into())),
+        );
         let failed = |errno: nix::Error| HostError::Other(format!("cannot make a pipe: {errno}"));
         let (stdin, input) = pipe2(OFlag::O_CLOEXEC).map_err(failed)?;
         let (output, stdout) = pipe2(OFlag::O_CLOEXEC).map_err(failed)?;
@@ -179,7 +222,10 @@ impl Client {
             stderr,
         };
         let command = self.sandbox.run(program, Host::run)?;
+        let server = map.own_server_name(&self.name, share);
+        let is_pinned = map.description.client_route(&[]) == ClientRoute::Assigned;
         self.processes.push(ClientProcess {
+            assigned: server.clone().filter(|_| is_pinned),
             command,
             number: process,
             own_session: serves,
@@ -191,7 +237,7 @@ impl Client {
             reader: Reader::with_evidence(map.pointer_evidence.clone()),
             concurrency: 0,
             open: BTreeMap::new(),
-            server: map.own_server_name(&self.name, share),
+            server,
             malformed: 0,
             last_malformed: None,
             closed: None,
@@ -199,7 +245,11 @@ impl Client {
         Ok(())
     }
 
-    fn capacity(&self) -> u32 {
+    pub fn lanes(&self) -> usize {
+        self.lanes
+    }
+
+    pub fn capacity(&self) -> u32 {
         self.processes.iter().map(|child| child.concurrency).sum()
     }
 
@@ -213,6 +263,41 @@ impl Client {
 
     pub fn is_ready(&self) -> bool {
         self.capacity() >= self.wanted
+    }
+
+    /// Whether another process is due. The concurrency that the first process reports determines how many are needed.
+    fn needs_process(&self) -> bool {
+        let count = self.processes.len();
+        let lacks_capacity = (count == 0 || self.capacity() > 0) && self.expected() < self.wanted;
+        match self.kind {
+            // A program that has worked may only be waiting for its server.
+            ClientKind::Plan(_) => lacks_capacity && (self.ready.is_some() || !self.gave_up()),
+            _ => {
+                count < self.lanes
+                    || (lacks_capacity && count < MAX_PROBE_PROCESSES.next_multiple_of(self.lanes))
+            }
+        }
+    }
+
+    /// Whether all processes are ready, or the others have had their time. A program may not get ready while its server is down.
+    pub fn has_started(&self) -> bool {
+        let deadline = match self.ready {
+            Some(ready) => ready + (ready - self.started) + STARTUP_MARGIN,
+            None if self.gave_up() => return true,
+            None => self.started + CLIENT_TIMEOUT,
+        };
+        monotonic() >= deadline
+            || (!self.needs_process() && self.processes.iter().all(|it| it.concurrency > 0))
+    }
+
+    /// Makes a free process of this lane the next to get an operation, and returns a session for that.
+    pub fn aim_at(&mut self, lane: usize, is_busy: impl Fn(u32) -> bool) -> Option<u32> {
+        self.next_process = self
+            .processes
+            .iter()
+            .position(|it| it.number % self.lanes == lane && it.is_free())?;
+        let own = self.processes[self.next_process].own_session;
+        own.or_else(|| (0..self.wanted).find(|session| !is_busy(*session)))
     }
 
     /// Whether it has worked, and now has no ready process although no fault killed it.
@@ -383,14 +468,8 @@ impl Client {
             let status = status.map_or("its output was closed".into(), |it| it.to_string());
             self.handle_exit(child, status, map, returned);
         }
-        // The concurrency that the first process reports determines how many are needed.
-        let is_first = |client: &Client| client.processes.is_empty() || client.capacity() > 0;
-        // A program that has worked may only be waiting for its server.
-        let may_start = |client: &Client| client.ready.is_some() || !client.gave_up();
         while !self.is_down
-            && is_first(self)
-            && self.expected() < self.wanted
-            && may_start(self)
+            && self.needs_process()
             && now >= self.respawn_at
             && let Err(error) = self.spawn_process(map)
         {

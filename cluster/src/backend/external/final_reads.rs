@@ -9,6 +9,7 @@ use paxosctl_engine::workload::{Model, OpKind, Operation};
 use paxosctl_tables::ServerId;
 
 use super::ExternalBackend;
+use super::client::ClientKind;
 use super::node_map::{OWN_SERVER, READER};
 use super::start::CLIENT_TIMEOUT;
 use super::worker::Worker;
@@ -141,7 +142,13 @@ impl ExternalBackend {
             refused: (self.map.description.is_sharded() && !self.reads_from_leaders())
                 .then(Vec::new),
         });
-        match Worker::start(READER, READ_CONCURRENCY, source, &self.map, &self.network) {
+        match Worker::start(
+            READER,
+            ClientKind::Plan(READ_CONCURRENCY),
+            source,
+            &self.map,
+            &self.network,
+        ) {
             Ok(worker) => {
                 self.clients.push(worker);
                 self.final_reads.current = Some(turn);
@@ -182,9 +189,7 @@ impl ExternalBackend {
         if !is_complete && !is_silent {
             return;
         }
-        let mut open = Vec::new();
-        worker.client.kill(&mut open);
-        worker.record_completions(open, self.ready.unwrap_or_default(), &mut self.inbox);
+        worker.stop(self.ready.unwrap_or_default(), &mut self.inbox);
         // Drop this reader first: the next one reuses its host's address.
         let Worker { source, .. } = self.clients.remove(index);
         if let OpSource::FinalReads(reads) = source {

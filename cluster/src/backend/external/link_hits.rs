@@ -76,6 +76,10 @@ impl ExternalBackend {
             starting.any(|server| server.name == name && !server.has_used_network)
         };
         for mut hits in deltas {
+            // The probe's packets do not show that a fault met the plan's traffic.
+            hits.links.retain(|(link, _)| {
+                parse_link(link).is_none_or(|(from, to)| ![from, to].contains(&self.probe.name))
+            });
             if !self.links.refusals.contains(&hits.rule) {
                 let is_online = |link| {
                     parse_link(link).is_none_or(|(from, to)| !is_offline(&from) && !is_offline(&to))

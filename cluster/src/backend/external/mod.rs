@@ -31,6 +31,7 @@ pub(crate) mod malformed_log;
 mod node_map;
 mod operator;
 mod positions;
+mod probe;
 mod published_ports;
 mod readiness;
 mod recreations;
@@ -38,6 +39,7 @@ mod restart_policy;
 mod restart_wait;
 mod role_leaders;
 mod role_startup;
+mod roll_call;
 mod sandbox;
 mod secret_files;
 mod server;
@@ -75,7 +77,7 @@ use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_engine::history::micros;
-use paxosctl_engine::record::{Circumstances, Fact, Record, ShutdownCrash, SidecarState};
+use paxosctl_engine::record::{Circumstances, Fact, Record, RollCall, ShutdownCrash, SidecarState};
 use paxosctl_engine::under_test::{Backend, HostFaultTables, JobTable, Observation, Readiness};
 use paxosctl_engine::workload::{Model, SharedKeys};
 use paxosctl_hosts::{Disk, Network, Recording};
@@ -112,6 +114,9 @@ pub struct ExternalBackend {
     servers: Vec<Server>,
     sidecars: Vec<sidecars::Sidecar>,
     clients: Vec<Worker>,
+    probe: probe::Probe,
+    /// The answers so far, in the order of the probe's lanes.
+    roll_call: RollCall,
     leader_tracker: Option<LeaderTracker>,
     role_leaders: role_leaders::RoleLeaders,
     /// The host of the probes that run on demand, once one has run.
@@ -214,6 +219,7 @@ impl ExternalBackend {
 
     fn note_fault(&mut self) {
         self.refusals.note_fault();
+        self.count_early_answers();
         (self.servers.iter_mut()).for_each(|server| server.http_requests.note_fault());
         self.map.creations.note_fault(monotonic());
     }
@@ -297,6 +303,9 @@ impl ExternalBackend {
                 if has_restarts {
                     self.leader_evidence.observe(observation, since);
                 }
+                if let Some(early) = &mut self.probe.early {
+                    early.observe(observation);
+                }
                 if let Observation::Call(call) = observation {
                     self.reads.record_op(&call.operation);
                 }
@@ -306,6 +315,7 @@ impl ExternalBackend {
                 self.inbox.push(Observation::LoadDone { name });
             }
         }
+        self.pump_probe();
         self.poll_restarting();
         self.poll_leader();
         self.poll_role_leaders();
@@ -385,12 +395,17 @@ impl ProcessMonitor for ExternalBackend {
     fn wait(&mut self, timeout: Duration) {
         let now = monotonic();
         let due = self.clients.iter().filter(|worker| worker.client.is_free());
-        let due = due.filter_map(|worker| worker.source.next_due(now)).min();
+        let due = due.filter_map(|worker| worker.source.next_due(now));
+        let due = due.chain(self.ready.and(self.probe.next_due())).min();
         let due = due.map_or(POLL_INTERVAL, |due| due.saturating_sub(now));
         let timeout = timeout.min(due).min(POLL_INTERVAL);
         let read = |fd| PollFd::new(fd, PollFlags::POLLIN);
         let hosts = self.servers.iter().filter_map(|server| server.sandbox.fd());
-        let client_fds = self.clients.iter().flat_map(|worker| worker.client.fds());
+        let client_fds = self
+            .clients
+            .iter()
+            .chain(&self.probe.worker)
+            .flat_map(|worker| worker.client.fds());
         let full = self
             .clients
             .iter()

@@ -196,6 +196,11 @@ impl NodeMap {
         for (part, name) in [(98, READER), (99, OBSERVER), (96, PROBER), (95, OPERATOR)] {
             others.push(entry(name.to_owned(), part, 0));
         }
+        others.push(entry(
+            paxosctl_engine::plan::probe::client_name(plan),
+            94,
+            0,
+        ));
         let nodes = plan
             .servers()
             .into_iter()

@@ -9,6 +9,7 @@ use paxosctl_engine::system::{Description, RequiredProgram};
 use paxosctl_engine::under_test::HostFaultTables;
 use paxosctl_hosts::{HostError, Network};
 
+use super::client::ClientKind;
 use super::client_access::{RefusalWatch, refused_probe};
 use super::exec::ExecResult;
 use super::failpoints::Failpoints;
@@ -168,6 +169,8 @@ impl ExternalBackend {
         cluster.find_group_leaders(progress)?;
         notes.extend(partition_warning(plan, &cluster.sidecars));
         notes.iter().for_each(|note| report(note));
+        cluster.first_roll_call(plan)?;
+        cluster.prepare_probe(plan)?;
         cluster.read_initial_digests(plan)?;
         // Model a system that has been running for a while: only what the run writes can be lost.
         for server in &cluster.servers {
@@ -246,6 +249,8 @@ impl ExternalBackend {
             servers,
             sidecars,
             clients: Vec::new(),
+            probe: super::probe::Probe::new(plan),
+            roll_call: Default::default(),
             leader_tracker: None,
             role_leaders: Default::default(),
             prober: None,
@@ -282,6 +287,12 @@ impl ExternalBackend {
             Some(signal) => Err(StartError::Interrupted { signal }),
             None => Ok(()),
         }
+    }
+
+    /// Lets the clients advance for a moment before the run.
+    pub(super) fn wait_while_starting(&mut self) -> Result<(), StartError> {
+        self.wait(MAX_PROBE_INTERVAL);
+        self.check_interrupt()
     }
 
     /// Retries the `once_ready` command until it succeeds.
@@ -403,7 +414,13 @@ impl ExternalBackend {
     pub(super) fn join(&mut self, name: &str, sessions: u32) -> Result<(), StartError> {
         if self.worker(name).is_none() {
             let source = OpSource::Single(Default::default());
-            let worker = Worker::start(name, sessions, source, &self.map, &self.network)?;
+            let worker = Worker::start(
+                name,
+                ClientKind::Plan(sessions),
+                source,
+                &self.map,
+                &self.network,
+            )?;
             self.clients.push(worker);
         }
         Ok(())

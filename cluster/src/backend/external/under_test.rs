@@ -64,6 +64,14 @@ impl Backend for ExternalBackend {
         self.advance_final_polls(acks, is_late)
     }
 
+    fn release_probe(&mut self) -> Option<Duration> {
+        self.release_stream()
+    }
+
+    fn poll_roll_call(&mut self, is_late: bool) -> bool {
+        self.last_roll_call(is_late)
+    }
+
     fn failure(&self) -> Option<BackendError> {
         self.refusals.refusal.clone().map(BackendError)
     }

@@ -11,7 +11,7 @@ use paxosctl_judge::txn;
 use paxosctl_judge::workloads::kafka;
 use serde_json::json;
 
-use super::client::Client;
+use super::client::{Client, ClientKind};
 use super::node_map::NodeMap;
 use super::start::StartError;
 use crate::program::backend::common::dequeue::is_empty_dequeue;
@@ -108,16 +108,17 @@ impl Worker {
     /// Its program cannot be started.
     pub fn start(
         name: &str,
-        sessions: u32,
+        kind: ClientKind,
         source: OpSource,
         map: &NodeMap,
         network: &Network,
     ) -> Result<Worker, StartError> {
+        let client = Client::start(name, kind, map, network)?;
         Ok(Worker {
-            client: Client::start(name, sessions, map, network)?,
+            processes: vec![None; client.wanted as usize],
+            client,
             source,
             model: map.workload,
-            processes: vec![None; sessions as usize],
             outage: None,
         })
     }
@@ -151,6 +152,13 @@ impl Worker {
         if begun {
             self.client.flush();
         }
+    }
+
+    /// Ends the client's processes. Its operations in flight become indeterminate.
+    pub fn stop(&mut self, since: Duration, inbox: &mut Vec<Observation>) {
+        let mut open = Vec::new();
+        self.client.kill(&mut open);
+        self.record_completions(open, since, inbox);
     }
 
     /// Begins, extends or ends the period in which its load has no process.

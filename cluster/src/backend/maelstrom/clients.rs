@@ -68,6 +68,8 @@ struct Session {
 struct PendingOp {
     id: u64,
     operation: Operation,
+    /// The node that it was sent to.
+    server: String,
     /// The type of the request.
     request_type: String,
     at: Duration,
@@ -320,6 +322,7 @@ impl Clients {
         session.open = Some(PendingOp {
             id,
             operation,
+            server: nodes[session.node].clone(),
             request_type: body["type"].as_str().unwrap_or_default().to_owned(),
             at: now,
             deadline: now + self.timeout,
@@ -450,6 +453,7 @@ impl Clients {
             session.record_poll(logs);
         }
         self.expected.record(&open.operation, &completion);
+        let server = server.or(Some(open.server));
         inbox.push(Observation::Return(Return {
             at_us,
             id: open.id,

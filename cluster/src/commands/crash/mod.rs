@@ -67,6 +67,8 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
             args.servers,
         ),
     };
+    // A crash state must hold no write that the history lacks.
+    plan.probe = Some(false);
     super::up::source::check_size(&plan, plan.cluster.servers)?;
     check_pinned([&plan].into_iter(), &args.images)?;
     pin_images(&mut plan, &args.images)?;

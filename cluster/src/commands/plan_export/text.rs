@@ -149,6 +149,7 @@ pub(super) fn plan(
         events: Default::default(),
         release: Default::default(),
         fail_fast: false,
+        probe: None,
         settle: Duration::from_secs(20),
         expect: Expect::default(),
         time_scale: 1.0,

@@ -116,6 +116,7 @@ impl TestHistory {
                 events: Default::default(),
                 release: Default::default(),
                 fail_fast: false,
+                probe: None,
                 settle: Duration::from_secs(10),
                 expect: Expect::default(),
                 time_scale: 1.0,

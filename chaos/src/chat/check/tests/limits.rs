@@ -77,7 +77,7 @@ fn the_longest_gap_is_counted_while_a_message_is_open() {
     assert_violated(&result, &["unavailable"]);
     assert_eq!(
         message(&result, "unavailable"),
-        "nothing was acknowledged for 500 ms from 5.200 s on, with messages outstanding and a quorum available; the limit is 500 ms"
+        "nothing was acknowledged for 500 ms from 5.200 s on, with a quorum available; the limit is 500 ms"
     );
 }
 
@@ -365,7 +365,7 @@ fn recovery_is_the_time_from_the_healing_to_the_next_acknowledgement() {
     assert_violated(&result, &["recovered"]);
     assert_eq!(
         message(&result, "recovered"),
-        "600 ms passed between healing f1 (kill s2,s3) and the next acknowledgement; the limit is 600 ms"
+        "nothing was acknowledged for 600 ms from 9.105 s on, after f1 (kill s2,s3) was healed, with a quorum available; the limit is 600 ms"
     );
 }
 

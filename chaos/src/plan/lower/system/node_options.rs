@@ -36,6 +36,7 @@ impl Lowering {
             publish: self.each_scalar(raw.publish, Lowering::port_to_publish),
             port: raw.port.and_then(|entry| self.port(entry)),
             local_image: raw.local_image.and_then(|entry| self.local_image(entry)),
+            needs_operator: self.is_set(raw.needs_operator),
         }
     }
 

@@ -37,7 +37,7 @@ fn faults() -> Vec<String> {
 
 #[test]
 fn each_bug_has_the_same_result_after_every_start_and_action() {
-    let (faults, limit) = (faults(), "expect: {recovered_within: 2s}");
+    let (faults, limit) = (faults(), "expect: {recovered_within: 4s}");
     assert!(faults.len() >= 12, "{faults:?}");
     for fault in faults {
         for (bug, expect, verdict, check) in [

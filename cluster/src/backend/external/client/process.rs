@@ -45,6 +45,8 @@ pub struct ClientProcess {
     pub open: BTreeMap<u64, PendingOp>,
     /// The server that the process uses: its assigned one, until a response names another.
     pub server: Option<String>,
+    /// The server to which it sends every operation, unless it can fail over.
+    pub assigned: Option<String>,
     /// Number of malformed lines, and the last one with its parse error.
     pub malformed: u32,
     pub last_malformed: Option<String>,
@@ -162,14 +164,24 @@ impl ClientProcess {
             outcome,
             value,
             error,
-            server: self.server.clone().filter(|_| outcome == Outcome::Ok),
+            server: if outcome == Outcome::Ok {
+                self.server.clone()
+            } else {
+                self.target()
+            },
         })
+    }
+
+    /// The server to which an operation without success was sent.
+    fn target(&self) -> Option<String> {
+        self.assigned.as_ref().or(self.server.as_ref()).cloned()
     }
 
     /// Completes the operations that timed out as indeterminate.
     pub fn expire_ops(&mut self, now: Duration, returned: &mut Vec<CompletedOp>) {
         let detail = self.last_malformed.as_ref();
         let detail = detail.map_or(String::new(), |detail| format!("; it printed {detail}"));
+        let target = self.target();
         for (&id, open) in &mut self.open {
             if open.timed_out || now < open.deadline {
                 continue;
@@ -179,20 +191,26 @@ impl ClientProcess {
                 .iter_mut()
                 .for_each(SessionTracker::record_error);
             let limit = OP_TIMEOUT.as_secs();
-            returned.push(open.indeterminate(id, format!("no answer within {limit} s{detail}")));
+            returned.push(open.indeterminate(
+                id,
+                format!("no answer within {limit} s{detail}"),
+                target.clone(),
+            ));
         }
     }
 
     pub fn abandon_ops(&mut self, reason: &str, returned: &mut Vec<CompletedOp>) {
         let open = std::mem::take(&mut self.open).into_iter();
         let open = open.filter(|(_, open)| !open.timed_out);
-        returned.extend(open.map(|(id, open)| open.indeterminate(id, reason.to_owned())));
+        returned.extend(
+            open.map(|(id, open)| open.indeterminate(id, reason.to_owned(), self.target())),
+        );
     }
 }
 
 impl PendingOp {
     /// Completes the operation with an indeterminate outcome.
-    fn indeterminate(&self, id: u64, reason: String) -> CompletedOp {
+    fn indeterminate(&self, id: u64, reason: String, server: Option<String>) -> CompletedOp {
         CompletedOp {
             id,
             session: self.session,
@@ -200,7 +218,7 @@ impl PendingOp {
             outcome: Outcome::Unknown,
             value: None,
             error: Some(reason),
-            server: None,
+            server,
             began_with: None,
         }
     }

@@ -1,8 +1,5 @@
 //! Tests that a healthy shard does not hide a dead one.
 
-use std::ops::Range;
-use std::time::Duration;
-
 use super::faults::kill;
 use super::{SyntheticRun, outcome, synthetic_run};
 use crate::history::Line;
@@ -11,7 +8,7 @@ use crate::system::{Claim, System};
 use crate::under_test::Readiness;
 use crate::workload::Model;
 
-pub(super) fn make_sharded(run: &mut SyntheticRun) {
+fn make_sharded(run: &mut SyntheticRun) {
     let system = "
 system: {servers: {start: kv, ready: {tcp: 1}}, clients: {run: client}, leader: {run: 'leader {key}'}}
 cluster: {servers: 3}";
@@ -20,52 +17,6 @@ cluster: {servers: 3}";
     let system: System = plan.unwrap_or_else(|errors| panic!("{errors}")).system;
     run.plan.claims = Some(Claim::for_plan(&run.plan));
     run.plan.system = system;
-}
-
-/// Writes k0 every 10 ms and k1 every `step` ms, for 3 s. The writes to k1 fail during `outage`. s1 is down from 300 to
-/// 500 ms.
-fn two_registers(outage: Range<u64>, step: usize) -> SyntheticRun {
-    let mut script = String::new();
-    let mut last = "null".to_owned();
-    for at in (10..3_000).step_by(10) {
-        script += &format!("ann {at}..{} write k0 {at}\n", at + 1);
-    }
-    for at in (15..3_000).step_by(step) {
-        let mark = if outage.contains(&at) { "!" } else { "" };
-        script += &format!("bob {at}..{}{mark} write k1 {at}\n", at + 1);
-        if mark.is_empty() {
-            last = at.to_string();
-        }
-    }
-    script += &format!("final 3100\nann 3110..3111 read k0 2990\nann 3112..3113 read k1 {last}");
-    let mut run = synthetic_run(Model::Register, Claim::Linearizable, &script);
-    kill(&mut run);
-    run
-}
-
-#[test]
-fn the_outage_of_one_key_counts_in_a_sharded_system() {
-    for (outage, step, is_sharded, expected) in [
-        (300..3_000, 20, true, Outcome::Violated),
-        (300..2_000, 20, true, Outcome::Violated),
-        (300..3_000, 400, true, Outcome::Inconclusive),
-        (300..1_200, 20, true, Outcome::Holds),
-        // The key is idle for longer than the limit after one failure.
-        (0..100, 1_400, true, Outcome::Holds),
-        (300..3_000, 20, false, Outcome::Holds),
-    ] {
-        let mut run = two_registers(outage.clone(), step);
-        if is_sharded {
-            make_sharded(&mut run);
-        }
-        run.plan.expect.unavailable_max = Some(Duration::from_secs(1));
-        run.plan.expect.recovered_within = Some(Duration::from_secs(1));
-        let result = run.check();
-        for check in ["unavailable", "recovered"] {
-            let case = format!("{check}, {outage:?}, every {step} ms");
-            assert_eq!(outcome(&result, check), Some(expected), "{case}");
-        }
-    }
 }
 
 #[test]

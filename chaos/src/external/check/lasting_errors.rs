@@ -1,0 +1,113 @@
+//! The error rate after the last heal: the check `error-rate`, and a note if the plan sets no limit and the rate stayed high.
+//!
+//! The first half of the remaining traffic is left to the recovery, or `recovered_within` if that is longer.
+
+use paxosctl_judge::workloads::{Amount, Operation};
+use paxosctl_text::{count, percent, timestamp};
+
+use super::context::Context;
+use super::error_rate::is_error;
+use crate::check::Findings;
+use crate::history::{Phase, micros};
+use crate::result::{CheckResult, ReasonCode};
+
+/// A note needs this many errors, and a rate that exceeds the one before the first fault by this share of all operations.
+const MIN_NOTED_ERRORS: u64 = 5;
+const MIN_NOTED_RISE: f64 = 0.05;
+
+/// The plan's operations that were invoked in one period.
+struct Sample {
+    from_us: u64,
+    operations: u64,
+    errors: u64,
+}
+
+impl Sample {
+    fn of(context: &Context, from_us: u64, is_included: impl Fn(&Operation) -> bool) -> Sample {
+        let operations = || {
+            context
+                .own_ops()
+                .filter(|it| it.called_us >= from_us && is_included(it))
+        };
+        Sample {
+            from_us,
+            operations: operations().count() as u64,
+            errors: operations().filter(|it| is_error(context, it)).count() as u64,
+        }
+    }
+
+    fn after_recovery(context: &Context) -> Sample {
+        let heals_us = context.injections.iter().filter_map(|it| it.healed_us());
+        let healed_us = heals_us.max().unwrap_or(0);
+        let end_us = context.own_ops().next_back().map_or(0, |it| it.called_us);
+        let recovery_us = context.plan.expect.recovered_within.map_or(0, micros);
+        Sample::of(
+            context,
+            healed_us + recovery_us.max(end_us.saturating_sub(healed_us) / 2),
+            |_| true,
+        )
+    }
+
+    fn rate(&self) -> f64 {
+        self.errors as f64 / self.operations.max(1) as f64
+    }
+
+    fn describe(&self) -> String {
+        format!(
+            "{} of {} ({}) from {} on ended in errors, with no fault active",
+            self.errors,
+            count(self.operations, "operation"),
+            percent(self.errors, self.operations),
+            timestamp(self.from_us)
+        )
+    }
+}
+
+pub(super) fn check(context: &Context) -> Option<CheckResult> {
+    let limit = context.plan.expect.error_rate?;
+    let mut findings = Findings::new(context, "error-rate");
+    let sample = Sample::after_recovery(context);
+    if sample.operations == 0 {
+        let text = format!(
+            "nothing was invoked from {} on, after the last recovery",
+            timestamp(sample.from_us)
+        );
+        findings.undecided(ReasonCode::NoTrafficAtFault, text);
+    } else if sample.rate() > limit {
+        let limit = format!("{}%", (limit * 1e6).round() / 1e4);
+        findings.violate_with(Some(sample.from_us), || {
+            format!("{}; the limit is {limit}", sample.describe())
+        });
+        findings.extent.observe(
+            context
+                .history
+                .phase(Phase::Heal)
+                .unwrap_or(context.history.end_us),
+        );
+        findings.set_amount(
+            Amount::new(sample.errors, "operation", "ended in errors").of(sample.operations),
+        );
+    }
+    Some(findings.finish(sample.operations, sample.describe()))
+}
+
+pub(super) fn note(context: &Context) -> Option<String> {
+    let first = context.injections.iter().find(|it| it.was_attempted())?;
+    let (before, after) = (
+        Sample::of(context, 0, |it| it.returned_us < first.begun_us()),
+        Sample::after_recovery(context),
+    );
+    // The errors of a slow recovery end before the traffic does.
+    let end_us = context.own_ops().next_back()?.called_us;
+    let last = Sample::of(context, after.from_us.midpoint(end_us), |_| true);
+    let has_risen = |sample: &Sample| sample.rate() >= before.rate() + MIN_NOTED_RISE;
+    let is_notable = after.errors >= MIN_NOTED_ERRORS && has_risen(&after) && has_risen(&last);
+    (is_notable && context.plan.expect.error_rate.is_none()).then(|| {
+        format!(
+            "{}, against {} of {} before the first fault; `expect: {{error_rate: 5%}}` sets a limit",
+            after.describe(),
+            before.errors,
+            before.operations
+        )
+    })
+}

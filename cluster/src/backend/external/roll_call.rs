@@ -1,0 +1,391 @@
+//! Asks each server for a write and a read, before the run and after it. Each roll call has new client processes, so that it holds no
+//! connection during the run, and does not depend on a client's own recovery.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use paxosctl_engine::plan::Plan;
+use paxosctl_engine::plan::probe::{self, Target};
+use paxosctl_engine::record::{Answers, Attendance};
+use paxosctl_engine::system::ClientRoute;
+use paxosctl_engine::under_test::Observation;
+use paxosctl_engine::workload::{Call, OpKind, Outcome, Return};
+
+use super::ExternalBackend;
+use super::client::ClientKind;
+use super::node_map::ProcessShare;
+use super::start::StartError;
+use super::worker::Worker;
+use crate::program::clock::monotonic;
+
+/// Pause before a server is asked again.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// Before the run, the longest time for which the first answer is awaited, as a system may be ready before it serves; and the further
+/// time for the other servers.
+const MAX_FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+const OTHER_ANSWERS_TIMEOUT: Duration = Duration::from_millis(750);
+/// The period before the first fault in which answers count. It is short, or a change of the leader would count twice.
+const EARLY_ANSWERS_US: u64 = 1_000_000;
+/// The least time that the servers get after the run, even if `settle` is over.
+const MIN_FINAL_TIME: Duration = Duration::from_secs(2);
+
+/// A roll call in progress. Times are monotonic.
+#[derive(Debug)]
+pub(super) struct Asker {
+    /// The writes, and then the reads. A server answers a kind of operation if it answers one target of that kind.
+    targets: Vec<Target>,
+    lanes: Vec<Lane>,
+    /// The time from which the client could send, and that of the first answer to the first kind of operation.
+    began: Option<Duration>,
+    first_answer: Option<Duration>,
+    /// The completed operations.
+    log: Vec<(Call, Return)>,
+}
+
+/// The servers that answer clients before the first fault. A server may begin to serve only after the first roll call.
+#[derive(Debug, Default)]
+pub(super) struct EarlyAnswers {
+    /// Whether each operation in flight is a write, by its id.
+    open: BTreeMap<u64, bool>,
+    /// The time of each server's latest answer to a read, and to a write.
+    latest_us: BTreeMap<(String, bool), u64>,
+}
+
+impl EarlyAnswers {
+    pub fn observe(&mut self, observation: &Observation) {
+        match observation {
+            Observation::Call(call)
+                if !matches!(call.operation.function, OpKind::Dequeue | OpKind::Poll) =>
+            {
+                self.open.insert(call.id, !call.operation.only_reads());
+            }
+            Observation::Return(response) => {
+                let server = response
+                    .server
+                    .clone()
+                    .filter(|_| response.outcome == Outcome::Ok);
+                let answer = server.zip(self.open.remove(&response.id));
+                self.latest_us.extend(answer.map(|it| (it, response.at_us)));
+            }
+            _ => {}
+        }
+    }
+}
+
+/// The progress of one server.
+#[derive(Debug, Default, Clone)]
+struct Lane {
+    target: usize,
+    open: Option<Call>,
+    due: Duration,
+}
+
+fn is_write(target: Target) -> bool {
+    matches!(target, Target::Write(_))
+}
+
+fn answers(attendance: &mut Attendance, target: Target) -> &mut Answers {
+    if is_write(target) {
+        &mut attendance.write
+    } else {
+        &mut attendance.read
+    }
+}
+
+impl ExternalBackend {
+    fn begin_roll_call(&mut self) -> Result<usize, StartError> {
+        // The shards of one group of servers can move, so only one of their keys has a constant number of servers.
+        let has_shards = self
+            .map
+            .layout
+            .groups
+            .iter()
+            .any(|group| group.shard.is_some());
+        let keys = 0..if has_shards {
+            self.probe.ops.key_count()
+        } else {
+            1
+        };
+        let mut targets = Vec::new();
+        if self.probe.may_write || self.roll_call.servers.iter().any(|it| it.write.before) {
+            targets.extend(keys.clone().map(Target::Write));
+        }
+        targets.extend(keys.map(Target::Read));
+        targets.retain(|target| self.probe.ops.generate(*target, true).is_some());
+        if targets.is_empty() {
+            return Ok(0);
+        }
+        let worker = Worker::start(
+            &self.probe.name,
+            ClientKind::RollCall,
+            Default::default(),
+            &self.map,
+            &self.network,
+        )?;
+        let lanes = worker.client.lanes();
+        self.probe.worker = Some(worker);
+        self.probe.asker = Some(Asker {
+            targets,
+            lanes: vec![Lane::default(); lanes],
+            began: None,
+            first_answer: None,
+            log: Vec::new(),
+        });
+        Ok(lanes)
+    }
+
+    /// Notes the `responses`, and asks the servers that are due.
+    pub(super) fn advance_roll_call(&mut self, responses: Vec<Observation>) {
+        let (Some(asker), Some(worker)) = (&mut self.probe.asker, &mut self.probe.worker) else {
+            return;
+        };
+        let now = monotonic();
+        if worker.client.has_started() {
+            asker.began.get_or_insert(now);
+        }
+        let servers = &mut self.roll_call.servers;
+        for response in responses {
+            let Observation::Return(response) = response else {
+                continue;
+            };
+            let mut lanes = asker.lanes.iter_mut().zip(servers.iter_mut());
+            let Some((call, lane, attendance)) = lanes.find_map(|(lane, it)| {
+                Some((lane.open.take_if(|call| call.id == response.id)?, lane, it))
+            }) else {
+                continue;
+            };
+            let (target, is_ok) = (asker.targets[lane.target], response.outcome == Outcome::Ok);
+            let same_kind = asker.targets[lane.target..]
+                .iter()
+                .take_while(|it| is_write(**it) == is_write(target));
+            let same_kind = same_kind.count();
+            let answers = answers(attendance, target);
+            if self.ready.is_some() {
+                (answers.after, answers.error) = (answers.after || is_ok, response.error.clone());
+            } else if is_ok || same_kind == 1 {
+                // Only the latest answer counts, or a change of the leader would count as two servers.
+                answers.before = is_ok;
+            }
+            if is_ok && is_write(target) == is_write(asker.targets[0]) {
+                asker.first_answer.get_or_insert(now);
+            }
+            lane.target = (lane.target + if is_ok { same_kind } else { 1 }) % asker.targets.len();
+            if lane.target == 0 || (!is_ok && same_kind == 1) {
+                lane.due = now + RETRY_DELAY;
+            }
+            asker.log.push((call, response));
+        }
+        for (index, (lane, attendance)) in asker.lanes.iter_mut().zip(servers).enumerate() {
+            let count = asker.targets.len();
+            let mut order = (0..count).map(|after| (lane.target + after) % count);
+            if lane.open.is_none()
+                && let Some(target) =
+                    order.find(|it| !answers(attendance, asker.targets[*it]).after)
+                && now >= lane.due
+                && let Some(session) = worker
+                    .client
+                    .aim_at(index, |session| session as usize != index)
+                && let Some(operation) = self.probe.ops.generate(asker.targets[target], true)
+            {
+                lane.target = target;
+                let id = self.numbers.next_id();
+                if let Observation::Call(call) =
+                    worker.call((id, session), &operation, Duration::ZERO, &mut self.numbers)
+                {
+                    lane.open = Some(call);
+                }
+                worker.client.submit(id, session, operation);
+            }
+        }
+        worker.client.flush();
+    }
+
+    /// Ends the roll call, and returns its operations.
+    fn end_roll_call(&mut self) -> Vec<(Call, Return)> {
+        let (Some(mut asker), Some(mut worker)) =
+            (self.probe.asker.take(), self.probe.worker.take())
+        else {
+            return Vec::new();
+        };
+        let mut abandoned = Vec::new();
+        worker.stop(monotonic(), &mut abandoned);
+        for call in asker.lanes.into_iter().filter_map(|lane| lane.open) {
+            asker.log.extend(abandoned.iter().find_map(|it| match it {
+                Observation::Return(response) if response.id == call.id => {
+                    Some((call.clone(), response.clone()))
+                }
+                _ => None,
+            }));
+        }
+        asker.log
+    }
+
+    /// Finds the servers that answer before the run, and whether the system accepts the probe's writes.
+    ///
+    /// # Errors
+    /// The client cannot be started.
+    pub(super) fn first_roll_call(&mut self, plan: &Plan) -> Result<(), StartError> {
+        // The roll call takes virtual time, so a later fault must not decide whether it is made.
+        let may_have_faults = !plan.faults.is_empty()
+            || !plan.random.is_empty()
+            || paxosctl_sim::guest::is_simulated();
+        let must_return = self
+            .servers
+            .iter()
+            .any(|server| !server.spec.options.needs_operator);
+        if !(probe::is_active(plan)
+            || (may_have_faults && must_return && probe::has_roll_call(plan)))
+        {
+            return Ok(());
+        }
+        let attendances = (0..self.begin_roll_call()? as u32).map(|process| Attendance {
+            server: self.map.own_server_name(
+                &self.probe.name,
+                ProcessShare {
+                    process,
+                    concurrency: 1,
+                },
+            ),
+            ..Attendance::default()
+        });
+        self.roll_call.servers = attendances.collect();
+        let first_timeout = plan
+            .settle
+            .saturating_mul(2)
+            .clamp(MIN_FINAL_TIME, MAX_FIRST_ANSWER_TIMEOUT);
+        while let Some(asker) = &self.probe.asker {
+            let has_lasted =
+                |since: Option<Duration>, time| since.is_some_and(|it| monotonic() >= it + time);
+            let is_present = |it: &mut Attendance| {
+                asker
+                    .targets
+                    .iter()
+                    .all(|target| answers(it, *target).before)
+            };
+            if self.roll_call.servers.iter_mut().all(is_present)
+                || has_lasted(asker.first_answer, OTHER_ANSWERS_TIMEOUT)
+                || has_lasted(
+                    asker.began.filter(|_| asker.first_answer.is_none()),
+                    first_timeout,
+                )
+            {
+                break;
+            }
+            self.wait_while_starting()?;
+        }
+        let log = self.end_roll_call();
+        self.record_first_roll_call(log);
+        Ok(())
+    }
+
+    /// Enters those operations into the history, at the time zero, that changed data which the plan's clients can read.
+    fn record_first_roll_call(&mut self, log: Vec<(Call, Return)>) {
+        let is_own = |value: &serde_json::Value| {
+            log.iter()
+                .any(|(write, _)| write.operation.value.as_ref() == Some(value))
+        };
+        let reads = log
+            .iter()
+            .filter(|(call, _)| call.operation.function == OpKind::Read);
+        // A client that ignores keys has only one register, which the probe's stream would overwrite.
+        let shared_register = reads.filter(|(_, it)| {
+            !self.probe.ops.shares_data() && it.value.as_ref().is_some_and(is_own)
+        });
+        let shared_key = shared_register
+            .map(|(read, _)| read.operation.key.clone())
+            .next();
+        self.probe.may_write &=
+            shared_key.is_none() && self.roll_call.servers.iter().any(|it| it.write.before);
+        if !self.probe.ops.shares_data() && shared_key.is_none() {
+            return;
+        }
+        for (mut call, response) in log {
+            if call.operation.function != OpKind::Read && response.outcome != Outcome::Fail {
+                call.operation.key = shared_key.clone().unwrap_or(call.operation.key);
+                self.reads.record_op(&call.operation);
+                self.inbox.extend([
+                    Observation::Call(call),
+                    Observation::Return(Return {
+                        at_us: 0,
+                        ..response
+                    }),
+                ]);
+            }
+        }
+    }
+
+    /// At the first fault, counts the servers that answer clients now, if they are more than at the first roll call.
+    pub(super) fn count_early_answers(&mut self) {
+        let description = &self.map.description;
+        // Each server of a sharded system may answer for other keys than the roll call's.
+        let is_comparable =
+            !description.is_sharded() && description.client_route(&[]) == ClientRoute::Assigned;
+        let Some(early) = self.probe.early.take().filter(|_| is_comparable) else {
+            return;
+        };
+        let since_us = self.now_us().saturating_sub(EARLY_ANSWERS_US);
+        for target in [Target::Read(0), Target::Write(0)] {
+            let has_answered = |it: &Attendance| {
+                let latest_us = early
+                    .latest_us
+                    .get(&(it.server.clone().unwrap_or_default(), is_write(target)));
+                latest_us.is_some_and(|at_us| *at_us >= since_us)
+            };
+            let servers = &mut self.roll_call.servers;
+            let before = servers
+                .iter_mut()
+                .filter_map(|it| answers(it, target).before.then_some(()))
+                .count();
+            if (1..servers.iter().filter(|it| has_answered(it)).count()).contains(&before) {
+                for attendance in servers {
+                    answers(attendance, target).before = has_answered(attendance);
+                }
+            }
+        }
+    }
+
+    /// Advances the roll call after the run, and returns whether it goes on. `is_late` says whether `settle` is over.
+    pub(super) fn last_roll_call(&mut self, is_late: bool) -> bool {
+        let needs_operator = |index: usize| {
+            self.servers[index].spec.options.needs_operator || self.has_disk_error(index)
+        };
+        let exempt = Vec::from_iter(self.roll_call.servers.iter().map(|attendance| {
+            let mut servers = self.servers.iter().enumerate();
+            servers.any(|(index, server)| match &attendance.server {
+                Some(name) => {
+                    *name == server.name
+                        && (needs_operator(index)
+                            || !server.is_up(None)
+                            || self.map.absent.contains(name))
+                }
+                None => needs_operator(index),
+            })
+        }));
+        for (attendance, is_exempt) in self.roll_call.servers.iter_mut().zip(exempt) {
+            attendance.is_exempt = is_exempt;
+            attendance.is_removed = attendance
+                .server
+                .as_ref()
+                .is_some_and(|it| self.map.absent.contains(it));
+        }
+        self.roll_call.to_us = self.now_us();
+        let began = self.probe.asker.as_ref().and_then(|asker| asker.began);
+        let is_over = is_late && began.is_some_and(|it| monotonic() >= it + MIN_FINAL_TIME);
+        if is_over || self.roll_call.shortfalls(&self.map.layout).is_empty() {
+            self.end_roll_call();
+            self.circumstances.roll_call =
+                (!self.roll_call.servers.is_empty()).then(|| self.roll_call.clone());
+            return false;
+        }
+        // A server may take only one connection at a time.
+        self.clients.clear();
+        if self.probe.asker.is_none()
+            && let Err(error) = self.begin_roll_call()
+        {
+            self.refusals.refusal = Some(format!(
+                "the servers cannot be asked after the run: {error}"
+            ));
+        }
+        true
+    }
+}
