@@ -17,7 +17,8 @@ use crate::support::Workdir;
 
 /// s1 holds the data, and the other servers forward to it. Variables select the flaws:
 ///
-/// - `OUTAGE=FROM TO MODE`: between these milliseconds since its start, s1 makes writes `fail` or `hang`;
+/// - `OUTAGE=FROM TO MODE`: between these milliseconds since its start, s1 makes writes `fail` or `hang`, or is `slow`: it takes
+///   500 ms for each write, one at a time;
 /// - `AFTER_RESTART=FUNCTION`: a restarted server refuses these operations for ever;
 /// - `LEADER_ONLY`: only s2 answers until both s2 and s3 have been restarted, and then only s3;
 /// - `WARM_UP`: s2 and s3 refuse everything in their first second;
@@ -43,7 +44,12 @@ fn scripted_store() {
                 if mode == "fail" {
                     return json!({"type": "fail", "error": "no leader"});
                 }
-                thread::sleep(to.saturating_sub(started.elapsed()));
+                if mode == "slow" {
+                    let _turn = data.lock().expect("not poisoned");
+                    thread::sleep(Duration::from_millis(500));
+                } else {
+                    thread::sleep(to.saturating_sub(started.elapsed()));
+                }
             }
         }
         let key = if variable("ONE_REGISTER").is_empty() {
@@ -174,6 +180,14 @@ fn generated_outages_lie_between_their_bounds() {
             proven_us <= length_ms * 1_000 + TOLERANCE_US && length_ms * 1_000 <= possible_us;
         assert!(is_bounded, "{outage}\n{plan}\n{bounds}");
     }
+}
+
+#[apply(slow!)]
+fn the_probe_does_not_queue_up_at_a_slow_leader() {
+    let plan = "traffic: [{at: 0s, for: 9s, load: {clients: 1, rate: 1/s, mix: {write: 1}}}]\n\
+                expect: {unavailable: {max: 2s}}";
+    let result = simulate(json!({"env": {"OUTAGE": "1000 8000 slow"}}), plan);
+    assert_eq!(result["verdict"], "pass", "{result}");
 }
 
 const RESTARTS: &str = "traffic: [{at: 0s, for: 1s, load: {clients: 3, rate: 20/s}}]\n\

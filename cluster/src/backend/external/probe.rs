@@ -47,6 +47,8 @@ struct Stream {
     retry_delay: Duration,
     /// The time until which no operation piles up, because a slow server is working through its queue.
     queue_until: Duration,
+    /// The id and the latency of the latest operation that succeeded, in the order of invocation.
+    last_served: (u64, Duration),
     /// The operations in flight, by id.
     open: BTreeMap<u64, Sent>,
     /// For each lane, the id of its latest operation.
@@ -83,6 +85,16 @@ impl Probe {
 }
 
 impl Stream {
+    /// Whether the system may only be slow. All servers may feed one queue, in which further writes would delay the plan's clients.
+    fn is_backed_up(&self, now: Duration) -> bool {
+        let (served, latency) = self.last_served;
+        let ages = || self.open.range(served..).map(|(_, sent)| now - sent.at);
+        ages()
+            .min()
+            .is_some_and(|age| age < latency.max(self.retry_delay / 2))
+            && ages().all(|age| age < (2 * latency).max(self.retry_delay * 3 / 2))
+    }
+
     /// Sends the next operation, if some server can take one.
     ///
     /// Writes that hang could occupy every session until they time out, and hide a recovery. So a server whose latest operation is
@@ -95,6 +107,9 @@ impl Stream {
         ids: &mut IdCounters,
     ) -> Option<Observation> {
         let (now, lanes) = (monotonic(), worker.client.lanes());
+        if self.is_backed_up(now) {
+            return None;
+        }
         let spacing =
             (OP_TIMEOUT * lanes as u32 / worker.client.capacity().max(1)).max(self.retry_delay);
         // The servers' turns are spread over that time.
@@ -152,6 +167,7 @@ impl Stream {
         }
         let now = monotonic();
         self.queue_until = now + (2 * (now - sent.at)).min(OP_TIMEOUT);
+        self.last_served = self.last_served.max((id, now - sent.at));
         self.failed.take_if(|it| *it == sent.target);
         if let Some((_, unserved)) = self.released.as_mut().filter(|it| sent.at >= it.0) {
             unserved.retain(|it| *it != self.targets[sent.target]);
@@ -201,6 +217,7 @@ impl ExternalBackend {
             is_retry_turn: false,
             retry_delay: probe::retry_delay(plan),
             queue_until: Duration::ZERO,
+            last_served: (0, Duration::ZERO),
             open: BTreeMap::new(),
             latest: BTreeMap::new(),
             released: None,
