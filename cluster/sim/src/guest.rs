@@ -11,7 +11,7 @@ use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::{Mutex, OnceLock, PoisonError, mpsc};
+use std::sync::{Arc, Barrier, Mutex, OnceLock, PoisonError, mpsc};
 use std::thread;
 use std::time::Duration;
 
@@ -90,17 +90,19 @@ struct DeviceThread {
     handle: thread::JoinHandle<()>,
     /// Gets a message when the device starts, and another when it ends.
     progress: mpsc::Receiver<()>,
-    exit: mpsc::Sender<()>,
+    /// Holds the thread after its device has ended. A first wait on a channel would call `malloc`, whose locks a traced thread takes in `fork`.
+    exit: Arc<Barrier>,
 }
 
 impl DeviceThread {
     fn start(device: Device) -> Option<DeviceThread> {
-        let ((report, progress), (exit, may_exit)) = (mpsc::channel(), mpsc::channel());
+        let ((report, progress), exit) = (mpsc::channel(), Arc::new(Barrier::new(2)));
+        let may_exit = exit.clone();
         let spawned = thread::Builder::new().spawn(move || {
             let _ = report.send(());
             device();
             let _ = report.send(());
-            let _ = may_exit.recv();
+            may_exit.wait();
         });
         let handle = spawned.ok()?;
         let _ = progress.recv();
@@ -116,7 +118,7 @@ impl DeviceThread {
     }
 
     fn join(self) {
-        drop(self.exit);
+        self.exit.wait();
         let _ = self.handle.join();
     }
 }
