@@ -66,7 +66,9 @@ impl DiskHost {
         lost
     }
 
+    /// Kills the processes first, as a run does. They would outlive the host's init, and so its disk, for a moment.
     pub fn kill_host(&mut self) {
+        self.host().signal_all(nix::sys::signal::Signal::SIGKILL);
         self.host = None;
     }
 
