@@ -225,6 +225,9 @@ pub(crate) fn rate(text: &str) -> Result<f64, ParseError> {
 /// The longest text of one message, in bytes.
 pub(crate) const MAX_TEXT_BYTES: u32 = 16 * 1024;
 
+/// The longest value that a load writes to an external system.
+const MAX_VALUE_BYTES: u32 = 1 << 20;
+
 /// Splits a range into its bounds: `2s..4s`, also `2s-4s` and `2s … 4s`.
 fn split_range(text: &str) -> Option<(&str, &str)> {
     let dots = text.split_once("..").or_else(|| text.split_once('…'));
@@ -419,7 +422,16 @@ pub(crate) fn boolean(text: &str) -> Result<bool, ParseError> {
 
 /// Parses a length in bytes or an inclusive range of lengths: `64`, `32..256`, `4KiB`.
 pub(crate) fn byte_range(text: &str) -> Result<(u32, u32), ParseError> {
-    let help = format!("write a length or a range in bytes, up to {MAX_TEXT_BYTES}: 64 or 32..256");
+    lengths_up_to(text, MAX_TEXT_BYTES)
+}
+
+/// Like [`byte_range`], for the values of an external system.
+pub(crate) fn value_range(text: &str) -> Result<(u32, u32), ParseError> {
+    lengths_up_to(text, MAX_VALUE_BYTES)
+}
+
+fn lengths_up_to(text: &str, max: u32) -> Result<(u32, u32), ParseError> {
+    let help = format!("write a length or a range in bytes, up to {max}: 64 or 32..256");
     let error = |message: String| ParseError::whole(text, message, help.clone());
     let (low, high) = split_range(text.trim()).unwrap_or((text, text));
     let parse = |end: &str| bytes(end).map(|bytes| u32::try_from(bytes).unwrap_or(u32::MAX));
@@ -427,7 +439,7 @@ pub(crate) fn byte_range(text: &str) -> Result<(u32, u32), ParseError> {
         (Ok(low), Ok(high)) if low > high => {
             Err(error(format!("the range `{text}` ends before it begins")))
         }
-        (Ok(low), Ok(high)) if low >= 1 && high <= MAX_TEXT_BYTES => Ok((low, high)),
+        (Ok(low), Ok(high)) if low >= 1 && high <= max => Ok((low, high)),
         (Ok(_), Ok(_)) => Err(error(format!("`{text}` is out of range"))),
         _ => Err(error(format!("`{text}` is not a length in bytes"))),
     }

@@ -59,7 +59,7 @@ fn every_valid_plan_survives_conversion_and_has_one_stored_form() {
         plans.push(plan.unwrap_or_else(|errors| panic!("{errors}")));
     }
     for plan in plans {
-        if !plan.workload.is_released() {
+        if paxosctl_engine::plan::require_released_features(plan.clone()).is_err() {
             let refusal = plan::load(&plan.path).expect_err("the types cannot hold it");
             assert!(refusal.to_string().contains("has no Rust API"));
             continue;

@@ -86,11 +86,9 @@ impl Explorer {
 
     /// `failover` replaces the measurement of the failover time.
     pub fn new(subject: Subject, seed: u64, failover: Option<Duration>) -> Explorer {
-        released(engine::explore::Explorer::new(
-            subject.into_engine(),
-            seed,
-            failover,
-        ))
+        let mut subject = subject.into_engine();
+        subject.may_delete = false;
+        released(engine::explore::Explorer::new(subject, seed, failover))
     }
 
     /// The results so far.

@@ -16,7 +16,7 @@ use crate::history::Line;
 use crate::result::Verdict;
 use crate::rss;
 use crate::system::Claim;
-use crate::workload::{Call, Model, Outcome, Workload};
+use crate::workload::{OpKind, Call, Model, Outcome, Workload};
 
 /// Unit of the CPU times in `/proc` (`USER_HZ`), which is the same for all programs.
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -70,7 +70,8 @@ pub fn claims_with_progress(
     on_start: &dyn Fn(Model, Claim),
 ) -> io::Result<Vec<ClaimRun>> {
     let mut runs = Vec::new();
-    for model in Model::for_external_systems() {
+    let plain = Model::for_external_systems().map(|model| (model, false));
+    for (model, has_deletions) in plain.chain([(Model::Register, true), (Model::Set, true)]) {
         for is_stale in [false, true] {
             let claims =
                 applicable_claims(model).filter(|claim| claim.allows_stale_reads() == is_stale);
@@ -81,6 +82,7 @@ pub fn claims_with_progress(
             let load = SyntheticLoad {
                 model,
                 is_stale,
+                has_deletions,
                 operations,
                 servers: 1,
                 seed: operations,
@@ -109,7 +111,11 @@ fn measure(path: &Path, load: SyntheticLoad, claim: Claim) -> io::Result<ClaimRu
     let checks = result.checks.iter();
     let comparisons = checks.filter_map(|check| result.comparisons(&check.property));
     Ok(ClaimRun {
-        workload: load.model.as_str(),
+        workload: match (load.has_deletions, load.model) {
+            (true, Model::Set) => "set+remove",
+            (true, _) => "register+delete",
+            (false, model) => model.as_str(),
+        },
         claim: (!load.model.has_fixed_claim()).then(|| claim.as_str()),
         operations: load.operations,
         processes: result.clients.len(),
@@ -156,7 +162,12 @@ fn write(path: &Path, load: SyntheticLoad) -> io::Result<()> {
                 return Ok(());
             }
         };
-        let (process, function) = (call.process, call.operation.function.as_str());
+        let process = call.process;
+        let function = match call.operation.function {
+            // Jepsen's registers have no delete.
+            OpKind::Delete => "write",
+            function => function.as_str(),
+        };
         write!(
             out,
             "{{:time {at_us}000, :process {process}, :type :{kind}, :f :{function}"
@@ -182,7 +193,7 @@ impl ClaimRun {
     pub fn header() -> String {
         let first = "workload and claim";
         format!(
-            "{first:30} {:>10} {:>10} {:>8} {:>8} {:>8}",
+            "{first:36} {:>10} {:>10} {:>8} {:>8} {:>8}",
             "operations", "processes", "file MB", "CPU s", "peak MB"
         )
     }
@@ -197,7 +208,7 @@ impl fmt::Display for ClaimRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "{:30} {:>10} {:>10} {:>8} {:>8.2} {:>8}  {}",
+            "{:36} {:>10} {:>10} {:>8} {:>8.2} {:>8}  {}",
             format!("{} {}", self.workload, self.claim.unwrap_or_default()),
             self.operations,
             self.processes,

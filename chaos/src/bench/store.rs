@@ -28,6 +28,8 @@ pub(crate) struct SyntheticLoad {
     pub model: Model,
     /// Whether reads of registers, sets and logs may be stale. The store is sequentially consistent then.
     pub is_stale: bool,
+    /// Whether the mix has the workload's deletion.
+    pub has_deletions: bool,
     pub operations: u64,
     /// Number of servers through which the final reads are made.
     pub servers: u64,
@@ -40,6 +42,8 @@ struct ModelStore {
     version: usize,
     /// All values of each key, each with the version that wrote it.
     keys: BTreeMap<String, Vec<(usize, Json)>>,
+    /// The version that removed each element of a set.
+    removed: BTreeMap<Option<u64>, usize>,
     queue: VecDeque<Json>,
     /// The sum of a counter, or the last id or fencing token.
     number: i64,
@@ -60,7 +64,15 @@ impl ModelStore {
         let known = &values[..values.partition_point(|(written, _)| *written <= version)];
         let mut known = known.iter().map(|(_, value)| value);
         match model {
-            Model::Set | Model::Log | Model::ListAppend => known.cloned().collect(),
+            Model::Set => {
+                let is_present = |it: &&Json| {
+                    self.removed
+                        .get(&it.as_u64())
+                        .is_none_or(|&at| at > version)
+                };
+                known.filter(is_present).cloned().collect()
+            }
+            Model::Log | Model::ListAppend => known.cloned().collect(),
             Model::Counter => self.number.into(),
             Model::Bank => (self.accounts.iter().enumerate())
                 .map(|(account, &balance)| (account.to_string(), balance))
@@ -78,6 +90,10 @@ impl ModelStore {
             OpKind::Add if model == Model::Counter => self.number += value.as_i64()?,
             OpKind::Cas if self.read(model, key, self.version) != value[0] => return None,
             OpKind::Cas => self.write(key, value[1].take()),
+            OpKind::Remove => {
+                self.version += 1;
+                self.removed.insert(value.as_u64(), self.version);
+            }
             OpKind::Enqueue => self.queue.push_back(value),
             OpKind::Dequeue => return Some(self.queue.pop_front().unwrap_or_default()),
             OpKind::Acquire if self.is_locked => return None,
@@ -212,16 +228,21 @@ impl SyntheticLoad {
     }
 
     fn generator(self) -> OpGenerator {
-        let mix = match self.model {
+        let mut mix = match self.model {
             Model::Register => vec![(OpKind::Read, 2), (OpKind::Write, 2), (OpKind::Cas, 1)],
+            Model::Set if self.has_deletions => vec![(OpKind::Add, 3)],
             Model::Set => vec![(OpKind::Add, 1)],
             Model::Log => vec![(OpKind::Append, 1)],
             model => model.functions().iter().map(|&only| (only, 1)).collect(),
         };
+        if self.has_deletions {
+            mix.extend(self.model.deletion().map(|kind| (kind, 1)));
+        }
         let keys = if self.model == Model::Mutex { 1 } else { KEYS };
         let work = OpMix {
             keys,
             zipf: None,
+            is_pinned: false,
             mix,
         };
         let mut generator = OpGenerator::new(self.model, &work, (0, 0), self.seed, (0, 1));

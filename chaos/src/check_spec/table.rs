@@ -54,6 +54,7 @@ pub(super) static CHECKS: &[CheckSpec] = &[
 
     check("linearizable",          External, Data,        Untimed,       "linearizability").with(&[ShowsDivergence]),
     check("lost",                  External, Data,        Lag,           "no acknowledged write lost").with(&[Loss]),
+    check("removals",              External, Data,        Lag,           "removed elements stay removed"),
     check("invented",              External, Data,        Untimed,       "no unexpected values"),
     check("doubled",               External, Data,        Untimed,       "no duplicates").with(&[Duplicate]),
     check("reordered",             External, Data,        Lag,           "one order of log entries"),

@@ -124,13 +124,6 @@ impl crate::bench::LinearizabilityRun {
 }
 
 #[doc(hidden)]
-impl crate::workload::Operation {
-    pub fn written(&self) -> (&'static str, String) {
-        Self::to_plan_entry(self)
-    }
-}
-
-#[doc(hidden)]
 impl crate::result::Verdict {
     pub fn word(self) -> &'static str {
         Self::label(self)
@@ -237,7 +230,7 @@ impl crate::system::ProtocolSpec {
 
 #[doc(hidden)]
 impl crate::system::Command {
-    pub fn does(&self, function: crate::workload::OpKind) -> bool {
+    pub fn does(&self, function: paxosctl_judge::workloads::OpKind) -> bool {
         Self::supports_op(self, function)
     }
 }

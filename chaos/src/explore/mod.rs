@@ -125,6 +125,9 @@ impl Explorer {
         let modes = explorer.profile.subject.modes().into_iter();
         let modes = modes.map(|(workload, mode)| (mode.label(workload), ModeStatus::Untried));
         explorer.report.evidence.modes = modes.collect();
+        for note in explorer.profile.subject.deletion_notes() {
+            explorer.report.add_note(note);
+        }
         explorer
     }
 

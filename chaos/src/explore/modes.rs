@@ -1,5 +1,5 @@
 //! The modes of a workload that a client need not support: transactions and consumer groups of `kafka`, progress
-//! notifications of `watch`, and `cas`.
+//! notifications of `watch`, `cas`, deletes and removals.
 //!
 //! Calibration tries each without faults. A mode whose operation never succeeds there is left out of the search.
 
@@ -14,13 +14,15 @@ use super::summary::evidence::ModeStatus;
 use super::trial::{Attempt, Purpose, Trial};
 use crate::history::Line;
 use crate::result::{Outcome, RunResult};
-use crate::system::Claim;
+use crate::system::{Claim, Description};
 use crate::workload::{self, Model, OpKind};
 
 /// A `cas` may fail on a correct system, so fewer failures than this say nothing about its support.
 const MIN_FAILED_CAS: usize = 10;
 
-const OPTIONAL: [(Model, Mode); 3] = [
+const OPTIONAL: [(Model, Mode); 5] = [
+    (Model::Register, Mode::Deletes),
+    (Model::Set, Mode::Removals),
     (Model::Stream, Mode::Transactions),
     (Model::Stream, Mode::Groups),
     (Model::Watch, Mode::Progress),
@@ -34,6 +36,8 @@ pub(super) enum Mode {
     Transactions,
     Groups,
     Progress,
+    Deletes,
+    Removals,
 }
 
 impl Mode {
@@ -43,6 +47,8 @@ impl Mode {
             Mode::Transactions => "transactions",
             Mode::Groups => "groups",
             Mode::Progress => "progress",
+            Mode::Deletes => "deletes",
+            Mode::Removals => "removals",
         }
     }
 
@@ -64,9 +70,28 @@ impl Subject {
         // Transactions need an idempotent producer.
         let is_idempotent = Claim::for_plan(&self.base) != Claim::AtLeastOnce;
         let applies = |(workload, mode): &(Model, Mode)| {
-            self.workloads.contains(workload) && (*mode != Mode::Transactions || is_idempotent)
+            let is_allowed = match mode {
+                Mode::Transactions => is_idempotent,
+                Mode::Deletes | Mode::Removals => self
+                    .deleting_system()
+                    .is_some_and(|it| it.declared_deletion(*workload).is_some()),
+                _ => true,
+            };
+            self.workloads.contains(workload) && is_allowed
         };
         OPTIONAL.into_iter().filter(applies).collect()
+    }
+
+    /// The description, if the search chooses its own operations and may add deletions.
+    fn deleting_system(&self) -> Option<&Description> {
+        let is_free = self.may_delete && self.base.traffic.is_empty() && self.is_observable();
+        self.base.system.description().filter(|_| is_free)
+    }
+
+    /// A note for each workload whose deletion the search must leave out.
+    pub(super) fn deletion_notes(&self) -> Vec<String> {
+        let note = |workload: &Model| self.deleting_system()?.undeclared_deletion_note(*workload);
+        self.workloads.iter().filter_map(note).collect()
     }
 }
 
@@ -125,6 +150,8 @@ impl Explorer {
             Mode::Plain => (trial.candidate.workload == Model::Register).then_some(OpKind::Cas),
             Mode::Transactions => Some(OpKind::Txn),
             Mode::Groups => Some(OpKind::Poll),
+            Mode::Deletes => Some(OpKind::Delete),
+            Mode::Removals => Some(OpKind::Remove),
             Mode::Progress => None,
         }
     }

@@ -15,6 +15,8 @@ use crate::workload::Model;
 pub struct Subject {
     /// Whether the runs are in virtual time.
     pub is_simulated: bool,
+    /// Whether generated plans may have `delete` and `remove`, which the released Rust types cannot hold.
+    pub may_delete: bool,
     pub(super) base: Plan,
     /// The `random` blocks of the user's plan, which no run uses.
     random: Vec<RandomFaults>,
@@ -60,6 +62,7 @@ impl Subject {
         }
         Subject {
             is_simulated: false,
+            may_delete: true,
             base,
             random: Vec::new(),
             system: Some(system),
@@ -86,6 +89,7 @@ impl Subject {
         }
         Subject {
             is_simulated: false,
+            may_delete: true,
             random,
             system: None,
             workloads: vec![base.workload],

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::io::{self, Write};
 
 use paxosctl_judge::linearizability::json_value;
-use paxosctl_judge::workloads::{NEVER, Operation, kafka};
+use paxosctl_judge::workloads::{NEVER, OpKind, Operation, kafka};
 use serde_json::{Value as Json, json};
 
 use super::history::OpHistory;
@@ -14,7 +14,7 @@ use crate::history::export::{
     died, merge_by_time,
 };
 use crate::system::Layout;
-use crate::workload::{OpKind, Outcome};
+use crate::workload::Outcome;
 
 /// Writes the whole history line by line. The last line also records how the run ended.
 pub fn write(history: &OpHistory, format: Format, out: &mut impl Write) -> io::Result<()> {
@@ -81,6 +81,18 @@ fn lines(
 ) -> io::Result<()> {
     let mut processes = ProcessNumbers::new(history);
     let mut lines = LineNumberer::new(on_line);
+    // In a set, a write is a removal. A deleted register is exported as a write of nil, which Jepsen's models know.
+    let is_set = history
+        .asked
+        .operations
+        .iter()
+        .any(|it| it.function == OpKind::Add);
+    let mut emit = |at_us, mut line: Line| {
+        if is_set && matches!(line.function, Name::Other(name) if name == OpKind::Write.as_str()) {
+            line.function = Name::Other("remove");
+        }
+        lines.emit(at_us, line)
+    };
     let operations = || (0..).zip(&history.asked.operations);
     let calls = operations().map(|(index, operation)| (operation.called_us, (index, false)));
     let returns = operations().map(|(index, operation)| (operation.returned_us, (index, true)));
@@ -99,12 +111,12 @@ fn lines(
             TimedEvent::Action(line, done) => action(line, done),
             TimedEvent::Death(death) => died(death),
         };
-        lines.emit(at_us, line)?;
+        emit(at_us, line)?;
     }
     for (index, operation) in operations() {
         if operation.returned_us == NEVER {
             let line = completion_line(history, index, processes.end(history, index));
-            lines.emit(history.end_us, line)?;
+            emit(history.end_us, line)?;
         }
     }
     Ok(())

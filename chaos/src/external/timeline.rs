@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use paxosctl_judge::OrderBy;
-use paxosctl_judge::workloads::{NEVER, Operation};
+use paxosctl_judge::workloads::{NEVER, OpKind, Operation};
 use paxosctl_text::sanitize;
 
 use super::check::Context;
@@ -16,8 +16,8 @@ use crate::report::timeline::{
     bands, clamp_spans, marks,
 };
 use crate::result::{OpDamage, RunResult};
+use crate::workload::Outcome;
 use crate::workload::interner::ValueId;
-use crate::workload::{OpKind, Outcome};
 
 /// Length limit in characters for a displayed key.
 const MAX_KEY_CHARS: usize = 24;

@@ -227,6 +227,9 @@ pub const VERSION: u32 = 3;
 /// The format version for external systems, whose histories hold operations.
 pub const OPERATIONS_VERSION: u32 = 4;
 
+/// [`OPERATIONS_VERSION`] with the operations `delete` and `remove`. Only a run that has them gets this version.
+pub(crate) const DELETIONS_VERSION: u32 = 5;
+
 /// The oldest readable version, in which every log holds all its values.
 pub(crate) const OLDEST_VERSION: u32 = 2;
 

@@ -54,7 +54,7 @@ const EXTERNAL_ONLY_HINT: &str =
     "the chat has a fixed workload and fixed checks; choose another system: system: etcd";
 
 /// Keys that only external systems support.
-const EXTERNAL_ONLY: [Restriction; 26] = [
+const EXTERNAL_ONLY: [Restriction; 28] = [
     (
         "cluster.clocks",
         "the chat does not depend on wall clocks; to skew one, use a fault: {at: 1s, clock: {node: s2, jump: 30s}}",
@@ -67,6 +67,8 @@ const EXTERNAL_ONLY: [Restriction; 26] = [
     ("traffic.append", SAY_HINT),
     ("traffic.enqueue", SAY_HINT),
     ("traffic.dequeue", SAY_HINT),
+    ("traffic.delete", SAY_HINT),
+    ("traffic.remove", SAY_HINT),
     ("traffic.txn", SAY_HINT),
     ("traffic.acquire", SAY_HINT),
     ("traffic.release", SAY_HINT),

@@ -8,8 +8,8 @@ use super::yaml::{self, Content, YamlNode};
 use crate::system::{JsonCondition, ResponseMatcher, ResponseMatchers, StatusPattern};
 
 /// The operations that can have their own matchers.
-const OPERATIONS: [&str; 8] = [
-    "read", "write", "delete", "cas", "add", "append", "enqueue", "dequeue",
+const OPERATIONS: [&str; 9] = [
+    "read", "write", "delete", "cas", "add", "remove", "append", "enqueue", "dequeue",
 ];
 
 /// Parses the value of `ok` or `failed`. `option` is that key, and names the input in error messages.

@@ -51,6 +51,7 @@ pub fn lints(plan: &Plan) -> Vec<Lint> {
         }
     };
     lints.extend(lint_may_violate(plan));
+    lints.extend(super::history_size::lint(plan));
     lints
 }
 

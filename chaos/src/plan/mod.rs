@@ -23,6 +23,7 @@ mod example_tests;
 pub(crate) mod expect;
 mod failpoint;
 mod files;
+mod history_size;
 mod http_matchers;
 mod json;
 mod lints;
@@ -122,6 +123,7 @@ pub fn require_released_features(plan: Plan) -> Result<Plan, PlanErrors> {
         None if !plan.prepare_for.is_empty() => "`prepare_for` has no Rust API".to_owned(),
         None if !plan.events.is_empty() => "`events` and `require` have no Rust API".to_owned(),
         None if plan.has_failpoints() => "failpoints have no Rust API".to_owned(),
+        None if has_deletions(&plan) => "`delete` and `remove` have no Rust API".to_owned(),
         None if plan.probe.is_some() => "`probe` has no Rust API".to_owned(),
         None if plan.expect.error_rate.is_some() => "`error_rate` has no Rust API".to_owned(),
         None if !plan.release.is_current() => "`release` has no Rust API".to_owned(),
@@ -134,6 +136,19 @@ pub fn require_released_features(plan: Plan) -> Result<Plan, PlanErrors> {
         &reason,
         "use `paxosctl run`",
     ))
+}
+
+/// Whether the traffic deletes keys or removes elements.
+pub(crate) fn has_deletions(plan: &Plan) -> bool {
+    plan.traffic.iter().any(|traffic| match &traffic.what {
+        TrafficAction::Do { operation, .. } => operation.function.is_deletion(),
+        TrafficAction::Load { load, .. } => load
+            .work
+            .iter()
+            .flat_map(|it| &it.mix)
+            .any(|(kind, _)| kind.is_deletion()),
+        _ => false,
+    })
 }
 
 /// Reads a text file in any supported encoding. `subject` names its role in errors: `the plan`.

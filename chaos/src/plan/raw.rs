@@ -157,7 +157,7 @@ keys! {
         script: "script", every: "every", times: "times", write: "write", cas: "cas", add: "add",
         append: "append", enqueue: "enqueue", dequeue: "dequeue", txn: "txn", sees: "sees",
         acquire: "acquire", release: "release", generate: "generate", transfer: "transfer",
-        send: "send", poll: "poll",
+        send: "send", poll: "poll", delete: "delete", remove: "remove",
         key: "key",
     }
 }

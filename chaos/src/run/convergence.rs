@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use paxosctl_judge::workloads::{
-    self, Context, FinalReads, Findings, History, NEVER, NO_SERVER, Operation, Process, Verdict,
+    self, Context, FinalReads, Findings, History, NEVER, NO_SERVER, OpKind, Operation, Process,
+    Verdict,
 };
 use serde_json::Value as Json;
 
@@ -18,7 +19,7 @@ use crate::schedule;
 use crate::system::Claim;
 use crate::workload::interner::ValueId;
 use crate::workload::watch::Snapshot;
-use crate::workload::{Call, Model, OpKind, Outcome, Return, Workload};
+use crate::workload::{Call, Model, Outcome, Return, Workload};
 
 /// The writes of a run, and the current round of final reads.
 #[derive(Debug)]
@@ -82,7 +83,7 @@ impl Convergence {
 
     /// Records a call. Returns whether it is a read that a later round supersedes; a dequeue is not, as it changes the queue.
     pub fn record_call(&mut self, call: &Call) -> bool {
-        if (self.model, call.operation.function) == (Model::Watch, OpKind::Poll) {
+        if (self.model, call.operation.function.base()) == (Model::Watch, OpKind::Poll) {
             return false;
         }
         let is_read = call.operation.only_reads();
@@ -111,7 +112,7 @@ impl Convergence {
             error: ValueId::NOTHING,
             process,
             server: NO_SERVER,
-            function: call.operation.function,
+            function: call.operation.function.base(),
             outcome: Outcome::Unknown,
         });
         self.open.insert(call.id, index);

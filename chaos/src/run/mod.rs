@@ -217,7 +217,11 @@ impl Run<'_> {
             clients.push(crate::plan::probe::client_name(self.plan));
         }
         let header = RunHeader {
-            version: description.map_or(history::VERSION, |_| history::OPERATIONS_VERSION),
+            version: match description {
+                None => history::VERSION,
+                Some(_) if crate::plan::has_deletions(self.plan) => history::DELETIONS_VERSION,
+                Some(_) => history::OPERATIONS_VERSION,
+            },
             system: description.map(|description| description.name.clone()),
             plan: self.plan.name.clone(),
             seed: self.seed,

@@ -15,7 +15,7 @@ use serde_json::{Map, Value as Json};
 
 use crate::system::{
     ClientAccess, Description, Events, ListScope, NodeOptions, Operator, Overrides, Previous, Role,
-    ServerSpec, Survives,
+    ServerSpec, Support, Survives,
 };
 use crate::workload::Model;
 
@@ -31,6 +31,7 @@ const EVENTS: &str = "events";
 const PREVIOUS: &str = "previous";
 const OPERATOR: &str = "operator";
 const CLIENTS: &str = "clients";
+const SUPPORTS: &str = "supports";
 
 /// Whether this key of a stored `env` holds a setting instead of an environment variable.
 pub fn is_setting(key: &str) -> bool {
@@ -137,6 +138,7 @@ pub struct DescriptionSettings {
     pub previous: Option<Previous>,
     pub client_access: ClientAccess,
     pub operator: Operator,
+    pub supports: Support,
 }
 
 impl DescriptionSettings {
@@ -149,6 +151,7 @@ impl DescriptionSettings {
             previous: description.previous.clone(),
             client_access: description.client_access.clone(),
             operator: description.operator.clone(),
+            supports: description.supports,
         }
     }
 
@@ -162,6 +165,7 @@ impl DescriptionSettings {
             previous: read_setting(env, PREVIOUS).unwrap_or_default(),
             client_access: read_setting(env, CLIENTS).unwrap_or_default(),
             operator: read_setting(env, OPERATOR).unwrap_or_default(),
+            supports: read_setting(env, SUPPORTS).unwrap_or_default(),
         }
     }
 
@@ -174,6 +178,7 @@ impl DescriptionSettings {
         write_setting(env, PREVIOUS, &self.previous);
         write_setting(env, CLIENTS, &self.client_access);
         write_setting(env, OPERATOR, &self.operator);
+        write_setting(env, SUPPORTS, &self.supports);
     }
 }
 
@@ -213,6 +218,7 @@ pub(super) fn decode_description(description: &mut Description) -> Result<(), St
     description.client_access = read_setting(env, CLIENTS)?;
     decode_workloads(&mut description.workloads, env);
     description.operator = read_setting(env, OPERATOR)?;
+    description.supports = read_setting(env, SUPPORTS)?;
     decode_spec(&mut description.servers)
 }
 

@@ -12,7 +12,7 @@ use super::MaelstromConfig;
 use super::overrides::marked_programs as marked_in;
 use super::{
     Claim, ClientAccess, Container, Events, ListScope, NodeOptions, Operator, Previous, Role,
-    SessionScope, Sidecar, StartCondition, Survives,
+    SessionScope, Sidecar, StartCondition, Support, Survives,
 };
 use crate::workload::Model;
 
@@ -65,6 +65,8 @@ pub struct Description {
     pub client: Command,
     #[serde(skip)]
     pub client_access: ClientAccess,
+    #[serde(skip)]
+    pub supports: Support,
     /// The supported workloads; the first is the default.
     pub workloads: Vec<Model>,
     /// The claim for the plan's workload; without a plan, for the first workload.

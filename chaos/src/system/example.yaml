@@ -99,4 +99,5 @@ clients: {run: "./kv-client {server:7000} {servers:7000}"}
 # survives: {faults: [pause, network], spare: majority}    # … and only with one faulty server at a time
 
 workloads: [register]                          # or set, log, queue, counter; the first is a plan's default
+supports: {delete: true, remove: true, bytes: 64KiB}   # what `explore` and `crash` may ask of the client
 claims: linearizable                           # or durable; or by workload: {register: linearizable, set: durable}

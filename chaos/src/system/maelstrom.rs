@@ -318,6 +318,7 @@ impl Description {
             survives: Default::default(),
             events: Default::default(),
             previous: None,
+            supports: Default::default(),
             crash: Default::default(),
             sessions: Default::default(),
             maelstrom: Some(config),

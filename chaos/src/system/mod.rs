@@ -20,6 +20,7 @@ mod protocols;
 mod releases;
 mod roles;
 mod shards;
+mod support;
 mod survives;
 
 use serde::{Deserialize, Serialize};
@@ -55,6 +56,7 @@ pub use releases::{Previous, Release};
 pub(crate) use roles::ALL_SERVERS;
 pub use roles::{MAX_SERVERS, Role, SizeError};
 pub use shards::tracked_key;
+pub use support::Support;
 pub use survives::Survives;
 
 use crate::fault::SystemClass;

@@ -1,7 +1,9 @@
 //! The client protocols that paxosctl implements, as `paxosctl speak NAME`.
 
+use paxosctl_judge::workloads::OpKind;
+
 use super::Command;
-use crate::workload::{Model, OpKind};
+use crate::workload::Model;
 
 /// A built-in client protocol, with the options that a description can set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,8 +63,8 @@ pub const PROTOCOLS: [ProtocolSpec; 9] = [
         name: "http",
         port: None,
         options: &[
-            "read", "write", "delete", "cas", "add", "append", "enqueue", "dequeue", "answer",
-            "header", "fails", "ok", "failed",
+            "read", "write", "delete", "cas", "add", "remove", "append", "enqueue", "dequeue",
+            "answer", "header", "fails", "ok", "failed",
         ],
     },
 ];

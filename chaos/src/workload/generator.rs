@@ -19,6 +19,14 @@ const LONG_FORK_GROUP: u64 = 4;
 /// One `cas` in this many expects a wrong value. Otherwise only races would test its comparison.
 const MISMATCH_ONE_IN: u64 = 4;
 
+/// One added element in this many is never removed, so that some data spans each fault.
+const KEEP_ONE_IN: u64 = 4;
+
+/// Once a read returns more elements than this, the default mix reads at most [`ELEMENTS_READ_PER_OPERATION`] for each operation. The
+/// history then grows linearly.
+pub(crate) const THIN_READS_ABOVE: usize = 20_000;
+pub(crate) const ELEMENTS_READ_PER_OPERATION: usize = 16;
+
 /// Generates operations from a seed. Its written values are unique across all loads of the plan.
 #[derive(Debug)]
 pub struct OpGenerator {
@@ -52,6 +60,12 @@ pub struct OpGenerator {
     fork_writes: u64,
     /// Whether the operations of a set, log or queue carry a key.
     has_collection_keys: bool,
+    /// The acknowledged additions that a `remove` may undo, and the number of all acknowledged ones.
+    removable: Vec<Operation>,
+    acked_adds: u64,
+    /// The least number of operations between two reads, and the number since the last read.
+    read_spacing: usize,
+    since_read: usize,
 }
 
 /// The keys that a plan's loads and scripted operations share. No load takes one of them as a private key.
@@ -139,6 +153,10 @@ impl OpGenerator {
             witnesses: None,
             fork_writes: 0,
             has_collection_keys: false,
+            removable: Vec::new(),
+            acked_adds: 0,
+            read_spacing: 0,
+            since_read: 0,
         }
     }
 
@@ -166,6 +184,19 @@ impl OpGenerator {
     pub fn generate(&mut self) -> Operation {
         let kind = self.pick_op_kind();
         let kind = self.keep_queue_filled(kind);
+        let mut kind = self.thin_reads(kind);
+        if kind == OpKind::Remove {
+            match self.removable.len() {
+                0 => kind = OpKind::Add,
+                count => {
+                    let add = self.removable.swap_remove(self.rng.random_range(0..count));
+                    return Operation {
+                        function: kind,
+                        ..add
+                    };
+                }
+            }
+        }
         if kind == OpKind::Send {
             return Operation {
                 function: kind,
@@ -182,8 +213,16 @@ impl OpGenerator {
             true => Some(self.pick_key()),
             false => self.model.has_keys().then(|| self.key_for(kind)),
         };
+        let last_value = key.and_then(|key| self.last_values.get(&key));
+        // Deleting an absent key tests little.
+        if kind == OpKind::Delete
+            && last_value.is_none_or(Json::is_null)
+            && self.work.has(OpKind::Write)
+        {
+            kind = OpKind::Write;
+        }
         let value = match kind {
-            OpKind::Read | OpKind::Dequeue | OpKind::Acquire => None,
+            OpKind::Read | OpKind::Dequeue | OpKind::Acquire | OpKind::Delete => None,
             OpKind::Transfer => {
                 let from = self.rng.random_range(0..ACCOUNTS);
                 let to = (from + self.rng.random_range(1..ACCOUNTS)) % ACCOUNTS;
@@ -278,6 +317,16 @@ impl OpGenerator {
 
     /// Records that a generated operation succeeded. `read` is the value that it returned.
     pub fn record_ok(&mut self, operation: &Operation, read: Option<&Json>) {
+        if operation.function == OpKind::Add && self.work.has(OpKind::Remove) {
+            if !self.acked_adds.is_multiple_of(KEEP_ONE_IN) {
+                self.removable.push(operation.clone());
+            }
+            self.acked_adds += 1;
+        }
+        let size = read.and_then(Json::as_array).map_or(0, Vec::len);
+        if size > THIN_READS_ABOVE && self.work.thins_reads(self.model) {
+            self.read_spacing = self.read_spacing.max(size / ELEMENTS_READ_PER_OPERATION);
+        }
         let key = match &operation.key {
             Some(Json::String(name)) => name.strip_prefix('k').and_then(|key| key.parse().ok()),
             Some(key) => key.as_u64().and_then(|key| u32::try_from(key).ok()),
@@ -318,9 +367,20 @@ impl OpGenerator {
         self.model.functions()[0]
     }
 
+    /// Turns a read of a large collection into a write, unless a read is due.
+    fn thin_reads(&mut self, kind: OpKind) -> OpKind {
+        self.since_read += 1;
+        match kind {
+            OpKind::Read if self.since_read < self.read_spacing => return self.work.mix[1].0,
+            OpKind::Read => self.since_read = 0,
+            _ => {}
+        }
+        kind
+    }
+
     /// Turns a dequeue into an enqueue if the queue is nearly empty.
     fn keep_queue_filled(&mut self, kind: OpKind) -> OpKind {
-        let fills = self.work.mix.iter().any(|(one, _)| *one == OpKind::Enqueue);
+        let fills = self.work.has(OpKind::Enqueue);
         let Some(witnesses) = self.witnesses.as_mut().filter(|_| fills) else {
             return kind;
         };
@@ -393,131 +453,4 @@ impl OpGenerator {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn generator(
-        model: Model,
-        zipf: Option<f64>,
-        bytes: (u32, u32),
-        load_position: (u64, u64),
-    ) -> OpGenerator {
-        let work = OpMix {
-            keys: 10,
-            zipf,
-            mix: model.functions().iter().map(|f| (*f, 1)).collect(),
-        };
-        OpGenerator::new(model, &work, bytes, 7, load_position)
-    }
-
-    #[test]
-    fn values_are_unique_across_loads_and_within_size_limits() {
-        let mut seen = HashSet::new();
-        for load_index in 0..3 {
-            let mut generator = generator(Model::Log, None, (3, 9), (load_index, 3));
-            for _ in 0..500 {
-                if let Some(Json::String(text)) = generator.generate().value {
-                    assert!((3..=9).contains(&text.len()), "{text}");
-                    assert!(seen.insert(text.clone()), "{text} again");
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn cas_mostly_expects_the_last_observed_value() {
-        let mut generator = generator(Model::Register, None, (0, 0), (0, 1));
-        for value in [60, 70] {
-            let write = Operation {
-                function: OpKind::Write,
-                key: Some("k3".into()),
-                value: Some(value.into()),
-            };
-            generator.record_ok(&write, None);
-        }
-        for (key, right, wrong) in [("k3", json!(70), json!(60)), ("k4", json!(null), json!(70))] {
-            let all = std::iter::repeat_with(|| generator.generate());
-            let cas = all.filter(|it| it.function == OpKind::Cas && it.key == Some(key.into()));
-            let expected: Vec<_> = cas
-                .take(200)
-                .map(|it| it.value.expect("two")[0].take())
-                .collect();
-            let count = |value: &Json| expected.iter().filter(|it| *it == value).count();
-            assert!((30..70).contains(&count(&wrong)), "{expected:?}");
-            assert_eq!(count(&right) + count(&wrong), 200);
-        }
-    }
-
-    #[test]
-    fn witness_keys_do_not_change_the_operation_mix() {
-        let plain = |sample: &Operation| (sample.function, sample.value.is_some());
-        let mut usual = generator(Model::Register, None, (0, 0), (0, 1));
-        let mut leaving = generator(Model::Register, None, (0, 0), (0, 1));
-        leaving.enable_witnesses();
-        let mut last = HashMap::new();
-        for number in 0..1_000 {
-            let (one, other) = (usual.generate(), leaving.generate());
-            assert_eq!(plain(&one), plain(&other));
-            if !other.function.is_read_only() {
-                last.insert(other.key.expect("a key").to_string(), number);
-            }
-        }
-        // Keys are retired regularly from the first writes on.
-        let mut last: Vec<usize> = last.into_values().collect();
-        last.sort_unstable();
-        assert!(last[0] < 10, "{last:?}");
-        let apart = last.windows(2).map(|pair| pair[1] - pair[0]).max();
-        assert!(apart < Some(60), "{last:?}");
-        assert!(last.len() < 100, "{}", last.len());
-    }
-
-    #[test]
-    fn the_private_keys_of_a_single_load_follow_its_own_keys() {
-        let mut generator = generator(Model::Register, None, (0, 0), (0, 1));
-        generator.enable_witnesses_among(&SharedKeys {
-            count: 10,
-            scripted: ["k3", "k010", "k4000000000", "x"].map(String::from).into(),
-        });
-        assert_eq!(generator.key_for(OpKind::Write), 10);
-        assert_eq!(generator.witnesses.expect("enabled").next_key, 12);
-    }
-
-    #[test]
-    fn a_queue_is_not_emptied_while_elements_should_wait_in_it() {
-        let mut generator = generator(Model::Queue, None, (0, 0), (0, 1));
-        generator.enable_witnesses();
-        let mut waiting = 0;
-        for number in 0..500 {
-            waiting += match generator.generate().function {
-                OpKind::Enqueue => 1,
-                _ => -1,
-            };
-            assert!(waiting >= 10 || number < 10, "{waiting} after {number}");
-        }
-    }
-
-    #[test]
-    fn collections_carry_keys_only_on_request() {
-        for model in [Model::Set, Model::Log, Model::Queue] {
-            let mut generator = generator(model, None, (0, 0), (0, 1));
-            generator.enable_witnesses();
-            assert!((0..50).all(|_| generator.generate().key.is_none()));
-            generator.enable_collection_keys();
-            let keys: HashSet<_> = (0..500).map(|_| generator.generate().key).collect();
-            let expected = (0..10).map(|key| Some(json!(format!("k{key}"))));
-            assert_eq!(keys, expected.collect());
-        }
-    }
-
-    #[test]
-    fn zipf_uses_the_first_keys_most() {
-        let mut generator = generator(Model::Register, Some(1.0), (0, 0), (0, 1));
-        let mut counts = [0; 10];
-        for _ in 0..10_000 {
-            counts[generator.pick_key() as usize] += 1;
-        }
-        // The harmonic number of 10 is 2.93.
-        assert!((3_200..3_600).contains(&counts[0]), "{counts:?}");
-        assert!((250..430).contains(&counts[9]), "{counts:?}");
-    }
-}
+mod tests;

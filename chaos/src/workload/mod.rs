@@ -6,6 +6,7 @@
 mod generator;
 mod kafka;
 mod model;
+mod op_kind;
 pub mod watch;
 
 use std::fmt;
@@ -13,11 +14,13 @@ use std::fmt;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 
+pub(crate) use generator::{ELEMENTS_READ_PER_OPERATION, THIN_READS_ABOVE};
 pub use generator::{OpGenerator, SharedKeys};
 pub use kafka::{KafkaGenerator, KafkaOptions};
 pub use model::{Model, Workload};
+pub use op_kind::OpKind;
 pub use paxosctl_judge::interner;
-pub use paxosctl_judge::workloads::{ACCOUNTS, JepsenWorkload, OpKind, Outcome};
+pub use paxosctl_judge::workloads::{ACCOUNTS, JepsenWorkload, Outcome};
 
 /// An operation that a client is to execute.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -48,6 +51,39 @@ pub struct OpMix {
     pub zipf: Option<f64>,
     /// Operation kinds with their positive weights.
     pub mix: Vec<(OpKind, u32)>,
+    /// Whether the plan spells out the default mix of a set or a log, which then keeps its weights at any size.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_pinned: bool,
+}
+
+impl OpMix {
+    pub fn new(keys: u32, mix: Vec<(OpKind, u32)>) -> OpMix {
+        OpMix {
+            keys,
+            zipf: None,
+            mix,
+            is_pinned: false,
+        }
+    }
+
+    /// The default mix of a set or a log. Reads are rare, because each returns the whole collection.
+    pub(crate) fn of_collection(model: Model) -> Option<[(OpKind, u32); 2]> {
+        let write = match model {
+            Model::Set => OpKind::Add,
+            Model::Log => OpKind::Append,
+            _ => return None,
+        };
+        Some([(OpKind::Read, 1), (write, 20)])
+    }
+
+    /// Whether reads become rarer as the collection grows.
+    pub(crate) fn thins_reads(&self, model: Model) -> bool {
+        !self.is_pinned && OpMix::of_collection(model).is_some_and(|default| self.mix == default)
+    }
+
+    pub(crate) fn has(&self, wanted: OpKind) -> bool {
+        self.mix.iter().any(|(kind, _)| *kind == wanted)
+    }
 }
 
 impl fmt::Display for OpMix {

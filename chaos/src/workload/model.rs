@@ -94,10 +94,29 @@ impl Model {
         }
     }
 
+    /// The operations that every client of this workload knows.
     pub fn functions(self) -> &'static [OpKind] {
         match self {
+            Model::Register => &[OpKind::Read, OpKind::Write, OpKind::Cas],
+            Model::Set | Model::Counter => &[OpKind::Read, OpKind::Add],
+            Model::Log => &[OpKind::Read, OpKind::Append],
+            Model::Queue => &[OpKind::Enqueue, OpKind::Dequeue],
+            Model::Echo => &[OpKind::Echo],
+            Model::UniqueIds => &[OpKind::Generate],
+            Model::ListAppend | Model::RwRegister | Model::LongFork => &[OpKind::Txn],
+            Model::Mutex => &[OpKind::Acquire, OpKind::Release],
+            Model::Bank => &[OpKind::Read, OpKind::Transfer],
+            Model::Stream => &[OpKind::Send, OpKind::Poll],
             Model::Watch => &[OpKind::Send, OpKind::Poll, OpKind::Read],
-            _ => self.base().functions(),
+        }
+    }
+
+    /// The further operation that deletes a key or an element. No default mix has it.
+    pub fn deletion(self) -> Option<OpKind> {
+        match self {
+            Model::Register => Some(OpKind::Delete),
+            Model::Set => Some(OpKind::Remove),
+            _ => None,
         }
     }
 

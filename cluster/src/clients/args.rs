@@ -21,8 +21,8 @@ pub const EXAMPLE: &str = r#"The client reads one JSON request per line and prin
 `ok` means that the operation took effect, `fail` that it never will, and `info` that the outcome is
 unknown. Nothing that may have taken effect is retried. The operations depend on --model:
 
-  register  read, write, cas with "value":[from,to]; null is absent
-  set       add, read
+  register  read, write, delete, cas with "value":[from,to]; null is absent
+  set       add, remove, read
   log       append, read
   queue     enqueue, dequeue
   counter   add, read
@@ -258,7 +258,7 @@ pub struct ApiArgs {
     /// The request that writes, such as 'PUT /{key} {value}'
     #[arg(long, value_name = "REQUEST")]
     pub write: Option<String>,
-    /// The request that writes null [default: the --write request]
+    /// The request that deletes a key; it also writes null, in place of the --write request
     #[arg(long, value_name = "REQUEST")]
     pub delete: Option<String>,
     /// The request that writes {to} if the value is {from}; 404, 409 and 412 mean a mismatch
@@ -267,6 +267,9 @@ pub struct ApiArgs {
     /// The request that adds {value} to a set or a counter
     #[arg(long, value_name = "REQUEST")]
     pub add: Option<String>,
+    /// The request that removes {value} from a set
+    #[arg(long, value_name = "REQUEST")]
+    pub remove: Option<String>,
     /// The request that appends {value} to a log
     #[arg(long, value_name = "REQUEST")]
     pub append: Option<String>,

@@ -250,7 +250,7 @@ impl Protocol for Etcd {
                 let put = json!({ "key": base64(&key), "value": base64(&encode_value(value)) });
                 call(client, "kv/put", &put).await.map(|_| None)
             }
-            Action::Write(None) => {
+            Action::Write(None) | Action::Delete => {
                 let delete = json!({ "key": base64(&key) });
                 call(client, "kv/deleterange", &delete).await.map(|_| None)
             }
@@ -266,6 +266,10 @@ impl Protocol for Etcd {
             Action::Add(element) => {
                 let put = json!({ "key": base64(&(folder() + &encode_value(element))) });
                 call(client, "kv/put", &put).await.map(|_| None)
+            }
+            Action::Remove(element) => {
+                let delete = json!({ "key": base64(&(folder() + &encode_value(element))) });
+                call(client, "kv/deleterange", &delete).await.map(|_| None)
             }
             Action::Elements => {
                 let folder = folder();

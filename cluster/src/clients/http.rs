@@ -72,6 +72,7 @@ impl HttpApi {
             &args.delete,
             &args.cas,
             &args.add,
+            &args.remove,
             &args.append,
             &args.enqueue,
             &args.dequeue,
@@ -117,6 +118,8 @@ impl HttpApi {
                 ("read", &args.read)
             }
             Action::Write(None) if args.delete.is_some() => ("delete", &args.delete),
+            Action::Delete => ("delete", &args.delete),
+            Action::Remove(_) => ("remove", &args.remove),
             Action::Write(_) => ("write", &args.write),
             Action::Cas { .. } => ("cas", &args.cas),
             Action::Add(_) | Action::Increase(_) => ("add", &args.add),
@@ -338,7 +341,10 @@ fn placeholders(operation: &Operation) -> [(&'static str, Value); 4] {
     let (mut value, mut from, mut to) = Default::default();
     match &operation.action {
         Action::Write(written) => value = some(written),
-        Action::Add(added) | Action::Append(added) | Action::Enqueue(added) => {
+        Action::Add(added)
+        | Action::Remove(added)
+        | Action::Append(added)
+        | Action::Enqueue(added) => {
             value = added.clone();
         }
         Action::Increase(by) => value = Value::from(*by),

@@ -406,6 +406,11 @@ impl Protocol for Nats {
                 .publish(client, &subject, None, value.as_ref())
                 .await
                 .map(|_| None),
+            Action::Delete => self
+                .publish(client, &subject, None, None)
+                .await
+                .map(|_| None),
+            Action::Remove(_) => Err(OpError::unsupported()),
             Action::Cas { from, to } => {
                 let now = self.get(client, &subject).await?.unwrap_or_default();
                 match value(&now)?.as_ref().map(encode_value) == from.as_ref().map(encode_value) {

@@ -55,8 +55,9 @@ impl Model {
 
     pub(super) fn functions(self) -> &'static str {
         match self {
-            Model::Register => "read, write, cas",
-            Model::Set | Model::Counter => "add, read",
+            Model::Register => "read, write, cas, delete",
+            Model::Set => "add, remove, read",
+            Model::Counter => "add, read",
             Model::Log => "append, read",
             Model::Queue => "enqueue, dequeue",
             Model::ListAppend | Model::RwRegister | Model::LongFork => "txn",
@@ -93,8 +94,10 @@ pub enum Action {
         from: Option<Value>,
         to: Option<Value>,
     },
+    Delete,
     /// Adds an element to a set.
     Add(Value),
+    Remove(Value),
     Elements,
     Append(Value),
     Entries,
@@ -133,6 +136,8 @@ impl Operation {
             (Model::Register, "write") => Action::Write(value),
             (Model::Register, "cas") => cas(value)?,
             (Model::Set, "add") => Action::Add(required(value)?),
+            (Model::Register, "delete") => Action::Delete,
+            (Model::Set, "remove") => Action::Remove(required(value)?),
             (Model::Set, "read") => Action::Elements,
             (Model::Log, "append") => Action::Append(required(value)?),
             (Model::Log, "read") => Action::Entries,

@@ -278,7 +278,9 @@ fn statements(key: &str, action: &Action) -> String {
              on conflict (key) do update set value = excluded.value",
             literal(value)
         ),
-        Action::Write(None) => format!("delete from paxosctl_register where key = {key}"),
+        Action::Write(None) | Action::Delete => {
+            format!("delete from paxosctl_register where key = {key}")
+        }
         Action::Cas { from, to } => match (from, to) {
             (Some(from), Some(to)) => format!(
                 "update paxosctl_register set value = {} where key = {key} and value = {}",
@@ -299,6 +301,10 @@ fn statements(key: &str, action: &Action) -> String {
         },
         Action::Add(element) => format!(
             "insert into paxosctl_set values ({key}, {}) on conflict do nothing",
+            literal(element)
+        ),
+        Action::Remove(element) => format!(
+            "delete from paxosctl_set where key = {key} and value = {}",
             literal(element)
         ),
         Action::Elements => format!("select value from paxosctl_set where key = {key}"),

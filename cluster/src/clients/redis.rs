@@ -240,7 +240,9 @@ impl Protocol for Redis {
                 let set = ["SET", key, &encode_value(value)];
                 self.write(wire, &set).await.map(|_| None)
             }
-            Action::Write(None) => self.write(wire, &["DEL", key]).await.map(|_| None),
+            Action::Write(None) | Action::Delete => {
+                self.write(wire, &["DEL", key]).await.map(|_| None)
+            }
             Action::Cas { from, to } => {
                 let cas = ["EVAL", CAS_SCRIPT, "1", key, &text(from), &text(to)];
                 match number(&self.write(wire, &cas).await?)? {
@@ -253,6 +255,10 @@ impl Protocol for Redis {
             Action::Add(element) => {
                 let add = ["SADD", key, &encode_value(element)];
                 self.write(wire, &add).await.map(|_| None)
+            }
+            Action::Remove(element) => {
+                let remove = ["SREM", key, &encode_value(element)];
+                self.write(wire, &remove).await.map(|_| None)
             }
             Action::Elements => list(&self.read(wire, &["SMEMBERS", key]).await?),
             Action::Append(entry) | Action::Enqueue(entry) => {

@@ -58,6 +58,8 @@ fn encode_action(action: &Action) -> (&'static str, Option<Value>) {
         Action::Write(value) => ("write", value.clone()),
         Action::Cas { from, to } => ("cas", Some(json!([from, to]))),
         Action::Add(value) => ("add", Some(value.clone())),
+        Action::Delete => ("delete", None),
+        Action::Remove(value) => ("remove", Some(value.clone())),
         Action::Increase(by) => ("add", Some((*by).into())),
         Action::Append(value) => ("append", Some(value.clone())),
         Action::Enqueue(value) => ("enqueue", Some(value.clone())),

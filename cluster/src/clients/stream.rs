@@ -14,7 +14,7 @@ use super::tls::{self, TlsConfig, TlsSession};
 /// Maximum response size, in bytes. A system under test may send anything.
 pub const MAX_RESPONSE_BYTES: usize = 128 << 20;
 /// Maximum length of a protocol line, in bytes.
-const MAX_LINE_BYTES: usize = 1 << 20;
+const MAX_LINE_BYTES: usize = 16 << 20;
 /// Buffer capacity reserved for reads, in bytes.
 const READ_RESERVE_BYTES: usize = 8 << 10;
 

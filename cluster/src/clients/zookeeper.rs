@@ -137,6 +137,14 @@ impl Protocol for ZooKeeper {
                     break;
                 }
             },
+            // The znode stays: a new one would repeat the versions on which `cas` relies.
+            Action::Delete => {
+                client.set(path, "", ANY_VERSION).await?;
+            }
+            Action::Remove(element) => {
+                let name = URL_SAFE.encode(encode_value(element));
+                client.delete(&element_path(path, &name)).await?;
+            }
             Action::Add(new) => {
                 add_element(client, path, &URL_SAFE.encode(encode_value(new))).await?
             }
@@ -261,7 +269,7 @@ async fn add_child(
 
 /// Adds an element to a set, unless it is there.
 async fn add_element(client: &mut ZooKeeperClient, set: &str, name: &str) -> Result<(), OpError> {
-    let path = format!("{set}/{name}{:0SEQUENCE_DIGITS$}", 0);
+    let path = element_path(set, name);
     if client
         .create(&path, "", CreateMode::Persistent)
         .await?
@@ -274,6 +282,10 @@ async fn add_element(client: &mut ZooKeeperClient, set: &str, name: &str) -> Res
         client.create(&path, "", CreateMode::Persistent).await?;
     }
     Ok(())
+}
+
+fn element_path(set: &str, name: &str) -> String {
+    format!("{set}/{name}{:0SEQUENCE_DIGITS$}", 0)
 }
 
 async fn sorted_children(

@@ -48,6 +48,17 @@ impl ExternalBackend {
 }
 
 impl SmokeCluster {
+    /// Runs an operation and waits for its outcome, which may be indeterminate.
+    ///
+    /// # Errors
+    /// The run was interrupted.
+    pub fn execute(
+        &mut self,
+        operation: paxosctl_chaos::workload::Operation,
+    ) -> Result<paxosctl_chaos::workload::Return, StartError> {
+        self.perform(operation.into_engine())
+    }
+
     /// Starts a new client process for this workload.
     pub fn connect(&mut self, workload: paxosctl_chaos::workload::Model) -> Result<(), StartError> {
         self.start_client(workload.into())

@@ -65,6 +65,7 @@ pub(super) fn add_idle_tail(plan: &mut Plan) {
     let work = load.work.get_or_insert_with(|| OpMix {
         keys: 1,
         zipf: None,
+        is_pinned: false,
         mix: plan.workload.functions().iter().map(|f| (*f, 1)).collect(),
     });
     let write = work.mix.iter().find(|(kind, _)| !kind.is_read_only());

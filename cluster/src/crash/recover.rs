@@ -396,7 +396,7 @@ impl<'a> RecoveryTester<'a> {
         let mut unused: VecDeque<&Operation> = alternatives.iter().collect();
         loop {
             let operation = unused.pop_front().expect("an alternative");
-            let response: Return = trial.execute(operation.clone()).map_err(Failure::from)?;
+            let response: Return = trial.perform(operation.clone()).map_err(Failure::from)?;
             if response.outcome == Outcome::Ok {
                 completed.push((operation.clone(), response));
                 return Ok(());

@@ -7,7 +7,8 @@ use paxosctl_engine::fault::{FaultEffect, HealPolicy};
 use paxosctl_engine::plan::{
     Cluster, DiskKind, Expect, Fault, Plan, Requirement, Traffic, TrafficAction, parse,
 };
-use paxosctl_engine::system::Claim;
+use paxosctl_engine::system::{Claim, Description};
+use paxosctl_engine::workload::{Model, OpKind, OpMix};
 
 use super::length::{add_idle_tail, extend_loads, load_end, outlasting};
 
@@ -65,7 +66,7 @@ pub fn recording_plan(plan: Plan, servers: Option<u16>) -> Plan {
         }
     }
     if traffic.is_empty() {
-        traffic = default_plan().traffic;
+        traffic = default_traffic(plan.workload, description);
     }
     for traffic in traffic.iter_mut().filter(|_| servers > 1) {
         if let TrafficAction::Load { load, .. } = &mut traffic.what {
@@ -168,6 +169,31 @@ fn recording_duration(plan: &Plan) -> Duration {
         }
     }
     last.min(MAX_LOAD_DURATION)
+}
+
+/// The default load, with deletions if the description declares them.
+fn default_traffic(workload: Model, description: Option<&Description>) -> Vec<Traffic> {
+    let mut traffic = default_plan().traffic;
+    let Some(deletion) = description.and_then(|it| it.declared_deletion(workload)) else {
+        return traffic;
+    };
+    let weight = |kind| {
+        if matches!(kind, OpKind::Write | OpKind::Add) {
+            2
+        } else {
+            1
+        }
+    };
+    let kinds = workload.functions().iter().copied().chain([deletion]);
+    // Few keys, so that a short load deletes keys that it has written.
+    let keys = if workload.has_keys() { 5 } else { 1 };
+    let work = OpMix::new(keys, kinds.map(|kind| (kind, weight(kind))).collect());
+    for traffic in &mut traffic {
+        if let TrafficAction::Load { load, .. } = &mut traffic.what {
+            load.work = Some(work.clone());
+        }
+    }
+    traffic
 }
 
 /// Default traffic and faults, for a plan that has none.

@@ -46,6 +46,8 @@ pub struct Context<'a> {
     deadline: Option<Instant>,
     is_exported_run: bool,
     allows_dirty_reads: bool,
+    /// Whether some operation is an `add`. Jepsen's `comments` workload adds elements with `write`.
+    has_adds: bool,
 }
 
 impl<'a> Context<'a> {
@@ -75,6 +77,11 @@ impl<'a> Context<'a> {
             deadline: None,
             is_exported_run: false,
             allows_dirty_reads: false,
+            has_adds: model == Model::Set
+                && history
+                    .operations
+                    .iter()
+                    .any(|op| op.function == OpKind::Add),
         };
         if context.final_reads_may_be_stale() {
             context.last_read_us = last_read_us(history);
@@ -123,6 +130,21 @@ impl<'a> Context<'a> {
             allows_dirty_reads: self.allows_dirty_reads,
             ..Context::new(self.history, model, false, self.end)
         }
+    }
+
+    /// Another history under the same model, claim and limits.
+    pub(super) fn with_history<'b>(&self, history: &'b History) -> Context<'b> {
+        Context {
+            deadline: self.deadline,
+            is_exported_run: self.is_exported_run,
+            ..Context::new(history, self.model, self.is_linearizable, self.end)
+        }
+    }
+
+    /// Whether the operation removes an element from a set.
+    pub(super) fn is_removal(&self, operation: &Operation) -> bool {
+        (self.model, operation.function) == (Model::Set, OpKind::Write)
+            && (self.has_adds || self.is_run())
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -180,7 +202,14 @@ impl<'a> Context<'a> {
 
     /// Formats an operation: `write x 3`, `read x → 4`, `append 7`.
     pub fn format_op(&self, operation: &Operation) -> String {
-        let mut text = operation.function.as_str().to_owned();
+        let is_delete =
+            operation.function == OpKind::Write && operation.value.is_null() && self.is_run();
+        let name = match operation.function {
+            _ if self.is_removal(operation) => "remove",
+            _ if is_delete => "delete",
+            function => function.as_str(),
+        };
+        let mut text = name.to_owned();
         if !operation.key.is_null() {
             text.push(' ');
             text.push_str(&self.format_value(operation.key));
@@ -188,7 +217,7 @@ impl<'a> Context<'a> {
         let reads = operation.function.returns_value();
         let value = || self.format_value(operation.value);
         match (reads, operation.outcome) {
-            _ if self.model == Model::Mutex && operation.value.is_null() => {}
+            _ if is_delete || (self.model == Model::Mutex && operation.value.is_null()) => {}
             (true, Outcome::Ok) if operation.value.is_null() => text.push_str(" → nothing"),
             (true, Outcome::Ok) => text.push_str(&format!(" → {}", value())),
             (true, _) => {}

@@ -31,6 +31,7 @@ mod op_findings;
 mod overwritten;
 mod partition_by_key;
 mod register;
+mod removals;
 mod reordered;
 mod session;
 mod set_log_linearizability;
@@ -42,6 +43,7 @@ mod witnessed_values;
 mod workload;
 
 use overwritten::SessionClaim;
+use removals::Order;
 
 pub use crate::format::nemesis::{NemesisOp, nemesis_ops};
 pub use amount::Amount;
@@ -71,7 +73,9 @@ enum Claim {
 /// Runs all checks that the workload requires. Isolation levels of transactions are checked by [`txn`](crate::txn).
 pub fn check(context: &Context, workload: &Workload) -> Vec<Checked> {
     match workload {
-        Workload::Planned(_) => builtin_checks(context, Claim::RealTime),
+        Workload::Planned(_) => removals::check_beside(context, Order::RealTime, |context| {
+            builtin_checks(context, Claim::RealTime)
+        }),
         Workload::Foreign(foreign) => {
             let mut checks = jepsen::checks(context, foreign);
             checks.extend(marked_final_reads(context, foreign));
@@ -115,6 +119,13 @@ fn final_registers(context: &Context, claim: Claim) -> Vec<Checked> {
 /// Checks a register, a set or a log whose reads may be stale, and whose sessions must see operations in this order.
 /// In an imported history, only reads that are marked as final must be up to date.
 pub fn check_sessions(context: &Context, order: SessionOrder) -> Vec<Checked> {
+    let mut checks =
+        removals::check_beside(context, Order::Session, |it| session_checks(it, order));
+    checks.retain(|found| found.property != "removals" || !context.final_reads_may_be_stale());
+    checks
+}
+
+fn session_checks(context: &Context, order: SessionOrder) -> Vec<Checked> {
     let sessions = session::checks(context, order);
     let is_violated = sessions.iter().any(|found| !found.violations.is_empty());
     let mut checks = builtin_checks(

@@ -46,7 +46,7 @@ pub enum Model {
 pub enum OpKind {
     /// Reads one key, or all elements.
     Read,
-    /// Overwrites a register unconditionally.
+    /// Overwrites a register unconditionally; `null` deletes it. In a [`Model::Set`], removes the element that is its value.
     Write,
     /// Compare-and-set; the value is `[from, to]`.
     Cas,

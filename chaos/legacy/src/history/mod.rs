@@ -97,7 +97,7 @@ pub enum Line {
 convert_enum!(Line = engine::history::Line {
     Run(value), Node { at_us, node, what }, Died { at_us, node, status, last_lines },
     Action(value), Phase { at_us, phase }, Log { server, source, chosen },
-    Slot { server, slot, value }, SameSlots { server, log_of, first, upto }, Call(value),
+    Slot { server, slot, value }, SameSlots { server, log_of, first, upto }, Call(; call),
     Return(value), Leader { at_us, server }, Readiness(value), Messages(value)
 } into_engine {
     Line::End { at_us, interrupted } => Engine::End { at_us, interrupted, circumstances: Default::default() },

@@ -38,7 +38,7 @@ pub struct Load {
 }
 
 convert_struct!(Load = engine::plan::Load {
-    clients, rate, arrivals, burst, work, bytes, lasts, seed
+    clients, rate, arrivals, burst, bytes, lasts, seed; work
 } into_engine(mix) {
     let (mix, kafka) = stored::load::decode_mix(mix, work.is_some());
     let watch = Default::default();
@@ -122,7 +122,7 @@ pub enum TrafficAction {
 
 convert_enum!(TrafficAction = engine::plan::TrafficAction {
     Say { client, text, seen_by, within, learned }, Join { client }, Leave { client },
-    Read { client }, Do { client, operation, sees, follows }, Load { name; load }
+    Read { client }, Do { client, sees, follows; operation }, Load { name; load }
 });
 
 /// Stores an optional JSON value as a list of at most one, so that `null` differs from no value.

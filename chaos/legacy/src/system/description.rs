@@ -66,15 +66,15 @@ convert_struct!(Description = engine::system::Description {
 } into_engine(servers, workloads) {
     let mut workloads = workloads.into_engine();
     engine::stored::description::decode_workloads(&mut workloads, &servers.env);
-    let DescriptionSettings { server_groups, list_scopes, survives, events, previous, client_access, operator } =
+    let DescriptionSettings { server_groups, list_scopes, survives, events, previous, client_access, operator, supports } =
         DescriptionSettings::decode(&servers.env);
     let servers = servers.into_engine();
-} from_engine(servers, workloads, server_groups, list_scopes, survives, events, previous, client_access, operator) {
+} from_engine(servers, workloads, server_groups, list_scopes, survives, events, previous, client_access, operator, supports) {
     let mut servers: ServerSpec = released(servers);
     let mut workloads = workloads;
     engine::stored::description::encode_workloads(&mut workloads, &mut servers.env);
     let workloads = released(workloads);
-    DescriptionSettings { server_groups, list_scopes, survives, events, previous, client_access, operator }.encode(&mut servers.env);
+    DescriptionSettings { server_groups, list_scopes, survives, events, previous, client_access, operator, supports }.encode(&mut servers.env);
 });
 
 impl Description {

@@ -80,7 +80,7 @@ pub enum Op {
 
 convert_enum!(Op = engine::under_test::Op {
     Join { client }, Leave { client }, Say { client, text }, Read { client },
-    Load { name; load }, EndLoad { name }, ReadLogs, Do { id, client, operation }, Settle
+    Load { name; load }, EndLoad { name }, ReadLogs, Do { id, client; operation }, Settle
 });
 
 /// An operation with its scheduled time.
@@ -158,7 +158,7 @@ pub enum Observation {
 
 convert_enum!(Observation = engine::under_test::Observation {
     Node { node, event }, Died { node, status, last_lines }, Fell { node, status, rule },
-    MembersChanged { server, changes }, Log { server, log }, Call(value), Return(value),
+    MembersChanged { server, changes }, Log { server, log }, Call(; call), Return(value),
     Refused { id }, Leader { at_us, server }, Readiness(value), Messages(value), Logged(value),
     LoadDone { name }, Settled, AllRead
 } into_engine {

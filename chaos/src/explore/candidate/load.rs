@@ -9,6 +9,24 @@ const MAX_BURST: u16 = 6;
 /// In seconds. No run is shorter.
 const MAX_BURST_INTERVAL: f64 = 0.45;
 
+/// Padded values span several sectors.
+const MIN_PADDED_BYTES: u32 = 600;
+pub(in crate::explore) const USUAL_PADDED_BYTES: u32 = 6000;
+/// Bound on the values that the history of one run holds.
+const MAX_HISTORY_BYTES: f64 = 48e6;
+
+/// Pads the values of a run's loads up to `max_bytes`, and lowers their rates as far as the size of the history requires.
+pub(in crate::explore) fn pad_values(loads: &mut [Load], max_bytes: u32, length: Duration) {
+    let operations = loads.iter().map(|load| load.rate).sum::<f64>() * length.as_secs_f64();
+    let share = MAX_HISTORY_BYTES / (operations * f64::from(max_bytes) / 2.0);
+    for load in loads {
+        load.operations.max_bytes = Some(max_bytes);
+        if share < 1.0 {
+            load.rate = (load.rate * share).max(2.0).round();
+        }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::explore) struct Load {
     pub clients: u16,
@@ -32,8 +50,8 @@ pub(in crate::explore) struct Operations {
     pub mix: Vec<(&'static str, u32)>,
     pub mode: Mode,
     pub watches: Option<u32>,
-    /// Whether values span several sectors.
-    pub has_large_values: bool,
+    /// The size of the largest value, if values are padded.
+    pub max_bytes: Option<u32>,
 }
 
 impl Operations {
@@ -92,11 +110,11 @@ impl Load {
         entries.extend(self.operations.watches.map(|it| format!(", watches: {it}")));
         entries.extend(
             self.operations
-                .has_large_values
-                .then_some(", bytes: 600..6000"),
+                .max_bytes
+                .map(|max| format!(", bytes: {}..{max}", MIN_PADDED_BYTES.min(max))),
         );
         entries += match self.operations.mode {
-            Mode::Plain => "",
+            Mode::Plain | Mode::Deletes | Mode::Removals => "",
             Mode::Transactions => ", aborts: 25%",
             Mode::Groups => ", consumers: subscribe",
             Mode::Progress => ", progress: true",

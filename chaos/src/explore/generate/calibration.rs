@@ -5,7 +5,7 @@
 //! | 1 | one without faults | the CPU, memory and disk space of a run. If the system does not start, the exit code is 3 |
 //! | 2 | the leader is killed in one, and partitioned in another; without a leader probe, each server in turn | the restart time, and the failover time: until a new leader is reported or a later write is acknowledged, in a sharded system on every key. Without a failover, a fixed range stands in, and a longer outage is tried during the search |
 //! | 3 | each other workload without faults | a workload that fails or is inconclusive is left out, with a note. If hardly a write was acknowledged, it first gets a longer run |
-//! | | the modes of a workload: `cas`, progress notifications, and Kafka's transactions and consumer groups | a mode whose operation never succeeds is left out, and the report says so |
+//! | | the modes of a workload: `cas`, deletes, removals, progress notifications, and Kafka's transactions and consumer groups | a mode whose operation never succeeds is left out, and the report says so |
 //! | | 5 and 4 servers without faults, if the system has 3 and its description neither fixes their number nor names one of them | a size that passes gets some of the runs. A violation here makes the search inconclusive: search that size with `--servers`, or rule it out with `count` |
 //! | | 2 servers and 1, likewise | a size that does not start or serve is only a note, because many descriptions presume three replicas |
 //! | | each claimed fault kind alone | a claimed kind that causes a violation is a finding, and is left out so that it does not hide other bugs |

@@ -12,6 +12,7 @@ use super::epilogue::Epilogue;
 use super::schedule::Schedule;
 use super::strategies::{Background, Strategy};
 use super::traffic::{Traffic, Volume};
+use crate::explore::candidate::load::{USUAL_PADDED_BYTES, pad_values};
 use crate::explore::candidate::{Candidate, Room};
 use crate::explore::corpus::Corpus;
 use crate::explore::kinds::weighted;
@@ -150,19 +151,23 @@ impl Generator<'_> {
         let observes = profile.subject.is_simulated
             || self.needs_file_event()
             || (!is_saturating && schedule.chance(0.7));
+        let max_bytes = match profile.declared_bytes() {
+            Some(max) if max < USUAL_PADDED_BYTES || (pads && schedule.chance(0.4)) => max,
+            _ => USUAL_PADDED_BYTES,
+        };
         let mut trial = profile.trial(
             name,
             Purpose::Search(faults.strategy.name()),
             schedule,
             layout,
         );
+        let length = trial.length();
         let candidate = &mut trial.candidate;
         candidate.is_breakable = observes && profile.has_disks.unwrap_or(self.needs_file_event());
         (candidate.room, candidate.is_saturating) = (room, is_saturating);
-        candidate
-            .loads
-            .iter_mut()
-            .for_each(|it| it.operations.has_large_values = pads);
+        if pads {
+            pad_values(&mut candidate.loads, max_bytes, length);
+        }
         if let Some(main) = candidate.loads.first_mut().filter(|_| is_bursty) {
             main.gather_bursts();
         }

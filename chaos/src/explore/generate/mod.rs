@@ -140,6 +140,8 @@ impl Profile {
             Mode::Plain if workload == Model::Register && !self.uses_cas => {
                 &[("read", 1), ("write", 1)]
             }
+            Mode::Deletes => &[("read", 2), ("write", 2), ("delete", 1)],
+            Mode::Removals => &[("read", 1), ("add", 14), ("remove", 6)],
             Mode::Transactions => &[("send", 1), ("poll", 2), ("txn", 1)],
             _ => &[],
         };

@@ -181,10 +181,16 @@ impl Profile {
     /// Whether values may be long strings. A user's client may know only numbers, and a read of a set or a log returns all values.
     pub(super) fn can_pad(&self, workload: Model) -> bool {
         workload == Model::Register
-            && matches!(
-                self.protocol(),
-                Some("etcd" | "redis" | "nats" | "zookeeper")
-            )
+            && (self.declared_bytes().is_some()
+                || matches!(
+                    self.protocol(),
+                    Some("etcd" | "redis" | "nats" | "zookeeper")
+                ))
+    }
+
+    /// The size of the largest value that the description allows.
+    pub(super) fn declared_bytes(&self) -> Option<u32> {
+        self.subject.base.system.description()?.supports.bytes
     }
 
     /// The protocol of a built-in client.

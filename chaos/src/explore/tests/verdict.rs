@@ -160,8 +160,8 @@ fn a_pass_needs_each_workload() {
         reasons.starts_with("no run of bank with faults decided `lost`"),
         "{reasons}"
     );
-    // Each further run takes a workload that has had no faults yet.
-    record_search(&mut explorer, 7, |plan| result(plan, Outcome::Holds));
+    // Each further run takes a workload or a mode that has had no faults yet.
+    record_search(&mut explorer, 12, |plan| result(plan, Outcome::Holds));
     assert_eq!(explorer.report.verdict(), Verdict::Pass);
 }
 

@@ -15,14 +15,14 @@
 //!
 //! For registers, `monotonic-writes` and `writes-follow-reads` also count the reader's later reads.
 
-use paxosctl_judge::workloads::{Guarantee, Operation, SessionOrder, steps};
+use paxosctl_judge::workloads::{Guarantee, OpKind, Operation, SessionOrder, steps};
 
 use super::context::Context;
 use crate::check::Doubt;
 use crate::result::ReasonCode::NothingCompared;
 use crate::result::{CheckResult, Outcome};
 use crate::system::Claim;
-use crate::workload::{Model, OpKind};
+use crate::workload::Model;
 
 /// The names of the checks that decide a claim about a workload. At least one of them must make a comparison.
 pub(crate) fn deciding_checks(model: Model, claim: Claim) -> Vec<&'static str> {
@@ -36,7 +36,9 @@ pub(crate) fn deciding_checks(model: Model, claim: Claim) -> Vec<&'static str> {
         (Model::ListAppend | Model::RwRegister, _) => "isolation",
         (Model::Mutex, Claim::Linearizable) => "exclusive",
         (Model::Mutex, _) => "fencing",
-        (Model::Register | Model::Set | Model::Log, Claim::Linearizable) => "linearizable",
+        (Model::Set, Claim::Linearizable) => return vec!["linearizable", "removals"],
+        (Model::Set, Claim::Durable) => return vec!["lost", "removals"],
+        (Model::Register | Model::Log, Claim::Linearizable) => "linearizable",
         (Model::Queue | Model::Counter, Claim::Linearizable) => return vec!["stale", "lost"],
         (_, Claim::Ordered(SessionOrder::Session)) => {
             return Guarantee::ALL.map(Guarantee::as_str).to_vec();

@@ -4,7 +4,7 @@ use std::ops::Deref;
 use std::sync::Mutex;
 
 use paxosctl_judge::OrderBy;
-use paxosctl_judge::workloads::{self, Checked, History, NEVER, Operation};
+use paxosctl_judge::workloads::{self, Checked, History, NEVER, OpKind, Operation};
 use paxosctl_text::sanitize;
 
 use crate::check::{self, AckGaps, CheckBase, OpenRequest};
@@ -16,7 +16,7 @@ use crate::result::{
 };
 use crate::system::{Claim, Description};
 use crate::workload::Model;
-use crate::workload::{OpKind, Outcome};
+use crate::workload::Outcome;
 
 /// If an unacknowledged operation is followed by another within this time, the interval between them counts as waiting:
 /// the client is retrying.

@@ -2,14 +2,14 @@
 
 use std::collections::HashMap;
 
-use paxosctl_judge::workloads::{Impact, NEVER, Operation};
+use paxosctl_judge::workloads::{Impact, NEVER, OpKind, Operation};
 
 use super::context::Context;
 use crate::check::Findings;
 use crate::check_spec::{CheckSpec, Tag};
 use crate::history::Phase;
 use crate::result::{OpDamage, Outcome, RunResult};
-use crate::workload::{Model, OpKind};
+use crate::workload::Model;
 
 impl Context<'_> {
     /// Records all operations that a check's violations affect.

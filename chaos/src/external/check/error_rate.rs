@@ -8,12 +8,12 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
-use paxosctl_judge::workloads::Operation;
+use paxosctl_judge::workloads::{OpKind, Operation};
 use paxosctl_text::{count, percent, sanitize};
 
 use super::context::Context;
+use crate::workload::Outcome;
 use crate::workload::interner::ValueId;
-use crate::workload::{OpKind, Outcome};
 
 /// The highest share of errors, in percent, with which a run can pass.
 const MAX_PERCENT: u64 = 90;

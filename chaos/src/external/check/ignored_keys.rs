@@ -7,7 +7,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use paxosctl_judge::workloads::{self, NO_SERVER, Operation};
+use paxosctl_judge::workloads::{self, NO_SERVER, OpKind, Operation};
 use paxosctl_text::count;
 
 use super::context::Context;
@@ -16,7 +16,7 @@ use crate::check_spec::{CheckSpec, Timing};
 use crate::result::{CheckResult, ReasonCode};
 use crate::system::Claim;
 use crate::workload::interner::ValueId;
-use crate::workload::{Model, OpKind, Workload};
+use crate::workload::{Model, Workload};
 
 /// Keys count as ignored from this fraction of the foreign elements that a shared collection would return.
 const MIN_FRACTION: f64 = 0.25;

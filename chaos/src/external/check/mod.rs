@@ -32,6 +32,7 @@ mod write_stall;
 pub use context::Context;
 
 use paxosctl_judge::workloads;
+use paxosctl_judge::workloads::OpKind;
 use paxosctl_text::{count, timestamp};
 
 use super::OpHistory;
@@ -47,7 +48,7 @@ use crate::result::ReasonCode::{
 };
 use crate::result::{CheckResult, Conclusion, OpDamage, Outcome, RunResult};
 use crate::system::Claim;
-use crate::workload::{Model, OpKind, Workload};
+use crate::workload::{Model, Workload};
 
 /// Checks a run against its plan.
 pub fn judge(history: &OpHistory, plan: &Plan) -> RunResult {
@@ -269,7 +270,7 @@ fn workload(context: &Context) -> Vec<CheckResult> {
         return checks;
     }
     let mut found = operations(context, &Workload::Planned(model)).into_iter();
-    // Sets, logs and counters only grow, so all their data spans each later fault.
+    // Logs and counters only grow, and a load keeps some elements of a set, so their data spans each later fault.
     if matches!(model, Model::Register | Model::RwRegister | Model::Queue) {
         checks.extend(
             found

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_judge::workloads::{NO_SERVER, Operation, steps};
+use paxosctl_judge::workloads::{NO_SERVER, OpKind, Operation, steps};
 use paxosctl_text::sanitize;
 
 use super::context::{Context, is_failed_cas};
@@ -13,8 +13,8 @@ use super::write_stall::is_write;
 use crate::check::Gap;
 use crate::check::outages::{Evidence, Limit, Sampling, Scope, Wait, join};
 use crate::history::Phase;
+use crate::workload::Model;
 use crate::workload::interner::ValueId;
-use crate::workload::{Model, OpKind};
 
 /// The phrase by which a client declares that a `cas` found another value.
 const MISMATCH: &str = "cas mismatch";

@@ -3,12 +3,12 @@
 
 use std::collections::{HashMap, HashSet};
 
-use paxosctl_judge::workloads::{Operation, steps};
+use paxosctl_judge::workloads::{OpKind, Operation, steps};
 use paxosctl_text::{count, sanitize};
 
 use super::context::Context;
 use super::error_rate::MAX_CHARS;
-use crate::workload::{Model, OpKind};
+use crate::workload::Model;
 
 /// The reason that acknowledged operations cannot be verified; `None` if any response observes them.
 pub(super) fn no_reads_reason(context: &Context) -> Option<String> {

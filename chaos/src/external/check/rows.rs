@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use paxosctl_judge::OrderBy;
-use paxosctl_judge::workloads::{Operation, kafka};
+use paxosctl_judge::workloads::{OpKind, Operation, kafka};
 use paxosctl_text::sanitize;
 
 use super::broadcast_cost::stable;
@@ -16,7 +16,7 @@ use crate::result::{
 };
 use crate::system::tracked_key;
 use crate::under_test::NodeChange;
-use crate::workload::{Model, OpKind, Outcome};
+use crate::workload::{Model, Outcome};
 
 /// Limit on the servers listed in a client's route.
 const MAX_ROUTE_LENGTH: usize = 20;

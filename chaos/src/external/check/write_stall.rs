@@ -3,14 +3,14 @@
 //! The first acknowledgement after a heal does not show a recovery. It may answer a request from before the fault, a
 //! dequeue or a read-only transaction, or come just before the system turns read-only.
 
-use paxosctl_judge::workloads::{Operation, steps};
+use paxosctl_judge::workloads::{OpKind, Operation, steps};
 use paxosctl_text::timestamp;
 
 use super::context::Context;
 use super::{error_rate, rows};
 use crate::history::{Injection, Phase};
 use crate::result::WriteStall;
-use crate::workload::{Model, OpKind};
+use crate::workload::Model;
 
 /// Fewer failed writes, or a shorter period, are ordinary errors.
 const MIN_ATTEMPTS: usize = 3;

@@ -63,7 +63,7 @@ fn export_uses_jepsen_format() {
 }
 
 /// The outcome of each check when `check --model` is run on the export.
-fn recheck_export(
+pub(super) fn recheck_export(
     synthetic: &SyntheticRun,
     format: Format,
 ) -> Vec<(String, crate::result::Outcome)> {

@@ -41,6 +41,7 @@ fn cases() -> Vec<(Model, Claim)> {
 fn run(model: Model, claim: Claim, seed: u64) -> (OpHistory, Plan) {
     let rng = &mut ChaCha8Rng::seed_from_u64(seed);
     let load = SyntheticLoad {
+        has_deletions: false,
         model,
         is_stale: claim.allows_stale_reads(),
         operations: 60,

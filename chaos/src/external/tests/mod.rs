@@ -19,6 +19,7 @@ mod outages;
 mod reading;
 mod recoveries;
 mod reference;
+mod removals;
 mod reports;
 mod roles;
 mod script;

@@ -247,6 +247,7 @@ fn plan(model: Model, claim: Claim) -> Plan {
         survives: Default::default(),
         events: Default::default(),
         previous: None,
+        supports: Default::default(),
     };
     Plan {
         path: PathBuf::from("plans/toy.yaml"),

@@ -10,8 +10,8 @@ use crate::plan::shell::join_words;
 use crate::system::{
     ClientAccess, Command, Container, CrashSettings, Description, FileTemplate, HealthTiming, Hook,
     LatencyDistribution, LogKind, MaelstromConfig, MountMode, NodeOptions, Overrides, Process,
-    ReadinessProbe, ServerSpec, SessionScope, SidecarLifetime, StartCondition, StopSignal, System,
-    Topology, UidMode, builtin,
+    ReadinessProbe, ServerSpec, SessionScope, SidecarLifetime, StartCondition, StopSignal, Support,
+    System, Topology, UidMode, builtin,
 };
 use crate::units::format_duration;
 
@@ -119,6 +119,7 @@ fn emit_description(description: &Description) -> String {
         operator,
         client,
         client_access,
+        supports,
         workloads,
         claims,
         survives,
@@ -186,6 +187,13 @@ fn emit_description(description: &Description) -> String {
         }),
     );
     map.put("clients", clients_map(client, client_access).flow());
+    if *supports != Support::default() {
+        let mut inner = YamlMap::default();
+        inner.put_some("delete", supports.delete.map(|it| it.to_string()));
+        inner.put_some("remove", supports.remove.map(|it| it.to_string()));
+        inner.put_some("bytes", supports.bytes.map(|it| it.to_string()));
+        map.put("supports", inner.flow());
+    }
     let names: Vec<&str> = workloads.iter().map(|model| model.as_str()).collect();
     map.put("workloads", list(&names));
     // A description without `claims` has the default, which cannot be written for transactions.

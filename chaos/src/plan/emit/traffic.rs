@@ -254,7 +254,7 @@ fn emit_load(load: &Load, plan: &Plan) -> String {
             }
             None => {}
         }
-        if work.mix != default_mix(model, plan.system.description()) {
+        if work.is_pinned || work.mix != default_mix(model, plan.system.description()) {
             let mut mix = YamlMap::default();
             for (function, weight) in &work.mix {
                 mix.put(function.as_str(), weight.to_string());

@@ -20,9 +20,14 @@ impl Lowering {
 
     /// The kinds of operations that the plan can name.
     pub(super) fn functions(&self) -> &'static [OpKind] {
-        match self.has_consumers() {
-            true => &[OpKind::Send, OpKind::Poll, OpKind::Txn],
-            false => self.workload.functions(),
+        let can_delete = (self.system.as_ref()).is_none_or(|it| it.maelstrom().is_none());
+        match self.workload {
+            _ if self.has_consumers() => &[OpKind::Send, OpKind::Poll, OpKind::Txn],
+            Model::Register if can_delete => {
+                &[OpKind::Read, OpKind::Write, OpKind::Cas, OpKind::Delete]
+            }
+            Model::Set if can_delete => &[OpKind::Read, OpKind::Add, OpKind::Remove],
+            workload => workload.functions(),
         }
     }
 

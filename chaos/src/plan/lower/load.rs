@@ -44,7 +44,12 @@ impl Lowering {
             (None, (64, 64))
         };
         let bytes = raw.bytes.map_or(Some(default_bytes), |bytes| {
-            self.parse_scalar(bytes, units::byte_range)
+            let parse = if work.is_some() {
+                units::value_range
+            } else {
+                units::byte_range
+            };
+            self.parse_scalar(bytes, parse)
         });
         let Some(lasts) = item.lasts else {
             if item.is_meant("for") || raw.is_meant("for") {

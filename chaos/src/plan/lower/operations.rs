@@ -15,11 +15,13 @@ use crate::workload::{ACCOUNTS, Model, OpKind, Operation};
 type KeyAccessor = for<'a> fn(&RawTraffic<'a>) -> Option<RawEntry<'a>>;
 
 /// Each operation kind with the accessor of its key and an example.
-const OPERATIONS: [(OpKind, KeyAccessor, &str); 14] = [
+const OPERATIONS: [(OpKind, KeyAccessor, &str); 16] = [
     (OpKind::Read, |raw| raw.read, "read: x"),
     (OpKind::Write, |raw| raw.write, "write: {x: 1}"),
     (OpKind::Cas, |raw| raw.cas, "cas: {x: [1, 2]}"),
     (OpKind::Add, |raw| raw.add, "add: 5"),
+    (OpKind::Delete, |raw| raw.delete, "delete: x"),
+    (OpKind::Remove, |raw| raw.remove, "remove: 5"),
     (OpKind::Append, |raw| raw.append, "append: 5"),
     (OpKind::Enqueue, |raw| raw.enqueue, "enqueue: 5"),
     (OpKind::Dequeue, |raw| raw.dequeue, "dequeue: one"),
@@ -162,6 +164,7 @@ impl Lowering {
             self.reject_foreign_operation(function, entry);
             return None;
         }
+        self.check_implemented(function, entry.key.span);
         if model == Model::Watch && function != OpKind::Read {
             return self.watch_operation(function, entry);
         }
@@ -169,7 +172,9 @@ impl Lowering {
             return self.kafka_operation(function, entry);
         }
         let (key, value) = match function {
-            OpKind::Read | OpKind::Acquire | OpKind::Release if model.has_keys() => {
+            OpKind::Read | OpKind::Delete | OpKind::Acquire | OpKind::Release
+                if model.has_keys() =>
+            {
                 (Some(self.key(entry)?), None)
             }
             OpKind::Read | OpKind::Dequeue | OpKind::Generate => {
@@ -250,12 +255,15 @@ impl Lowering {
 
     fn reject_foreign_operation(&mut self, function: OpKind, entry: RawEntry) {
         let model = self.workload;
-        let functions: Vec<&str> = model.functions().iter().map(|f| example(*f)).collect();
+        let functions: Vec<&str> = self.functions().iter().map(|f| example(*f)).collect();
         let offered = self.system.as_ref().and_then(|system| system.description());
         let offered = offered.map_or(Model::ALL.as_slice(), |known| &known.workloads);
         let others: Vec<&str> = offered
             .iter()
-            .filter(|other| other.functions().contains(&function))
+            .filter(|other| {
+                other.functions().contains(&function)
+                    || (**other != model && other.deletion() == Some(function))
+            })
             .map(|other| other.as_str())
             .collect();
         let help = match others.first() {

@@ -15,16 +15,14 @@ const DEFAULT_KEYS: u32 = 10;
 /// With a larger exponent there is effectively one key.
 const MAX_ZIPF: f64 = 10.0;
 
-/// The default operation mix, limited to what the system supports. Sets and logs are read rarely, because they grow and
-/// every response holds all of their contents.
+/// The default operation mix, limited to what the system supports.
 pub(in crate::plan) fn default_mix(
     model: Model,
     system: Option<&Description>,
 ) -> Vec<(OpKind, u32)> {
     let mut mix = match model {
         Model::Register => vec![(OpKind::Read, 2), (OpKind::Write, 2), (OpKind::Cas, 1)],
-        Model::Set => vec![(OpKind::Read, 1), (OpKind::Add, 20)],
-        Model::Log => vec![(OpKind::Read, 1), (OpKind::Append, 20)],
+        Model::Set | Model::Log => OpMix::of_collection(model).into_iter().flatten().collect(),
         Model::Queue => vec![(OpKind::Enqueue, 1), (OpKind::Dequeue, 1)],
         Model::Counter => vec![(OpKind::Read, 1), (OpKind::Add, 1)],
         Model::Watch => vec![(OpKind::Send, 10), (OpKind::Poll, 10), (OpKind::Read, 1)],
@@ -32,7 +30,7 @@ pub(in crate::plan) fn default_mix(
     };
     // The capabilities of a custom client are unknown.
     let builtin = system.filter(|system| ProtocolSpec::from_command(&system.client).is_some());
-    mix.retain(|(kind, _)| builtin.is_none_or(|system| system.client.supports_op(*kind)));
+    mix.retain(|(kind, _)| builtin.is_none_or(|system| system.client.supports_op(kind.base())));
     mix
 }
 
@@ -56,16 +54,31 @@ impl Lowering {
             Some(keys) => self.keys(keys),
             None => Some((default_keys(model, self.known_description()), None)),
         };
+        let has_mix = mix.is_some();
         let mix = match mix {
             Some(mix) => self.op_weights(mix),
             None => Some(default_mix(model, self.known_description())),
         };
         let (keys, zipf) = keys?;
-        Some(OpMix {
-            keys,
+        let mut work = OpMix {
             zipf,
-            mix: mix?,
-        })
+            ..OpMix::new(keys, mix?)
+        };
+        work.is_pinned = has_mix && work.thins_reads(model);
+        Some(work)
+    }
+
+    /// Reports a deletion that the built-in client cannot send.
+    pub(super) fn check_implemented(&mut self, kind: OpKind, span: SourceSpan) {
+        let description = self.known_description().filter(|_| kind.is_deletion());
+        if description.is_some_and(|it| it.implements(kind) == Some(false)) {
+            let name = kind.as_str();
+            self.errors.error_with_help(
+                span,
+                format!("this system's client has no `{name}` request"),
+                format!("give an HTTP client one, as in {name}: \"DELETE /…\", or use a client program of your own"),
+            );
+        }
     }
 
     fn known_description(&self) -> Option<&Description> {
@@ -89,7 +102,7 @@ impl Lowering {
             let mut options = client.0.windows(2);
             options.any(|option| option[0] == flag && !option[1].contains("{key}"))
         };
-        let function = self.workload.functions().iter().find(lacks_key);
+        let function = self.functions().iter().find(lacks_key);
         if let Some(function) = function.filter(|_| is_http) {
             let (name, workload) = (function.as_str(), self.workload.as_str());
             self.errors.error_with_help(
@@ -164,7 +177,10 @@ impl Lowering {
             };
             match self.whole_number(entry, 0, 1000) {
                 Some(0) => {}
-                Some(weight) => mix.push((*kind, weight as u32)),
+                Some(weight) => {
+                    self.check_implemented(*kind, entry.key.span);
+                    mix.push((*kind, weight as u32));
+                }
                 None => is_valid = false,
             }
         }

@@ -8,7 +8,7 @@ keys! {
         leader: "leader", position: "position", steps: "do", clients: "clients",
         workloads: "workloads", claims: "claims", crash: "crash", sessions: "sessions",
         compose: "compose", profiles: "profiles", without: "without", images: "images",
-        sidecars: "beside", survives: "survives", roles: "roles", digest: "digest",
+        sidecars: "beside", survives: "survives", supports: "supports", roles: "roles", digest: "digest",
         events: "events", require: "require", previous: "previous",
     }
 }

@@ -41,6 +41,7 @@ do:
     wipe: true
     args: "--initial-cluster-state existing"
 
+supports: {bytes: 256KiB}
 workloads: [register, set, mutex, bank, long-fork, unique-ids, watch]
 # A lease may expire while its holder relies on it, so the revision serves as a fencing token.
 claims: {register: linearizable, set: linearizable, mutex: fenced, watch: linearizable}

@@ -40,6 +40,7 @@ do:
   step-down: {run: "python3 {bundled:mongodb_client.py} stepdown {ip}:27017", safe: leader}
   compact: {run: "python3 {bundled:mongodb_client.py} compact {ip}:27017", safe: follower}
 
+supports: {delete: true, remove: true}
 workloads: [register, set, log, counter, list-append]
 # These hold with the default settings. A plan with weaker settings states its own claim.
 claims:

@@ -49,6 +49,7 @@ do:
   failover: "sh -c 'reply=$(redis-cli -h {ip} -p 26379 sentinel failover main); echo $reply; test \"$reply\" = OK'"
   rewrite-aof: {run: "paxosctl operate redis rewrite-aof {ip}:6379", safe: any}
 
+supports: {bytes: 256KiB}
 workloads: [set, register, log, queue, counter, mutex, bank, long-fork, unique-ids]
 # The AOF is synced once a second, unless `appendfsync` is set.
 crash: {may_lose: 2s}

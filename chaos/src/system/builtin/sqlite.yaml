@@ -34,6 +34,11 @@ servers:
                   database.execute("insert into rows values (?)", [int(self.path[1:])])
               self.answer("committed")
 
+          def do_DELETE(self):
+              with one_at_a_time, database:
+                  database.execute("delete from rows where value = ?", [int(self.path[1:])])
+              self.answer("committed")
+
           def answer(self, value):
               body = json.dumps(value).encode()
               self.send_response(200)
@@ -49,6 +54,6 @@ servers:
   start: "python3 server.py {ip}"
   ready: {tcp: 8080}
 
-clients: {speaks: http, port: 8080, read: "GET /", add: "POST /{value}"}
+clients: {speaks: http, port: 8080, read: "GET /", add: "POST /{value}", remove: "DELETE /{value}"}
 workloads: [set]
 claims: linearizable

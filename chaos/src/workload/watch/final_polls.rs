@@ -173,6 +173,7 @@ mod tests {
             mix: vec![(OpKind::Poll, 1)],
             keys: 1,
             zipf: None,
+            is_pinned: false,
         };
         let mut generator = WatchGenerator::new(
             &work,

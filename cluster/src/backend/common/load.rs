@@ -55,6 +55,7 @@ fn work(load: &Load, model: Model) -> OpMix {
     load.work.clone().unwrap_or_else(|| OpMix {
         keys: 10,
         zipf: None,
+        is_pinned: false,
         mix: model.functions().iter().map(|f| (*f, 1)).collect(),
     })
 }
@@ -72,9 +73,9 @@ fn generator(load: &Load, model: Model, position: (u64, u64)) -> OpGenerator {
 /// Writes like those of the plan's first load that writes, distinct from the `calls` made so far.
 pub fn further_writes(plan: &Plan, calls: u64, count: usize) -> Vec<Operation> {
     const MAX_TRIES: usize = 1000;
-    // A `cas` may find another value and change nothing.
+    // A `cas` may find another value, and a delete no key, and change nothing.
     let always_writes = |one: &Operation| {
-        !matches!(one.function, OpKind::Cas | OpKind::Dequeue) && !one.only_reads()
+        !matches!(one.function, OpKind::Cas | OpKind::Dequeue | OpKind::Delete) && !one.only_reads()
     };
     let of_load = |traffic: &Traffic| {
         let TrafficAction::Load { load, .. } = &traffic.what else {

@@ -319,7 +319,7 @@ impl SmokeCluster {
     ///
     /// # Errors
     /// The run was interrupted.
-    pub fn execute(&mut self, operation: Operation) -> Result<Return, StartError> {
+    pub(crate) fn perform(&mut self, operation: Operation) -> Result<Return, StartError> {
         let id = self.next_id;
         self.next_id += 1;
         let client = self.client.to_owned();

@@ -62,10 +62,17 @@ pub fn crash(args: CrashArgs) -> Result<Exit, Failure> {
     };
     let mut plan = match &saved {
         Some(dir) => check_run::saved_plan(dir)?,
-        None => recording_plan(
-            super::up::source::load_as_external(&args.system)?,
-            args.servers,
-        ),
+        None => {
+            let given = super::up::source::load_as_external(&args.system)?;
+            let system = given
+                .system
+                .description()
+                .filter(|_| given.traffic.is_empty());
+            if let Some(text) = system.and_then(|it| it.undeclared_deletion_note(given.workload)) {
+                note(&format!("note: {text}"));
+            }
+            recording_plan(given, args.servers)
+        }
     };
     // A crash state must hold no write that the history lacks.
     plan.probe = Some(false);

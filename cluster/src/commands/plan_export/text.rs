@@ -233,11 +233,12 @@ fn default_workload(
     const KEYS: u32 = 10;
     let client = system.description().map(|description| &description.client);
     let functions = workload.functions().iter();
-    let functions =
-        functions.filter(|function| client.is_none_or(|client| client.supports_op(**function)));
+    let functions = functions
+        .filter(|function| client.is_none_or(|client| client.supports_op(function.base())));
     OpMix {
         keys: if workload.has_keys() { KEYS } else { 1 },
         zipf: None,
+        is_pinned: false,
         mix: functions.map(|function| (*function, 1)).collect(),
     }
 }

@@ -277,7 +277,7 @@ impl SmokeTest<'_> {
         }
         let begun = Instant::now();
         loop {
-            let response = self.trial.execute(operation.clone())?;
+            let response = self.trial.perform(operation.clone())?;
             let checked = op.check(&response);
             // If reads may be stale, a later read can return the right value.
             let may_change = response.outcome != Outcome::Ok
@@ -366,7 +366,7 @@ impl SmokeTest<'_> {
             }
             if let Some(operation) = reconnect_probe(*model) {
                 let begun = Instant::now();
-                while self.trial.execute(operation.clone())?.outcome != Outcome::Ok
+                while self.trial.perform(operation.clone())?.outcome != Outcome::Ok
                     && begun.elapsed() < RESPONSE_TIMEOUT
                 {
                     thread::sleep(RETRY_INTERVAL);

@@ -5,15 +5,15 @@ use std::fmt;
 use std::ops::Range;
 
 use paxosctl_judge::OrderBy;
-use paxosctl_judge::workloads::{History, Operation};
+use paxosctl_judge::workloads::{History, OpKind, Operation};
 use paxosctl_text::sanitize;
 use serde::Deserialize;
 use serde_json::Value as Json;
 
 use super::Witness;
+use crate::workload::Outcome;
 use crate::workload::interner::canonicalize;
 use crate::workload::watch::{Delivery, Event, RecordedPoll, Snapshot};
-use crate::workload::{OpKind, Outcome};
 
 /// A put or a deletion.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -17,10 +17,11 @@ mod revisions;
 mod snapshots;
 mod stalls;
 
+use paxosctl_judge::workloads::OpKind;
+
 use super::context::Context;
 use crate::check::Findings;
 use crate::result::{CheckResult, OpDamage, Outcome, ReasonCode};
-use crate::workload::OpKind;
 use feed::{Change, Feed};
 use free_revisions::FreeRevisions;
 

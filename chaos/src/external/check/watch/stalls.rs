@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use paxosctl_judge::workloads::OpKind;
 use paxosctl_text::{count, sanitize};
 use serde::Deserialize;
 
@@ -12,7 +13,6 @@ use super::feed::Feed;
 use super::{Context, Witness, violate};
 use crate::check::Findings;
 use crate::result::{CheckResult, ReasonCode};
-use crate::workload::OpKind;
 use crate::workload::watch::{Batch, Delivery, FinalMark, LastAcks, Poll, RecordedPoll};
 
 /// A watch that was away may meet one compaction, and its successor another.

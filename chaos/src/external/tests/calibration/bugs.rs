@@ -117,6 +117,41 @@ pub fn read(model: Model, keys: &[Json]) -> Operation {
     }
 }
 
+/// The bugs of a workload's deletion.
+pub fn deletion_bugs(model: Model) -> Vec<Bug> {
+    let written = write(model, X, FIRST);
+    let deletion = Operation {
+        function: model.deletion().expect("a deletion"),
+        value: written.value.clone().filter(|_| model == Model::Set),
+        ..written.clone()
+    };
+    let script = |behavior| {
+        vec![
+            (0, written.clone(), Behavior::Correct),
+            (0, deletion.clone(), behavior),
+        ]
+    };
+    let stale_read = vec![(1, read(model, &[X.into()]), Behavior::Misses(1))];
+    vec![
+        bug("deletion undone", ALL, &script(Behavior::Discards)),
+        bug(
+            "replica misses a deletion",
+            ALL,
+            &script(Behavior::SkipsReplica),
+        ),
+        bug(
+            "failed deletion applied",
+            ALL,
+            &script(Behavior::FailsButApplies),
+        ),
+        bug(
+            "read misses a deletion",
+            &[Claim::Linearizable],
+            &[script(Behavior::Correct), stale_read].concat(),
+        ),
+    ]
+}
+
 /// The bugs that a store of this workload can have.
 pub fn bugs(model: Model) -> Vec<Bug> {
     use Behavior::{

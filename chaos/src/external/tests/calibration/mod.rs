@@ -13,6 +13,7 @@
 mod bugs;
 mod claims;
 mod crash;
+mod deletions;
 mod kafka;
 mod search;
 mod semantics;

@@ -7,7 +7,7 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::workload::{ACCOUNTS, Model, OpKind, Operation};
 
-/// The prefix of the key of a queue's list of dequeued elements.
+/// The prefix of the key of the list of dequeued or removed elements.
 const TAKEN: &str = "taken from ";
 
 /// The response and the appends of an operation that was not refused.
@@ -47,11 +47,17 @@ pub fn evaluate(
                 Model::Register => last(&key),
                 Model::Counter => sum(&key).into(),
                 Model::Bank => Json::Object((0..ACCOUNTS).map(balance).collect()),
+                Model::Set => {
+                    let (mut elements, removed) = (list(&key), list(&format!("{TAKEN}{key}")));
+                    elements.retain(|it| !removed.contains(it));
+                    elements.into()
+                }
                 _ => list(&key).into(),
             };
             (Some(read), vec![])
         }
-        OpKind::Write | OpKind::Add | OpKind::Append | OpKind::Enqueue => {
+        OpKind::Remove => (None, vec![(format!("{TAKEN}{key}"), value)]),
+        OpKind::Write | OpKind::Delete | OpKind::Add | OpKind::Append | OpKind::Enqueue => {
             (None, vec![(key, value)])
         }
         OpKind::Cas if last(&key) != value[0] => return Err("the value differs"),

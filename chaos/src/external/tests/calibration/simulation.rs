@@ -89,12 +89,26 @@ pub fn simulate_keys(
     script: &[ScriptStep],
     seed: u64,
 ) -> SyntheticRun {
-    let functions = model.functions().iter().copied();
+    simulate_mix(kind, (model, collection_keys), None, network, script, seed)
+}
+
+/// As [`simulate_keys`], with a further operation in the load.
+pub fn simulate_mix(
+    kind: StoreKind,
+    (model, collection_keys): (Model, Keys),
+    further: Option<OpKind>,
+    network: Network,
+    script: &[ScriptStep],
+    seed: u64,
+) -> SyntheticRun {
+    let functions = model.functions().iter().copied().chain(further);
     let functions = functions.filter(|&function| function != OpKind::Cas || kind.has_cas());
+    let weight = |function| 1 + 2 * u32::from(further.is_some_and(|it| it != function));
     let work = OpMix {
         keys: KEYS,
         zipf: None,
-        mix: functions.map(|function| (function, 1)).collect(),
+        is_pinned: false,
+        mix: functions.map(|function| (function, weight(function))).collect(),
     };
     let mut generator = OpGenerator::new(model, &work, (0, 0), seed, (0, 1));
     if model == Model::Queue {
@@ -294,7 +308,10 @@ impl Simulation {
         };
         match response {
             Ok(value) => {
-                self.generator.record_ok(&operation, value.as_ref());
+                // The load must not remove the elements of a script.
+                if operation.function != OpKind::Add || client.name.starts_with("load") {
+                    self.generator.record_ok(&operation, value.as_ref());
+                }
                 client.lock = operation
                     .key
                     .filter(|_| operation.function == OpKind::Acquire);

@@ -12,6 +12,7 @@ mod program_overrides;
 mod releases;
 mod roles;
 mod server_spec;
+mod support;
 mod survives;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -123,6 +124,10 @@ impl Lowering {
             survives: Default::default(),
             events: Default::default(),
             previous: None,
+            supports: raw
+                .supports
+                .and_then(|entry| self.support(entry))
+                .unwrap_or_default(),
             crash: raw
                 .crash
                 .and_then(|raw_entry| self.crash(raw_entry, CrashSettings::default()))

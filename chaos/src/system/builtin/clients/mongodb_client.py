@@ -252,6 +252,11 @@ class Client:
             self.update(key, {"$inc": {"sum": value}})
         elif function == "add":
             self.update(key, {"$addToSet": {"elements": json.dumps(value)}})
+        elif function == "remove":
+            self.update(key, {"$pull": {"elements": json.dumps(value)}})
+        elif function == "delete":
+            # The document stays, so that a delete of an absent key is replicated too.
+            self.update(key, {"$set": {"value": encode(None)}})
         elif function == "append":
             self.update(key, {"$push": {"elements": json.dumps(value)}})
         else:

@@ -51,6 +51,7 @@ pub fn simulate(bug: Option<Bug>, seed: u64) -> SyntheticRun {
     let work = OpMix {
         keys: 3,
         zipf: None,
+        is_pinned: false,
         mix,
     };
     let progress = bug.map_or(seed & 1 == 0, |bug| bug == Bug::EarlyProgress);

@@ -1,5 +1,7 @@
 //! Client operations and workloads, common to all systems.
 
+mod operation;
+
 use paxosctl_engine as engine;
 use paxosctl_engine::stored;
 use paxosctl_node::client::Mix;
@@ -8,10 +10,9 @@ use serde_json::Value as Json;
 use crate::internal::{Convert, convert_wrapper, released};
 use crate::system::MaelstromConfig;
 
-pub use paxosctl_engine::workload::{
-    ACCOUNTS, Call, JepsenWorkload, OpKind, OpMix, Operation, Outcome, Return, interner,
-};
-pub use paxosctl_judge::workloads::{Model, Workload};
+pub use operation::{Call, OpMix, Operation};
+pub use paxosctl_engine::workload::{ACCOUNTS, JepsenWorkload, Outcome, Return, interner};
+pub use paxosctl_judge::workloads::{Model, OpKind, Workload};
 
 #[doc(hidden)]
 pub use crate::aliases::workload::*;
@@ -44,7 +45,7 @@ impl OpGenerator {
     ) -> OpGenerator {
         released(engine::workload::OpGenerator::for_maelstrom(
             &config.to_engine(),
-            work,
+            &work.to_engine(),
             seed,
             load_position,
         ))
@@ -60,7 +61,7 @@ impl OpGenerator {
     ) -> OpGenerator {
         released(engine::workload::OpGenerator::new(
             model.into(),
-            work,
+            &work.to_engine(),
             bytes,
             seed,
             load_index,
@@ -80,12 +81,12 @@ impl OpGenerator {
 
     /// Generates the next operation.
     pub fn generate(&mut self) -> Operation {
-        self.0.generate()
+        released(self.0.generate())
     }
 
     /// Records that a generated operation succeeded. `read` is the value that it returned.
     pub fn record_ok(&mut self, operation: &Operation, read: Option<&Json>) {
-        self.0.record_ok(operation, read)
+        self.0.record_ok(&operation.to_engine(), read)
     }
 }
 
@@ -107,12 +108,16 @@ impl KafkaGenerator {
     ) -> KafkaGenerator {
         let options = stored::load::decode_kafka_options(options);
         KafkaGenerator(engine::workload::KafkaGenerator::new(
-            work, options, bytes, seed, load_index,
+            &work.to_engine(),
+            options,
+            bytes,
+            seed,
+            load_index,
         ))
     }
 
     /// Generates the next operation of a session, which has one consumer.
     pub fn generate(&mut self, session: u32) -> Operation {
-        self.0.generate(session)
+        released(self.0.generate(session))
     }
 }

@@ -1,0 +1,58 @@
+//! Warns of loads whose history would not fit into memory.
+
+use super::{Lint, Plan, TrafficAction};
+use crate::units::format_bytes;
+use crate::workload::{ELEMENTS_READ_PER_OPERATION, Model, OpKind, THIN_READS_ABOVE};
+
+/// A history of this size needs several GiB of memory.
+const MAX_HISTORY_MIB: f64 = 1024.0;
+/// Bytes of a number in a list.
+const NUMBER_BYTES: f64 = 7.0;
+
+/// Estimates the values in the history of a register, set or log, from the loads that have a rate.
+pub(super) fn lint(plan: &Plan) -> Option<Lint> {
+    if !matches!(plan.workload, Model::Register | Model::Set | Model::Log) {
+        return None;
+    }
+    let (mut history_bytes, mut stored_bytes, mut full_reads, mut line) = (0.0, 0.0, 0.0, None);
+    for traffic in &plan.traffic {
+        let TrafficAction::Load { load, .. } = &traffic.what else {
+            continue;
+        };
+        let Some((work, rate)) = load.work.as_ref().zip(load.rate) else {
+            continue;
+        };
+        let total: u32 = work.mix.iter().map(|(_, weight)| weight).sum();
+        let operations = rate * load.lasts.as_secs_f64();
+        let reads = work.mix.iter().filter(|(kind, _)| *kind == OpKind::Read);
+        let reads = operations * f64::from(reads.map(|it| it.1).sum::<u32>()) / f64::from(total);
+        let value_bytes = (f64::from(load.bytes.0 + load.bytes.1) / 2.0).max(NUMBER_BYTES);
+        history_bytes += operations * value_bytes;
+        if plan.workload.is_collection() {
+            stored_bytes += (operations - reads) * value_bytes / f64::from(work.keys.max(1));
+            let keys = f64::from(work.keys.max(1));
+            full_reads += match work.thins_reads(plan.workload) {
+                true => thinned_reads(reads, (operations - reads) / keys, keys),
+                false => reads,
+            };
+        }
+        line = line.or(Some(traffic.line));
+    }
+    let mib = (history_bytes + full_reads * stored_bytes / 2.0) / f64::from(1 << 20);
+    let size = format_bytes((mib / 1024.0).round() as u64 * (1 << 30));
+    line.filter(|_| mib > MAX_HISTORY_MIB).map(|line| Lint {
+        line,
+        message: format!("the history will hold about {size} of values, and checking it needs more memory than that"),
+        help: match plan.workload.is_collection() {
+            true => "each read returns a whole collection: remove `mix`, or lower `rate`, `for` or `bytes`",
+            false => "lower `rate`, `for` or `bytes`",
+        }
+        .to_owned(),
+    })
+}
+
+/// The number of `reads` that would return as many elements as the thinned reads do, if each of `keys` collections grows to `elements`.
+fn thinned_reads(reads: f64, elements: f64, keys: f64) -> f64 {
+    let unthinned = (THIN_READS_ABOVE as f64 / elements).min(1.0).powi(2);
+    reads * unthinned + (1.0 - unthinned) * 2.0 * keys * ELEMENTS_READ_PER_OPERATION as f64
+}

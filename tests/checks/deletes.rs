@@ -1,0 +1,165 @@
+//! Deletes, removals and large values, on a store that may undo its deletions when it restarts.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::Mutex;
+use std::{env, thread};
+
+use serde_json::{Value, json};
+
+use crate::faults::overlapping_faults::register::role;
+use crate::harness::{Need, require};
+use crate::support::Workdir;
+
+fn apply(data: &mut BTreeMap<String, Value>, request: &Value) -> Value {
+    let (stored, value) = (
+        data.entry(request["key"].to_string()).or_default(),
+        &request["value"],
+    );
+    let elements = stored
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|it| *it != value)
+        .cloned();
+    *stored = match request["f"].as_str() {
+        Some("read") => return json!({"type": "ok", "value": stored}),
+        Some("cas") if *stored != value[0] => {
+            return json!({"type": "fail", "error": "cas mismatch"});
+        }
+        Some("cas") => value[1].clone(),
+        Some("write") => value.clone(),
+        Some("delete") => Value::Null,
+        Some("add") => elements.chain([value.clone()]).collect(),
+        Some("remove") => elements.collect(),
+        other => panic!("unknown operation {other:?}"),
+    };
+    json!({"type": "ok"})
+}
+
+/// One server with a log of its requests. If `BUG` is `true`, recovery skips deletions.
+#[apply(role!)]
+fn logged_store() {
+    let mut log = File::options()
+        .create(true)
+        .append(true)
+        .open("log")
+        .expect("a log");
+    let (mut data, mut intact) = (BTreeMap::new(), 0);
+    for line in fs::read("log")
+        .expect("a log")
+        .split_inclusive(|byte| *byte == b'\n')
+    {
+        let (Ok(request), true) = (serde_json::from_slice::<Value>(line), line.ends_with(b"\n"))
+        else {
+            break;
+        };
+        intact += line.len() as u64;
+        let is_deletion = request["f"] == "delete" || request["f"] == "remove";
+        if !is_deletion || env::var("BUG").is_ok_and(|it| it != "true") {
+            apply(&mut data, &request);
+        }
+    }
+    log.set_len(intact)
+        .and_then(|()| log.sync_all())
+        .expect("a durable log");
+    File::open(".")
+        .and_then(|dir| dir.sync_all())
+        .expect("a durable directory");
+    let state = Mutex::new((data, &mut log));
+    let serve = |mut stream: &TcpStream| -> io::Result<()> {
+        for line in BufReader::new(stream).lines() {
+            let request: Value = serde_json::from_str(&line?)?;
+            let (data, log) = &mut *state.lock().expect("not poisoned");
+            if request["f"] != "read" {
+                log.write_all(format!("{request}\n").as_bytes())?;
+                log.sync_all()?;
+            }
+            let mut response = apply(data, &request);
+            response["id"] = request["id"].clone();
+            stream.write_all(format!("{response}\n").as_bytes())?;
+        }
+        Ok(())
+    };
+    let listener = TcpListener::bind(("0.0.0.0", 7000)).expect("a free port");
+    thread::scope(|scope| {
+        for stream in listener.incoming().flatten() {
+            scope.spawn(move || serve(&stream));
+        }
+    });
+}
+
+fn store(workload: &str, has_bug: bool, supports: Value) -> Workdir {
+    require(&[Need::Hosts]);
+    let description = json!({
+        "version": 1,
+        "name": "logged",
+        "servers": {"count": 1, "start": role("logged_store"), "env": {"BUG": has_bug.to_string()}, "ready": {"tcp": 7000}},
+        "clients": {"speaks": "lines"},
+        "workloads": [workload],
+        "supports": supports,
+    });
+    let workdir = Workdir::new();
+    workdir.write_file("store.yaml", &description.to_string());
+    workdir
+}
+
+fn simulate(workdir: &Workdir, load: &str) -> Value {
+    let plan = format!(
+        "version: 1\nsystem: store.yaml\ntraffic: [{{at: 0s, for: 2s, load: {{clients: 2, {load}}}}}]\n\
+         faults: [{{at: 1s, kill: s1, restart_after: 100ms}}]"
+    );
+    workdir.write_file("plan.yaml", &plan);
+    workdir.simulate("--seed=1 plan.yaml").json()
+}
+
+#[apply(slow!)]
+fn a_load_finds_deletions_that_a_restart_undoes() {
+    for (workload, mix) in [
+        ("register", "read: 6, write: 2, delete: 2"),
+        ("set", "read: 1, add: 4, remove: 2"),
+    ] {
+        for (has_bug, verdict) in [(false, "pass"), (true, "violated")] {
+            let result = simulate(
+                &store(workload, has_bug, json!({})),
+                &format!("rate: 80/s, mix: {{{mix}}}"),
+            );
+            assert_eq!(result["verdict"], verdict, "{workload}: {result}");
+        }
+    }
+}
+
+#[apply(slow!)]
+fn crash_deletes_only_if_the_description_says_so() {
+    let arguments = ["crash", "store.yaml", "--for=4s", "--seed=1"];
+    let declared = store("register", true, json!({"delete": true})).run(&arguments);
+    assert!(!declared.expect_code(1).stderr.contains("is not tested"));
+    let undeclared = store("register", true, json!({})).run(&arguments);
+    // A slow machine tests too few crash states for a pass.
+    assert!([0, 4].contains(&undeclared.code()), "{undeclared:?}");
+    assert!(undeclared.stderr.contains("`supports: {delete: true}`"));
+}
+
+#[apply(costly!)]
+fn explore_finds_removals_that_a_restart_undoes() {
+    let workdir = store("set", true, json!({"remove": true}));
+    let output = workdir.run(&[
+        "explore",
+        "--sim",
+        "store.yaml",
+        "--for=60s",
+        "--jobs=1",
+        "--seed=1",
+        "--no-shrink",
+    ]);
+    assert!(output.expect_code(1).stdout.contains("removals"));
+}
+
+#[apply(slow!)]
+fn a_value_may_have_a_mebibyte() {
+    let load = "rate: 5/s, keys: 1, mix: {read: 1, write: 1}, bytes: 1MiB";
+    let result = simulate(&store("register", false, json!({})), load);
+    assert_eq!(result["verdict"], "pass", "{result}");
+}
