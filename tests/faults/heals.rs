@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 use std::{env, process, thread};
@@ -41,7 +41,7 @@ enum Case {
 fn case(kind: &FaultKind) -> Case {
     use Calls::{Damaged, Held, HeldOrLost, Unaffected};
     match kind.name {
-        "pause" => Case::Probe("s1", Held),
+        "pause" | "hang_disk" => Case::Probe("s1", Held),
         "slow_disk" => Case::Probe("{node: s1, by: 50s}", Held),
         "monotonic_clock" => Case::Probe("{node: s1, rate: 0.01}", Held),
         "delay" => Case::Probe("{link: s1 -> s2, by: 50s}", Held),
@@ -52,7 +52,9 @@ fn case(kind: &FaultKind) -> Case {
         "drop" | "refuse" => Case::Probe("{link: s1 <-> s2}", Damaged),
         "partition" => Case::Probe("s1 | s2", Damaged),
         "isolate" | "kill" | "stop" | "power_off" | "wipe" | "roll_back" | "flip_byte"
-        | "disk_full" | "fail_fsync" | "torn_write" => Case::Probe("s1", Damaged),
+        | "disk_full" | "fail_fsync" | "torn_write" | "fail_read" | "fail_write" => {
+            Case::Probe("s1", Damaged)
+        }
         "reset" | "stall" | "mode" => Case::OwnTest,
         "restart" | "do" => Case::NoHeal("it is over when its action returns"),
         "add" | "remove" | "replace" => Case::NoHeal("membership changes are permanent"),
@@ -60,7 +62,7 @@ fn case(kind: &FaultKind) -> Case {
     }
 }
 
-/// A server whose every request sleeps, syncs a write, exchanges a datagram with its peer, and connects to it. It retries
+/// A server whose every request sleeps, syncs a write, reads, exchanges a datagram with its peer, and connects to it. It retries
 /// nothing, so whatever holds one of these steps holds the request.
 #[apply(role!)]
 fn heal_probe() {
@@ -104,7 +106,8 @@ const PEER_TIMEOUT: Duration = Duration::from_millis(1500);
 fn append() -> io::Result<()> {
     let mut log = File::options().create(true).append(true).open("log")?;
     log.write_all(&[b'x'; 600])?;
-    log.sync_data()
+    log.sync_data()?;
+    File::open("log")?.read_exact(&mut [0])
 }
 
 fn call(peer: &str) -> io::Result<()> {

@@ -159,6 +159,23 @@ fn disk_faults_take_effect_on_the_next_io() {
     assert!(!fixture.run("ps", 0).stdout.contains("DISK FAULT"));
 }
 
+#[apply(slow!)]
+fn io_faults_last_until_the_heal() {
+    let fixture = Fixture::new();
+    fixture.run("up counter.yaml -d --disk breakable", 0);
+    fixture.expect_stderr("fail-write s1", 0, "s1 did not exit");
+    fixture.run("exec s1 -- cp lives copy", 1);
+    fixture.run("heal", 0);
+    fixture.run("exec s1 -- cp lives copy", 0);
+    fixture.run("hang-disk s1", 0);
+    fixture.run("heal", 0);
+    let plan = fixture.run("plan export", 0).stdout;
+    assert!(
+        plan.contains("fail_write: s1") && plan.contains("hang_disk: s1"),
+        "{plan}"
+    );
+}
+
 #[apply(fast!)]
 fn disk_faults_need_a_breakable_disk() {
     let fixture = Fixture::new();

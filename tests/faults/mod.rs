@@ -5,5 +5,6 @@ mod fault_effects;
 mod heals;
 mod interactive_disk_faults;
 mod interactive_faults;
+mod io_faults;
 pub mod overlapping_faults;
 mod storage_location;

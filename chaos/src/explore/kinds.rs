@@ -95,14 +95,14 @@ impl Explorer {
         let base = &self.profile.subject.base;
         let servers = base.cluster.servers;
         let tolerates_any = self.profile.subject.intolerant(servers).len() < usize::from(servers);
-        for (kind, _) in FaultKind::explored() {
+        for (kind, profile) in FaultKind::explored() {
             let needs_tolerance = is_destructive(kind)
                 || (self.profile.subject.spares_majority() && kind.target != SelectorKind::Links);
             let is_claimed = is_claimed(&base.system, kind);
             let is_possible = kind.unsupported_hint(&base.system.classes()).is_none()
                 && kind.is_possible(servers, false)
                 && (tolerates_any || !needs_tolerance);
-            if !is_possible || (is_destructive(kind) && !is_claimed) {
+            if !is_possible || ((is_destructive(kind) || profile.needs_claim) && !is_claimed) {
                 continue;
             }
             if kind.needs_simulation && !self.profile.subject.is_simulated {

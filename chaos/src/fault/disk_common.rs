@@ -1,6 +1,6 @@
 //! Definitions shared by disk faults.
 
-use super::{ParamSpec, ParamType, SystemClass};
+use super::{ParamSpec, ParamType, SearchProfile, SurvivesEntry, SystemClass};
 
 /// Limits a fault to some files.
 pub(super) const FILE: ParamSpec = ParamSpec {
@@ -14,6 +14,29 @@ pub(super) const FILE: ParamSpec = ParamSpec {
         "Only these files, such as '*.log' or data/wal (external systems only)",
         |files| format!(" ({files} only)"),
     )
+};
+
+/// Systems whose servers do not get their disk faults from the FUSE file system.
+pub(super) const WITHOUT_FUSE: &[(SystemClass, &str)] = &[
+    (
+        SystemClass::TheChat,
+        "the chat's servers inject disk faults into their own log: use `slow_disk`, `fail_fsync` or `disk_full`",
+    ),
+    DISKLESS[0],
+];
+
+/// The place in `survives` of a kind that only its own name claims.
+pub(super) const CLAIMED_BY_NAME: SurvivesEntry = SurvivesEntry {
+    group: None,
+    list_rank: u8::MAX,
+};
+
+/// The part in exploration of the kinds that fail or hold reads and writes.
+pub(super) const IO_SEARCH: SearchProfile = SearchProfile {
+    weight: 2,
+    calibrates_on_all: false,
+    needs_claim: true,
+    ..SearchProfile::DEFAULT
 };
 
 /// Systems whose nodes have no disk.

@@ -35,7 +35,10 @@ pub mod disk_full;
 pub mod drop;
 pub mod duplicate;
 pub mod fail_fsync;
+pub mod fail_read;
+pub mod fail_write;
 pub mod flip_byte;
+pub mod hang_disk;
 pub mod isolate;
 pub mod kill;
 pub mod mode;
@@ -106,6 +109,9 @@ pub static KINDS: &[&FaultKind] = &[
     &bandwidth::BANDWIDTH,
     &monotonic_clock::MONOTONIC_CLOCK,
     &stall::STALL,
+    &fail_read::FAIL_READ,
+    &fail_write::FAIL_WRITE,
+    &hang_disk::HANG_DISK,
 ];
 
 /// A function that generates a random fault, or `None` if the cluster cannot afford one.

@@ -24,6 +24,8 @@ pub struct SearchProfile {
     pub lasts: (f64, f64),
     /// Whether the calibration also injects the fault on all servers at once.
     pub calibrates_on_all: bool,
+    /// Whether the kind is left out unless it is claimed, instead of being tried once.
+    pub needs_claim: bool,
     /// Draws the parameters, in plan syntax and each after a comma.
     pub parameters: fn(&mut ParameterDraw) -> String,
 }
@@ -37,6 +39,7 @@ impl SearchProfile {
         is_essential: false,
         lasts: (0.4, 3.0),
         calibrates_on_all: true,
+        needs_claim: false,
         parameters: |_| String::new(),
     };
 }

@@ -95,7 +95,7 @@ fn validate(params: &Params) -> Vec<ParamError> {
         (
             "by",
             "a sync can be delayed by at most one minute",
-            "for a disk that hangs until the heal, set `by` above `for`: {for: 30s, slow_disk: {node: …, by: 1m}}",
+            "for a disk that hangs until the heal, use `hang_disk`: {for: 2m, hang_disk: leader}; in the chat, set `by: 1m` and a shorter `for`",
         )
     } else {
         return Vec::new();

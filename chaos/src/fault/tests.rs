@@ -41,7 +41,10 @@ fn small_clusters_have_little_to_break() {
             "power_off",
             "add",
             "remove",
-            "replace"
+            "replace",
+            "fail_read",
+            "fail_write",
+            "hang_disk"
         ]
     );
     assert_eq!(possible(2, true), on_links);
@@ -70,7 +73,16 @@ fn legacy_faults_deserialize_unchanged() {
     let missing: Vec<&str> = missing.map(|kind| kind.name).collect();
     assert_eq!(
         missing,
-        ["refuse", "reset", "bandwidth", "monotonic_clock", "stall"],
+        [
+            "refuse",
+            "reset",
+            "bandwidth",
+            "monotonic_clock",
+            "stall",
+            "fail_read",
+            "fail_write",
+            "hang_disk"
+        ],
         "these came later"
     );
 }

@@ -65,6 +65,9 @@ faults:
   # - {at: 9s, do: {promote: "ahead()"}}                     # an operator action of the system
   # - {at: 9s, roll_back: s2, restart_after: 1s}             # resets its files to the start of the run
   # - {at: 9s, flip_byte: {node: s2, file: "*.wal"}}         # a disk fault limited to some files
+  # - {at: 9s, for: 2s, fail_read: {node: s2, file: "*.db"}}            # reads fail with EIO
+  # - {at: 9s, for: 2s, fail_write: {node: leader, probability: 10%}}   # writes fail with EIO
+  # - {at: 9s, for: 5s, hang_disk: leader}                   # writes and syncs block, and the server keeps running
   # - {at: 9s, for: 5s, monotonic_clock: {node: leader, rate: 0.5}}   # with --sim: its timeouts take twice as long
   # - {when: {calls: {any: "store.Write"}, site: any, nth: 3}, for: 300ms, stall: trigger()}   # with --sim: a failpoint
   # - {when: {reads_clock: leader, nth: 40, and: 300ms}, kill: trigger(), restart_after: 1s}   # a stall, and then a kill

@@ -221,7 +221,7 @@ pub fn is_caller_held() -> bool {
     page().hold_for.load(SeqCst) > 0
 }
 
-/// Makes a managed caller call `fstatfs`, or repeat its `msync`, after its hold. An error becomes that of the original call.
+/// Makes a managed caller call `statfs` or `fstatfs`, or repeat its `msync`, after its hold. An error becomes that of the original call.
 pub fn request_follow_up() {
     page().needs_follow_up.store(true, SeqCst);
 }
@@ -331,7 +331,7 @@ fn nanos(duration: Duration) -> u64 {
     duration.as_nanos().min(i64::MAX as u128 / 2) as u64
 }
 
-/// Makes `sync` and `syncfs` in this network namespace set an extended attribute, because Linux does not pass them on
+/// Makes `sync` and `syncfs` in this network namespace read an extended attribute with this prefix, because Linux does not pass them on
 /// to FUSE.
 pub fn on_sync(path: &OsStr, attribute: &str) {
     let [path, attribute] =

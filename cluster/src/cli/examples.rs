@@ -100,6 +100,9 @@ clock s1 s2 --rate 1.5 --for 10s # let them run fast
 slow-disk s1 --by 200ms # every sync takes longer
 fail-fsync s1 --for 2s # restart it after 2 s
 disk-full s1 --for 10s # writes fail with ENOSPC
+fail-read s1 --for 10s # reads fail with EIO
+fail-write s1 --probability 10% # some writes fail with EIO
+hang-disk leader --for 30s # it keeps running, but cannot write
 torn-write s1 --for 2s # restart it after 2 s
 flip-byte s1 --for 2s # restart it after 2 s
 wipe s1 --for 2s # restart it with an empty disk

@@ -21,7 +21,8 @@ pub use server_id::ServerId;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::hold::Hold;
-    pub use crate::host::disk_faults::{SyncHooks, disk_faults};
+    pub use crate::host::disk_faults::{SyncHooks, disk_faults, fuse};
+    pub use crate::host::io_fault::IoFault;
     pub use crate::link::decide::LinkHolds;
     pub use crate::link::delay_queue::HoldQueue;
 }

@@ -214,6 +214,16 @@ fn costly_only_a_simulated_search_stalls_threads_and_tries_monotonic_clocks() {
 }
 
 #[test]
+fn io_faults_are_explored_only_if_claimed() {
+    let subject = described(3, "survives: [process, fail_write, hang_disk]");
+    let (report, _) = explore(subject, [1, 3], 4, holds);
+    for kind in ["fail_write", "hang_disk"] {
+        assert!(report.kinds[kind].injected > 0, "{kind}");
+    }
+    assert!(!report.kinds.contains_key("fail_read"));
+}
+
+#[test]
 fn a_claimed_kind_that_needs_simulation_prevents_a_pass_in_real_time() {
     for (is_simulated, verdict) in [(false, Verdict::Inconclusive), (true, Verdict::Pass)] {
         let mut subject = described(3, "survives: [process, monotonic_clock]");

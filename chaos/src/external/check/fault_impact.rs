@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use paxosctl_tables::host::HostFault;
+use paxosctl_tables::internal::IoFault;
 use paxosctl_text::{count, sanitize};
 
 use super::context::Context;
@@ -54,11 +55,7 @@ impl FaultImpact for Context<'_> {
         let Some((fault, hit_counts)) = self.disk_hits(injection) else {
             return self.unseen_skew(injection);
         };
-        let idle = match fault {
-            HostFault::Full { .. } => "did not fill its disk",
-            HostFault::TornAppend => "wrote nothing that could have been torn",
-            _ => "synced nothing",
-        };
+        let idle = hit_wording(fault).1;
         let targets = injection.breaks.iter().flat_map(|line| &line.resolved);
         let mut unharmed = targets.filter(|server| !hit_counts.contains_key(*server));
         unharmed.next().map(|server| format!("{server} {idle}"))
@@ -68,12 +65,7 @@ impl FaultImpact for Context<'_> {
         let Some((fault, hit_counts)) = self.disk_hits(injection) else {
             return Vec::new();
         };
-        let noun = match fault {
-            HostFault::Full { .. } => "refused write",
-            HostFault::TornAppend => "torn write",
-            HostFault::FailSync => "failed sync",
-            _ => "slow sync",
-        };
+        let noun = hit_wording(fault).0;
         let effects = hit_counts.iter().map(|(server, times)| {
             let effect = self.cut_write(injection, server);
             format!(
@@ -139,6 +131,22 @@ impl Context<'_> {
     }
 }
 
+/// The noun for one hit of a disk fault, and what to say of a server without a hit.
+fn hit_wording(fault: HostFault) -> (&'static str, &'static str) {
+    match (IoFault::decode(fault), fault) {
+        (Some(IoFault::ReadError), _) => (
+            "failed read",
+            "read nothing from its disk; many servers read only when they start, so restart it during the fault",
+        ),
+        (Some(IoFault::WriteError { .. }), _) => ("failed write", "had no write that failed"),
+        (Some(IoFault::Hang), _) => ("hung call", "wrote and synced nothing"),
+        (None, HostFault::Full { .. }) => ("refused write", "did not fill its disk"),
+        (None, HostFault::TornAppend) => ("torn write", "wrote nothing that could have been torn"),
+        (None, HostFault::FailSync) => ("failed sync", "synced nothing"),
+        (None, _) => ("slow sync", "synced nothing"),
+    }
+}
+
 /// The effect of a disk fault; `None` for other faults.
 fn disk_fault(fault: &Fault) -> Option<HostFault> {
     match fault.spec.effect() {
@@ -157,8 +165,9 @@ pub(super) fn disk_failure_spans<'a>(
     lifetimes: &ProcessStates,
 ) -> Vec<(&'a str, Range<u64>)> {
     // No process survives a torn write.
+    let others = [HostFault::TornAppend, IoFault::ReadError.encode()];
     let fails = |fault: &&Fault| {
-        disk_fault(fault).is_some_and(|fault| fault.is_fatal() && fault != HostFault::TornAppend)
+        disk_fault(fault).is_some_and(|fault| fault.is_fatal() && !others.contains(&fault))
     };
     let failing = BTreeSet::from_iter(plan.faults.iter().filter(fails).map(|fault| &fault.id));
     let mut spans: Vec<(&str, Range<u64>)> = Vec::new();

@@ -107,6 +107,9 @@ fn fault() -> impl Strategy<Value = String> {
         "for: 1s, pause: \"server-of(ann)\"",
         "for: 1s, drop: {link: \"leader <-> rest\", probability: 50%}",
         "for: 1s, partition: halves",
+        "for: 1s, fail_read: {node: s2, file: \"*.db\"}",
+        "for: 1s, fail_write: {node: leader, probability: 10%}",
+        "for: 1s, hang_disk: leader",
     ]);
     prop_oneof![
         6 => (at, action).prop_map(|(at, action)| format!("{at}, {action}")),

@@ -9,6 +9,7 @@ use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::libc;
 use nix::unistd::{Whence, lseek64};
+use paxosctl_tables::internal::fuse;
 
 use super::durability::SECTOR;
 use super::filesystem::FileSystem;
@@ -32,17 +33,19 @@ impl FileSystem {
         out: &mut Response,
     ) -> Result<(), Errno> {
         let file = self.inodes.file(node, false)?;
+        fuse::read(&self.faults, self.path_for_faults(node).as_deref()).map_err(errno)?;
         out.fill_with(length as usize, |bytes| read_fully(&file, offset, bytes))
             .map_err(errno)
     }
 
     /// The file's path relative to the disk's root, if an active fault rule needs it.
     pub(super) fn path_for_faults(&self, node: u64) -> Option<PathBuf> {
-        let path = self
-            .faults
-            .need_paths()
-            .then(|| self.inodes.path(node))?
-            .ok()?;
+        self.faults.need_paths().then(|| self.relative_path(node))?
+    }
+
+    /// The file's path relative to the disk's root. `None` if it has no name.
+    pub(super) fn relative_path(&self, node: u64) -> Option<PathBuf> {
+        let path = self.inodes.path(node).ok()?;
         let top = self.inodes.path(ROOT).ok()?;
         path.strip_prefix(top).ok().map(PathBuf::from)
     }
@@ -56,6 +59,8 @@ impl FileSystem {
         strip_setuid: bool,
     ) -> Result<usize, Errno> {
         let (file, length) = self.writable(node)?;
+        let path = self.path_for_faults(node);
+        fuse::write(&self.faults, path.as_deref()).map_err(errno)?;
         let end = offset + bytes.len() as u64;
         let saved = (self.undo_data)
             .save(&file, offset..end.min(length).max(offset), false)
@@ -67,7 +72,6 @@ impl FileSystem {
             true => bytes.len() as u64,
             false => end.saturating_sub(length.max(offset)),
         };
-        let path = self.path_for_faults(node);
         let mut cut = self
             .faults
             .write(path.as_deref(), bytes.len() as u64, new, true);

@@ -22,7 +22,7 @@
 //! on that, so only the worst case, `keep: none`, ignores it and loses those changes too.
 //!
 //! ext4 permits every other loss in the model, so a system that depends on the lost data has a bug. `sync` and `syncfs`
-//! are not modelled here, because the kernel does not forward them to a FUSE file system.
+//! count as an fsync of every file and directory.
 //!
 //! The virtual machine's disk lost power at 190 random points in 3,400 file operations, in half of them also dropping
 //! part of its write cache. These rules allowed the resulting files each time. `tests/hosts/ext4.rs` repeats such a
@@ -148,6 +148,16 @@ pub struct LostContents {
     pub pages: Vec<u64>,
 }
 
+impl SyncScope {
+    /// Extends the scope of a directory's sync to the data that was written before it.
+    pub fn with_contents(self) -> SyncScope {
+        SyncScope {
+            contents: self.journal,
+            ..self
+        }
+    }
+}
+
 impl DurabilityModel {
     /// Advances the model's monotonic clock to `now`.
     pub fn set_time(&mut self, now: Duration) {
@@ -157,6 +167,11 @@ impl DurabilityModel {
     /// Whether a power loss may change the file's contents.
     pub fn is_dirty(&self, file: FileId) -> bool {
         self.files.contains_key(&file)
+    }
+
+    /// The files that have unsynced changes.
+    pub fn dirty_files(&self) -> impl Iterator<Item = FileId> {
+        self.files.keys().copied()
     }
 
     fn next_seq(&mut self) -> ChangeSeq {
@@ -405,15 +420,14 @@ impl DurabilityModel {
         durable
     }
 
-    /// Records a sync of the file system that began with this [`Self::dir_sync_scope`]. `None` if nothing has changed since.
-    pub fn synced_everything(
-        &mut self,
-        SyncScope { journal, .. }: SyncScope,
-    ) -> Option<Vec<ChangeSeq>> {
-        let scope = (journal != self.last).then_some(SyncScope {
-            contents: journal,
-            journal,
-        })?;
+    /// Records a sync of the file system that began with this [`Self::dir_sync_scope`]. `None` if it covers every change: nothing
+    /// has changed since, and no sync has failed.
+    pub fn synced_everything(&mut self, scope: SyncScope) -> Option<Vec<ChangeSeq>> {
+        let mut steps = self.files.values().flat_map(|contents| &contents.steps);
+        if scope.journal == self.last && steps.all(|step| step.kind != DataChangeKind::Failed) {
+            return None;
+        }
+        let scope = scope.with_contents();
         let mut files = Vec::from_iter(self.files.keys().copied());
         files.push(super::fuse_protocol::ROOT);
         Some(

@@ -17,7 +17,7 @@ use nix::unistd::{getegid, geteuid};
 use paxosctl_tables::host::ActiveDiskFaults;
 
 use super::durability::{ChangeSeq, DurabilityModel};
-use super::fuse_protocol::{Attributes, DirEntry, FuseOp, ROOT, Request, Response};
+use super::fuse_protocol::{Attributes, DirEntry, FuseOp, Request, Response};
 use super::inodes::{InodeTable, errno};
 use super::observer::Observer;
 use super::recording::Recorder;
@@ -35,9 +35,6 @@ const MAX_DIRTY_BYTES: u64 = 4 << 30;
 /// Bytes of unlinked and truncated files retained until an fsync. Beyond this limit, entries covered by the periodic
 /// journal commit count as durable, and their space is freed.
 const MAX_RETAINED_BYTES: u64 = 1 << 20;
-
-/// Setting this xattr on the root reports a `sync` or `syncfs`, for which FUSE sends no request.
-pub const SYNC_ALL_XATTR: &str = "user.paxosctl.written";
 
 /// The result of a request that gets no reply until its process has been killed.
 pub const BLOCKED: Errno = Errno::EINPROGRESS;
@@ -265,9 +262,6 @@ impl FileSystem {
                 length,
             } => self.read_dir(node, handle, offset, length, out)?,
             FuseOp::ReleaseDir { handle } => drop(self.listings.remove(&handle)),
-            FuseOp::SetXattr { name, .. } if node == ROOT && name == SYNC_ALL_XATTR => {
-                self.sync_all();
-            }
             FuseOp::SetXattr { name, value, flags } => {
                 self.set_xattr(node, name, Some((value, flags)))?;
             }
@@ -283,7 +277,9 @@ impl FileSystem {
             FuseOp::StatFs => {
                 out.statfs(&statvfs(&self.inodes.path(node)?)?);
             }
-            FuseOp::Sync { .. } | FuseOp::SyncDir => return Err(Errno::EINVAL),
+            FuseOp::Sync { .. } | FuseOp::SyncDir | FuseOp::SyncAll(_) => {
+                return Err(Errno::EINVAL);
+            }
             FuseOp::Interrupt | FuseOp::Destroy => {}
             FuseOp::Other => return Err(Errno::ENOSYS),
         }

@@ -1,9 +1,9 @@
 //! FUSE request loop and its worker threads.
 //!
 //! One thread reads requests and handles the quick ones itself. Before it starts an fsync, it hands reading over to
-//! another thread, so that only the caller waits for the real disk. It does the same before it waits for an observer.
+//! another thread, so that only the caller waits for the real disk. It does the same before it waits for an observer or a hung disk.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::io::Write;
@@ -17,11 +17,13 @@ use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, poll};
 use paxosctl_tables::host::ActiveDiskFaults;
+use paxosctl_tables::internal::fuse;
 use paxosctl_tables::monotonic;
 
 use super::Disk;
 use super::filesystem::{BLOCKED, FileSystem};
 use super::fuse_protocol::{self, FuseOp, Response};
+use super::global_sync::{GlobalSync, Tickets};
 use super::observer::{FileEvent, Gate, Observer};
 use crate::spin::spin_time;
 use crate::time_slice::request_short_slice;
@@ -37,10 +39,11 @@ pub struct Mount {
     reader: Mutex<()>,
     /// Number of threads waiting to become the reader.
     waiting: AtomicUsize,
-    /// The numbers of the syncs and blocked writes that have no reply yet.
-    pending: Mutex<BTreeSet<u64>>,
+    /// The numbers of the syncs and blocked writes that have no reply yet, each with its thread.
+    pending: Mutex<BTreeMap<u64, u32>>,
     /// The requests that an observer holds.
     held: Mutex<Vec<Arc<Gate>>>,
+    global_syncs: Tickets,
     faults: Arc<ActiveDiskFaults>,
     on_unmount: Box<dyn Fn() + Send + Sync>,
 }
@@ -67,6 +70,7 @@ pub fn serve(
         waiting: AtomicUsize::new(0),
         pending: Mutex::default(),
         held: Mutex::default(),
+        global_syncs: Tickets::default(),
         faults: Arc::clone(&lock(store).faults),
         on_unmount: Box::new(on_unmount),
     });
@@ -111,24 +115,31 @@ fn work(mount: &Arc<Mount>) {
             }
             continue;
         };
+        if let FuseOp::SyncAll(call) = request.call {
+            let result = (mount.global_syncs).poll(call.ticket, || spawn_global_sync(mount, call));
+            mount.reply(&mut response, request.unique, result);
+            continue;
+        }
         let mut observed =
             (request.file_operation()).and_then(|_| lock(&mount.store).file_event(&request));
         // A synchronous write is observed between the write and its sync.
         let mut result = match request.call {
             FuseOp::Sync { .. } | FuseOp::SyncDir => Ok(()),
-            _ if request.needs_sync() => mount.dispatch(&request, &mut response),
+            _ if request.needs_sync() => await_hung_disk(mount, &request, &mut reading)
+                .and_then(|()| mount.dispatch(&request, &mut response)),
             _ => notify(mount, &mut observed, false, &mut reading)
+                .and_then(|()| await_hung_disk(mount, &request, &mut reading))
                 .and_then(|()| mount.dispatch(&request, &mut response)),
         };
         // These requests get no response.
         let mut needs_reply = !matches!(request.call, FuseOp::Forget(_) | FuseOp::Interrupt);
         needs_reply &= result != Err(BLOCKED);
         if request.needs_sync() && result.is_ok() {
-            lock(&mount.pending).insert(request.unique);
+            lock(&mount.pending).insert(request.unique, request.thread);
             hand_over(mount, &mut reading);
             result = notify(mount, &mut observed, false, &mut reading)
                 .and_then(|()| mount.sync(&request));
-            needs_reply = lock(&mount.pending).remove(&request.unique);
+            needs_reply = lock(&mount.pending).remove(&request.unique).is_some();
         }
         if needs_reply {
             if result.is_ok() {
@@ -139,6 +150,50 @@ fn work(mount: &Arc<Mount>) {
         }
         reading.get_or_insert_with(|| mount.become_reader());
     }
+}
+
+/// Performs a `sync` or `syncfs` on a thread of its own, because the tracer's request must be answered at once.
+fn spawn_global_sync(mount: &Arc<Mount>, call: GlobalSync) -> Result<(), Errno> {
+    let mount = Arc::clone(mount);
+    let sync = move || {
+        let request = fuse_protocol::Request {
+            unique: 0,
+            thread: 0,
+            node: fuse_protocol::ROOT,
+            call: FuseOp::SyncAll(call),
+        };
+        let mut observed = lock(&mount.store).file_event(&request);
+        let result =
+            notify(&mount, &mut observed, false, &mut None).and_then(|()| mount.sync(&request));
+        if result.is_ok() {
+            let _ = notify(&mount, &mut observed, true, &mut None);
+        }
+        mount.global_syncs.finish(call.ticket, result);
+    };
+    let thread = thread::Builder::new().name("disk".into());
+    // The tracer asks again.
+    thread.spawn(sync).map(drop).or(Err(Errno::EAGAIN))
+}
+
+/// Waits while a rule holds a write. Fails with [`BLOCKED`] if the write is abandoned meanwhile: it then has its reply, and must
+/// never be executed.
+fn await_hung_disk(
+    mount: &Arc<Mount>,
+    request: &fuse_protocol::Request,
+    reading: &mut Option<MutexGuard<'_, ()>>,
+) -> Result<(), Errno> {
+    while request.may_hang() {
+        let Some(write) = lock(&mount.store).hung_write(request) else {
+            break;
+        };
+        lock(&mount.pending).insert(request.unique, request.thread);
+        hand_over(mount, reading);
+        fuse::hang_write(&mount.faults, write.path.as_deref());
+        if lock(&mount.pending).remove(&request.unique).is_none() {
+            return Err(BLOCKED);
+        }
+    }
+    Ok(())
 }
 
 /// Lets another thread read requests, because this one is about to block. If none can, all requests wait.
@@ -172,6 +227,11 @@ fn notify(
 }
 
 impl Mount {
+    /// The mounted `/dev/fuse`.
+    pub fn device(&self) -> &File {
+        &self.fuse
+    }
+
     /// Waits until no other thread reads.
     fn become_reader(&self) -> MutexGuard<'_, ()> {
         self.waiting.fetch_add(1, Ordering::Relaxed);
@@ -191,7 +251,7 @@ impl Mount {
             let result = store.handle(request, response);
             if result == Err(BLOCKED) {
                 // Registered under the store's lock, so that a power-off cannot miss it.
-                lock(&self.pending).insert(request.unique);
+                lock(&self.pending).insert(request.unique, request.thread);
             }
             result
         })
@@ -210,8 +270,21 @@ impl Mount {
     pub fn abandon_syncs(&self) {
         let pending = std::mem::take(&mut *lock(&self.pending));
         lock(&self.held).iter().for_each(|gate| gate.abandon());
+        self.fail_all(pending.into_keys());
+    }
+
+    /// Fails the pending requests of the threads that `is_killed` selects.
+    pub fn abandon_calls_of(&self, is_killed: impl Fn(u32) -> bool) {
+        let mut killed = lock(&self.pending).clone();
+        killed.retain(|unique, thread| {
+            is_killed(*thread) && lock(&self.pending).remove(unique).is_some()
+        });
+        self.fail_all(killed.into_keys());
+    }
+
+    fn fail_all(&self, requests: impl Iterator<Item = u64>) {
         let mut response = Response::default();
-        for unique in pending {
+        for unique in requests {
             response.reset();
             self.reply(&mut response, unique, Err(Errno::EIO));
         }
@@ -243,12 +316,9 @@ impl Mount {
             let syncing = lock(&self.store).begin_sync(request)?;
             let done = match syncing.is_done {
                 true => Ok(()),
-                false => self.faults.sync(syncing.path.as_deref()).and_then(|()| {
-                    match syncing.data_only {
-                        true => syncing.file.sync_data(),
-                        false => syncing.file.sync_all(),
-                    }
-                }),
+                false => {
+                    (syncing.apply_faults(&self.faults)).and_then(|()| syncing.sync_backing_file())
+                }
             };
             let mut store = lock(&self.store);
             store.set_time(monotonic());

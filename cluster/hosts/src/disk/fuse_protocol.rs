@@ -14,6 +14,7 @@ use nix::errno::Errno;
 use nix::libc;
 use paxosctl_sim::guest::is_simulated;
 
+use super::global_sync::GlobalSync;
 use super::sync_writes::SyncMode;
 
 pub const MAJOR: u32 = 7;
@@ -138,6 +139,8 @@ pub enum FuseOp<'a> {
         data_only: bool,
     },
     SyncDir,
+    /// `sync` or `syncfs`, which arrives as a request for a reserved attribute.
+    SyncAll(GlobalSync),
     Allocate {
         offset: u64,
         length: u64,
@@ -246,6 +249,16 @@ pub fn parse_request(bytes: &[u8]) -> Option<Request<'_>> {
     })
 }
 
+/// A notification that invalidates a file's attributes, and evicts its pages from the page cache.
+pub fn eviction_notice(node: u64) -> [u8; 40] {
+    let mut bytes = [0; 40];
+    bytes[..4].copy_from_slice(&40_u32.to_ne_bytes());
+    // The notification code (`FUSE_NOTIFY_INVAL_INODE`) goes in the error field.
+    bytes[4..8].copy_from_slice(&2_u32.to_ne_bytes());
+    bytes[16..24].copy_from_slice(&node.to_ne_bytes());
+    bytes
+}
+
 fn parse_op(operation: u32, node: u64, mut rest: Cursor<'_>) -> Option<FuseOp<'_>> {
     let rest = &mut rest;
     Some(match operation {
@@ -335,7 +348,7 @@ fn parse_op(operation: u32, node: u64, mut rest: Cursor<'_>) -> Option<FuseOp<'_
             let length = rest.u32()?;
             rest.u32()?;
             let name = rest.name()?;
-            FuseOp::GetXattr { name, length }
+            GlobalSync::parse(name).map_or(FuseOp::GetXattr { name, length }, FuseOp::SyncAll)
         }
         23 => FuseOp::ListXattr {
             length: rest.u32()?,
@@ -454,11 +467,7 @@ impl Response {
 
     /// Notifies the kernel that a file's attributes changed in the backing directory.
     pub fn invalidate_attributes(&mut self, node: u64) {
-        let mut bytes = [0; 40];
-        bytes[..4].copy_from_slice(&40_u32.to_ne_bytes());
-        // The notification code (`FUSE_NOTIFY_INVAL_INODE`) goes in the error field.
-        bytes[4..8].copy_from_slice(&2_u32.to_ne_bytes());
-        bytes[16..24].copy_from_slice(&node.to_ne_bytes());
+        let mut bytes = eviction_notice(node);
         // A negative offset invalidates only the attributes, not the page cache.
         bytes[24..32].copy_from_slice(&(-1_i64).to_ne_bytes());
         self.notice = Some(bytes);

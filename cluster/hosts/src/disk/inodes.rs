@@ -309,6 +309,12 @@ impl InodeTable {
         self.nodes.get(&number).is_some_and(|node| node.opens > 0)
     }
 
+    /// The files that programs have open or mapped.
+    pub fn open_nodes(&self) -> impl Iterator<Item = u64> {
+        let open = self.nodes.iter().filter(|(_, node)| node.opens > 0);
+        open.map(|(number, _)| *number)
+    }
+
     /// The file's length, cached: a `stat` each time would make the kernel take a fine-grained timestamp for every
     /// write, which slows fsyncs.
     pub fn length(&mut self, number: u64) -> Result<u64, Errno> {

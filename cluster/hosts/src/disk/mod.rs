@@ -17,7 +17,9 @@ mod filesystem;
 mod fsync_scope;
 mod fuse_loop;
 mod fuse_protocol;
+mod global_sync;
 mod inodes;
+mod io_faults;
 mod loss;
 #[cfg(test)]
 mod model;
@@ -42,9 +44,9 @@ use std::time::Duration;
 
 pub use diff::LostChange;
 pub use durability::{Condition, CrashChoice, Scenario};
-pub(crate) use filesystem::SYNC_ALL_XATTR;
 use filesystem::{FileSystem, Owner};
 use fuse_loop::{Mount, lock};
+pub(crate) use global_sync::{SYNC_ALL_XATTR, poll_global_sync};
 use nix::unistd::{getegid, geteuid};
 pub use observer::{FileEvent, FileOperation, HeldOperation};
 use paxosctl_sim::guest;
@@ -141,12 +143,16 @@ impl Disk {
         self.abandon_syncs();
     }
 
-    /// Fails all pending fsyncs and ends all holds, so that killed processes that are blocked in one can exit.
+    /// Fails all pending fsyncs and hung writes, and ends all holds, so that killed processes that are blocked in one can exit.
     pub fn abandon_syncs(&self) {
-        let mount = lock(&self.mount.0).as_ref().and_then(Weak::upgrade);
-        if let Some(mount) = mount {
+        if let Some(mount) = self.mounted() {
             mount.abandon_syncs();
         }
+    }
+
+    /// `None` while the disk is not mounted, and in a simulation.
+    fn mounted(&self) -> Option<Arc<Mount>> {
+        lock(&self.mount.0).as_ref().and_then(Weak::upgrade)
     }
 
     /// Leaves the backing directory as a disk is after a power loss: all synced data, and the unsynced data that `keep`
@@ -187,7 +193,9 @@ impl Disk {
     /// only fsyncs are slow or fail, and a full disk accepts writes that need no new space. A torn write also turns the
     /// power off. A rule that ends stops delaying the fsyncs in progress. Returns the final hit counts of the rules that ended.
     pub fn set_faults(&self, table: &HostFaults) -> Vec<FaultHit> {
+        self.drain_reads(table);
         let ended = self.faults.set(table);
+        self.evict_unreadable_files();
         if guest::is_simulated() {
             simulated::reschedule_syncs(&self.store);
         } else {
@@ -201,6 +209,7 @@ impl Disk {
     /// Fault hits since the last call. A rule is reported on its first hit, and with its count so far if it hit more
     /// than once.
     pub fn strikes(&self) -> Vec<FaultHit> {
+        self.drain_reads(&HostFaults::default());
         let mut strikes = std::mem::take(&mut *lock(&self.fault_state.strikes));
         strikes.extend(self.faults.hit_totals());
         strikes

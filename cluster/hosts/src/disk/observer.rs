@@ -10,7 +10,7 @@ use paxosctl_tables::monotonic;
 use super::Disk;
 use super::filesystem::FileSystem;
 use super::fuse_loop::lock;
-use super::fuse_protocol::{AttrChanges, FuseOp, ROOT, Request};
+use super::fuse_protocol::{AttrChanges, FuseOp, Request};
 use super::sync_writes::SyncMode;
 
 /// A kind of file operation that [`Disk::observe`] reports.
@@ -19,7 +19,7 @@ use super::sync_writes::SyncMode;
 pub enum FileOperation {
     /// A new directory entry: a file, a directory or a link.
     Create,
-    /// `fsync` or `fdatasync` of a file or a directory, or a synchronous write.
+    /// `fsync` or `fdatasync` of a file or a directory, a synchronous write, or `sync` or `syncfs`, whose path is the disk's root.
     Sync,
     /// `rename`, which may replace or exchange with another file.
     Rename,
@@ -39,6 +39,8 @@ pub struct FileEvent {
     pub path: PathBuf,
     /// For a rename, the old name.
     pub old_path: Option<PathBuf>,
+    /// For `sync` and `syncfs`, the files that had unsynced data when the call began.
+    pub unsynced_files: Vec<PathBuf>,
     /// Whether the operation has taken effect.
     pub is_done: bool,
     pub(super) gate: Arc<Gate>,
@@ -141,16 +143,14 @@ impl FileSystem {
         if operation == FileOperation::Write && !self.observes_writes {
             return None;
         }
-        let root = self.inodes.path(ROOT).ok()?;
-        let path_of = |node| {
-            let path = self.inodes.path(node).ok()?;
-            path.strip_prefix(&root).ok().map(PathBuf::from)
+        let (own, unsynced_files) = match request.call {
+            FuseOp::SyncAll(_) => (PathBuf::new(), self.unsynced_files()),
+            _ => (self.relative_path(request.node)?, Vec::new()),
         };
-        let own = path_of(request.node)?;
         let (path, old_path) = match request.call {
             FuseOp::Rename {
                 name, to, to_name, ..
-            } => (path_of(to)?.join(to_name), Some(own.join(name))),
+            } => (self.relative_path(to)?.join(to_name), Some(own.join(name))),
             FuseOp::Create { name, .. }
             | FuseOp::MakeDir { name, .. }
             | FuseOp::MakeNode { name, .. }
@@ -164,6 +164,7 @@ impl FileSystem {
             operation,
             path,
             old_path,
+            unsynced_files,
             is_done: false,
             gate: Arc::default(),
         };

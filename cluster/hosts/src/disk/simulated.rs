@@ -20,11 +20,10 @@ use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use paxosctl_sim::guest::{self, Caller};
-use paxosctl_tables::internal::Hold;
+use paxosctl_tables::internal::{Hold, fuse};
 use paxosctl_tables::monotonic;
 
-use super::durability::SyncScope;
-use super::filesystem::{BLOCKED, FileSystem, SYNC_ALL_XATTR};
+use super::filesystem::{BLOCKED, FileSystem};
 use super::fuse_protocol::{self, FuseOp, Request, Response};
 use super::observer::{FileEvent, Observer};
 use super::sync_writes::SyncMode;
@@ -36,7 +35,7 @@ const REPEAT: Errno = Errno::EINTR;
 const UNMOUNT_TURNS: u32 = 1_000_000;
 
 thread_local! {
-    /// The delay that a fault rule has asked of the current sync.
+    /// The delay that a fault rule has asked of the current call.
     pub(super) static HOLD: Cell<Hold> = Cell::default();
 }
 
@@ -86,7 +85,7 @@ pub(super) fn serve(store: Arc<Mutex<FileSystem>>, fuse: OwnedFd) -> io::Result<
     Ok(())
 }
 
-/// A sync whose caller is held.
+/// A sync or a hung write, whose caller is held.
 #[derive(Debug)]
 pub(super) struct RunningSync {
     /// The time at which the supervisor releases the caller: the total of `until` when it was last read.
@@ -94,24 +93,22 @@ pub(super) struct RunningSync {
     until: Hold,
     /// Identifies the hold to the supervisor.
     token: u64,
-    effect: SyncEffect,
-}
-
-#[derive(Debug)]
-enum SyncEffect {
-    File(PendingSync),
-    Everything(SyncScope),
-    Failed,
+    /// What takes effect at the end. `None` for a sync that has failed, and for a write, which its caller repeats.
+    effect: Option<PendingSync>,
 }
 
 impl RunningSync {
-    fn new(caller: Caller, hold: Hold, effect: SyncEffect) -> RunningSync {
-        let until = hold + caller.sync_time + monotonic();
+    /// Holds the caller for the duration of a sync, and for `hold`.
+    fn begin(caller: Caller, hold: Hold, effect: Option<PendingSync>) -> RunningSync {
+        let hold = hold + caller.sync_time;
+        // Other tokens are addresses, which are far above any thread id.
+        let token = caller.thread.unsigned_abs().into();
+        guest::hold_caller(caller, hold.total(), token);
+        let until = hold + monotonic();
         RunningSync {
             end: until.total(),
             until,
-            // Other tokens are addresses, which are far above any thread id.
-            token: caller.thread.unsigned_abs().into(),
+            token,
             effect,
         }
     }
@@ -193,14 +190,14 @@ impl Device {
         response: &mut Response,
     ) -> Result<(), Errno> {
         let (caller, is_observable) = (guest::caller(), request.file_operation().is_some());
-        let is_sync = matches!(request.call, FuseOp::Sync { .. } | FuseOp::SyncDir);
+        let is_sync = matches!(
+            request.call,
+            FuseOp::Sync { .. } | FuseOp::SyncDir | FuseOp::SyncAll(_)
+        );
         let is_follow_up = (is_sync || matches!(request.call, FuseOp::StatFs))
             && caller.is_some_and(|it| it.is_follow_up);
-        let is_global_sync =
-            matches!(request.call, FuseOp::SetXattr { name, .. } if name == SYNC_ALL_XATTR);
         if !(is_observable
             || is_follow_up
-            || is_global_sync
             || matches!(
                 request.call,
                 FuseOp::Write { .. } | FuseOp::SetAttributes(_)
@@ -218,12 +215,6 @@ impl Device {
                 store.handle(request, response)
             };
         }
-        if let Some(caller) = caller.filter(|_| is_global_sync) {
-            let scope = store.durability.dir_sync_scope();
-            let sync = RunningSync::new(caller, Hold::default(), SyncEffect::Everything(scope));
-            store.running_syncs.push(sync);
-            return Ok(());
-        }
         let is_writing = caller.is_some_and(|it| it.is_writing);
         let is_held = is_writing && guest::is_caller_held();
         // The supervisor writes the rest after the hold.
@@ -236,6 +227,14 @@ impl Device {
                 }
             )
         {
+            return Err(REPEAT);
+        }
+        if let Some(caller) = caller
+            && !is_held
+            && let Some(write) = store.hung_write(request)
+        {
+            fuse::hang_write(&store.faults, write.path.as_deref());
+            (store.running_syncs).push(RunningSync::begin(caller, HOLD.take(), None));
             return Err(REPEAT);
         }
         let (mut before, after) = (store.file_event(request), store.file_event(request));
@@ -306,22 +305,18 @@ fn start_sync(
     sync: PendingSync,
     caller: Option<Caller>,
 ) -> Result<(), Errno> {
-    let result = store
-        .faults
-        .sync(sync.path.as_deref())
+    let result = sync
+        .apply_faults(&store.faults)
         .map_err(super::inodes::errno);
     let hold = HOLD.take();
     let Some(caller) = caller else {
         return store.finish_sync(&sync, result);
     };
     let (result, effect) = match result {
-        Ok(()) => (result, SyncEffect::File(sync)),
-        Err(_) => (store.finish_sync(&sync, result), SyncEffect::Failed),
+        Ok(()) => (result, Some(sync)),
+        Err(_) => (store.finish_sync(&sync, result), None),
     };
-    let duration = caller.sync_time + hold.total();
-    let running = RunningSync::new(caller, hold, effect);
-    guest::hold_caller(caller, duration, running.token);
-    store.running_syncs.push(running);
+    (store.running_syncs).push(RunningSync::begin(caller, hold, effect));
     result
 }
 
@@ -331,16 +326,9 @@ fn finish_due_syncs(store: &mut FileSystem) {
         .running_syncs
         .extract_if(.., |sync| sync.end <= monotonic())
         .collect();
-    for sync in due {
-        match sync.effect {
-            SyncEffect::Failed => {}
-            // This fails only after a power loss, which the caller did not survive.
-            SyncEffect::File(sync) => _ = store.finish_sync(&sync, Ok(())),
-            SyncEffect::Everything(scope) => match store.durability.synced_everything(scope) {
-                Some(durable) => store.release_all(durable),
-                None => store.sync_all(),
-            },
-        }
+    for sync in due.into_iter().filter_map(|sync| sync.effect) {
+        // This fails only after a power loss, which the caller did not survive.
+        let _ = store.finish_sync(&sync, Ok(()));
     }
 }
 

@@ -1,11 +1,14 @@
-//! Handling of fsync, both explicit and as part of a synchronous write.
+//! Handling of fsync, both explicit and as part of a synchronous write, and of a sync of the whole disk.
 
 use std::fs::File;
+use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use nix::errno::Errno;
+use paxosctl_tables::host::ActiveDiskFaults;
+use paxosctl_tables::internal::fuse;
 
 use super::durability::{SyncScope, WHOLE_FILE};
 use super::filesystem::FileSystem;
@@ -16,10 +19,9 @@ use super::sync_writes::{LastWrite, SyncMode};
 /// An fsync in progress.
 #[derive(Debug)]
 pub struct PendingSync {
-    pub file: Arc<File>,
-    /// Path relative to the disk's root, if an active fault rule needs it.
-    pub path: Option<PathBuf>,
-    pub data_only: bool,
+    target: SyncTarget,
+    data_only: bool,
+    is_from_init: bool,
     /// Whether the real disk already synced, as part of the preceding write.
     pub is_done: bool,
     node: u64,
@@ -30,6 +32,43 @@ pub struct PendingSync {
     writer: Option<u32>,
 }
 
+/// What a sync covers. Paths are relative to the disk's root.
+#[derive(Debug)]
+enum SyncTarget {
+    File {
+        file: Arc<File>,
+        /// Set if an active fault rule needs it.
+        path: Option<PathBuf>,
+    },
+    Disk {
+        unsynced_files: Vec<PathBuf>,
+        may_fail: bool,
+    },
+}
+
+impl PendingSync {
+    /// Lets the fault rules delay or fail the sync.
+    pub fn apply_faults(&self, faults: &ActiveDiskFaults) -> io::Result<()> {
+        match &self.target {
+            _ if self.is_from_init => Ok(()),
+            SyncTarget::File { path, .. } => faults.sync(path.as_deref()),
+            SyncTarget::Disk {
+                unsynced_files,
+                may_fail,
+            } => fuse::sync_all(faults, unsynced_files, *may_fail),
+        }
+    }
+
+    /// Syncs the backing file. A global sync leaves the machine's own file system alone, which other programs share.
+    pub fn sync_backing_file(&self) -> io::Result<()> {
+        match &self.target {
+            SyncTarget::File { file, .. } if self.data_only => file.sync_data(),
+            SyncTarget::File { file, .. } => file.sync_all(),
+            SyncTarget::Disk { .. } => Ok(()),
+        }
+    }
+}
+
 impl Request<'_> {
     /// Whether the response must wait for an fsync.
     pub fn needs_sync(&self) -> bool {
@@ -37,7 +76,7 @@ impl Request<'_> {
             FuseOp::Write {
                 sync_mode: safe, ..
             } => matches!(safe, SyncMode::Immediate { .. }),
-            FuseOp::Sync { .. } | FuseOp::SyncDir => true,
+            FuseOp::Sync { .. } | FuseOp::SyncDir | FuseOp::SyncAll(_) => true,
             _ => false,
         }
     }
@@ -60,17 +99,33 @@ impl FileSystem {
             } => safe == SyncMode::Immediate { data_only: true },
             _ => false,
         };
-        let (file, extent) = match request.call {
+        let path = self.path_for_faults(node);
+        let (target, extent) = match request.call {
+            FuseOp::SyncAll(call) => {
+                let target = SyncTarget::Disk {
+                    unsynced_files: self.unsynced_files(),
+                    may_fail: call.may_fail,
+                };
+                (target, self.durability.dir_sync_scope())
+            }
             FuseOp::SyncDir => {
                 let dir = File::open(self.inodes.path(node)?).map_err(errno)?;
-                (dir.into(), self.durability.dir_sync_scope())
+                let file = dir.into();
+                (
+                    SyncTarget::File { file, path },
+                    self.durability.dir_sync_scope(),
+                )
             }
             _ => {
                 let file = self.inodes.file(node, false)?;
-                (file, self.durability.sync_scope(node, data_only))
+                (
+                    SyncTarget::File { file, path },
+                    self.durability.sync_scope(node, data_only),
+                )
             }
         };
-        let is_done = before == Some(LastWrite::Synced);
+        let is_done =
+            before == Some(LastWrite::Synced) && matches!(target, SyncTarget::File { .. });
         let (part, writer) = match (&request.call, before) {
             (FuseOp::Write { offset, bytes, .. }, _) => {
                 let end = offset + bytes.len() as u64;
@@ -80,9 +135,9 @@ impl FileSystem {
             _ => (WHOLE_FILE, None),
         };
         Ok(PendingSync {
-            file,
-            path: self.path_for_faults(node),
+            target,
             data_only,
+            is_from_init: request.is_from_init(),
             is_done,
             node,
             part,
@@ -109,6 +164,9 @@ impl FileSystem {
         }
         let (node, extent, part) = (syncing.node, syncing.extent, &syncing.part);
         match result {
+            _ if matches!(syncing.target, SyncTarget::Disk { .. }) => {
+                self.finish_global_sync(extent, result.is_err());
+            }
             Ok(()) => {
                 let over = self.durability.synced(node, extent, part);
                 self.release_all(over);

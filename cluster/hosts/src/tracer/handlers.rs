@@ -1,7 +1,6 @@
 //! The tracer's event loop, and its answer to each intercepted system call.
 
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
 use std::fs::File;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::path::Path;
@@ -22,11 +21,13 @@ use super::time_page::{NANOS, SkewedClock, TimePage};
 use super::timerfds::TimerFds;
 use super::tracees::{ERESTARTNOINTR, Tracees};
 use super::{TracerConfig, deadlines, uring};
-use crate::disk::{SYNC_ALL_XATTR, set_extra};
+use crate::disk::poll_global_sync;
 use crate::time_slice::request_short_slice;
 
 /// Answers a call on the caller's processor, which is faster. Since Linux 6.6.
 const SYNC_WAKE_UP: u64 = 1;
+/// Polling interval for a `sync` or `syncfs` that the disk holds.
+const SYNC_POLL_MS: u8 = 2;
 
 pub struct Tracer {
     listener: OwnedFd,
@@ -41,6 +42,8 @@ pub struct Tracer {
     unguarded: BTreeSet<Thread>,
     /// The `ptrace` calls of debuggers, each waiting until the tracer has detached from a thread.
     debuggers: Vec<(Notification, Thread)>,
+    /// The calls of `sync` and `syncfs` that the disk holds.
+    held_syncs: Vec<Notification>,
 }
 
 struct Clock {
@@ -91,6 +94,7 @@ impl Tracer {
             timers: TimerFds::default(),
             unguarded: BTreeSet::new(),
             debuggers: Vec::new(),
+            held_syncs: Vec::new(),
         }
     }
 
@@ -110,7 +114,8 @@ impl Tracer {
         loop {
             let mut ready =
                 [self.listener.as_fd(), stops.as_fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
-            if poll(&mut ready, PollTimeout::NONE).is_err() {
+            let timeout = (!self.held_syncs.is_empty()).then_some(SYNC_POLL_MS);
+            if poll(&mut ready, PollTimeout::from(timeout)).is_err() {
                 continue;
             }
             let [calls, stopped] = ready.map(|fd| fd.revents().unwrap_or(PollFlags::POLLHUP));
@@ -120,6 +125,12 @@ impl Tracer {
             }
             if calls.contains(PollFlags::POLLHUP) {
                 return;
+            }
+            for notification in std::mem::take(&mut self.held_syncs) {
+                if self.is_pending(notification) {
+                    let respond = self.poll_sync(notification);
+                    self.send(notification, respond);
+                }
             }
             if calls.contains(PollFlags::POLLIN)
                 && let Some(notification) = self.receive()
@@ -215,7 +226,7 @@ impl Tracer {
             self.tracees.clock_was_set(running);
         }
         match (call.number, running) {
-            (libc::SYS_sync | libc::SYS_syncfs, _) => self.sync_disk(thread, &call),
+            (libc::SYS_sync | libc::SYS_syncfs, _) => return self.sync_disk(notification),
             (libc::SYS_execve | libc::SYS_execveat, _) => return self.follow_exec(notification),
             (libc::SYS_setsockopt, _) => self.record(thread, Gap::PacketTimestamps),
             (libc::SYS_io_uring_setup, _) if uring::is_polled(thread, &call) => {
@@ -286,23 +297,33 @@ impl Tracer {
     }
 
     /// Makes everything on the host's breakable disk durable. The kernel then syncs the other file systems.
-    fn sync_disk(&self, thread: Thread, call: &Syscall) {
+    fn sync_disk(&mut self, notification: Notification) -> Answer {
+        let Notification { thread, call, .. } = notification;
         let Some(disk) = self.config.disk.as_ref().map(Path::new) else {
-            return;
+            return Answer::Continue;
         };
         if call.number == libc::SYS_syncfs {
             let device = self.proc.device(thread, call.args[0] as c_int);
             if device.ok() != stat(disk).ok().map(|file| file.st_dev) {
-                return;
+                return Answer::Continue;
             }
         }
         // Dirty pages of shared mappings have yet to reach the disk.
-        let written = File::open(disk).map(|dir| {
-            // SAFETY: it takes an open descriptor.
-            Errno::result(unsafe { libc::syncfs(dir.as_raw_fd()) })
-        });
-        if let Ok(Ok(_)) = written {
-            let _ = set_extra(disk, OsStr::new(SYNC_ALL_XATTR), b"", 0);
+        // The kernel reports their errors to the caller's own `syncfs`.
+        let _ = File::open(disk).map(nix::unistd::syncfs);
+        self.poll_sync(notification)
+    }
+
+    fn poll_sync(&mut self, notification: Notification) -> Answer {
+        let is_syncfs = notification.call.number == libc::SYS_syncfs;
+        let disk = self.config.disk.as_ref().map(Path::new);
+        match disk.map(|disk| poll_global_sync(disk, is_syncfs, notification.id)) {
+            Some(Err(Errno::EAGAIN)) => {
+                self.held_syncs.push(notification);
+                Answer::Deferred
+            }
+            Some(Err(Errno::EIO)) if is_syncfs => Answer::Return(Err(Errno::EIO)),
+            _ => Answer::Continue,
         }
     }
 

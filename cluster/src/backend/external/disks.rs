@@ -10,7 +10,8 @@ use paxosctl_engine::under_test::{
     format_file_list,
 };
 use paxosctl_hosts::Disk;
-use paxosctl_tables::host::{FaultHit, HostFaultRule, HostFaults};
+use paxosctl_tables::host::{FaultHit, HostFaultRule};
+use paxosctl_tables::internal::IoFault;
 
 use super::ExternalBackend;
 use super::server::UnexpectedExit;
@@ -58,13 +59,17 @@ impl ExternalBackend {
         changes
     }
 
-    /// Resets a restarting server's disk faults: lasting rules start over, and one-shot rules end.
+    /// Resets a restarting server's disk faults: lasting rules start over, and one-shot rules end. A hang stays as it is, because
+    /// it may hold the calls of the server's other processes.
     pub(super) fn reset_disk_faults(&mut self, index: usize) {
         let server = &mut self.servers[index];
         self.host_faults.process_started(&server.name);
-        server.fault_hits.clear();
-        if let (Some(disk), Some(table)) = (&server.disk, self.host_faults.table(&server.name)) {
-            disk.set_faults(&HostFaults::default());
+        let table = self.host_faults.table(&server.name);
+        let mut hangs = table.cloned().unwrap_or_default();
+        hangs.rules.retain(is_hang);
+        (server.fault_hits).retain(|id, _| hangs.rules.iter().any(|rule| rule.id == *id));
+        if let (Some(disk), Some(table)) = (&server.disk, table) {
+            disk.set_faults(&hangs);
             disk.set_faults(table);
         }
     }
@@ -72,7 +77,13 @@ impl ExternalBackend {
     /// Collects the fault hits of all disks.
     pub(super) fn poll_disks(&mut self) {
         for index in 0..self.servers.len() {
-            if let Some(disk) = &self.servers[index].disk {
+            let server = &self.servers[index];
+            if let Some(disk) = &server.disk {
+                let table = self.host_faults.table(&server.name);
+                if table.is_some_and(|table| table.rules.iter().any(is_hang)) {
+                    let proc = format!("/proc/{}/root/proc", server.sandbox.host.init_pid());
+                    disk.release_killed_threads(proc.as_ref());
+                }
                 let strikes = disk.strikes();
                 self.record_hits(index, strikes);
             }
@@ -163,6 +174,10 @@ impl ExternalBackend {
         self.servers[index].sandbox.power_off();
         Ok(disk)
     }
+}
+
+fn is_hang(rule: &HostFaultRule) -> bool {
+    rule.what == IoFault::Hang.encode()
 }
 
 /// The disk of a server that is down.

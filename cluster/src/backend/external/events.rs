@@ -52,6 +52,7 @@ impl EventCounter {
                     .old_path
                     .iter()
                     .chain([&event.path])
+                    .chain(&event.unsynced_files)
                     .any(|path| wanted.matches(path))
         };
         for (alternatives, count) in self.files.values_mut() {

@@ -105,7 +105,11 @@ impl State {
                 continue;
             };
 
-            let mut paths = event.old_path.iter().chain([&event.path]);
+            let mut paths = event
+                .old_path
+                .iter()
+                .chain([&event.path])
+                .chain(&event.unsynced_files);
             if !is_watched(&armed.watch.server, server, self.leader.as_deref())
                 || file.event != name
                 || file.is_before == event.is_done

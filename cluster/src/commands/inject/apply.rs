@@ -131,7 +131,12 @@ fn inject_in_process(request: &InjectRequest) -> Result<Exit, Failure> {
     if let (FaultEffect::Machine(host_fault), None) = (fault.spec.effect(), fault.lasts)
         && host_fault.is_fatal()
     {
-        await_crashes(&mut session, &injected.fault, &injected.nodes, &interrupt)?;
+        await_crashes(
+            &mut session,
+            (&injected.fault, host_fault),
+            &injected.nodes,
+            &interrupt,
+        )?;
     }
     let (name, supervisor) = (session.name.clone(), session.supervisor());
     drop(session);

@@ -7,6 +7,7 @@ use paxosctl_engine::fault::{DiskDamage, FaultEffect, FaultSpec, FilePattern};
 use paxosctl_engine::schedule::ClusterView;
 use paxosctl_engine::under_test::{Action, NodeChange};
 use paxosctl_tables::host::{HostFault, HostFaultRule};
+use paxosctl_tables::internal::IoFault;
 
 use super::handle::{ActionTimes, ClusterHandle};
 use crate::program::clock::monotonic;
@@ -119,7 +120,7 @@ pub(super) fn damage(
 /// Waits for the fault to crash its servers, and reports those that are still running.
 pub(super) fn await_crashes(
     session: &mut ClusterHandle,
-    fault: &str,
+    (fault, host_fault): (&str, HostFault),
     nodes: &[String],
     interrupt: &Interrupt,
 ) -> Result<(), Failure> {
@@ -137,9 +138,12 @@ pub(super) fn await_crashes(
             let alive: Vec<&str> = alive.map(String::as_str).collect();
             if !alive.is_empty() {
                 let alive = alive.join(", ");
-                note(&format!(
-                    "{alive} did not write to disk yet; the fault takes effect at the next write"
-                ));
+                note(&match IoFault::decode(host_fault) {
+                    Some(_) => format!("{alive} did not exit; the errors last until the heal"),
+                    None => format!(
+                        "{alive} did not write to disk yet; the fault takes effect at the next write"
+                    ),
+                });
             }
             return Ok(());
         }

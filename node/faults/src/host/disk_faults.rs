@@ -1,5 +1,7 @@
 //! Applies disk fault rules: slow and failed syncs, a full disk and torn writes.
 
+pub mod fuse;
+
 use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,12 +10,15 @@ use std::time::Duration;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::io_fault::IoFault;
 use super::{FilePattern, HostFault, HostFaults};
 use crate::hold::{Hold, RuleToken};
 
 /// errno values for an I/O error and a full device.
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;
+/// The delay of a hung call, which only a heal ends: ten years.
+const HANG_TIME: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
 /// A report that a rule took effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,6 +90,14 @@ impl DiskRule {
     fn applies_to(&self, file: Option<&Path>) -> bool {
         let files = self.files.as_ref();
         files.is_none_or(|files| file.is_some_and(|file| files.matches(file)))
+    }
+
+    fn io_fault(&self) -> Option<IoFault> {
+        IoFault::decode(self.fault)
+    }
+
+    fn fills_disk(&self) -> bool {
+        matches!(self.fault, HostFault::Full { .. }) && self.io_fault().is_none()
     }
 }
 
@@ -177,13 +190,22 @@ impl ActiveDiskFaults {
     /// # Errors
     /// `EIO`, if a rule fails the sync.
     pub fn sync(&self, file: Option<&Path>) -> Result<(), io::Error> {
+        self.apply_to_sync(|rule| rule.applies_to(file))
+    }
+
+    /// Delays or fails a sync by the rules that `applies` selects.
+    fn apply_to_sync(&self, applies: impl Fn(&DiskRule) -> bool) -> io::Result<()> {
         let mut hits = Vec::new();
         let mut hold = Hold::default();
         let mut fails = false;
         let mut state = self.lock();
         let State { rules, rng, .. } = &mut *state;
-        for rule in rules.iter_mut().filter(|rule| rule.applies_to(file)) {
+        for rule in rules.iter_mut().filter(|rule| applies(rule)) {
             match rule.fault {
+                _ if rule.io_fault() == Some(IoFault::Hang) => {
+                    hold.add_share(&rule.token, HANG_TIME);
+                    hits.push((rule.id.clone(), rule.fault, "a sync hung".to_owned()));
+                }
                 HostFault::FailSync if rule.hits == 0 => {
                     fails = true;
                     hits.push((rule.id.clone(), rule.fault, "a sync failed".to_owned()));
@@ -206,14 +228,18 @@ impl ActiveDiskFaults {
         for (id, fault, message) in hits {
             self.record_hit(&id, fault, message, false);
         }
+        self.wait(hold);
+        match fails {
+            true => Err(io::Error::from_raw_os_error(EIO)),
+            false => Ok(()),
+        }
+    }
+
+    fn wait(&self, hold: Hold) {
         match &self.sync_hooks {
             _ if hold.total().is_zero() => {}
             Some(hooks) => hooks.hold(hold),
             None => self.hooks.hold_up(hold.total()),
-        }
-        match fails {
-            true => Err(io::Error::from_raw_os_error(EIO)),
-            false => Ok(()),
         }
     }
 
@@ -222,8 +248,7 @@ impl ActiveDiskFaults {
     /// # Errors
     /// `ENOSPC`, if a full-disk rule is in force: the remaining space is reserved for writes.
     pub fn extend(&self, file: Option<&Path>) -> io::Result<()> {
-        let fills =
-            |rule: &DiskRule| matches!(rule.fault, HostFault::Full { .. }) && rule.applies_to(file);
+        let fills = |rule: &DiskRule| rule.fills_disk() && rule.applies_to(file);
         match self.lock().rules.iter().any(fills) {
             true => Err(io::Error::from_raw_os_error(ENOSPC)),
             false => Ok(()),
@@ -235,9 +260,7 @@ impl ActiveDiskFaults {
     /// # Errors
     /// A rule in force fills the disk.
     pub fn allocate(&self, file: Option<&Path>) -> io::Result<()> {
-        let fills = |rule: &&DiskRule| {
-            matches!(rule.fault, HostFault::Full { .. }) && rule.applies_to(file)
-        };
+        let fills = |rule: &&DiskRule| rule.fills_disk() && rule.applies_to(file);
         let state = self.lock();
         let Some(rule) = state.rules.iter().find(fills) else {
             return Ok(());
@@ -266,6 +289,7 @@ impl ActiveDiskFaults {
         let State { rules, rng, .. } = &mut *state;
         for rule in rules.iter_mut().filter(|rule| rule.applies_to(file)) {
             let bytes = match rule.fault {
+                _ if rule.io_fault().is_some() => continue,
                 // Omit at least two bytes: one missing byte would look like a corrupted byte.
                 HostFault::TornAppend if rule.hits == 0 && length > 2 && may_tear => {
                     rng.random_range(1..length - 1)

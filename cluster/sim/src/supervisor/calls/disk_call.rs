@@ -124,6 +124,10 @@ impl Machine {
     fn follow_up(&mut self, call: &Call) -> Option<Errno> {
         let result = match call.name {
             Sysno::msync => self.execute(call, call.name, &[]),
+            Sysno::sync => {
+                let path = self.pass_disk_path(call).ok()??;
+                self.execute(call, Sysno::statfs, &[path, SCRATCH])
+            }
             _ => self.execute(call, Sysno::fstatfs, &[call.args[0], SCRATCH]),
         };
         // Another thread may have closed or unmapped the file.

@@ -10,6 +10,7 @@ use nix::errno::Errno;
 use rand::RngExt;
 use syscalls::Sysno;
 
+use super::changes::Target;
 use super::{Answer, Call, Outcome};
 use crate::supervisor::clock::{MICROSECOND, Nanos};
 use crate::supervisor::image::SCRATCH;
@@ -22,7 +23,7 @@ const SYNC_TIME: Range<Nanos> = 200 * MICROSECOND..2000 * MICROSECOND;
 pub struct Disk {
     pub device: u64,
     pub path: Vec<u8>,
-    /// The extended attribute by which it learns of `sync`.
+    /// The prefix of the extended attributes by which it learns of `sync` and `syncfs`.
     pub attribute: Vec<u8>,
 }
 
@@ -47,26 +48,56 @@ impl Machine {
 
     pub(super) fn execute_sync(&mut self, call: &Call) -> nix::Result<u64> {
         match call.name {
-            Sysno::sync => {}
-            Sysno::syncfs => drop(self.descriptor(call, call.args[0])?),
-            _ => return self.execute(call, call.name, &[]),
+            Sysno::sync => self.sync_all_disks(call),
+            Sysno::syncfs => {
+                let fd = call.args[0];
+                self.descriptor(call, fd)?;
+                match self.identify(call, Target::fd(fd)) {
+                    Some(file) if self.is_on_disk(call.node, file) => self.sync_disk(call, fd),
+                    _ => Ok(0),
+                }
+            }
+            _ => self.execute(call, call.name, &[]),
         }
-        let Some(disk) = self.nodes[call.node].files.disk.clone() else {
+    }
+
+    /// Handles `sync`, which returns no error. `EINTR` only makes the call repeat after a hold.
+    fn sync_all_disks(&mut self, call: &Call) -> nix::Result<u64> {
+        let Some(path) = self.pass_disk_path(call)? else {
             return Ok(0);
         };
-        call.tid.write_all(
-            SCRATCH,
-            &[&disk.attribute[..], b"\0", &disk.path, b"\0"].concat(),
-        )?;
-        let path = SCRATCH + disk.attribute.len() as u64 + 1;
         let Ok(dir) = self.execute(call, Sysno::open, &[path, libc::O_DIRECTORY as u64]) else {
             return self
                 .unmodelled(call, format!("{} in an image", call.name), Errno::EIO)
                 .and(Ok(0));
         };
-        // The first call writes back mapped pages.
-        let _ = self.execute(call, Sysno::syncfs, &[dir]);
-        let _ = self.execute(call, Sysno::fsetxattr, &[dir, SCRATCH, 0, 0, 0]);
-        self.execute(call, Sysno::close, &[dir])
+        let result = self.sync_disk(call, dir);
+        self.execute(call, Sysno::close, &[dir])?;
+        match result {
+            Err(Errno::EINTR) => result,
+            _ => Ok(0),
+        }
+    }
+
+    /// Copies the path of the node's breakable disk into the caller's memory, and returns its address.
+    pub(super) fn pass_disk_path(&self, call: &Call) -> nix::Result<Option<u64>> {
+        let Some(disk) = &self.nodes[call.node].files.disk else {
+            return Ok(None);
+        };
+        call.tid
+            .write_all(SCRATCH, &[&disk.path[..], b"\0"].concat())?;
+        Ok(Some(SCRATCH))
+    }
+
+    /// Syncs the breakable disk, on which `fd` is open.
+    fn sync_disk(&mut self, call: &Call, fd: u64) -> nix::Result<u64> {
+        let disk = self.nodes[call.node].files.disk.as_ref();
+        let prefix = &disk.ok_or(Errno::ENODEV)?.attribute;
+        let name = [&prefix[..], b".", call.name.name().as_bytes(), b"\0"].concat();
+        // This writes back mapped pages.
+        let written = self.execute(call, Sysno::syncfs, &[fd]);
+        call.tid.write_all(SCRATCH, &name)?;
+        self.execute(call, Sysno::fgetxattr, &[fd, SCRATCH, SCRATCH, 1])
+            .and(written)
     }
 }
