@@ -8,6 +8,7 @@ mod kafka_workload;
 mod lock_models;
 mod maelstrom;
 mod planted_store;
+mod server_health;
 mod sessions;
 mod shards;
 mod tampered_history;

@@ -31,6 +31,7 @@ pub fn timeline(context: &ChatContext, result: &RunResult) -> Timeline {
             .map(|server| chosen_steps(server, history.end_us))
             .collect(),
         marks: marks(result, history.end_us),
+        resources: Vec::new(),
     }
 }
 

@@ -5,7 +5,7 @@
 
 use super::{CheckBase, deviation, starvation};
 use crate::check_spec::Subject;
-use crate::result::{CheckResult, Outcome, ReasonCode, RunResult};
+use crate::result::{CheckResult, Outcome, ReasonCode, RunResult, ViolationKind};
 use crate::under_test::ExitStatus;
 
 /// A reason to distrust the result of one check.
@@ -83,7 +83,7 @@ pub(crate) fn qualify(
     result.machine = starvation::delays(base, &result.checks);
 }
 
-/// Withdraws the violations that were first observed after the run deviated from its plan. A crash is a bug under any schedule,
+/// Withdraws the violations that were first observed after the run deviated from its plan. A crash or a panic is a bug under any schedule,
 /// and so is a violation of the chat's safety. The deviation also prevents a pass, through `faults-bit`.
 fn after_deviation(base: &CheckBase, checks: &[CheckResult]) -> Vec<Doubt> {
     let Some(deviation) = deviation::first(base) else {
@@ -98,7 +98,11 @@ fn after_deviation(base: &CheckBase, checks: &[CheckResult]) -> Vec<Doubt> {
     let later = checks.iter().filter(|check| {
         let is_safety = matches!(check.spec().subject, Subject::Data | Subject::Protocol);
         let is_always_a_bug = (is_safety && base.plan.system.description().is_none())
-            || (has_crash && check.property == "nodes-alive");
+            || (has_crash && check.property == "nodes-alive")
+            || check
+                .violations
+                .iter()
+                .any(|violation| matches!(violation.kind, ViolationKind::Panic { .. }));
         let stands = is_always_a_bug || base.plan.expect.accepts(&check.property);
         deviation.at_us < check.observed_us() && !stands
     });

@@ -28,6 +28,7 @@ pub(crate) fn retain_only(plan: &mut Plan, check: &str) {
             .converged_within
             .filter(|it| *it > plan.settle || ["converged", "convergence"].contains(&check)),
         error_rate: kept(old.error_rate, check == "error-rate"),
+        growth: old.growth.for_check(check),
         acked: kept(old.acked, check == "acked"),
         unavailable_max: kept(old.unavailable_max, check == "unavailable"),
         recovered_within: kept(old.recovered_within, check == "recovered"),
@@ -124,6 +125,7 @@ pub(crate) fn presupposes_traffic(plan: &Plan) -> bool {
         .or(expect.error_rate)
         .or(expect.messages_per_op)
         .is_some()
+        || !expect.growth.is_empty()
         || [expect.ack_latency, expect.stable_latency] != [AckLatency::default(); 2]
         || has_expected_read(plan)
 }

@@ -49,6 +49,10 @@ reasons! {
         "Run a server program whose clock can be skewed, or remove the clock fault.";
     EventMissing "event-missing" "A required event did not occur, or cannot be observed."
         "Compare the event's text with the logs, and configure the system to reach the event sooner.";
+    EventsUnobserved "events-unobserved" "A forbidden event may have occurred without being observed."
+        "Forbid a function only with `--sim`, and a file operation only on a breakable disk. Lower the log level if a log was truncated.";
+    FewSamples "few-samples" "A server's resources were not measured for long enough to judge their growth."
+        "Let every server run for a second beyond `warm_up` without a restart. Its processes and its directory must be readable.";
     NoTraffic "no-traffic" "Nothing was sent, acknowledged or read, in the run or by one load."
         "Give the plan a load that writes and reads. `paxosctl system check --try` tests the client.";
     NoTrafficAtFault "no-traffic-at-fault" "There was too little traffic before, during or after a fault."

@@ -63,6 +63,7 @@ pub(super) static CHECKS: &[CheckSpec] = &[
     check("converged",             External, Health,      Digests,       "replicas reach the same state"),
     check("sees",                  External, Expectation, ScriptedRead,  "reads return the expected values").with(&[CitesPlanLine]),
     check("assertions",            External, Assertions,  Untimed,       "the system's own assertions"),
+    check("forbidden-events",      External, Health,      Untimed,       "no forbidden event occurred"),
     check("echoed",                External, Data,        Untimed,       "responses echo their requests"),
     check("unique",                External, Data,        Untimed,       "unique ids").with(&[Duplicate]),
     check("isolation",             External, Data,        Untimed,       "transaction isolation").with(&[ShowsDivergence]),
@@ -91,6 +92,10 @@ pub(super) static CHECKS: &[CheckSpec] = &[
     check("stable-latency-max",    External, Expectation, StableLatency, "maximum stable latency within its limit"),
     check("error-rate",            External, Expectation, Service,       "error rate within its limit"),
     check("messages-per-op",       External, Expectation, Untimed,       "message cost within its limit"),
+    check("growth-memory",         External, Expectation, Untimed,       "growth of memory within its limit"),
+    check("growth-open-files",     External, Expectation, Untimed,       "growth of open files within its limit"),
+    check("growth-threads",        External, Expectation, Untimed,       "growth of threads within its limit"),
+    check("growth-disk",           External, Expectation, Untimed,       "growth of disk space within its limit"),
 
     check("agreement",             Any,      Data,        Lag,           "replicas agree"),
     check("acked",                 Any,      Expectation, Service,       "enough requests acknowledged"),

@@ -214,7 +214,7 @@ impl HistoryBuilder {
                 history.course.extend_to(record.at_us);
                 history.records.push(record);
             }
-            Some(Line::End { circumstances, .. }) => history.circumstances = circumstances,
+            Some(Line::End { circumstances, .. }) => history.circumstances = *circumstances,
             Some(Line::Messages(messages)) => {
                 history.course.extend_to(messages.at_us);
                 history.messages = Some(messages);

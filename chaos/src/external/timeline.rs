@@ -36,6 +36,7 @@ pub fn timeline(context: &Context, result: &RunResult) -> Timeline {
         majority_starting: clamp_spans(context.connectivity.majority_starting(), history.end_us),
         chosen: Vec::new(),
         marks: marks(result, history.end_us),
+        resources: history.circumstances.resources.clone(),
     }
 }
 

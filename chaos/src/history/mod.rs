@@ -116,7 +116,7 @@ pub enum Line {
         at_us: u64,
         interrupted: bool,
         #[serde(default, skip_serializing_if = "Circumstances::is_empty")]
-        circumstances: Circumstances,
+        circumstances: Box<Circumstances>,
     },
 }
 

@@ -195,7 +195,7 @@ fn not_for(path: &[&str], class: &[SystemClass]) -> Option<(SystemClass, &'stati
             (SystemClass::TheChat, PAUSE_HINT),
             (SystemClass::Maelstrom, PAUSE_HINT),
         ],
-        ["events" | "require" | "release" | "fail_fast"] => &[
+        ["events" | "require" | "forbid" | "release" | "fail_fast"] | ["expect", "growth"] => &[
             (SystemClass::TheChat, DESCRIBED_HINT),
             (SystemClass::Maelstrom, DESCRIBED_HINT),
         ],

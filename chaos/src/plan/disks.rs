@@ -20,6 +20,11 @@ impl Plan {
                 .required_events()
                 .values()
                 .any(|it| it.source.is_file())
+            || self
+                .forbidden_events()
+                .values()
+                .flatten()
+                .any(|event| event.source.is_file())
         {
             return true;
         }

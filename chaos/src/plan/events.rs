@@ -12,6 +12,9 @@ use crate::system::{EventSource, Events, NamedEvent};
 pub struct PlanEvents {
     pub own: Events,
     pub requirement: Requirement,
+    /// Whether the events that the description forbids are allowed: `forbid: []`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allows_all: bool,
 }
 
 /// The scope in which the required events must occur.
@@ -55,6 +58,16 @@ impl Plan {
                 && self.event_lists().any(|it| it.required.contains(name))
         });
         events
+    }
+
+    /// The forbidden events by name. The built-in event `panic` has no definition.
+    pub fn forbidden_events(&self) -> BTreeMap<&String, Option<&NamedEvent>> {
+        if self.events.allows_all {
+            return BTreeMap::new();
+        }
+        let named = self.named_events();
+        let names = self.event_lists().flat_map(|events| &events.forbidden);
+        names.map(|name| (name, named.get(name).copied())).collect()
     }
 }
 

@@ -74,6 +74,7 @@ faults:
 # stalls: 200ms                   # with --sim: single threads of the servers stall, each time for up to this long
 # events: {lost-quorum: {prints: "lost leader"}}   # named events, beside those of the system description
 # require: [lost-quorum]          # a run without these events is inconclusive
+# forbid: [panic]                 # named events, or panics and uncaught exceptions, that are violations
 # release: current                # or previous, if the system description names that release
 # fail_fast: true                 # end the run soon after a crash, or another violation that waiting cannot undo
 # probe: false                    # no writes of paxosctl's own, which measure outages and test each server
@@ -83,6 +84,7 @@ settle: 15s
 expect:
   recovered_within: 5s
   # error_rate: 5%                # the share of operations that may still end in errors after the last recovery
+  # growth: {memory: 100MiB, open_files: 20, threads: 10, disk: 1GiB, warm_up: 2s}   # for each server
   # stable_latency: {p50: 400ms, max: 600ms}   # for sets: time until an element is in every read
   # messages_per_op: 30           # for Maelstrom nodes: messages between servers
   # violated: [linearizable]      # an expected failure: the run passes if exactly these checks are violated

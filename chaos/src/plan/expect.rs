@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Plan, TrafficAction};
+use super::{Growth, Plan, TrafficAction};
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Expect {
@@ -44,6 +44,8 @@ pub struct Expect {
     /// Maximum fraction of the operations after the last recovery that end in errors, from 0 to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_rate: Option<f64>,
+    #[serde(default, skip_serializing_if = "Growth::is_empty")]
+    pub growth: Growth,
 }
 
 /// Minimum traffic around each injection of each fault; with less the run is inconclusive. `None` uses the check's
@@ -70,7 +72,7 @@ pub struct AckLatency {
 pub(crate) const MAY_VIOLATE: &str = "may_violate";
 
 /// Every other key of `expect`.
-pub(crate) const EXPECTATIONS: [(&str, ExpectationType); 16] = {
+pub(crate) const EXPECTATIONS: [(&str, ExpectationType); 17] = {
     use ExpectationType::*;
     [
         ("agreement", True),
@@ -92,6 +94,7 @@ pub(crate) const EXPECTATIONS: [(&str, ExpectationType); 16] = {
         ("stable_latency", Latency(|e| &mut e.stable_latency)),
         ("messages_per_op", Messages(|e| &mut e.messages_per_op)),
         ("error_rate", Share(|e| &mut e.error_rate)),
+        ("growth", Resources(|e| &mut e.growth)),
     ]
 };
 
@@ -136,6 +139,7 @@ pub(crate) enum ExpectationType {
     Messages(Field<Option<f64>>),
     Latency(Field<AckLatency>),
     Traffic(Field<MinTraffic>),
+    Resources(Field<Growth>),
     Faults(Field<Vec<String>>),
     Clients(Field<Vec<String>>),
     Checks(Field<Vec<String>>),

@@ -23,6 +23,7 @@ mod example_tests;
 pub(crate) mod expect;
 mod failpoint;
 mod files;
+mod growth;
 mod history_size;
 mod http_matchers;
 mod json;
@@ -62,6 +63,7 @@ pub use error::{PlanError, PlanErrors, error_message};
 pub use events::{PlanEvents, Requirement};
 pub use expect::{AckLatency, Expect, MinTraffic};
 pub use failpoint::Failpoint;
+pub use growth::{Growth, Resource};
 pub use http_matchers::parse_http_matchers;
 pub use lints::{Lint, lints};
 pub use load::Load;
@@ -121,11 +123,14 @@ pub fn require_released_features(plan: Plan) -> Result<Plan, PlanErrors> {
     let reason = match plan.stalls {
         Some(_) => "`stalls` has no Rust API".to_owned(),
         None if !plan.prepare_for.is_empty() => "`prepare_for` has no Rust API".to_owned(),
-        None if !plan.events.is_empty() => "`events` and `require` have no Rust API".to_owned(),
+        None if !plan.events.is_empty() => {
+            "`events`, `require` and `forbid` have no Rust API".to_owned()
+        }
         None if plan.has_failpoints() => "failpoints have no Rust API".to_owned(),
         None if has_deletions(&plan) => "`delete` and `remove` have no Rust API".to_owned(),
         None if plan.probe.is_some() => "`probe` has no Rust API".to_owned(),
         None if plan.expect.error_rate.is_some() => "`error_rate` has no Rust API".to_owned(),
+        None if !plan.expect.growth.is_empty() => "`growth` has no Rust API".to_owned(),
         None if !plan.release.is_current() => "`release` has no Rust API".to_owned(),
         None if plan.workload.is_released() => return Ok(plan),
         None => format!("the {} workload has no Rust API", plan.workload.as_str()),

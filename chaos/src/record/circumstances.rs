@@ -51,6 +51,18 @@ pub struct Circumstances {
     /// The occurrences of the named lines and file operations that were observed.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub events: BTreeMap<String, u64>,
+    /// The panics and uncaught exceptions that their processes outlived.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub panics: Vec<super::Occurrence>,
+    /// The forbidden lines, file operations and calls.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub forbidden: Vec<super::Occurrence>,
+    /// The servers whose logs lost their middle before they were searched for events.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub truncated_logs: Vec<String>,
+    /// By server, and then in time order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub resources: Vec<super::Uptime>,
     /// Whether it was `fail_fast` that interrupted the run.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub failed_fast: bool,

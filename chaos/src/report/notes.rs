@@ -4,11 +4,15 @@ use std::collections::BTreeSet;
 
 use super::text::{count, sanitize, time, timestamp};
 use crate::plan::shell_quote;
-use crate::result::{CheckResult, ErrorRow, ReasonCode, RunResult, Verdict, WriteStall};
+use crate::result::{
+    CheckResult, ErrorRow, ReasonCode, RunResult, Verdict, ViolationKind, WriteStall,
+};
 use crate::under_test::ExecutionMode;
 
 /// A pass mentions a stall of this length. Ordinary failovers are shorter.
 const NOTABLE_STALL_US: u64 = 5_000_000;
+/// The number of panics that get a note each. JSON has all.
+const MAX_PANICS: usize = 3;
 /// An error that fewer operations met is not called dominant.
 const MIN_DOMINANT_ERRORS: u64 = 3;
 
@@ -38,6 +42,7 @@ pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
     let withdrawn = result.checks.iter().filter_map(withdrawn_violation);
     withdrawn
         .chain(remedies(result).into_iter().map(ReasonCode::remedy_line))
+        .chain(panics(result))
         .chain(result.notes.iter().map(|note| format!("note: {note}")))
         .chain(notes.into_iter().flatten())
         .chain(simulation)
@@ -55,6 +60,34 @@ pub(super) fn notes(result: &RunResult, shown: &[&str]) -> Vec<String> {
         )
         .map(|note| sanitize(&note))
         .collect()
+}
+
+/// The panics that are not reported as violations.
+fn panics(result: &RunResult) -> Vec<String> {
+    let is_forbidden = result
+        .violations()
+        .any(|violation| matches!(violation.kind, ViolationKind::Panic { .. }));
+    if is_forbidden || result.panics.is_empty() {
+        return Vec::new();
+    }
+    let (shown, others) = result.panics.split_at(result.panics.len().min(MAX_PANICS));
+    let mut notes = Vec::from_iter(shown.iter().map(|panic| format!("note: {panic}")));
+    if !others.is_empty() {
+        let more = others
+            .iter()
+            .map(|panic| panic.count)
+            .fold(0, u64::saturating_add);
+        notes.push(format!(
+            "note: the servers' logs have {}",
+            count(more, "further panic")
+        ));
+    }
+    if result.check("forbidden-events").is_none() {
+        notes.push(
+            "note: `forbid: [panic]` makes a panic or an uncaught exception a violation".to_owned(),
+        );
+    }
+    notes
 }
 
 /// The first withdrawn violation of a check, which lets the reader judge the excuse.

@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::text::{sanitize, truncate};
 use crate::history::{Death, FaultSpan, Phase, ProcessStates};
+use crate::record::Uptime;
 use crate::result::{OpDamage, RunResult};
 
 /// Message texts are included only up to this many messages, to limit the page size.
@@ -36,6 +37,8 @@ pub struct Timeline {
     /// The chosen index of each server, in the plan's order.
     pub(crate) chosen: Vec<StepSeries>,
     pub(crate) marks: Vec<ViolationMark>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) resources: Vec<Uptime>,
 }
 
 /// One process.

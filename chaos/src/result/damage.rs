@@ -239,12 +239,15 @@ impl RunResult {
         responses.min_by_key(|it| it.0)
     }
 
-    /// The time of the first wrong response or unexpected exit, or else the end of the run.
+    /// The time of the first wrong response, unexpected exit or forbidden event, or else the end of the run.
     pub(crate) fn first_symptom_us(&self) -> u64 {
         let exits = self.violations().filter(|it| {
             matches!(
                 it.kind,
-                ViolationKind::Exit { .. } | ViolationKind::Assertion { .. }
+                ViolationKind::Exit { .. }
+                    | ViolationKind::Assertion { .. }
+                    | ViolationKind::Event { .. }
+                    | ViolationKind::Panic { .. }
             )
         });
         exits

@@ -10,6 +10,7 @@ mod explanation;
 mod key_event;
 mod loss;
 mod model;
+mod panic;
 mod reason;
 mod signature;
 mod simulation;
@@ -37,10 +38,11 @@ pub use model::{
     OperationRow, OutageBounds, Outcome, ReplicaRow, RunResult, RunResults, SCHEMA_VERSION,
     Verdict, Violation, WindowRow, Withdrawn, mode_name,
 };
+pub use panic::{PanicRow, PanicTally};
 pub(crate) use reason::EXAMPLE;
 pub use reason::Reason;
 pub use signature::FailureSignature;
 pub use simulation::{Replay, Simulation, SimulationGap, Throttling};
 pub use stack::{SourceLocation, Stack};
 pub use traffic::{ClientRow, ErrorRow, Latency, MessageCounts, Stable, TrafficSummary};
-pub use violation::ViolationKind;
+pub use violation::{ViolationKind, constant_words};

@@ -114,6 +114,9 @@ pub struct RunResult {
     /// The occurrences of each named event that the run could observe.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub events: BTreeMap<String, u64>,
+    /// The panics and uncaught exceptions that their processes outlived, in time order, whether or not they are forbidden.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub panics: Vec<super::PanicRow>,
     /// The seed and the reason of each inconclusive run that this one replaced under `--regression`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced_runs: Vec<String>,
@@ -531,6 +534,7 @@ impl RunResult {
             explanation: None,
             replaced_runs: Vec::new(),
             longest_delay: None,
+            panics: Vec::new(),
             notes: Vec::new(),
             write_stall: None,
             events: BTreeMap::new(),

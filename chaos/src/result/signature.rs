@@ -22,6 +22,8 @@ enum Subject {
     ExitCause(String),
     /// An exit whose cause is unknown.
     ExitStatus(String),
+    Event(String),
+    Panic(String),
 }
 
 impl FailureSignature {
@@ -31,6 +33,8 @@ impl FailureSignature {
             ViolationKind::Assertion { id } => Some(Subject::Assertion(id.clone())),
             ViolationKind::Anomaly { name } => Some(Subject::Anomaly(name.clone())),
             ViolationKind::InvalidResponse => Some(Subject::InvalidResponse),
+            ViolationKind::Event { name } => Some(Subject::Event(name.clone())),
+            ViolationKind::Panic { cause } => Some(Subject::Panic(cause.clone())),
             ViolationKind::Exit { status, cause } => Some(match cause {
                 Some(cause) => Subject::ExitCause(cause.clone()),
                 None => Subject::ExitStatus(status.clone()),
@@ -117,9 +121,11 @@ impl fmt::Display for FailureSignature {
         match &self.subject {
             None => f.write_str(&self.check),
             Some(Subject::InvalidResponse) => write!(f, "{}: invalid response", self.check),
+            Some(Subject::Panic(cause)) => write!(f, "{}: panic: {cause}", self.check),
             Some(
                 Subject::Assertion(subject)
                 | Subject::Anomaly(subject)
+                | Subject::Event(subject)
                 | Subject::ExitCause(subject)
                 | Subject::ExitStatus(subject),
             ) => write!(f, "{}: {subject}", self.check),

@@ -35,6 +35,13 @@ pub enum ViolationKind {
         /// The words without digits of the output that explains the exit, after a Rust panic's source location; null if no line does.
         cause: Option<String>,
     },
+    /// A forbidden event occurred.
+    Event { name: String },
+    /// A server panicked, which is forbidden.
+    Panic {
+        /// The words without digits of its message, after a Rust panic's source location.
+        cause: String,
+    },
     /// The check's property is violated, and there is no further distinction.
     #[default]
     #[serde(other)]
@@ -135,7 +142,7 @@ fn before_quoted_line<'a>(output: &[&'a str]) -> Option<&'a str> {
 }
 
 /// The words of a line without those that have a digit, such as times, ids and addresses.
-fn constant_words(line: &str) -> String {
+pub fn constant_words(line: &str) -> String {
     let words = line.split(|ch: char| !ch.is_alphanumeric() && ch != '-');
     let is_constant = |word: &&str| !word.is_empty() && !word.contains(char::is_numeric);
     let words = words.filter(|word| is_constant(word) && !DATE_WORDS.contains(word));

@@ -241,7 +241,7 @@ impl Run<'_> {
         if let Err(RunAbort::Stopped) = phases {
             self.interrupt();
         }
-        let circumstances = self.circumstances();
+        let circumstances = Box::new(self.circumstances());
         (self.sink)(Line::End {
             at_us: micros(self.backend.now()),
             interrupted: phases.is_err(),

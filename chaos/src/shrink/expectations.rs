@@ -3,7 +3,7 @@
 
 use super::Shrinker;
 use crate::plan::expect::{EXPECTATIONS, ExpectationType};
-use crate::plan::{AckLatency, Expect, MinTraffic, Plan, TrafficAction};
+use crate::plan::{AckLatency, Expect, Growth, MinTraffic, Plan, TrafficAction};
 
 impl Shrinker<'_> {
     pub(super) fn remove_expectations(&mut self) {
@@ -38,6 +38,7 @@ fn clear_expectation(takes: &ExpectationType, expect: &mut Expect) {
         ExpectationType::Share(of) | ExpectationType::Messages(of) => *of(expect) = None,
         ExpectationType::Latency(of) => *of(expect) = AckLatency::default(),
         ExpectationType::Traffic(of) => *of(expect) = MinTraffic::default(),
+        ExpectationType::Resources(of) => *of(expect) = Growth::default(),
         ExpectationType::Faults(of) | ExpectationType::Clients(of) => of(expect).clear(),
     }
 }

@@ -1,16 +1,21 @@
-//! Named events: steps of the servers that reports count, and that a pass may require.
+//! Named events: steps of the servers that reports count, and that a pass may require or forbid.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The keys `events` and `require` of a description or a plan.
+/// The event that `forbid` may name without a definition: a panic or an uncaught exception in a living server.
+pub const PANIC_EVENT: &str = "panic";
+
+/// The keys `events`, `require` and `forbid` of a description or a plan.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Events {
     pub named: BTreeMap<String, NamedEvent>,
     pub required: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub forbidden: Vec<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -94,6 +94,7 @@ clients: {run: "./kv-client {server:7000} {servers:7000}"}
                                                # of acknowledged writes that a power loss may discard
 # events: {restored: "installed a snapshot"}   # lines, file operations or assertions that reports count
 # require: [restored]                          # without these events, a run or a search is inconclusive
+# forbid: [panic]                              # named events, or panics and uncaught exceptions, that are violations
 # previous: {program: ./kv-old, downgrade: true}    # `explore` also upgrades from this release
 # survives: [process, network, power, clock]   # for `paxosctl explore`: the faults under which the claims hold
 # survives: {faults: [pause, network], spare: majority}    # … and only with one faulty server at a time

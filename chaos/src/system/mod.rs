@@ -36,7 +36,7 @@ pub use description::{
     Command, CrashSettings, Description, FileTemplate, HttpProbe, LeaderProbe, ListTemplate,
     Overrides, Process, ReadinessProbe, RequiredProgram, ServerSpec, StopSignal,
 };
-pub use events::{EventSource, Events, NamedEvent};
+pub use events::{EventSource, Events, NamedEvent, PANIC_EVENT};
 pub use http_matchers::{JsonCondition, ResponseMatcher, ResponseMatchers, StatusPattern};
 pub use layout::{Group, KEY_PLACEHOLDER, Layout};
 pub use list_scope::ListScope;

@@ -16,6 +16,7 @@ mod tail;
 mod teardown;
 mod tree;
 pub(crate) mod trial;
+pub(crate) mod usage;
 pub(crate) mod wait;
 
 pub use dir_lock::{is_in_use, lock_dir};

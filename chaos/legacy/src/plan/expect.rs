@@ -50,10 +50,10 @@ convert_struct!(Expect = engine::plan::Expect {
     converged_within, acked, unavailable_max, ack_latency, no_ack_during, told_no_majority, rerouted, recovered_within,
     traffic, nothing_chosen_during, violated, anomalies, stable_latency, messages_per_op
 } into_engine() {
-    let error_rate = None;
-} from_engine(error_rate) {
-    // Only a saved run gets here with this limit.
-    let _ = error_rate;
+    let (error_rate, growth) = Default::default();
+} from_engine(error_rate, growth) {
+    // Only a saved run gets here with these limits.
+    let _ = (error_rate, growth);
 });
 
 impl Expect {

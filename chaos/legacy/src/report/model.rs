@@ -137,6 +137,7 @@ impl Convert for RunResult {
             notes: Vec::new(),
             write_stall: None,
             events: Default::default(),
+            panics: Vec::new(),
         };
         stored::result::restore(&mut result);
         result
@@ -179,6 +180,7 @@ impl Convert for RunResult {
             notes: _,
             write_stall: _,
             events: _,
+            panics: _,
         } = value;
         RunResult {
             schema_version,

@@ -100,7 +100,7 @@ impl HistoryBuilder {
                 first,
                 upto,
             } => copy_slots(history, server, log_of, first..=upto)?,
-            Line::End { circumstances, .. } => history.circumstances = circumstances,
+            Line::End { circumstances, .. } => history.circumstances = *circumstances,
             Line::Hits(hits) => {
                 history.extend_to(hits.at_us);
                 history.packets_hit.push(hits);

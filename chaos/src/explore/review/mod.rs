@@ -85,6 +85,7 @@ impl Explorer {
             return Recorded::default();
         }
         self.note_tried(trial, Some(result));
+        self.report.activity.panics.add(result);
         let has_evidence = self.count(trial, plan, result, took);
         if self.is_claimed(trial) {
             self.durations.add(trial, took);

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::plan::Plan;
+use crate::result::PanicTally;
 use crate::system::EventSource;
 
 /// Bound on the events of a report. Those of a single run make room first.
@@ -26,6 +27,8 @@ pub(crate) struct Activity {
     pub passing_run: Option<String>,
     /// The threads that failpoints stopped.
     pub failpoints: u64,
+    #[serde(skip_serializing_if = "PanicTally::is_empty")]
+    pub panics: PanicTally,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -127,6 +130,7 @@ impl Activity {
         }
         self.runs += other.runs;
         self.failpoints += other.failpoints;
+        self.panics.merge(other.panics);
         for (name, more) in other.named {
             self.named
                 .entry(name)

@@ -14,6 +14,8 @@ mod error_rate;
 mod events;
 mod expected_read;
 mod fault_impact;
+mod forbidden_events;
+mod growth;
 mod ignored_keys;
 mod lasting_errors;
 mod loss;
@@ -61,6 +63,8 @@ pub fn judge_context(context: &Context) -> RunResult {
     mention_recreation(context, &mut checks);
     let processes = context.history.header.servers.len() + context.history.asked.clients.len();
     checks.push(nodes_alive::check(context, processes));
+    let panics = forbidden_events::panics(context);
+    checks.extend(forbidden_events::check(context, &panics));
     let assertions = assertions::rows(context);
     checks.extend(assertions::check(context, &assertions));
     let mut doubts = Vec::new();
@@ -117,6 +121,7 @@ pub fn judge_context(context: &Context) -> RunResult {
         ..empty_result(context)
     };
     result.assertions = assertions;
+    result.panics = panics;
     result.longest_delay = check::deviation::longest_delay(context);
     result.overrides = crate::plan::overrides(context.plan);
     result.write_stall = write_stall::find(context);
@@ -332,6 +337,7 @@ fn liveness_checks(context: &Context, limits: &[(Limit, Evidence)]) -> Vec<Check
     checks.extend(broadcast_cost::check(context));
     checks.extend(check_limit("recovered"));
     checks.extend(lasting_errors::check(context));
+    checks.extend(growth::checks(context));
     checks.extend(no_ack_during(context));
     checks.push(fault_effective::check(context, context));
     let reasons = reads_observed::no_reads_reason(context).into_iter();

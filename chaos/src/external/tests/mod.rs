@@ -10,6 +10,8 @@ mod deviations;
 mod doubts;
 mod export;
 mod faults;
+mod forbidden_events;
+mod growth;
 mod imported;
 mod invariance;
 mod keys;

@@ -196,7 +196,7 @@ impl SyntheticRun {
         lines.push(Line::End {
             at_us: final_us + 1_000_000,
             interrupted: false,
-            circumstances: self.circumstances.clone(),
+            circumstances: Box::new(self.circumstances.clone()),
         });
         lines
     }

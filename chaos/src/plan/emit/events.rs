@@ -1,4 +1,4 @@
-//! Emits `events` and `require`.
+//! Emits `events`, `require` and `forbid`.
 
 use super::text::{YamlMap, quoted};
 use crate::plan::{PlanEvents, Requirement};
@@ -21,16 +21,19 @@ pub(super) fn entries(events: &Events) -> impl Iterator<Item = (&'static str, St
         );
     }
     let required = (!events.required.is_empty()).then(|| ("require", list(&events.required)));
+    let forbidden = (!events.forbidden.is_empty()).then(|| ("forbid", list(&events.forbidden)));
     (!named.is_empty())
         .then(|| ("events", named.flow()))
         .into_iter()
         .chain(required)
+        .chain(forbidden)
 }
 
 pub(super) fn lines(events: &PlanEvents) -> String {
     let waiver = (events.requirement == Requirement::Waived).then(|| ("require", list(&[])));
     entries(&events.own)
         .chain(waiver)
+        .chain(events.allows_all.then(|| ("forbid", list(&[]))))
         .map(|(key, value)| format!("{key}: {value}\n"))
         .collect()
 }

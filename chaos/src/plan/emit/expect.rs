@@ -3,9 +3,9 @@
 use paxosctl_judge::OrderBy;
 
 use super::text::{YamlMap, list};
-use crate::plan::Expect;
 use crate::plan::expect::{EXPECTATIONS, ExpectationType, Limits, MAY_VIOLATE};
-use crate::units::{format_duration, format_share};
+use crate::plan::{Expect, Growth};
+use crate::units::{format_bytes, format_duration, format_share};
 
 /// Emits violated checks first, then single limits, maps of limits, and lists of names.
 pub(super) fn lines(expect: &Expect) -> String {
@@ -33,6 +33,7 @@ pub(super) fn lines(expect: &Expect) -> String {
                 3,
                 limits(field(&mut expect).limits(), |min| min.to_string()),
             ),
+            ExpectationType::Resources(field) => (3, growth(field(&mut expect))),
             ExpectationType::Faults(field) => (4, names(field(&mut expect))),
             ExpectationType::Clients(field) => (5, names(field(&mut expect))),
             ExpectationType::Anomalies(field) => (6, names(field(&mut expect))),
@@ -46,6 +47,20 @@ pub(super) fn lines(expect: &Expect) -> String {
         map.put(key, value);
     }
     map.block()
+}
+
+fn growth(growth: &Growth) -> Option<String> {
+    let mut map = YamlMap::default();
+    for (resource, &limit) in &growth.limits {
+        let text = if resource.is_in_bytes() {
+            format_bytes(limit)
+        } else {
+            limit.to_string()
+        };
+        map.put(resource.key(), text);
+    }
+    map.put_some(Growth::WARM_UP, growth.warm_up.map(format_duration));
+    (!growth.is_empty()).then(|| map.flow())
 }
 
 /// `None` if there is no limit.

@@ -1,10 +1,10 @@
-//! Lowers `events` and `require`, in a description and in a plan.
+//! Lowers `events`, `require` and `forbid`, in a description and in a plan.
 
 use super::Lowering;
 use crate::plan::raw::{KeyMap, RawEntry, RawPlan};
 use crate::plan::yaml::Content;
 use crate::plan::{PlanEvents, Requirement};
-use crate::system::{EventSource, Events, NamedEvent};
+use crate::system::{EventSource, Events, NamedEvent, PANIC_EVENT};
 
 const KEYS: [&str; 7] = [
     "prints", "creates", "syncs", "renames", "removes", "reaches", "calls",
@@ -19,11 +19,13 @@ impl Lowering {
             return PlanEvents::default();
         };
         let inherited = description.events.clone();
-        let is_waived = raw
-            .require
-            .is_some_and(|it| it.value.content == Content::List(Vec::new()));
+        let is_waiver = |entry: RawEntry| entry.value.content == Content::List(Vec::new());
+        let is_waived = raw.require.is_some_and(is_waiver);
+        let [require, forbid] =
+            [raw.require, raw.forbid].map(|list| list.filter(|entry| !is_waiver(*entry)));
         PlanEvents {
-            own: self.events(raw.events, raw.require.filter(|_| !is_waived), &inherited),
+            own: self.events(raw.events, require, forbid, &inherited),
+            allows_all: raw.forbid.is_some_and(is_waiver),
             requirement: if is_waived {
                 Requirement::Waived
             } else {
@@ -32,11 +34,12 @@ impl Lowering {
         }
     }
 
-    /// `require` may also name the `inherited` events.
+    /// `require` and `forbid` may also name the `inherited` events.
     pub(super) fn events(
         &mut self,
         named: Option<RawEntry>,
         require: Option<RawEntry>,
+        forbid: Option<RawEntry>,
         inherited: &Events,
     ) -> Events {
         let mut events = Events::default();
@@ -70,6 +73,24 @@ impl Lowering {
                 "no event is named",
                 &format!("define it: {EXAMPLE}"),
             );
+        }
+        if let Some(forbid) = forbid {
+            known.push(PANIC_EVENT);
+            let help = format!("forbid `{PANIC_EVENT}`, or define the event: {EXAMPLE}");
+            events.forbidden =
+                self.known_names(forbid, str::to_owned, &known, "no event is named", &help);
+            if let Some(name) = events
+                .forbidden
+                .iter()
+                .find(|name| events.required.contains(name))
+            {
+                let message = format!("the event `{name}` is both required and forbidden");
+                self.errors.error_with_help(
+                    forbid.value.span,
+                    message,
+                    "remove it from one of the lists",
+                );
+            }
         }
         events
     }

@@ -7,8 +7,8 @@ use crate::check_spec::CheckSpec;
 use crate::plan::error::did_you_mean;
 use crate::plan::expect::{EXPECTATIONS, ExpectationType, Limits, MAY_VIOLATE};
 use crate::plan::raw::{KeyMap, RawEntry};
-use crate::plan::{AckLatency, Expect, Fault};
-use crate::units::{boolean, share};
+use crate::plan::{AckLatency, Expect, Fault, Growth, Resource};
+use crate::units::{boolean, bytes, share};
 use crate::workload::Model;
 
 /// The check that finds anomalies.
@@ -48,6 +48,7 @@ impl Lowering {
                         plan.whole_number(entry, 0, MAX_TRAFFIC)
                     });
                 }
+                ExpectationType::Resources(field) => *field(&mut expect) = self.growth(entry),
                 ExpectationType::Faults(field) => {
                     *field(&mut expect) = self.fault_names(entry, faults)
                 }
@@ -146,6 +147,35 @@ impl Lowering {
             self.errors.error_with_help(entry.value.span, message, help);
         }
         max
+    }
+
+    fn growth(&mut self, entry: RawEntry) -> Growth {
+        let keys = Resource::ALL.map(Resource::key);
+        let keys = Vec::from_iter(keys.into_iter().chain([Growth::WARM_UP]));
+        let errors = self.errors.count();
+        let key_map = KeyMap::read(entry.value, "`growth`", &keys, false, &mut self.errors);
+        let key_map = key_map.unwrap_or_default();
+        let limit = |resource: Resource| {
+            let entry = key_map.get(resource.key())?;
+            let limit = if resource.is_in_bytes() {
+                self.parse_scalar(entry, bytes)
+            } else {
+                self.whole_number(entry, 0, u32::MAX.into())
+            };
+            Some((resource, limit?))
+        };
+        let growth = Growth {
+            limits: Resource::ALL.into_iter().filter_map(limit).collect(),
+            warm_up: key_map
+                .get(Growth::WARM_UP)
+                .and_then(|entry| self.positive_duration(entry)),
+        };
+        if growth.is_empty() && self.errors.count() == errors {
+            let help = "name a resource: growth: {open_files: 20, memory: 100MiB}";
+            self.errors
+                .error_with_help(entry.key.span, "`growth` has no limit", help);
+        }
+        growth
     }
 
     fn latency(&mut self, entry: RawEntry, latency: &mut AckLatency) {

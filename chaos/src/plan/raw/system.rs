@@ -9,7 +9,7 @@ keys! {
         workloads: "workloads", claims: "claims", crash: "crash", sessions: "sessions",
         compose: "compose", profiles: "profiles", without: "without", images: "images",
         sidecars: "beside", survives: "survives", supports: "supports", roles: "roles", digest: "digest",
-        events: "events", require: "require", previous: "previous",
+        events: "events", require: "require", forbid: "forbid", previous: "previous",
     }
 }
 

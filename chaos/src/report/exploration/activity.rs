@@ -68,6 +68,7 @@ impl Exploration {
             (!activity.named.is_empty())
                 .then(|| ("named events", Vec::from_iter(named).join(", "))),
         );
+        lines.extend(activity.panics.summary().map(|summary| ("panics", summary)));
         if activity.runs > 0 {
             let (all, after) = (activity.events.len(), self.fault_events());
             let met = after.iter().filter(|(_, it)| !it.faults.is_empty()).count();

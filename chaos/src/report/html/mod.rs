@@ -42,11 +42,12 @@ pub const DRAWING: &str = concat!(
 );
 
 /// The pieces of the script, in one scope, in this order.
-const SCRIPT: [&str; 7] = [
+const SCRIPT: [&str; 8] = [
     include_str!("page/data.js"),
     DRAWING,
     include_str!("page/operations.js"),
     include_str!("page/latency.js"),
+    include_str!("page/resources.js"),
     include_str!("page/text.js"),
     include_str!("page/log.js"),
     include_str!("page/main.js"),

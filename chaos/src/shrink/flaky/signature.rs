@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `nodes-alive` | the fatal message must also match, apart from dates and words with digits, and so must a Rust panic's location; without one, the exit status. A fatal message starts a stack trace, or mentions a panic, an assertion, an exception or `fatal`, or is a last line that mentions an error |
 //! | `assertions` | the assertion with the same id must fail |
+//! | `forbidden-events` | the same event must occur; a panic's message must match as for `nodes-alive` |
 //! | `isolation` | the anomaly must also match |
 //! | `linearizable`, for a set or a log | `stale` and `lost` also count: the check is skipped when they report its violation |
 //! | a process crashes, but none did in the saved run | the run does not count as a reproduction |

@@ -26,8 +26,7 @@ use crate::program::private_fs;
 use crate::program::process;
 use crate::program::redact::LogMasker;
 use crate::program::sync_util::lock;
-use escapes::EscapeFilter;
-pub use escapes::without_escapes;
+pub use escapes::{EscapeFilter, without_escapes};
 
 /// Bytes per read, which is the capacity of a pipe.
 const CHUNK_BYTES: usize = 64 << 10;
@@ -51,7 +50,7 @@ const RETENTION: Retention = Retention {
 };
 
 /// Marker written where output was dropped.
-const ELISION_MARK: &str =
+pub const ELISION_MARK: &str =
     "\npaxosctl: output truncated here: the first 32 MiB and at least the last 32 MiB are kept\n";
 
 /// A log file that keeps the start and the newest part of a program's output.

@@ -1,81 +1,210 @@
-//! Counts the named lines and file operations of a run, from the moment when its cluster is ready.
+//! Counts the named lines and file operations of a run, from the moment when its cluster is ready, and finds the
+//! forbidden events and the panics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use memchr::memmem;
+use paxosctl_engine::history::micros;
 use paxosctl_engine::plan::{FileActivity, Plan};
-use paxosctl_engine::system::EventSource;
+use paxosctl_engine::record::{Circumstances, Occurrence};
+use paxosctl_engine::result::constant_words;
+use paxosctl_engine::system::{EventSource, PANIC_EVENT};
 use paxosctl_hosts::FileEvent;
 
+use super::ExternalBackend;
 use super::file_operations::event_name;
-use crate::program::backend::common::output_capture::without_escapes;
+use super::panics;
+use super::saved_output::SavedOutput;
+use super::server::Server;
+use crate::program::redact;
+
+/// A panic that its process outlives by less than this is the cause of the exit, and is judged with it.
+const FATAL_PANIC_DELAY: Duration = Duration::from_secs(2);
+/// The different panics that are kept for each log. Further panics add to the count of the last.
+const MAX_PANICS: usize = 10;
+const MAX_TEXT_CHARS: usize = 400;
 
 #[derive(Debug, Default)]
 pub(super) struct EventCounter {
-    /// The servers' logs, with their lengths at the start.
-    logs: Vec<(PathBuf, usize)>,
+    /// The lengths of the servers' logs at the start.
+    log_lengths: BTreeMap<PathBuf, usize>,
     /// By name: the alternative texts.
     lines: BTreeMap<String, Vec<String>>,
-    /// By name: the alternative operations, and their occurrences.
-    files: BTreeMap<String, (Vec<FileActivity>, u64)>,
+    /// By name: the alternative operations.
+    files: BTreeMap<String, Vec<FileActivity>>,
+    counts: BTreeMap<String, u64>,
+    forbidden: BTreeSet<String>,
+    /// The forbidden events, by name and server.
+    occurrences: BTreeMap<(String, String), Occurrence>,
 }
 
 impl EventCounter {
     pub fn new(plan: &Plan, logs: impl Iterator<Item = PathBuf>) -> EventCounter {
-        let mut counter = EventCounter::default();
+        let mut counter = EventCounter {
+            forbidden: plan.forbidden_events().into_keys().cloned().collect(),
+            ..EventCounter::default()
+        };
         for (name, event) in plan.named_events() {
             match event.source {
                 EventSource::Output => {
                     _ = counter.lines.insert(name.clone(), event.patterns.clone())
                 }
                 EventSource::File(_) if plan.needs_disks() => {
-                    _ = counter
-                        .files
-                        .insert(name.clone(), (event.file_activities(), 0))
+                    _ = counter.files.insert(name.clone(), event.file_activities())
                 }
-                EventSource::File(_) | EventSource::Assertion | EventSource::Function => {}
+                EventSource::File(_) | EventSource::Assertion | EventSource::Function => continue,
             }
+            counter.counts.insert(name.clone(), 0);
         }
-        for log in logs.filter(|_| !counter.lines.is_empty()) {
-            let length = fs::metadata(&log).map_or(0, |it| it.len() as usize);
-            counter.logs.push((log, length));
+        for log in logs {
+            let length = fs::metadata(&log).map_or(0, |file| file.len() as usize);
+            counter.log_lengths.insert(log, length);
         }
         counter
     }
 
-    pub fn record(&mut self, event: &FileEvent) {
+    pub fn record(&mut self, server: &str, event: &FileEvent, at_us: u64) {
+        let operation = event_name(event.operation);
         let is_match = |wanted: &FileActivity| {
-            wanted.event == event_name(event.operation)
-                && event
-                    .old_path
-                    .iter()
-                    .chain([&event.path])
-                    .chain(&event.unsynced_files)
-                    .any(|path| wanted.matches(path))
+            let paths = event.old_path.iter().chain([&event.path]);
+            let mut paths = paths.chain(&event.unsynced_files);
+            wanted.event == operation && paths.any(|path| wanted.matches(path))
         };
-        for (alternatives, count) in self.files.values_mut() {
-            *count += u64::from(alternatives.iter().any(is_match));
+        let matching = self
+            .files
+            .iter()
+            .filter(|(_, alternatives)| alternatives.iter().any(is_match));
+        for name in Vec::from_iter(matching.map(|(name, _)| name.clone())) {
+            let describe = || {
+                format!(
+                    "{operation} ./{}",
+                    redact::mask(&event.path.to_string_lossy())
+                )
+            };
+            self.add(&name, server, (1, at_us), describe);
         }
     }
 
-    pub fn finish(self) -> BTreeMap<String, u64> {
-        let mut counts = BTreeMap::from_iter(
-            self.files
-                .into_iter()
-                .map(|(name, (_, count))| (name, count)),
-        );
-        for (log, start) in self.logs {
-            let output = fs::read(log).unwrap_or_default();
-            let output = without_escapes(output.get(start..).unwrap_or_default());
-            for (name, texts) in &self.lines {
-                *counts.entry(name.clone()).or_default() += texts
-                    .iter()
-                    .flat_map(|text| memmem::find_iter(&output, text))
-                    .count() as u64;
+    /// Adds a number of occurrences, with the time of the first.
+    fn add(
+        &mut self,
+        name: &str,
+        server: &str,
+        (count, at_us): (u64, u64),
+        describe: impl FnOnce() -> String,
+    ) {
+        *self.counts.entry(name.to_owned()).or_default() += count;
+        if self.forbidden.contains(name) {
+            let known = self.occurrences.entry((name.to_owned(), server.to_owned()));
+            let first = known.or_insert_with(|| occurrence(name, server, u64::MAX, ""));
+            if at_us < first.at_us {
+                (first.at_us, first.text) = (at_us, shorten(&describe()));
+            }
+            first.count += count;
+        }
+    }
+
+    /// `ready_us` is the start of the run on the monotonic clock.
+    fn count_lines(&mut self, server: &str, log: &Path, ready_us: u64) {
+        if self.lines.is_empty() {
+            return;
+        }
+        let output = SavedOutput::read(log, self.log_lengths.get(log).copied().unwrap_or(0));
+        for (name, texts) in self.lines.clone() {
+            let offsets = texts.iter().flat_map(|text| output.find(text));
+            let (count, first) = offsets.fold((0, usize::MAX), |(count, first), offset| {
+                (count + 1, first.min(offset))
+            });
+            if count > 0 {
+                let at_us = output.time_us(first).saturating_sub(ready_us);
+                self.add(&name, server, (count, at_us), || {
+                    output.lines_from(first).next().unwrap_or_default()
+                });
             }
         }
-        counts
+    }
+}
+
+fn shorten(text: &str) -> String {
+    match text.char_indices().nth(MAX_TEXT_CHARS) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}
+
+/// An occurrence that is yet to be counted.
+fn occurrence(event: &str, server: &str, at_us: u64, text: &str) -> Occurrence {
+    Occurrence {
+        event: event.to_owned(),
+        server: server.to_owned(),
+        at_us,
+        count: 0,
+        text: shorten(text),
+    }
+}
+
+/// The panics in one of a server's logs that their processes outlived. Those of the startup count too, since a thread
+/// that dies then is missing for the whole run.
+fn survived_panics(
+    server: &Server,
+    log: &Path,
+    output: &SavedOutput,
+    ready_us: u64,
+) -> Vec<Occurrence> {
+    let exits = server.unexpected_exits.iter().filter(|(own, _)| own == log);
+    let fatal_us = Vec::from_iter(
+        exits.map(|(_, at)| micros(at.saturating_sub(FATAL_PANIC_DELAY))..=micros(*at)),
+    );
+    let mut groups: Vec<(String, Occurrence)> = Vec::new();
+    for offset in panics::find(output) {
+        let printed_us = output.time_us(offset);
+        if fatal_us.iter().any(|period| period.contains(&printed_us)) {
+            continue;
+        }
+        let text = panics::describe(output, offset);
+        let words = constant_words(&text);
+        let index = groups.iter().position(|(known, _)| *known == words);
+        if index.is_none() && groups.len() < MAX_PANICS {
+            let at_us = printed_us.saturating_sub(ready_us);
+            groups.push((words, occurrence(PANIC_EVENT, &server.name, at_us, &text)));
+        }
+        let last = groups.len() - 1;
+        groups[index.unwrap_or(last)].1.count += 1;
+    }
+    groups.into_iter().map(|(_, panic)| panic).collect()
+}
+
+impl ExternalBackend {
+    /// Searches the logs at the end of a run. Returns the run's circumstances with its events.
+    pub(super) fn finish_events(&self) -> Circumstances {
+        let mut circumstances = self.circumstances.clone();
+        let mut counter = self.watches.take_event_counter();
+        let ready_us = micros(self.ready.unwrap_or_default());
+        for server in &self.servers {
+            server.drain_output();
+            for log in server.log_paths(&self.map) {
+                counter.count_lines(&server.name, &log, ready_us);
+                let output = SavedOutput::read(&log, 0);
+                circumstances
+                    .panics
+                    .extend(survived_panics(server, &log, &output, ready_us));
+                if output.is_truncated() {
+                    circumstances.truncated_logs.push(server.name.clone());
+                }
+            }
+        }
+        for (name, first_call) in self.failpoints.finish() {
+            counter.counts.entry(name.to_owned()).or_default();
+            if let Some((server, at_us)) = first_call {
+                counter.add(name, &server, (1, at_us), || {
+                    "its function was called".to_owned()
+                });
+            }
+        }
+        circumstances.events = counter.counts;
+        circumstances.forbidden = counter.occurrences.into_values().collect();
+        circumstances
     }
 }

@@ -219,15 +219,17 @@ impl Failpoints {
         ask(&Request::Release(server.to_owned()));
     }
 
-    /// Ends the run. Returns the number of each event's functions that were called.
-    pub fn finish(&self) -> BTreeMap<String, u64> {
+    /// Ends the run. Returns the event of each watched function, with the server and the time of its first call.
+    pub fn finish(&self) -> Vec<(&str, Option<(String, u64)>)> {
         ask(&Request::End);
-        let mut counts = BTreeMap::new();
-        for (name, id) in self.events.iter().zip(self.faults.len()..) {
-            *counts.entry(name.clone()).or_default() +=
-                u64::from(matches!(ask(&Request::Poll(id)), Reply::Fired { .. }));
-        }
-        counts
+        let first_call = |id| match ask(&Request::Poll(id)) {
+            Reply::Fired { server, held_us } => Some((server, held_us.start)),
+            _ => None,
+        };
+        let events = self.events.iter().zip(self.faults.len()..);
+        events
+            .map(|(name, id)| (name.as_str(), first_call(id)))
+            .collect()
     }
 }
 

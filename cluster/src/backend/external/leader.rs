@@ -76,6 +76,7 @@ impl ExternalBackend {
     /// Declares that the cluster is interactive, so that finding its leader must not depend on traffic.
     pub(crate) fn set_interactive(&mut self) {
         self.leader_evidence.is_interactive = true;
+        self.resources = None;
     }
 }
 

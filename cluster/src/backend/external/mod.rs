@@ -30,17 +30,20 @@ mod locate;
 pub(crate) mod malformed_log;
 mod node_map;
 mod operator;
+mod panics;
 mod positions;
 mod probe;
 mod published_ports;
 mod readiness;
 mod recreations;
+mod resources;
 mod restart_policy;
 mod restart_wait;
 mod role_leaders;
 mod role_startup;
 mod roll_call;
 mod sandbox;
+mod saved_output;
 mod secret_files;
 mod server;
 mod sidecars;
@@ -157,6 +160,8 @@ pub struct ExternalBackend {
     refusals: client_access::RefusalWatch,
     circumstances: Circumstances,
     cpu: CpuMonitor,
+    /// `None` for an interactive cluster, which has no report.
+    resources: Option<resources::ResourceMonitor>,
     /// Declared last, so that it is dropped after the nodes.
     _secret_files: secret_files::SecretFiles,
 }

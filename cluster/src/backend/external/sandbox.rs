@@ -105,6 +105,14 @@ impl Sandbox {
         Ok(CommandHandle { pid, _owner: owner })
     }
 
+    /// The PIDs of the running commands.
+    pub fn command_pids(&self) -> Vec<u32> {
+        self.commands
+            .keys()
+            .map(|pid| pid.as_raw().unsigned_abs())
+            .collect()
+    }
+
     /// Kills a running command with all its processes.
     pub fn kill(&mut self, pid: Pid) {
         if self.commands.remove(&pid).is_some() {

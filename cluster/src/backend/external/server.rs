@@ -53,6 +53,8 @@ pub struct Server {
     pub hooks: Hooks,
     /// The processes that crashed after they were asked to stop, and have not been reported yet.
     pub shutdown_crashes: Vec<UnexpectedExit>,
+    /// The log of each process that exited by itself, with the monotonic time of its exit.
+    pub(super) unexpected_exits: Vec<(PathBuf, Duration)>,
     /// The fatal signal of an orphan, until it is recorded.
     orphan_crash: Option<i32>,
     /// Remarks on its startup that have not been reported yet.
@@ -131,6 +133,7 @@ impl Server {
             rootfs,
             hooks: Hooks::default(),
             shutdown_crashes: Vec::new(),
+            unexpected_exits: Vec::new(),
             orphan_crash: None,
             notes: Vec::new(),
             programs: Vec::new(),
@@ -434,6 +437,21 @@ impl Server {
     pub fn is_up(&self, process: Option<&str>) -> bool {
         let mut programs = self.programs.iter();
         programs.any(|running| running.ended.is_none() && running.matches(process))
+    }
+
+    /// Whether all processes are running, and none was asked to exit.
+    pub(super) fn is_fully_up(&self) -> bool {
+        let is_running = |process: &ServerProcess| {
+            process.ended.is_none() && process.ending == ExpectedExit::Unasked
+        };
+        !self.programs.is_empty() && self.programs.iter().all(is_running)
+    }
+
+    /// Returns when everything printed so far is in the logs.
+    pub(super) fn drain_output(&self) {
+        self.programs
+            .iter()
+            .for_each(|process| process.output.drain());
     }
 
     /// Signals all processes of the host, or the named one. Their exits are then expected.

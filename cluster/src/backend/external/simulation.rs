@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use paxosctl_engine::fault::monotonic_clock::MONOTONIC_CLOCK;
 use paxosctl_engine::plan::Plan;
+use paxosctl_engine::system::EventSource;
 use paxosctl_sim::guest;
 use paxosctl_tables::host::{ClockRate, HostFault, HostFaultRule};
 
@@ -17,6 +18,14 @@ pub(crate) fn real_time_refusal(plan: &Plan) -> Option<String> {
         return Some(
             "only a simulation can hold a thread at a failpoint: use `run --sim`".to_owned(),
         );
+    }
+    for (name, event) in plan.forbidden_events() {
+        if event.is_some_and(|event| event.source == EventSource::Function) {
+            let name = paxosctl_text::sanitize(name);
+            return Some(format!(
+                "only a simulation can observe the forbidden function of `{name}`: use `run --sim`"
+            ));
+        }
     }
     let mut kinds = plan.faults.iter().map(|fault| fault.spec.kind);
     let kind = kinds.find(|kind| kind.needs_simulation)?;

@@ -237,6 +237,7 @@ impl ExternalBackend {
         Ok(ExternalBackend {
             circumstances: Default::default(),
             cpu: Default::default(),
+            resources: Some(super::resources::ResourceMonitor::new(plan)),
             workload: plan.workload,
             settle_limit: plan
                 .settle

@@ -11,6 +11,7 @@ use paxosctl_engine::under_test::{
 use paxosctl_engine::workload::watch::LastAcks;
 
 use super::readiness::Prober;
+use super::resources::ResourceMonitor;
 use super::worker::Worker;
 use super::{ExternalBackend, OpSource};
 use crate::program::clock::monotonic;
@@ -152,6 +153,7 @@ impl Backend for ExternalBackend {
         if self.cpu.is_due() {
             self.sample_cpu();
         }
+        self.sample_resources();
         std::mem::take(&mut self.inbox)
     }
 
@@ -165,9 +167,13 @@ impl Backend for ExternalBackend {
         Circumstances {
             recreations,
             unmatched_answer: self.map.pointer_evidence.unmatched().map(Box::new),
-            events: self.take_events(),
+            resources: self
+                .resources
+                .take()
+                .map(ResourceMonitor::finish)
+                .unwrap_or_default(),
             cpu_waits: self.cpu.waits().to_vec(),
-            ..self.circumstances.clone()
+            ..self.finish_events()
         }
     }
 

@@ -72,6 +72,10 @@ impl Watches {
         lock(&self.0).polled_us = now_us;
     }
 
+    pub fn take_event_counter(&self) -> EventCounter {
+        std::mem::take(&mut lock(&self.0).events)
+    }
+
     /// Takes the held file operations of a server. They proceed when they are dropped.
     pub fn take_holds(&self, server: &str) -> Vec<HeldOperation> {
         let mut state = lock(&self.0);
@@ -97,7 +101,7 @@ impl State {
     fn on_file_event(&mut self, server: &str, event: &FileEvent) {
         if event.is_done {
             self.counts.record(event, self.polled_us);
-            self.events.record(event);
+            self.events.record(server, event, self.polled_us);
         }
         let name = event_name(event.operation);
         for armed in self.armed.values_mut().filter(|it| it.fired.is_none()) {
@@ -150,16 +154,6 @@ impl ExternalBackend {
         let logs = self.servers.iter().flat_map(|it| it.log_paths(&self.map));
         let counter = EventCounter::new(plan, logs);
         lock(&self.watches.0).events = counter;
-    }
-
-    /// The occurrences of the named events, at the end of a run.
-    pub(super) fn take_events(&self) -> BTreeMap<String, u64> {
-        let counter = std::mem::take(&mut lock(&self.watches.0).events);
-        counter
-            .finish()
-            .into_iter()
-            .chain(self.failpoints.finish())
-            .collect()
     }
 
     pub(super) fn save_file_operations(&self) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use paxosctl_engine::report::{DelayedPasses, describe_repeats, wrap_text};
-use paxosctl_engine::result::{Reason, RunResult, Verdict};
+use paxosctl_engine::result::{PanicTally, Reason, RunResult, Verdict};
 use paxosctl_engine::under_test::ExecutionMode;
 use paxosctl_engine::wilson;
 use paxosctl_text::{count, sanitize};
@@ -28,6 +28,8 @@ pub struct PassCounts {
     replaced_runs: Vec<String>,
     #[serde(default, skip_serializing_if = "DelayedPasses::is_empty")]
     delayed_passes: DelayedPasses,
+    #[serde(default, skip_serializing_if = "PanicTally::is_empty")]
+    panics: PanicTally,
 }
 
 /// A run that did not pass.
@@ -91,6 +93,7 @@ impl PassCounts {
                 .replaced_runs
                 .extend_from_slice(&result.replaced_runs);
             counts.delayed_passes.add(result);
+            counts.panics.add(result);
             match result.effective_verdict() {
                 Verdict::Pass => counts.passed += 1,
                 verdict => counts.failed.push(FailedRun {
@@ -120,6 +123,7 @@ impl PassCounts {
             known.passed += counts.passed;
             known.replaced_runs.extend(counts.replaced_runs);
             known.delayed_passes.merge(counts.delayed_passes);
+            known.panics.merge(counts.panics);
             for mut run in counts.failed {
                 // A run that repeats an earlier one joins that run's group.
                 let is_similar = |first: &&FailedRun| match run.earlier {
@@ -148,6 +152,7 @@ impl PassCounts {
                 failed: Vec::new(),
                 replaced_runs: Vec::new(),
                 delayed_passes: DelayedPasses::default(),
+                panics: PanicTally::default(),
             });
             all.len() - 1
         });
@@ -181,6 +186,15 @@ impl PassCounts {
         self.replacement_note()
             .into_iter()
             .chain(self.delayed_passes.note())
+            .chain(self.panic_note())
+    }
+
+    fn panic_note(&self) -> Option<String> {
+        Some(format!(
+            "note: {} had panics {}",
+            self.name(),
+            self.panics.summary()?
+        ))
     }
 
     fn replacement_note(&self) -> Option<String> {
@@ -207,6 +221,7 @@ pub fn format_rates(all: &[PassCounts], columns: usize) -> String {
             text += &rate(counts, columns);
         }
         text += &replacements(counts, columns);
+        text.extend(counts.panic_note().map(|note| wrap_text(&note, 0, columns)));
         text.extend(
             counts
                 .delayed_passes

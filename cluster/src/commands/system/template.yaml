@@ -16,6 +16,7 @@ clients: {run: "./kv-client {server:7000} {servers:7000}"}
 # digest: {run: "./kv dump {ip}:7000"}      # prints this replica's own state, so that a corrupt follower is found
 # events: {restored: "installed snapshot"}  # a log line; make snapshots frequent, or short runs never reach that code
 # require: [restored]                       # without the event, a run or a search is inconclusive
+# forbid: [panic]                           # a panic or an uncaught exception is a violation, even if the server lives on
 
 workloads: [register]      # or set, log, queue, counter
 claims: linearizable       # or durable, if reads may be stale

@@ -150,7 +150,7 @@ impl Lowering {
         }
         self.check_roles(&declared, &description, source);
         self.survives(raw.survives, &mut description);
-        description.events = self.events(raw.events, raw.require, &Default::default());
+        description.events = self.events(raw.events, raw.require, raw.forbid, &Default::default());
         description.previous = raw
             .previous
             .and_then(|entry| self.previous(entry, &description));

@@ -88,6 +88,7 @@ if (timeline) {
   addLatency();
   addThroughput();
   if (chosen.length > 0) addChosen();
+  addResources();
   draw();
   listen();
 }

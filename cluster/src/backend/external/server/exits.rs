@@ -6,6 +6,7 @@ use paxosctl_engine::under_test::{Crash, ExitStatus, ExpectedExit};
 
 use super::{NodeMap, Server, ServerProcess};
 use crate::program::backend::common::output_capture::last_lines_from;
+use crate::program::clock::monotonic;
 
 /// Lines of output kept from a process that exited.
 const LAST_LINES: usize = 60;
@@ -72,6 +73,10 @@ impl Server {
         {
             self.note_shutdown(index, status, map);
         }
+        let exits = unexpected
+            .iter()
+            .map(|exit| (exit.log.clone(), monotonic()));
+        self.unexpected_exits.extend(exits);
         self.advance_hooks(map);
         unexpected
     }

@@ -19,7 +19,7 @@ use std::{fs, thread};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use paxosctl_engine::plan::Plan;
+use paxosctl_engine::plan::{Plan, Resource};
 use paxosctl_engine::result::{CodeCoverage, Reason, Verdict};
 use paxosctl_engine::run as run_loop;
 use paxosctl_engine::system::UidMode;
@@ -107,8 +107,10 @@ pub(in crate::program::commands) fn refusal(plan: &Plan) -> Option<&'static str>
         .into_iter()
         .flat_map(|description| description.server_specs());
     let has_many_ids = specs.any(|spec| spec.container.ids == Some(UidMode::Many));
+    let limits_memory = plan.expect.growth.limits.contains_key(&Resource::Memory);
     paxosctl_sim::UNSUPPORTED
         .or(has_many_ids.then_some("a simulation has one user ID, so it cannot run `ids: many`"))
+        .or(limits_memory.then_some("a simulation does not measure memory: remove `memory` from `growth`, or run without --sim"))
 }
 
 fn start_failure(error: io::Error) -> Failure {

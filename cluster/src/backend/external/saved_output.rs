@@ -1,0 +1,93 @@
+//! Searches the saved log of a process, and dates the lines that it finds.
+
+use std::fs;
+use std::path::Path;
+
+use memchr::{memchr, memmem, memrchr};
+use paxosctl_engine::history::output_index::read_index;
+
+use crate::program::backend::common::output_capture::{ELISION_MARK, EscapeFilter};
+
+/// The text of a log, without escape sequences.
+#[derive(Debug)]
+pub(super) struct SavedOutput {
+    text: Vec<u8>,
+    /// Offsets in `text`, each with the monotonic time in microseconds of the output from there on.
+    times: Vec<(usize, u64)>,
+}
+
+impl SavedOutput {
+    /// Reads a log without its first `skipped` bytes.
+    pub fn read(log: &Path, skipped: usize) -> SavedOutput {
+        let mut text = fs::read(log).unwrap_or_default();
+        let (mut filter, mut times) = (EscapeFilter::default(), Vec::new());
+        let (mut from, mut length) = (skipped.min(text.len()), 0);
+        // Removing escape sequences moves the text to which the index refers.
+        for (at_us, offset) in read_index(log).into_iter().chain([(u64::MAX, u64::MAX)]) {
+            let to = offset.clamp(from as u64, text.len() as u64) as usize;
+            let kept = filter.retain_text(&mut text[from..to]);
+            text.copy_within(from..from + kept, length);
+            (from, length) = (to, length + kept);
+            times.push((length, at_us));
+        }
+        text.truncate(length);
+        SavedOutput { text, times }
+    }
+
+    /// Whether the middle of the log was dropped.
+    pub fn is_truncated(&self) -> bool {
+        memmem::find(&self.text, ELISION_MARK.as_bytes()).is_some()
+    }
+
+    /// The offset of each occurrence of a text.
+    pub fn find<'a>(&'a self, text: &'a str) -> impl Iterator<Item = usize> + 'a {
+        memmem::find_iter(&self.text, text)
+    }
+
+    /// The offset of the line that contains an offset.
+    pub fn line_start(&self, offset: usize) -> usize {
+        memrchr(b'\n', &self.text[..offset]).map_or(0, |newline| newline + 1)
+    }
+
+    /// The lines from the one that contains an offset.
+    pub fn lines_from(&self, offset: usize) -> impl Iterator<Item = String> {
+        let mut rest = &self.text[self.line_start(offset)..];
+        std::iter::from_fn(move || {
+            if rest.is_empty() {
+                return None;
+            }
+            let (line, later) =
+                rest.split_at(memchr(b'\n', rest).map_or(rest.len(), |newline| newline + 1));
+            rest = later;
+            Some(String::from_utf8_lossy(line).trim_end().to_owned())
+        })
+    }
+
+    /// The monotonic time in microseconds at which the byte at an offset was printed.
+    pub fn time_us(&self, offset: usize) -> u64 {
+        let later = self.times.partition_point(|(start, _)| *start <= offset);
+        self.times[..later].last().map_or(0, |(_, at_us)| *at_us)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use paxosctl_engine::history::output_index::index_path;
+
+    use super::*;
+
+    #[test]
+    fn lines_keep_their_times_without_colours() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let log = dir.path().join("output.log");
+        fs::write(&log, "bad 1\n\x1b[31mbad\x1b[0m 2\nb\x1b[1mad 3").expect("a log");
+        fs::write(index_path(&log), "10 0\n20 6\n30 21\n").expect("an index");
+        let output = SavedOutput::read(&log, 6);
+        let found = output.find("bad ").map(|offset| {
+            let line = output.lines_from(offset).next().expect("a line");
+            format!("{line} at {}", output.time_us(offset))
+        });
+        assert_eq!(Vec::from_iter(found), ["bad 2 at 20", "bad 3 at 30"]);
+        assert!(!output.is_truncated());
+    }
+}

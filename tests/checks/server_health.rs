@@ -1,0 +1,150 @@
+//! Forbidden events and limits on resources, on a register whose responses are always correct.
+
+use serde_json::Value as Json;
+
+use crate::harness::{Need, require};
+use crate::support::Workdir;
+
+const RESTART: &str = "faults: [{at: 500ms, kill: s1, restart_after: 100ms}]\n";
+const CAUSE: &str = "ValueError: the applied index is beyond the committed index";
+
+/// A project whose `plan.yaml` runs the register with these bugs.
+fn project(bugs: &str, seconds: u32, keys: &str) -> Workdir {
+    require(&[Need::Disks, Need::Program("python3")]);
+    let workdir = Workdir::new();
+    workdir.write_file("kv.py", include_str!("../support/faulty_register.py"));
+    // The server is the child of a shell, so its resources count only if all processes do.
+    workdir.write_script(
+        "kv",
+        &format!("#!/bin/sh\npython3 -S \"$0.py\" {bugs}\nexit $?\n"),
+    );
+    let description = "version: 1
+servers: {count: 1, start: ./kv, ready: {tcp: 7000}}
+clients: {speaks: http, port: 7000, read: 'GET /{key}', write: 'PUT /{key}/{value}'}
+workloads: [register]
+";
+    workdir.write_file("kv.yaml", description);
+    let load = "{clients: 1, rate: 20/s, keys: 1, mix: {read: 3, write: 1}}";
+    let traffic = format!("traffic: [{{at: 0s, for: {seconds}s, load: {load}}}]");
+    workdir.write_file(
+        "plan.yaml",
+        &format!("version: 1\nsystem: kv.yaml\n{traffic}\n{keys}"),
+    );
+    workdir
+}
+
+fn checks_with<'a>(result: &'a Json, outcome: &str) -> Vec<&'a str> {
+    let checks = result["checks"].as_array().expect("checks").iter();
+    let checks = checks.filter(|check| check["outcome"] == outcome);
+    checks
+        .filter_map(|check| check["property"].as_str())
+        .collect()
+}
+
+#[apply(slow!)]
+fn a_dead_thread_is_reported_and_violates_only_if_forbidden() {
+    let workdir = project("thread-dies", 2, RESTART);
+    let result = workdir
+        .simulate("plan.yaml --out run")
+        .expect_code(0)
+        .json();
+    let panic = &result["panics"][0];
+    assert!(
+        panic["message"]
+            .as_str()
+            .expect("a message")
+            .ends_with(CAUSE),
+        "{panic}"
+    );
+    assert!(
+        (600_000..1_000_000).contains(&panic["at_us"].as_u64().expect("a time")),
+        "{panic}"
+    );
+    let report = workdir.run(&["report", "run"]);
+    report.expect_code(0);
+    assert!(
+        report.stdout.contains("note: s1 panicked at"),
+        "{}",
+        report.stdout
+    );
+
+    let events = "events: {stored: {renames: next}, traced: Traceback, silent: never}\n";
+    let keys = format!("{RESTART}{events}forbid: [panic, stored, traced, silent]");
+    let result = project("thread-dies", 2, &keys)
+        .simulate("plan.yaml")
+        .expect_code(1)
+        .json();
+    assert_eq!(checks_with(&result, "violated"), ["forbidden-events"]);
+    let checks = result["checks"].to_string();
+    for text in [
+        "s1 panicked at",
+        "`stored` occurred on s1",
+        "`traced` occurred on s1",
+    ] {
+        assert!(checks.contains(text), "{checks}");
+    }
+    assert!(!checks.contains("`silent`"), "{checks}");
+}
+
+#[apply(slow!)]
+fn a_panic_that_ends_its_process_is_judged_as_an_exit() {
+    let keys = format!("{RESTART}forbid: panic\nfail_fast: true");
+    let result = project("crashes", 2, &keys)
+        .simulate("plan.yaml")
+        .expect_code(1)
+        .json();
+    assert_eq!(checks_with(&result, "violated"), ["nodes-alive"]);
+    assert!(checks_with(&result, "holds").contains(&"forbidden-events"));
+}
+
+#[apply(slow!)]
+fn a_leak_is_found_although_a_restart_frees_it_and_replays() {
+    let keys = "faults: [{at: 3s, kill: s1, restart_after: 100ms}]
+expect: {growth: {open_files: 10, threads: 10, disk: 10kB}}";
+    let limits = ["growth-open-files", "growth-threads", "growth-disk"];
+    let correct = project("", 4, keys)
+        .simulate("plan.yaml")
+        .expect_code(0)
+        .json();
+    assert!(
+        limits
+            .iter()
+            .all(|limit| checks_with(&correct, "holds").contains(limit))
+    );
+
+    let workdir = project("leaks", 4, keys);
+    let result = workdir
+        .simulate("plan.yaml --out run")
+        .expect_code(1)
+        .json();
+    assert_eq!(checks_with(&result, "violated"), limits);
+    let replay = workdir.simulate("run").expect_code(1).json();
+    assert!(
+        checks_with(&replay, "holds").contains(&"replay"),
+        "{replay}"
+    );
+}
+
+#[apply(slow!)]
+fn memory_is_measured_only_in_real_time() {
+    let workdir = project(
+        "leaks",
+        4,
+        "expect: {growth: {memory: 1MiB, open_files: 5}}",
+    );
+    let refusal = workdir.simulate("plan.yaml");
+    refusal.expect_code(2);
+    assert!(
+        refusal.stderr.contains("does not measure memory"),
+        "{}",
+        refusal.stderr
+    );
+    let result = workdir
+        .run(&["run", "plan.yaml", "--report=json"])
+        .expect_code(1)
+        .json();
+    assert_eq!(
+        checks_with(&result, "violated"),
+        ["growth-memory", "growth-open-files"]
+    );
+}
