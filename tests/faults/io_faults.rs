@@ -4,8 +4,8 @@ mod stores;
 
 use std::fs;
 
-use paxosctl_tables::host::{HostFault, HostFaultRule, HostFaults, UnsyncedPolicy};
-use paxosctl_tables::internal::IoFault;
+use paxosctl_tables::host::{HostFault, HostFaults, UnsyncedPolicy};
+use paxosctl_tables::internal::{IoFault, ServerFault, ServerRule};
 use serde_json::json;
 
 use crate::harness::{Need, require};
@@ -140,17 +140,14 @@ fn the_chat_and_maelstrom_refuse_the_faults() {
     }
 }
 
-fn inject(machine: &DiskHost, fault: HostFault) {
-    let rule = HostFaultRule {
+fn inject(machine: &DiskHost, fault: ServerFault) {
+    let rule = ServerRule {
         id: "f1".into(),
         node: "s1".into(),
         files: None,
         what: fault,
     };
-    machine.disk.set_faults(&HostFaults {
-        generation: 1,
-        rules: vec![rule],
-    });
+    machine.disk.set_rules(1, &[rule]);
 }
 
 fn await_hits(machine: &DiskHost, hits: u64) {
@@ -162,7 +159,7 @@ fn await_hits(machine: &DiskHost, hits: u64) {
 fn a_hung_disk_holds_writes_and_syncs_until_the_heal() {
     let mut machine = DiskHost::new();
     machine.run_shell("echo old >old; mkdir done");
-    inject(&machine, IoFault::Hang.encode());
+    inject(&machine, ServerFault::Io(IoFault::Hang));
     machine.run_shell(
         "(echo new >>new; mkdir done/write) & (sync -f .; mkdir done/syncfs) & (sync old; mkdir done/fsync) &",
     );
@@ -178,7 +175,7 @@ fn a_hung_disk_holds_writes_and_syncs_until_the_heal() {
 #[apply(fast!)]
 fn the_hung_write_of_a_killed_server_never_happens() {
     let mut machine = DiskHost::new();
-    inject(&machine, IoFault::Hang.encode());
+    inject(&machine, ServerFault::Io(IoFault::Hang));
     machine.run_shell("echo new >>x &");
     await_hits(&machine, 1);
     machine.boot();
@@ -189,7 +186,7 @@ fn the_hung_write_of_a_killed_server_never_happens() {
 #[apply(fast!)]
 fn fail_fsync_fails_syncfs_but_not_sync() {
     let mut machine = DiskHost::new();
-    inject(&machine, HostFault::FailSync);
+    inject(&machine, ServerFault::Host(HostFault::FailSync));
     let out =
         machine.run_shell("echo old >x; sync; echo new 1<>x; sync -f . || echo failed; sync -f .");
     assert!(out.ends_with("failed\n"), "{out}");
@@ -201,7 +198,7 @@ fn fail_fsync_fails_syncfs_but_not_sync() {
 fn fail_read_reaches_a_file_that_is_open_and_cached() {
     let mut machine = DiskHost::new();
     machine.run_shell("echo data >x; exec 3<x; sleep 600 & cat x");
-    inject(&machine, IoFault::ReadError.encode());
+    inject(&machine, ServerFault::Io(IoFault::ReadError));
     wait_until("a read fails", || {
         let out = machine.run_shell("cat x 2>/dev/null || echo failed");
         (out == "failed\n").then_some(())

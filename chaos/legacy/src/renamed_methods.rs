@@ -1,6 +1,29 @@
 //! Method names of releases before 819984cc.
 
 #[doc(hidden)]
+impl crate::fault::FaultEffect {
+    pub fn ends(&self) -> crate::fault::HealPolicy {
+        Self::heal_policy(self)
+    }
+
+    pub fn is_momentary(&self) -> bool {
+        Self::is_instantaneous(self)
+    }
+
+    pub fn is_of_disks(&self) -> bool {
+        Self::is_disk_fault(self)
+    }
+
+    pub fn is_for_good(&self) -> bool {
+        Self::is_permanent(self)
+    }
+
+    pub fn ends_processes(&self) -> bool {
+        Self::terminates_processes(self)
+    }
+}
+
+#[doc(hidden)]
 impl crate::under_test::HostFaultTables {
     pub fn begun(&mut self, node: &str) {
         Self::process_started(self, node)

@@ -16,7 +16,7 @@ use crate::history::Line;
 use crate::result::Verdict;
 use crate::rss;
 use crate::system::Claim;
-use crate::workload::{OpKind, Call, Model, Outcome, Workload};
+use crate::workload::{Call, Model, OpKind, Outcome, Workload};
 
 /// Unit of the CPU times in `/proc` (`USER_HZ`), which is the same for all programs.
 const TICKS_PER_SECOND: f64 = 100.0;

@@ -22,29 +22,6 @@ impl crate::under_test::Action {
 }
 
 #[doc(hidden)]
-impl crate::fault::FaultEffect {
-    pub fn ends(&self) -> crate::fault::HealPolicy {
-        Self::heal_policy(self)
-    }
-
-    pub fn is_momentary(&self) -> bool {
-        Self::is_instantaneous(self)
-    }
-
-    pub fn is_of_disks(&self) -> bool {
-        Self::is_disk_fault(self)
-    }
-
-    pub fn is_for_good(&self) -> bool {
-        Self::is_permanent(self)
-    }
-
-    pub fn ends_processes(&self) -> bool {
-        Self::terminates_processes(self)
-    }
-}
-
-#[doc(hidden)]
 impl crate::fault::DiskDamage {
     pub fn is_for_good(self) -> bool {
         Self::is_permanent(self)

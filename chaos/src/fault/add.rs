@@ -12,6 +12,6 @@ pub static ADD: FaultKind = FaultKind {
         "add",
         "Add a server to the cluster",
         SelectorKind::NewMember,
-        |_| FaultEffect::Members(MembersChange::Add),
+        &|_| FaultEffect::Members(MembersChange::Add),
     )
 };

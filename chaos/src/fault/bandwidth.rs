@@ -43,7 +43,7 @@ pub static BANDWIDTH: FaultKind = FaultKind {
         "bandwidth",
         "Limit the bandwidth of links",
         SelectorKind::Links,
-        |params| {
+        &|params| {
             let bytes_per_s = NonZeroU64::new(params.bytes("to")).unwrap_or(NonZeroU64::MIN);
             FaultEffect::Links(LinkFault::Bandwidth { bytes_per_s })
         },

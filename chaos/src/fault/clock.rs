@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use paxosctl_tables::host::HostFault;
+use paxosctl_tables::internal::ServerFault;
 use rand::RngExt;
 
 use super::{
@@ -60,7 +61,7 @@ pub static CLOCK: FaultKind = FaultKind {
         "clock",
         "Skew servers' clocks",
         SelectorKind::AllServers,
-        effect,
+        &effect,
     )
 };
 
@@ -73,10 +74,10 @@ fn effect(params: &Params) -> FaultEffect {
         Some(ParamValue::Rate(permille)) => *permille,
         _ => 1000,
     };
-    FaultEffect::Machine(HostFault::Clock {
+    FaultEffect::Machine(ServerFault::Host(HostFault::Clock {
         jump_us,
         rate_permille,
-    })
+    }))
 }
 
 fn validate(params: &Params) -> Vec<ParamError> {

@@ -73,7 +73,7 @@ pub static DELAY: FaultKind = FaultKind {
         "delay",
         "Delay messages on links",
         SelectorKind::Links,
-        |params| {
+        &|params| {
             FaultEffect::Links(LinkFault::Delay {
                 by_us: micros(params.time("by")),
                 jitter_us: micros(params.time("jitter")),

@@ -1,6 +1,7 @@
 //! Fills a disk: `disk_full: s3`, or with some free space left: `disk_full: {node: s3, after: 64KiB}`.
 
 use paxosctl_tables::host::HostFault;
+use paxosctl_tables::internal::ServerFault;
 use rand::RngExt;
 
 use super::disk_common::{DISKLESS, FILE};
@@ -40,9 +41,9 @@ pub static DISK_FULL: FaultKind = FaultKind {
         "disk_full",
         "Fill servers' disks (ENOSPC)",
         SelectorKind::Servers,
-        |params| {
+        &|params| {
             let after_bytes = params.bytes("after");
-            FaultEffect::Machine(HostFault::Full { after_bytes })
+            FaultEffect::Machine(ServerFault::Host(HostFault::Full { after_bytes }))
         },
     )
 };

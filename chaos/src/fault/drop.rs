@@ -31,6 +31,6 @@ pub static DROP: FaultKind = FaultKind {
         "drop",
         "Drop messages on links",
         SelectorKind::Links,
-        |_| FaultEffect::Links(LinkFault::Drop),
+        &|_| FaultEffect::Links(LinkFault::Drop),
     )
 };

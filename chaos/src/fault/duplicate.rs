@@ -47,7 +47,7 @@ pub static DUPLICATE: FaultKind = FaultKind {
         "duplicate",
         "Duplicate messages on links",
         SelectorKind::Links,
-        |params| {
+        &|params| {
             let copies = params.count("copies");
             FaultEffect::Links(LinkFault::Duplicate { copies })
         },

@@ -1,7 +1,7 @@
 //! The primitive effects to which all fault kinds reduce.
 
-use paxosctl_tables::host::HostFault;
 pub use paxosctl_tables::host::{LogRegion, UnsyncedPolicy};
+use paxosctl_tables::internal::ServerFault;
 use paxosctl_tables::link::LinkFault;
 use serde::{Deserialize, Serialize};
 
@@ -22,8 +22,8 @@ pub enum FaultEffect {
     Links(LinkFault),
     /// Puts servers into test modes of the original system.
     Modes,
-    /// A disk or clock fault.
-    Machine(HostFault),
+    /// A rule on a server, such as a disk or clock fault.
+    Machine(ServerFault),
     /// Kills servers and damages their disks while they are down.
     Damage(DiskDamage),
     /// Adds, removes or replaces a server.
@@ -66,6 +66,11 @@ impl FaultEffect {
         }
     }
 
+    /// Whether the released Rust type can hold the effect.
+    pub(crate) fn is_released(&self) -> bool {
+        !matches!(self, FaultEffect::Machine(fault) if !matches!(fault, ServerFault::Host(_)))
+    }
+
     /// Whether the effect is applied once and needs no healing.
     pub fn is_instantaneous(&self) -> bool {
         matches!(self.heal_policy(), HealPolicy::AtOnce | HealPolicy::Never)
@@ -96,7 +101,7 @@ impl FaultEffect {
     /// Whether the effect makes disks fail or modifies their contents.
     pub fn is_disk_fault(&self) -> bool {
         match self {
-            FaultEffect::Machine(fault) => !matches!(fault, HostFault::Clock { .. }),
+            FaultEffect::Machine(fault) => fault.is_disk_fault(),
             effect => matches!(effect, FaultEffect::Damage(_)),
         }
     }

@@ -1,6 +1,7 @@
 //! Makes the next fsync fail: `fail_fsync: leader`.
 
 use paxosctl_tables::host::HostFault;
+use paxosctl_tables::internal::ServerFault;
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{
@@ -29,6 +30,6 @@ pub static FAIL_FSYNC: FaultKind = FaultKind {
         "fail_fsync",
         "Make servers' next fsync fail",
         SelectorKind::Servers,
-        |_| FaultEffect::Machine(HostFault::FailSync),
+        &|_| FaultEffect::Machine(ServerFault::Host(HostFault::FailSync)),
     )
 };

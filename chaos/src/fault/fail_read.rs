@@ -1,6 +1,6 @@
 //! Makes reads fail until the heal: `fail_read: s2`, or those of some files: `fail_read: {node: s2, file: "*.sst"}`.
 
-use paxosctl_tables::internal::IoFault;
+use paxosctl_tables::internal::{IoFault, ServerFault};
 
 use super::disk_common::{CLAIMED_BY_NAME, FILE, IO_SEARCH, WITHOUT_FUSE};
 use super::{FaultEffect, FaultGenerator, FaultKind, SelectorKind};
@@ -16,6 +16,6 @@ pub static FAIL_READ: FaultKind = FaultKind {
         "fail_read",
         "Make servers' file reads fail (EIO)",
         SelectorKind::Servers,
-        |_| FaultEffect::Machine(IoFault::ReadError.encode()),
+        &|_| FaultEffect::Machine(ServerFault::Io(IoFault::ReadError)),
     )
 };

@@ -1,6 +1,6 @@
 //! Makes writes fail until the heal: `fail_write: leader`, or some of them: `fail_write: {node: s2, probability: 10%}`.
 
-use paxosctl_tables::internal::IoFault;
+use paxosctl_tables::internal::{IoFault, ServerFault};
 
 use super::disk_common::{CLAIMED_BY_NAME, FILE, IO_SEARCH, WITHOUT_FUSE};
 use super::{
@@ -29,9 +29,9 @@ pub static FAIL_WRITE: FaultKind = FaultKind {
         "fail_write",
         "Make servers' file writes fail (EIO)",
         SelectorKind::Servers,
-        |params| {
+        &|params| {
             let probability_ppm = (params.share("probability") * 1e6).round() as u32;
-            FaultEffect::Machine(IoFault::WriteError { probability_ppm }.encode())
+            FaultEffect::Machine(ServerFault::Io(IoFault::WriteError { probability_ppm }))
         },
     )
 };

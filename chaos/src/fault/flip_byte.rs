@@ -37,7 +37,7 @@ pub static FLIP_BYTE: FaultKind = FaultKind {
         "flip_byte",
         "Kill servers and corrupt one byte of their data",
         SelectorKind::Servers,
-        |params| {
+        &|params| {
             let region = params.variant("where").unwrap_or(LogRegion::Anywhere);
             FaultEffect::Damage(DiskDamage::FlipByte { place: region })
         },

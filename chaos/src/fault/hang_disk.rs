@@ -1,6 +1,6 @@
 //! Blocks writes and syncs until the heal, while the server keeps running: `hang_disk: leader`.
 
-use paxosctl_tables::internal::IoFault;
+use paxosctl_tables::internal::{IoFault, ServerFault};
 
 use super::disk_common::{CLAIMED_BY_NAME, FILE, IO_SEARCH, WITHOUT_FUSE};
 use super::{FaultEffect, FaultGenerator, FaultKind, SearchProfile, SelectorKind};
@@ -20,6 +20,6 @@ pub static HANG_DISK: FaultKind = FaultKind {
         "hang_disk",
         "Block servers' writes and syncs until the heal",
         SelectorKind::Servers,
-        |_| FaultEffect::Machine(IoFault::Hang.encode()),
+        &|_| FaultEffect::Machine(ServerFault::Io(IoFault::Hang)),
     )
 };

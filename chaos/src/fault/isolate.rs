@@ -33,6 +33,6 @@ pub static ISOLATE: FaultKind = FaultKind {
         "isolate",
         "Partition nodes from all other nodes",
         SelectorKind::Alone,
-        |_| FaultEffect::Links(LinkFault::Drop),
+        &|_| FaultEffect::Links(LinkFault::Drop),
     )
 };

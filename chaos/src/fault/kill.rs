@@ -26,6 +26,6 @@ pub static KILL: FaultKind = FaultKind {
         "kill",
         "Kill nodes with SIGKILL",
         SelectorKind::Nodes,
-        |_| FaultEffect::Kill,
+        &|_| FaultEffect::Kill,
     )
 };

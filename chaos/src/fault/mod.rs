@@ -118,6 +118,9 @@ pub static KINDS: &[&FaultKind] = &[
 pub type DrawFault =
     dyn Fn(&mut FaultGenerator) -> Option<GeneratedFault> + Send + Sync + RefUnwindSafe;
 
+/// A function that gives a fault's effect.
+pub type EffectOf = dyn Fn(&Params) -> FaultEffect + Send + Sync + RefUnwindSafe;
+
 /// A kind of fault.
 pub struct FaultKind {
     /// The name used in plans: `flip_byte`.
@@ -127,7 +130,7 @@ pub struct FaultKind {
     pub target: SelectorKind,
     /// The parameters that it takes besides its selector.
     pub keys: &'static [ParamSpec],
-    pub effect: fn(&Params) -> FaultEffect,
+    pub effect: &'static EffectOf,
     /// Validates the parameters.
     pub validate: fn(&Params) -> Vec<ParamError>,
     /// Bounds on the delay that the fault introduces, if any.
@@ -252,7 +255,7 @@ impl FaultKind {
         name: &'static str,
         about: &'static str,
         target: SelectorKind,
-        effect: fn(&Params) -> FaultEffect,
+        effect: &'static EffectOf,
     ) -> FaultKind {
         FaultKind {
             name,

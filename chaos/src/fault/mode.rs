@@ -17,6 +17,6 @@ pub static MODE: FaultKind = FaultKind {
         "mode",
         "Make chat servers respond late, or not at all",
         SelectorKind::Modes,
-        |_| FaultEffect::Modes,
+        &|_| FaultEffect::Modes,
     )
 };

@@ -40,7 +40,7 @@ pub static MONOTONIC_CLOCK: FaultKind = FaultKind {
         "monotonic_clock",
         "Change the rate of servers' clocks and timeouts; needs `--sim`",
         SelectorKind::AllServers,
-        CLOCK.effect,
+        &CLOCK.effect,
     )
 };
 

@@ -31,7 +31,7 @@ pub static PARTITION: FaultKind = FaultKind {
         "partition",
         "Partition the network into groups of nodes",
         SelectorKind::Groups,
-        |_| FaultEffect::Links(LinkFault::Drop),
+        &|_| FaultEffect::Links(LinkFault::Drop),
     )
 };
 

@@ -24,6 +24,6 @@ pub static PAUSE: FaultKind = FaultKind {
         "pause",
         "Pause nodes with SIGSTOP",
         SelectorKind::Nodes,
-        |_| FaultEffect::Pause,
+        &|_| FaultEffect::Pause,
     )
 };

@@ -48,7 +48,7 @@ pub static POWER_OFF: FaultKind = FaultKind {
         "power_off",
         "Cut servers' power, losing unsynced data",
         SelectorKind::AllServers,
-        |params| {
+        &|params| {
             let keep = params.variant("keep").unwrap_or_default();
             FaultEffect::Damage(DiskDamage::PowerLoss { keep })
         },

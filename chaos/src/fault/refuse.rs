@@ -26,6 +26,6 @@ pub static REFUSE: FaultKind = FaultKind {
         "refuse",
         "Refuse new connections on links; open connections are unaffected",
         SelectorKind::Links,
-        |_| FaultEffect::Links(LinkFault::Refuse),
+        &|_| FaultEffect::Links(LinkFault::Refuse),
     )
 };

@@ -20,6 +20,6 @@ pub static REMOVE: FaultKind = FaultKind {
         "remove",
         "Remove a server from the cluster",
         SelectorKind::Member,
-        |_| FaultEffect::Members(MembersChange::Remove),
+        &|_| FaultEffect::Members(MembersChange::Remove),
     )
 };

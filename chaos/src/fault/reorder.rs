@@ -62,7 +62,7 @@ pub static REORDER: FaultKind = FaultKind {
         "reorder",
         "Reorder messages on links",
         SelectorKind::Links,
-        |params| {
+        &|params| {
             FaultEffect::Links(LinkFault::Reorder {
                 within_us: micros(params.time("within")),
             })

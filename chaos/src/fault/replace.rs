@@ -12,6 +12,6 @@ pub static REPLACE: FaultKind = FaultKind {
         "replace",
         "Replace a server's disk with an empty one, and rejoin it",
         SelectorKind::Member,
-        |_| FaultEffect::Members(MembersChange::Replace),
+        &|_| FaultEffect::Members(MembersChange::Replace),
     )
 };

@@ -26,6 +26,6 @@ pub static RESET: FaultKind = FaultKind {
         "reset",
         "Reset open connections on links; new connections are unaffected",
         SelectorKind::Links,
-        |_| FaultEffect::Links(LinkFault::Reset),
+        &|_| FaultEffect::Links(LinkFault::Reset),
     )
 };

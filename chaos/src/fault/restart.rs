@@ -31,7 +31,7 @@ pub static RESTART: FaultKind = FaultKind {
         "restart",
         "Restart nodes, or start nodes that are down",
         SelectorKind::Nodes,
-        |params| {
+        &|params| {
             params
                 .text("program")
                 .map_or(FaultEffect::Restart, FaultEffect::Upgrade)

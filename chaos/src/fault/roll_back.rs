@@ -24,6 +24,6 @@ pub static ROLL_BACK: FaultKind = FaultKind {
         "roll_back",
         "Kill servers and roll their disks back to the start of the run",
         SelectorKind::Servers,
-        |_| FaultEffect::Damage(DiskDamage::RollBack),
+        &|_| FaultEffect::Damage(DiskDamage::RollBack),
     )
 };

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use paxosctl_tables::host::{HostFault, MAX_SYNC_DELAY};
+use paxosctl_tables::internal::ServerFault;
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{
@@ -70,12 +71,12 @@ pub static SLOW_DISK: FaultKind = FaultKind {
         "slow_disk",
         "Add latency to servers' fsync calls",
         SelectorKind::Servers,
-        |params| {
-            FaultEffect::Machine(HostFault::SlowSync {
+        &|params| {
+            FaultEffect::Machine(ServerFault::Host(HostFault::SlowSync {
                 by_us: micros(params.time("by")),
                 jitter_us: micros(params.time("jitter")),
                 probability: params.share("probability"),
-            })
+            }))
         },
     )
 };

@@ -13,6 +13,6 @@ pub static STALL: FaultKind = FaultKind {
         "stall",
         "Stall the thread at a failpoint; needs `--sim`",
         SelectorKind::Nodes,
-        |_| FaultEffect::Pause,
+        &|_| FaultEffect::Pause,
     )
 };

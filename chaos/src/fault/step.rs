@@ -23,6 +23,6 @@ pub static STEP: FaultKind = FaultKind {
         "do",
         "Run an operator action that the system defines, such as `promote`",
         SelectorKind::Step,
-        |params| FaultEffect::Step(params.text("step").unwrap_or_default()),
+        &|params| FaultEffect::Step(params.text("step").unwrap_or_default()),
     )
 };

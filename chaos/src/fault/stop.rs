@@ -24,6 +24,6 @@ pub static STOP: FaultKind = FaultKind {
         "stop",
         "Stop nodes gracefully (SIGTERM, or the system's `stop` signal)",
         SelectorKind::Nodes,
-        |_| FaultEffect::Stop,
+        &|_| FaultEffect::Stop,
     )
 };

@@ -1,6 +1,7 @@
 //! Crashes a server in the middle of a write: `torn_write: random(1)`.
 
 use paxosctl_tables::host::HostFault;
+use paxosctl_tables::internal::ServerFault;
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{
@@ -30,6 +31,6 @@ pub static TORN_WRITE: FaultKind = FaultKind {
         "torn_write",
         "Kill servers in the middle of their next write (a torn write)",
         SelectorKind::Servers,
-        |_| FaultEffect::Machine(HostFault::TornAppend),
+        &|_| FaultEffect::Machine(ServerFault::Host(HostFault::TornAppend)),
     )
 };

@@ -24,6 +24,6 @@ pub static WIPE: FaultKind = FaultKind {
         "wipe",
         "Kill servers and erase their data",
         SelectorKind::Servers,
-        |_| FaultEffect::Damage(DiskDamage::Wipe),
+        &|_| FaultEffect::Damage(DiskDamage::Wipe),
     )
 };

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use paxosctl_tables::host::HostFault;
+use paxosctl_tables::internal::ServerFault;
 
 use super::{Activity, DiskKind, Plan};
 use crate::fault::{DiskDamage, FaultEffect};
@@ -47,8 +48,12 @@ impl Plan {
 
     /// Whether servers get their own clocks, because the plan requests them or its faults need them.
     pub fn needs_clocks(&self) -> bool {
-        let is_clock_fault =
-            |effect| matches!(effect, FaultEffect::Machine(HostFault::Clock { .. }));
+        let is_clock_fault = |effect| {
+            matches!(
+                effect,
+                FaultEffect::Machine(ServerFault::Host(HostFault::Clock { .. }))
+            )
+        };
         self.cluster.clocks.is_some() || self.effects().any(is_clock_fault)
     }
 
@@ -120,7 +125,7 @@ impl Plan {
     }
 
     /// The effects of the plan's faults, including those that may be generated at random.
-    fn effects(&self) -> impl Iterator<Item = FaultEffect> {
+    pub(super) fn effects(&self) -> impl Iterator<Item = FaultEffect> {
         let random_kinds = self.random.iter().flat_map(|random| &random.pick);
         let random_kinds = random_kinds.map(|(kind, _)| kind.default_effect());
         self.faults

@@ -128,6 +128,9 @@ pub fn require_released_features(plan: Plan) -> Result<Plan, PlanErrors> {
         }
         None if plan.has_failpoints() => "failpoints have no Rust API".to_owned(),
         None if has_deletions(&plan) => "`delete` and `remove` have no Rust API".to_owned(),
+        None if plan.effects().any(|effect| !effect.is_released()) => {
+            "one of its fault kinds has no Rust API".to_owned()
+        }
         None if plan.probe.is_some() => "`probe` has no Rust API".to_owned(),
         None if plan.expect.error_rate.is_some() => "`error_rate` has no Rust API".to_owned(),
         None if !plan.expect.growth.is_empty() => "`growth` has no Rust API".to_owned(),

@@ -60,7 +60,10 @@ impl Run<'_> {
             _ => None,
         });
         self.backend.begin_meanwhile(&mut due);
-        let effect = self.backend.apply(action);
+        let effect = match action {
+            Action::Machine { .. } => self.backend.set_server_rules(&self.faults.server_rules()),
+            _ => self.backend.apply(action),
+        };
         for due in self.backend.end_meanwhile() {
             self.tracker.submitted(&due.op);
             self.queue.remove(&(due.at, Task::Traffic(due.index)));

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use paxosctl_tables::host::HostFault;
+use paxosctl_tables::internal::ServerFault;
 use rand::RngExt;
 
 use super::assertion_matches::AssertionMatches;
@@ -205,7 +206,8 @@ impl Run<'_> {
         if fault.failpoint().is_none()
             && matches!(
                 fault.spec.effect(),
-                FaultEffect::Step(_) | FaultEffect::Machine(HostFault::Clock { .. })
+                FaultEffect::Step(_)
+                    | FaultEffect::Machine(ServerFault::Host(HostFault::Clock { .. }))
             )
         {
             self.backend.end_watch(injection.fault);

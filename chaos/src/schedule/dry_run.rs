@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use paxosctl_judge::OrderBy;
 use paxosctl_tables::host::HostFault;
+use paxosctl_tables::internal::ServerFault;
 
 use super::order::{self, Stage, Step};
 use super::{
@@ -200,7 +201,7 @@ fn heal_text(fault: &Fault) -> &'static str {
         | FaultEffect::Damage(_) => "restart",
         FaultEffect::Pause => "resume",
         FaultEffect::Links(_) => "heal the links",
-        FaultEffect::Machine(HostFault::Clock { .. }) => "restore the clock",
+        FaultEffect::Machine(ServerFault::Host(HostFault::Clock { .. })) => "restore the clock",
         FaultEffect::Machine(host_fault) if host_fault.is_fatal() => "heal the disk and restart",
         FaultEffect::Machine(_) => "heal the disk",
         FaultEffect::Modes => "end the mode",

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use paxosctl_tables::host::{HostFaultRule, HostFaults};
+use paxosctl_tables::internal::ServerRule;
 
 use super::Observation;
 
@@ -10,9 +11,11 @@ use super::Observation;
 #[derive(Debug, Clone, Default)]
 pub struct HostFaultTables {
     generation: u64,
+    rules: BTreeMap<String, Vec<ServerRule>>,
+    /// The part of `rules` that a server of the chat can load.
     tables: BTreeMap<String, HostFaults>,
     /// Removed rules that may have crashed the server's current process just before their removal.
-    retired: BTreeMap<String, Vec<HostFaultRule>>,
+    retired: BTreeMap<String, Vec<ServerRule>>,
 }
 
 impl HostFaultTables {
@@ -21,6 +24,9 @@ impl HostFaultTables {
         let generations = tables.values().map(|table| table.generation);
         HostFaultTables {
             generation: generations.max().unwrap_or(0),
+            rules: (tables.iter())
+                .map(|(node, table)| (node.clone(), ServerRule::from_host_rules(&table.rules)))
+                .collect(),
             tables,
             retired: BTreeMap::new(),
         }
@@ -34,6 +40,11 @@ impl HostFaultTables {
     /// The server's table, if it ever had one.
     pub fn table(&self, node: &str) -> Option<&HostFaults> {
         self.tables.get(node)
+    }
+
+    /// All rules in force on the server.
+    pub fn rules(&self, node: &str) -> &[ServerRule] {
+        self.rules.get(node).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the observation for a server's exit if the server had reported a hit of a fatal rule.
@@ -66,8 +77,8 @@ impl HostFaultTables {
         self.fatal_rules(node).next().is_some()
     }
 
-    fn fatal_rules(&self, node: &str) -> impl Iterator<Item = &HostFaultRule> {
-        let in_force = self.tables.get(node).map(|table| &table.rules);
+    fn fatal_rules(&self, node: &str) -> impl Iterator<Item = &ServerRule> {
+        let in_force = self.rules.get(node);
         let rules = in_force.into_iter().chain(self.retired.get(node)).flatten();
         rules.filter(|rule| rule.what.is_fatal())
     }
@@ -79,39 +90,41 @@ impl HostFaultTables {
 
     /// Removes a one-shot rule that has hit, so that the next process does not load it.
     fn struck(&mut self, node: &str, id: &str) {
-        if let Some(table) = self.tables.get_mut(node) {
-            table
-                .rules
-                .retain(|rule| rule.id != id || !rule.what.is_one_shot());
+        if let (Some(rules), Some(table)) = (self.rules.get_mut(node), self.tables.get_mut(node)) {
+            rules.retain(|rule| rule.id != id || !rule.what.is_one_shot());
+            table.rules = ServerRule::host_rules(rules);
         }
     }
 
     /// Installs `rules` under the next generation, and returns the servers whose tables changed.
     pub fn replace(&mut self, rules: &[HostFaultRule]) -> Vec<String> {
-        let mut wanted: BTreeMap<&str, Vec<HostFaultRule>> = BTreeMap::new();
-        for node in self.tables.keys() {
-            wanted.insert(node, Vec::new());
-        }
+        self.replace_all(&ServerRule::from_host_rules(rules))
+    }
+
+    /// [`HostFaultTables::replace`] for all kinds of rules.
+    pub fn replace_all(&mut self, rules: &[ServerRule]) -> Vec<String> {
+        let known = self.rules.keys().map(|node| (node.clone(), Vec::new()));
+        let mut changed: BTreeMap<String, Vec<ServerRule>> = known.collect();
         for rule in rules {
-            wanted.entry(&rule.node).or_default().push(rule.clone());
+            changed
+                .entry(rule.node.clone())
+                .or_default()
+                .push(rule.clone());
         }
-        let changed: Vec<(String, Vec<HostFaultRule>)> = wanted
-            .into_iter()
-            .filter(|(node, rules)| {
-                let now = self.tables.get(*node).map_or(&[][..], |table| &table.rules);
-                now != rules
-            })
-            .map(|(node, rules)| (node.to_owned(), rules))
-            .collect();
+        changed.retain(|node, rules| self.rules(node) != rules);
         self.generation += 1;
-        let generation = self.generation;
-        let mut names = Vec::new();
+        let names = changed.keys().cloned().collect();
         for (node, rules) in changed {
-            names.push(node.clone());
-            let new = HostFaults { generation, rules };
-            let old = self.tables.insert(node.clone(), new);
-            let retired = self.retired.entry(node).or_default();
-            retired.extend(old.into_iter().flat_map(|table| table.rules));
+            let table = HostFaults {
+                generation: self.generation,
+                rules: ServerRule::host_rules(&rules),
+            };
+            self.tables.insert(node.clone(), table);
+            let old = self.rules.insert(node.clone(), rules);
+            self.retired
+                .entry(node)
+                .or_default()
+                .extend(old.unwrap_or_default());
         }
         names
     }

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use paxosctl_node::ids::Slot;
 use paxosctl_tables::host::HostFaultRule;
+use paxosctl_tables::internal::ServerRule;
 use paxosctl_tables::link::Rule;
 use serde::{Deserialize, Serialize};
 
@@ -78,6 +79,12 @@ pub trait Backend {
     /// Executes `action` and returns the observed changes, as soon as they are observed or the backend's own timeout
     /// expires. A no-op is not an error: the effect reports it, and the run becomes inconclusive.
     fn apply(&mut self, action: &Action) -> Result<Effect, BackendError>;
+
+    /// Executes [`Action::Machine`], whose released type lists only some kinds of `rules`. A backend that supports the others overrides this.
+    fn set_server_rules(&mut self, rules: &[ServerRule]) -> Result<Effect, BackendError> {
+        let rules = ServerRule::host_rules(rules);
+        self.apply(&Action::Machine { rules })
+    }
 
     /// Begins an action on one node, and returns at once. Returns `None` if the action takes no time, or the backend can only
     /// block on it: the run loop then calls [`Backend::apply`].

@@ -3,6 +3,7 @@
 //! An unchanged type is re-exported, and this folder adds its released methods where they take other types than the
 //! program's own. chaos/legacy/README.md has the rules.
 
+mod active_faults;
 mod aliases;
 mod backends;
 pub mod cli;
@@ -140,12 +141,13 @@ pub mod process {
 
 /// On-disk state under `.paxosctl`: running clusters and saved runs.
 pub mod state {
+    pub use crate::compat::active_faults::{ActiveFaults, ActiveHostFault};
     pub use crate::compat::fault_records::{ExternalSystem, FaultRecord, RecordHeader};
     pub use crate::program::state::{
-        ActiveFaults, ActiveHostFault, ActiveLinkFault, AnyCluster, ChecksummedFile, Clusters,
-        Formation, Lock, MESSAGES_FILE, RawFault, RunDir, RunLocation, RunningCluster, RunningNode,
-        SECRET_FILE, SECRET_FLAG, SOCKET_FILE, SecretError, StoredSystem, SupervisedCluster, home,
-        kill_healers, load_or_create_secret, read_secret,
+        ActiveLinkFault, AnyCluster, ChecksummedFile, Clusters, Formation, Lock, MESSAGES_FILE,
+        RawFault, RunDir, RunLocation, RunningCluster, RunningNode, SECRET_FILE, SECRET_FLAG,
+        SOCKET_FILE, SecretError, StoredSystem, SupervisedCluster, home, kill_healers,
+        load_or_create_secret, read_secret,
     };
 
     #[doc(hidden)]

@@ -18,6 +18,7 @@ use paxosctl_engine::under_test::NodeChange;
 use paxosctl_engine::workload::Model;
 use paxosctl_tables::ServerId;
 use paxosctl_tables::host::HostFaultRule;
+use paxosctl_tables::internal::ServerRule;
 use paxosctl_tables::link::Rule;
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +37,7 @@ const EXTERNAL_VERSION: u32 = 2;
 /// The manual faults that have not been healed.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ActiveFaults {
-    version: u32,
+    pub(crate) version: u32,
     /// Number of faults so far. Their IDs are `h1`, `h2`, …
     pub faults: u64,
     pub links: Vec<ActiveLinkFault>,
@@ -66,7 +67,7 @@ pub struct ActiveHostFault {
     pub fault: String,
     /// Description: `slow_disk s2 by 20ms`.
     pub words: String,
-    pub rules: Vec<HostFaultRule>,
+    pub rules: Vec<ServerRule>,
     /// The servers that the fault crashed and that have not been restarted.
     pub ended: Vec<String>,
 }
@@ -298,7 +299,7 @@ impl ActiveFaults {
             if self.down.contains(node) {
                 continue;
             }
-            let ends = |rule: &HostFaultRule| rule.node == *node && rule.what.is_fatal();
+            let ends = |rule: &ServerRule| rule.node == *node && rule.what.is_fatal();
             let mut disks = self.disks.iter_mut();
             let Some(disks) = disks.find(|disks| disks.rules.iter().any(ends)) else {
                 continue;
@@ -319,8 +320,13 @@ impl ActiveFaults {
         disks.flat_map(|disks| disks.ended.clone()).collect()
     }
 
-    /// The rules of all active disk and clock faults.
+    /// The rules for `Action::Machine`. A supervisor applies [`ActiveFaults::server_rules`] instead.
     pub fn disk_rules(&self) -> Vec<HostFaultRule> {
+        ServerRule::host_rules(&self.server_rules())
+    }
+
+    /// The rules of all active faults on servers.
+    pub fn server_rules(&self) -> Vec<ServerRule> {
         let disks = self.disks.iter();
         disks.flat_map(|disks| disks.rules.clone()).collect()
     }
@@ -335,13 +341,17 @@ impl ActiveFaults {
 impl Clusters {
     /// # Errors
     /// The file cannot be read, or was written by another version.
-    pub fn active_faults(&self, name: &str) -> Result<ActiveFaults, Failure> {
+    pub(crate) fn load_active_faults(&self, name: &str) -> Result<ActiveFaults, Failure> {
         Ok(read_json(&self.cluster_dir(name).join(ACTIVE_FAULTS_FILE))?.unwrap_or_default())
     }
 
     /// # Errors
     /// The file cannot be written.
-    pub fn write_active_faults(&self, name: &str, active: &ActiveFaults) -> Result<(), Failure> {
+    pub(crate) fn store_active_faults(
+        &self,
+        name: &str,
+        active: &ActiveFaults,
+    ) -> Result<(), Failure> {
         let versioned = ActiveFaults {
             version: VERSION,
             ..active.clone()
@@ -417,7 +427,7 @@ impl Clusters {
 
     /// Clears all active faults, and kills the processes waiting to heal them.
     pub(super) fn clear_active_faults(&self, name: &str) -> Result<(), Failure> {
-        let active = self.active_faults(name)?;
+        let active = self.load_active_faults(name)?;
         for rule in active.disk_rules() {
             // Otherwise the node's next process would start with the disk fault.
             let _ = fs::remove_file(self.cluster_dir(name).join(&rule.node).join(MACHINE_FILE));
@@ -519,14 +529,20 @@ mod tests {
         let mut active = ActiveFaults::default();
         assert_eq!(active.next_fault_id(), "h1");
         clusters
-            .write_active_faults("chat", &active)
+            .store_active_faults("chat", &active)
             .expect("written");
-        assert_eq!(clusters.active_faults("chat").expect("readable").faults, 1);
+        assert_eq!(
+            clusters
+                .load_active_faults("chat")
+                .expect("readable")
+                .faults,
+            1
+        );
         let read = clusters.fault_records("chat").expect("readable");
         assert_eq!(read, Some((header.clone(), vec![record])));
         clusters.begin_fault_records(&header).expect("begun");
         let read = clusters.fault_records("chat").expect("readable");
         assert_eq!(read, Some((header, Vec::new())));
-        assert_eq!(clusters.active_faults("chat").expect("none").faults, 0);
+        assert_eq!(clusters.load_active_faults("chat").expect("none").faults, 0);
     }
 }

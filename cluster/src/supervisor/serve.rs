@@ -209,7 +209,14 @@ impl SupervisorState {
                 // Attribute the hits so far to the outgoing rules.
                 self.refresh();
                 let before = std::mem::replace(&mut self.in_force, in_force);
-                match self.supervised.cluster.apply(&action) {
+                let cluster = &mut self.supervised.cluster;
+                let applied = match action {
+                    Action::Machine { .. } => {
+                        cluster.set_server_rules(&self.in_force.server_rules())
+                    }
+                    _ => cluster.apply(&action),
+                };
+                match applied {
                     Ok(effect) => {
                         self.in_force.track_down_nodes(&effect.changes);
                         self.record_hosts();
@@ -219,7 +226,7 @@ impl SupervisorState {
                         Response::Done { effect, late }
                     }
                     Err(error) => {
-                        if matches!(action, Action::Links { .. }) {
+                        if matches!(action, Action::Links { .. } | Action::Machine { .. }) {
                             self.in_force = before;
                         }
                         Response::Refused(error.to_string())

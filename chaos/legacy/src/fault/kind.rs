@@ -5,6 +5,7 @@ use std::time::Duration;
 use std::{fmt, ptr};
 
 use paxosctl_engine as engine;
+use paxosctl_engine::fault::EffectOf;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -113,7 +114,7 @@ impl GeneratedFault {
 macro_rules! kinds {
     ($($index:literal)*) => {
         [$({
-            static KIND: FaultKind = copy(engine::fault::KINDS[$index], Some(draw::<$index>));
+            static KIND: FaultKind = copy(engine::fault::KINDS[$index], does::<$index>, Some(draw::<$index>));
             &KIND
         }),*]
     };
@@ -148,15 +149,16 @@ pub struct FaultKind {
 }
 
 type EngineKind = engine::fault::FaultKind;
+type Does = fn(&Params) -> FaultEffect;
 type Draw = fn(&mut FaultGenerator) -> Option<GeneratedFault>;
 
-const fn copy(kind: &EngineKind, draw: Option<Draw>) -> FaultKind {
+const fn copy(kind: &EngineKind, does: Does, draw: Option<Draw>) -> FaultKind {
     FaultKind {
         name: kind.name,
         about: kind.about,
         target: kind.target,
         keys: kind.keys,
-        does: kind.effect,
+        does,
         mistakes: kind.validate,
         holds_up: copy_bound(&kind.delay_bound),
         not_for: kind.not_for,
@@ -171,6 +173,32 @@ const fn copy_bound(bound: &Option<DelayBound>) -> Option<DelayBound> {
         Some(DelayBound { longest, limit }) => Some(DelayBound { longest, limit }),
         None => None,
     }
+}
+
+/// The effect of the engine's kind at this index.
+fn does<const INDEX: usize>(params: &Params) -> FaultEffect {
+    released((engine::fault::KINDS[INDEX].effect)(params))
+}
+
+/// The effect of a kind that the engine has gained.
+fn later_does(kind: &EngineKind) -> Does {
+    match engine::fault::KINDS.iter().position(|known| *known == kind) {
+        Some(27) => does::<27>,
+        Some(28) => does::<28>,
+        _ => |_| FaultEffect::of_later_kind(),
+    }
+}
+
+/// The engine's form of a kind's `does`. Each is leaked, once.
+fn engine_effect(does: Does) -> &'static EffectOf {
+    static KNOWN: Mutex<Vec<(Does, &'static EffectOf)>> = Mutex::new(Vec::new());
+    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((_, effect)) = known.iter().find(|(it, _)| ptr::fn_addr_eq(*it, does)) {
+        return *effect;
+    }
+    let effect = &*Box::leak(Box::new(move |params: &Params| does(params).into_engine()));
+    known.push((does, effect));
+    effect
 }
 
 /// Generates a fault with the engine's kind at this index.
@@ -221,7 +249,7 @@ impl Convert for &'static FaultKind {
         known
             .or_else(|| FaultKind::by_name(value.name))
             .unwrap_or_else(|| {
-                let kind = &*Box::leak(Box::new(copy(value, None)));
+                let kind = &*Box::leak(Box::new(copy(value, later_does(value), None)));
                 others.push((kind, value));
                 kind
             })
@@ -246,7 +274,7 @@ impl FaultKind {
 
     /// The effect with default parameters. Its `FaultEffect` variant does not depend on the parameters.
     pub fn default_effect(&self) -> FaultEffect {
-        self.engine().default_effect()
+        released(self.engine().default_effect())
     }
 
     /// The suggested alternative, if one of these classes of systems does not support the fault.
@@ -287,7 +315,7 @@ impl FaultKind {
             not_for: self.not_for,
             in_random: self.unpicked,
             has_command: self.has_command,
-            ..EngineKind::new(self.name, self.about, self.target, self.does)
+            ..EngineKind::new(self.name, self.about, self.target, engine_effect(self.does))
         }
     }
 }

@@ -52,7 +52,7 @@ impl FaultSpec {
     }
 
     pub fn effect(&self) -> FaultEffect {
-        self.to_engine().effect()
+        released(self.to_engine().effect())
     }
 
     /// The parameters that differ from their defaults, in declaration order.

@@ -1,6 +1,7 @@
 //! Decides from the servers' events whether a disk or clock fault took effect, and describes its impact.
 
 use paxosctl_tables::host::{ClockRate, HostFault};
+use paxosctl_tables::internal::ServerFault;
 use paxosctl_text::{count, sanitize};
 
 use super::context::ChatContext;
@@ -107,7 +108,7 @@ fn describe_damage(context: &ChatContext, injection: &Injection, node: &str) -> 
 
 fn planned_host_fault(context: &ChatContext, injection: &Injection) -> Option<HostFault> {
     match context.fault_of(injection)?.spec.effect() {
-        FaultEffect::Machine(host_fault) => Some(host_fault),
+        FaultEffect::Machine(ServerFault::Host(host_fault)) => Some(host_fault),
         _ => None,
     }
 }

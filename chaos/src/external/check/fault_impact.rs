@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use paxosctl_tables::host::HostFault;
-use paxosctl_tables::internal::IoFault;
+use paxosctl_tables::internal::{IoFault, ServerFault};
 use paxosctl_text::{count, sanitize};
 
 use super::context::Context;
@@ -114,7 +114,7 @@ impl Context<'_> {
     }
 
     /// The number of times that a disk fault took effect on each server; `None` for other faults.
-    fn disk_hits(&self, injection: &Injection) -> Option<(HostFault, BTreeMap<String, u64>)> {
+    fn disk_hits(&self, injection: &Injection) -> Option<(ServerFault, BTreeMap<String, u64>)> {
         let host_fault = disk_fault(self.fault_of(injection)?)?;
         let until_us = injection
             .healed_us()
@@ -132,26 +132,27 @@ impl Context<'_> {
 }
 
 /// The noun for one hit of a disk fault, and what to say of a server without a hit.
-fn hit_wording(fault: HostFault) -> (&'static str, &'static str) {
-    match (IoFault::decode(fault), fault) {
-        (Some(IoFault::ReadError), _) => (
+fn hit_wording(fault: ServerFault) -> (&'static str, &'static str) {
+    use ServerFault::{Host, Io};
+    match fault {
+        Io(IoFault::ReadError) => (
             "failed read",
             "read nothing from its disk; many servers read only when they start, so restart it during the fault",
         ),
-        (Some(IoFault::WriteError { .. }), _) => ("failed write", "had no write that failed"),
-        (Some(IoFault::Hang), _) => ("hung call", "wrote and synced nothing"),
-        (None, HostFault::Full { .. }) => ("refused write", "did not fill its disk"),
-        (None, HostFault::TornAppend) => ("torn write", "wrote nothing that could have been torn"),
-        (None, HostFault::FailSync) => ("failed sync", "synced nothing"),
-        (None, _) => ("slow sync", "synced nothing"),
+        Io(IoFault::WriteError { .. }) => ("failed write", "had no write that failed"),
+        Io(IoFault::Hang) => ("hung call", "wrote and synced nothing"),
+        Host(HostFault::Full { .. }) => ("refused write", "did not fill its disk"),
+        Host(HostFault::TornAppend) => ("torn write", "wrote nothing that could have been torn"),
+        Host(HostFault::FailSync) => ("failed sync", "synced nothing"),
+        Host(_) => ("slow sync", "synced nothing"),
     }
 }
 
 /// The effect of a disk fault; `None` for other faults.
-fn disk_fault(fault: &Fault) -> Option<HostFault> {
+fn disk_fault(fault: &Fault) -> Option<ServerFault> {
     match fault.spec.effect() {
         // A clock fault's effect is recorded with its injection.
-        FaultEffect::Machine(HostFault::Clock { .. }) => None,
+        FaultEffect::Machine(ServerFault::Host(HostFault::Clock { .. })) => None,
         FaultEffect::Machine(host_fault) => Some(host_fault),
         _ => None,
     }
@@ -165,7 +166,10 @@ pub(super) fn disk_failure_spans<'a>(
     lifetimes: &ProcessStates,
 ) -> Vec<(&'a str, Range<u64>)> {
     // No process survives a torn write.
-    let others = [HostFault::TornAppend, IoFault::ReadError.encode()];
+    let others = [
+        ServerFault::Host(HostFault::TornAppend),
+        ServerFault::Io(IoFault::ReadError),
+    ];
     let fails = |fault: &&Fault| {
         disk_fault(fault).is_some_and(|fault| fault.is_fatal() && !others.contains(&fault))
     };

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use paxosctl_tables::host::{HostFault, HostFaultRule};
+use paxosctl_tables::internal::{ServerFault, ServerRule};
 
 use super::{ActionOrigin, InjectionId, Job, Run};
 use crate::fault::{DiskDamage, FilePattern};
@@ -17,7 +17,7 @@ use crate::under_test::{Action, NodeChange};
 #[derive(Debug, Default)]
 pub(super) struct ActiveHostFaults {
     /// The rules of each active injection.
-    rules: BTreeMap<InjectionId, Vec<HostFaultRule>>,
+    rules: BTreeMap<InjectionId, Vec<ServerRule>>,
     /// The latest injection for each pair of rule id and server.
     injections: BTreeMap<(String, String), InjectionId>,
     /// Time of the latest disk fault hit that each server reported.
@@ -37,18 +37,25 @@ impl ActiveHostFaults {
     }
 }
 
+impl super::ActiveFaults {
+    /// The rules of all active faults on servers.
+    pub fn server_rules(&self) -> Vec<ServerRule> {
+        self.host_faults.rules.values().flatten().cloned().collect()
+    }
+}
+
 impl Run<'_> {
     /// Injects a disk or clock fault on these servers.
     pub(super) fn inject_host_fault(
         &mut self,
         injection: InjectionId,
         cause: &ActionOrigin,
-        fault: HostFault,
+        fault: ServerFault,
         files: Option<FilePattern>,
         nodes: Vec<String>,
     ) {
         let id = &cause.fault;
-        let rules = nodes.iter().map(|node| HostFaultRule {
+        let rules = nodes.iter().map(|node| ServerRule {
             id: id.clone(),
             node: node.clone(),
             files: files.clone(),
@@ -118,7 +125,7 @@ impl Run<'_> {
     /// Removes all rules. The caller restarts crashed servers together with all other nodes that are down.
     pub(super) fn heal_all_host_faults(&mut self, cause: &ActionOrigin) {
         let rules = std::mem::take(&mut self.faults.host_faults.rules);
-        let rules: Vec<HostFaultRule> = rules.into_values().flatten().collect();
+        let rules: Vec<ServerRule> = rules.into_values().flatten().collect();
         self.apply_host_rules(cause, affected_nodes(&rules));
     }
 
@@ -129,7 +136,7 @@ impl Run<'_> {
             // No disk or clock fault was ever injected.
             return;
         }
-        let rules = host_faults.rules.values().flatten().cloned().collect();
+        let rules = ServerRule::host_rules(&self.faults.server_rules());
         self.act_on(cause, resolved, Action::Machine { rules });
     }
 
@@ -141,9 +148,8 @@ impl Run<'_> {
             return;
         };
         // A one-shot rule ends with the process.
-        let is_spent = |known: &HostFaultRule| {
-            known.id == rule && known.node == node && known.what.is_one_shot()
-        };
+        let is_spent =
+            |known: &ServerRule| known.id == rule && known.node == node && known.what.is_one_shot();
         let is_active = host_faults.rules.contains_key(&injection);
         for rules in host_faults.rules.values_mut() {
             rules.retain(|known| !is_spent(known));
@@ -175,7 +181,7 @@ impl Run<'_> {
     }
 }
 
-fn affected_nodes(rules: &[HostFaultRule]) -> Vec<String> {
+fn affected_nodes(rules: &[ServerRule]) -> Vec<String> {
     let mut nodes: Vec<String> = Vec::new();
     for rule in rules {
         if !nodes.contains(&rule.node) {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use nix::errno::Errno;
 use paxosctl_tables::host::HostFault;
-use paxosctl_tables::internal::fuse;
+use paxosctl_tables::internal::{ServerFault, fuse};
 
 use super::durability::{SyncScope, WHOLE_FILE};
 use super::filesystem::FileSystem;
@@ -109,7 +109,11 @@ impl FileSystem {
         }
         for node in Vec::from_iter(self.durability.dirty_files()) {
             let path = self.path_for_faults(node);
-            if fuse::has_rule(&self.faults, HostFault::FailSync, path.as_deref()) {
+            if fuse::has_rule(
+                &self.faults,
+                ServerFault::Host(HostFault::FailSync),
+                path.as_deref(),
+            ) {
                 (self.durability).sync_failed(node, scope.with_contents(), &WHOLE_FILE);
             }
         }

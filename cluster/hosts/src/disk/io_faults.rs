@@ -10,8 +10,7 @@ use std::thread;
 
 use nix::libc::SIGKILL;
 use paxosctl_sim::guest;
-use paxosctl_tables::host::HostFaults;
-use paxosctl_tables::internal::{IoFault, fuse};
+use paxosctl_tables::internal::{IoFault, ServerFault, ServerRule, fuse};
 
 use super::Disk;
 use super::filesystem::FileSystem;
@@ -54,15 +53,23 @@ impl FileSystem {
             return None;
         }
         let path = self.path_for_faults(request.node);
-        fuse::has_rule(&self.faults, IoFault::Hang.encode(), path.as_deref())
-            .then_some(HungWrite { path })
+        fuse::has_rule(
+            &self.faults,
+            ServerFault::Io(IoFault::Hang),
+            path.as_deref(),
+        )
+        .then_some(HungWrite { path })
     }
 
     /// The open files whose reads fail. The kernel evicts any other file when it is opened.
     fn unreadable_files(&self) -> Vec<u64> {
         let is_unreadable = |node: &u64| {
             let path = self.path_for_faults(*node);
-            fuse::has_rule(&self.faults, IoFault::ReadError.encode(), path.as_deref())
+            fuse::has_rule(
+                &self.faults,
+                ServerFault::Io(IoFault::ReadError),
+                path.as_deref(),
+            )
         };
         self.inodes.open_nodes().filter(is_unreadable).collect()
     }
@@ -71,19 +78,20 @@ impl FileSystem {
 impl Disk {
     /// Fails the held calls of the threads that are being killed, also by the exit of their own process. Such a process cannot
     /// end before they are answered. `proc` is a path to the host's own `/proc`.
+    #[doc(hidden)]
     pub fn release_killed_threads(&self, proc: &Path) {
         if let Some(mount) = self.mounted() {
             mount.abandon_calls_of(|thread| has_pending_kill(proc, thread));
         }
     }
 
-    /// In a simulation, answers the queued requests if reads fail now or under `table`. No thread waits for a read-ahead, so
+    /// In a simulation, answers the queued requests if reads fail now or under `rules`. No thread waits for a read-ahead, so
     /// real time would otherwise decide whether and when it counts as a hit.
-    pub(super) fn drain_reads(&self, table: &HostFaults) {
-        let mut faults = table.rules.iter().map(|rule| rule.what);
+    pub(super) fn drain_reads(&self, rules: &[ServerRule]) {
+        let mut faults = rules.iter().map(|rule| rule.what);
         if guest::is_simulated()
             && (fuse::fails_reads(&self.faults)
-                || faults.any(|fault| fault == IoFault::ReadError.encode()))
+                || faults.any(|fault| fault == ServerFault::Io(IoFault::ReadError)))
         {
             drop(self.store());
         }

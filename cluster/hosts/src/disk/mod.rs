@@ -55,6 +55,7 @@ use paxosctl_tables::host::{
 };
 pub use paxosctl_tables::host::{Flipped, LostData};
 use paxosctl_tables::internal::{Hold, SyncHooks, disk_faults};
+use paxosctl_tables::internal::{ServerRule, fuse};
 use paxosctl_tables::monotonic;
 pub use recording::{CrashState, OptionalLoss, Recording, Replay};
 pub use snapshot::DiskSnapshot;
@@ -193,8 +194,14 @@ impl Disk {
     /// only fsyncs are slow or fail, and a full disk accepts writes that need no new space. A torn write also turns the
     /// power off. A rule that ends stops delaying the fsyncs in progress. Returns the final hit counts of the rules that ended.
     pub fn set_faults(&self, table: &HostFaults) -> Vec<FaultHit> {
-        self.drain_reads(table);
-        let ended = self.faults.set(table);
+        self.set_rules(table.generation, &ServerRule::from_host_rules(&table.rules))
+    }
+
+    /// [`Disk::set_faults`] for all kinds of rules. **Not an API.**
+    #[doc(hidden)]
+    pub fn set_rules(&self, generation: u64, rules: &[ServerRule]) -> Vec<FaultHit> {
+        self.drain_reads(rules);
+        let ended = fuse::set_rules(&self.faults, generation, rules);
         self.evict_unreadable_files();
         if guest::is_simulated() {
             simulated::reschedule_syncs(&self.store);
@@ -209,7 +216,7 @@ impl Disk {
     /// Fault hits since the last call. A rule is reported on its first hit, and with its count so far if it hit more
     /// than once.
     pub fn strikes(&self) -> Vec<FaultHit> {
-        self.drain_reads(&HostFaults::default());
+        self.drain_reads(&[]);
         let mut strikes = std::mem::take(&mut *lock(&self.fault_state.strikes));
         strikes.extend(self.faults.hit_totals());
         strikes

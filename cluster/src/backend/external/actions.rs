@@ -2,6 +2,7 @@
 
 use nix::sys::signal::Signal;
 use paxosctl_engine::under_test::{Action, BackendError, NodeChange, Observation, Readiness};
+use paxosctl_tables::internal::ServerRule;
 
 use super::ExternalBackend;
 use super::start::StartError;
@@ -29,7 +30,9 @@ impl ExternalBackend {
                     .collect());
             }
             Action::Links { rules } => return self.set_links(rules),
-            Action::Machine { rules } => return Ok(self.set_host_faults(rules)),
+            Action::Machine { rules } => {
+                return Ok(self.set_host_faults(&ServerRule::from_host_rules(rules)));
+            }
             // Plans with such faults are rejected at parse time.
             Action::Add { .. } | Action::Remove { .. } | Action::Replace { .. } => {
                 return Err(BackendError(

@@ -10,8 +10,8 @@ use paxosctl_engine::under_test::{
     format_file_list,
 };
 use paxosctl_hosts::Disk;
-use paxosctl_tables::host::{FaultHit, HostFaultRule};
-use paxosctl_tables::internal::IoFault;
+use paxosctl_tables::host::FaultHit;
+use paxosctl_tables::internal::{IoFault, ServerFault, ServerRule};
 
 use super::ExternalBackend;
 use super::server::UnexpectedExit;
@@ -21,8 +21,8 @@ const NO_FAULT_DISK: &str = "it has no fault-injecting disk";
 
 impl ExternalBackend {
     /// Replaces the active disk and clock fault rules.
-    pub(super) fn set_host_faults(&mut self, rules: &[HostFaultRule]) -> Vec<NodeChange> {
-        let names = self.host_faults.replace(rules);
+    pub(super) fn set_host_faults(&mut self, rules: &[ServerRule]) -> Vec<NodeChange> {
+        let names = self.host_faults.replace_all(rules);
         let generation = self.host_faults.generation();
         let mut changes = Vec::new();
         for node in names {
@@ -42,8 +42,13 @@ impl ExternalBackend {
                 }
                 continue;
             };
-            let ended = disk.set_faults(table);
-            let rules: Vec<String> = table.rules.iter().map(|rule| rule.id.clone()).collect();
+            let ended = disk.set_rules(generation, self.host_faults.rules(&node));
+            let rules: Vec<String> = self
+                .host_faults
+                .rules(&node)
+                .iter()
+                .map(|rule| rule.id.clone())
+                .collect();
             if !rules.is_empty() {
                 self.storage.record_rule(index);
             }
@@ -65,12 +70,12 @@ impl ExternalBackend {
         let server = &mut self.servers[index];
         self.host_faults.process_started(&server.name);
         let table = self.host_faults.table(&server.name);
-        let mut hangs = table.cloned().unwrap_or_default();
-        hangs.rules.retain(is_hang);
-        (server.fault_hits).retain(|id, _| hangs.rules.iter().any(|rule| rule.id == *id));
+        let rules = self.host_faults.rules(&server.name);
+        let hangs = Vec::from_iter(rules.iter().filter(|rule| is_hang(rule)).cloned());
+        (server.fault_hits).retain(|id, _| hangs.iter().any(|rule| rule.id == *id));
         if let (Some(disk), Some(table)) = (&server.disk, table) {
-            disk.set_faults(&hangs);
-            disk.set_faults(table);
+            disk.set_rules(table.generation, &hangs);
+            disk.set_rules(table.generation, rules);
         }
     }
 
@@ -79,8 +84,7 @@ impl ExternalBackend {
         for index in 0..self.servers.len() {
             let server = &self.servers[index];
             if let Some(disk) = &server.disk {
-                let table = self.host_faults.table(&server.name);
-                if table.is_some_and(|table| table.rules.iter().any(is_hang)) {
+                if self.host_faults.rules(&server.name).iter().any(is_hang) {
                     let proc = format!("/proc/{}/root/proc", server.sandbox.host.init_pid());
                     disk.release_killed_threads(proc.as_ref());
                 }
@@ -176,8 +180,8 @@ impl ExternalBackend {
     }
 }
 
-fn is_hang(rule: &HostFaultRule) -> bool {
-    rule.what == IoFault::Hang.encode()
+fn is_hang(rule: &ServerRule) -> bool {
+    rule.what == ServerFault::Io(IoFault::Hang)
 }
 
 /// The disk of a server that is down.

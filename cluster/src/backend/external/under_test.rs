@@ -9,6 +9,7 @@ use paxosctl_engine::under_test::{
     ServerQuery,
 };
 use paxosctl_engine::workload::watch::LastAcks;
+use paxosctl_tables::internal::ServerRule;
 
 use super::readiness::Prober;
 use super::resources::ResourceMonitor;
@@ -16,6 +17,16 @@ use super::worker::Worker;
 use super::{ExternalBackend, OpSource};
 use crate::program::clock::monotonic;
 use crate::program::process::wait::{ProcessMonitor, not_started};
+
+impl ExternalBackend {
+    fn effect(&mut self, changes: Vec<NodeChange>) -> Effect {
+        let clock_gaps = self.survey_changed_clocks(&changes);
+        Effect {
+            changes,
+            clock_gaps,
+        }
+    }
+}
 
 impl Backend for ExternalBackend {
     fn world(&self) -> paxosctl_engine::under_test::ExecutionMode {
@@ -31,11 +42,14 @@ impl Backend for ExternalBackend {
         self.note_fault();
         paxosctl_sim::guest::tick();
         let changes = self.execute(action)?;
-        let clock_gaps = self.survey_changed_clocks(&changes);
-        Ok(Effect {
-            changes,
-            clock_gaps,
-        })
+        Ok(self.effect(changes))
+    }
+
+    fn set_server_rules(&mut self, rules: &[ServerRule]) -> Result<Effect, BackendError> {
+        self.note_fault();
+        paxosctl_sim::guest::tick();
+        let changes = self.set_host_faults(rules);
+        Ok(self.effect(changes))
     }
 
     fn begin_action(&mut self, action: &Action) -> Option<JobId> {

@@ -6,8 +6,7 @@ use std::time::Duration;
 use paxosctl_engine::fault::{DiskDamage, FaultEffect, FaultSpec, FilePattern};
 use paxosctl_engine::schedule::ClusterView;
 use paxosctl_engine::under_test::{Action, NodeChange};
-use paxosctl_tables::host::{HostFault, HostFaultRule};
-use paxosctl_tables::internal::IoFault;
+use paxosctl_tables::internal::{ServerFault, ServerRule};
 
 use super::handle::{ActionTimes, ClusterHandle};
 use crate::program::clock::monotonic;
@@ -80,11 +79,11 @@ pub(super) fn require_disk_support(
 pub(super) fn add_host_fault(
     session: &mut ClusterHandle,
     (fault, label): (&str, &str),
-    host_fault: HostFault,
+    host_fault: ServerFault,
     files: Option<FilePattern>,
     nodes: &[String],
 ) -> Result<(Vec<NodeChange>, ActionTimes), Failure> {
-    let rules = nodes.iter().map(|node| HostFaultRule {
+    let rules = nodes.iter().map(|node| ServerRule {
         id: fault.to_owned(),
         node: node.clone(),
         files: files.clone(),
@@ -120,7 +119,7 @@ pub(super) fn damage(
 /// Waits for the fault to crash its servers, and reports those that are still running.
 pub(super) fn await_crashes(
     session: &mut ClusterHandle,
-    (fault, host_fault): (&str, HostFault),
+    (fault, host_fault): (&str, ServerFault),
     nodes: &[String],
     interrupt: &Interrupt,
 ) -> Result<(), Failure> {
@@ -138,9 +137,11 @@ pub(super) fn await_crashes(
             let alive: Vec<&str> = alive.map(String::as_str).collect();
             if !alive.is_empty() {
                 let alive = alive.join(", ");
-                note(&match IoFault::decode(host_fault) {
-                    Some(_) => format!("{alive} did not exit; the errors last until the heal"),
-                    None => format!(
+                note(&match host_fault {
+                    ServerFault::Io(_) => {
+                        format!("{alive} did not exit; the errors last until the heal")
+                    }
+                    _ => format!(
                         "{alive} did not write to disk yet; the fault takes effect at the next write"
                     ),
                 });

@@ -71,7 +71,7 @@ impl<'a> ClusterHandle<'a> {
                 )));
             }
             Some(AnyCluster::Chat(cluster)) => {
-                let in_force = clusters.active_faults(name)?;
+                let in_force = clusters.load_active_faults(name)?;
                 let beginning = record_header(clusters, name, || RecordHeader::now(&cluster))?;
                 let chat = ChatControl::open(clusters, *cluster, &in_force, interrupt)?;
                 (ClusterControl::Chat(Box::new(chat)), in_force, beginning)
@@ -375,7 +375,7 @@ impl<'a> ClusterHandle<'a> {
         match &mut self.control {
             ClusterControl::Chat(_) => self
                 .clusters
-                .write_active_faults(&self.name, &self.in_force)?,
+                .store_active_faults(&self.name, &self.in_force)?,
             ClusterControl::External(external) => external.save_active_faults(&self.in_force)?,
         }
         self.clusters.append_fault_record(&self.name, record)

@@ -54,7 +54,7 @@ pub(super) fn status_report(
         nodes: (cluster.nodes.iter().zip(&probe))
             .map(|(node, probe)| node_json(node, probe))
             .collect(),
-        in_force: clusters.active_faults(&cluster.name)?,
+        in_force: clusters.load_active_faults(&cluster.name)?,
         hits_header: "MESSAGES AFFECTED",
         hits: hits(&probe),
         notes,

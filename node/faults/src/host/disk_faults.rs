@@ -10,7 +10,8 @@ use std::time::Duration;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::io_fault::IoFault;
+use super::server_fault::ServerFault::{self, Host, Io};
+use super::server_fault::{IoFault, ServerRule};
 use super::{FilePattern, HostFault, HostFaults};
 use crate::hold::{Hold, RuleToken};
 
@@ -77,7 +78,7 @@ struct State {
 struct DiskRule {
     id: String,
     files: Option<FilePattern>,
-    fault: HostFault,
+    fault: ServerFault,
     hits: u64,
     /// For a full-disk rule, the bytes that still fit.
     free_bytes: u64,
@@ -93,11 +94,14 @@ impl DiskRule {
     }
 
     fn io_fault(&self) -> Option<IoFault> {
-        IoFault::decode(self.fault)
+        match self.fault {
+            Io(fault) => Some(fault),
+            _ => None,
+        }
     }
 
     fn fills_disk(&self) -> bool {
-        matches!(self.fault, HostFault::Full { .. }) && self.io_fault().is_none()
+        matches!(self.fault, Host(HostFault::Full { .. }))
     }
 }
 
@@ -119,12 +123,13 @@ impl ActiveDiskFaults {
     /// Installs the disk rules of `table`; a rule that was already in force keeps its state. Returns the totals of
     /// the removed rules that hit more than once.
     pub fn set(&self, table: &HostFaults) -> Vec<FaultHit> {
+        self.set_rules(table.generation, &ServerRule::from_host_rules(&table.rules))
+    }
+
+    fn set_rules(&self, generation: u64, rules: &[ServerRule]) -> Vec<FaultHit> {
         let mut state = self.lock();
         let mut before = std::mem::take(&mut state.rules);
-        for rule in &table.rules {
-            if matches!(rule.what, HostFault::Clock { .. }) {
-                continue;
-            }
+        for rule in rules.iter().filter(|rule| rule.what.is_disk_fault()) {
             let same = |known: &DiskRule| known.id == rule.id && known.fault == rule.what;
             let known = before.iter().position(same);
             let existing = known.map(|at| before.remove(at));
@@ -134,7 +139,7 @@ impl ActiveDiskFaults {
                 fault: rule.what,
                 hits: 0,
                 free_bytes: match rule.what {
-                    HostFault::Full { after_bytes } => after_bytes,
+                    Host(HostFault::Full { after_bytes }) => after_bytes,
                     _ => 0,
                 },
                 last_message: String::new(),
@@ -142,7 +147,7 @@ impl ActiveDiskFaults {
             }));
         }
         let ended = totals(state.generation, &before);
-        state.generation = table.generation;
+        state.generation = generation;
         ended
     }
 
@@ -162,7 +167,7 @@ impl ActiveDiskFaults {
     }
 
     /// Records a hit of a rule, and reports it if it is the first.
-    fn record_hit(&self, id: &str, fault: HostFault, message: String, kills: bool) {
+    fn record_hit(&self, id: &str, fault: ServerFault, message: String, kills: bool) {
         let mut state = self.lock();
         let generation = state.generation;
         let mut rules = state.rules.iter_mut();
@@ -202,19 +207,19 @@ impl ActiveDiskFaults {
         let State { rules, rng, .. } = &mut *state;
         for rule in rules.iter_mut().filter(|rule| applies(rule)) {
             match rule.fault {
-                _ if rule.io_fault() == Some(IoFault::Hang) => {
+                Io(IoFault::Hang) => {
                     hold.add_share(&rule.token, HANG_TIME);
                     hits.push((rule.id.clone(), rule.fault, "a sync hung".to_owned()));
                 }
-                HostFault::FailSync if rule.hits == 0 => {
+                Host(HostFault::FailSync) if rule.hits == 0 => {
                     fails = true;
                     hits.push((rule.id.clone(), rule.fault, "a sync failed".to_owned()));
                 }
-                HostFault::SlowSync {
+                Host(HostFault::SlowSync {
                     by_us,
                     jitter_us,
                     probability,
-                } if rng.random_bool(probability) => {
+                }) if rng.random_bool(probability) => {
                     let min_us = by_us.saturating_sub(jitter_us);
                     let longer_us = rng.random_range(min_us..=by_us.saturating_add(jitter_us));
                     hold.add_share(&rule.token, Duration::from_micros(longer_us));
@@ -289,15 +294,14 @@ impl ActiveDiskFaults {
         let State { rules, rng, .. } = &mut *state;
         for rule in rules.iter_mut().filter(|rule| rule.applies_to(file)) {
             let bytes = match rule.fault {
-                _ if rule.io_fault().is_some() => continue,
                 // Omit at least two bytes: one missing byte would look like a corrupted byte.
-                HostFault::TornAppend if rule.hits == 0 && length > 2 && may_tear => {
+                Host(HostFault::TornAppend) if rule.hits == 0 && length > 2 && may_tear => {
                     rng.random_range(1..length - 1)
                 }
-                HostFault::Full { .. } if rule.free_bytes < new => {
+                Host(HostFault::Full { .. }) if rule.free_bytes < new => {
                     length - new + std::mem::take(&mut rule.free_bytes)
                 }
-                HostFault::Full { .. } => {
+                Host(HostFault::Full { .. }) => {
                     rule.free_bytes -= new;
                     continue;
                 }
@@ -338,7 +342,7 @@ impl ActiveDiskFaults {
 #[derive(Debug)]
 pub struct ShortWrite {
     rule: String,
-    fault: HostFault,
+    fault: ServerFault,
     /// Number of bytes written.
     pub bytes: u64,
 }
@@ -346,7 +350,7 @@ pub struct ShortWrite {
 impl ShortWrite {
     /// Whether the process is killed after the write.
     pub fn kills(&self) -> bool {
-        self.fault == HostFault::TornAppend
+        self.fault == Host(HostFault::TornAppend)
     }
 }
 

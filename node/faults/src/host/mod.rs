@@ -6,9 +6,9 @@
 pub(crate) mod disk_faults;
 mod file_glob;
 mod flip;
-pub(crate) mod io_fault;
 mod power;
 mod rate;
+pub(crate) mod server_fault;
 
 pub use disk_faults::{ActiveDiskFaults, DiskHooks, FaultHit, ShortWrite};
 pub use file_glob::FilePattern;
@@ -55,7 +55,8 @@ pub struct HostFaultRule {
 }
 
 /// A disk or clock fault. Times are in microseconds.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "the text of each variant names its fields")]
 pub enum HostFault {
     /// Delays a fraction `probability` (0 to 1) of the log's syncs by `by_us` ± up to `jitter_us`.
@@ -73,7 +74,11 @@ pub enum HostFault {
     TornAppend,
     /// The clock is off by `jump_us` at once, and runs at so many thousandths of the true speed, or at a finer
     /// [`ClockRate`].
-    Clock { jump_us: i64, rate_permille: u32 },
+    Clock {
+        jump_us: i64,
+        #[serde(with = "permille")]
+        rate_permille: u32,
+    },
 }
 
 impl HostFault {

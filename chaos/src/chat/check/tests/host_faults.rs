@@ -28,7 +28,9 @@ fn with_host_fault(item: &str, meanwhile: impl Fn(&mut TestHistory, &str)) -> Te
     story.say("ann", "before");
     let spec = parse_spec(item);
     let planned = spec.to_string();
-    let FaultEffect::Machine(host_fault) = spec.effect() else {
+    let FaultEffect::Machine(paxosctl_tables::internal::ServerFault::Host(host_fault)) =
+        spec.effect()
+    else {
         panic!("{planned} is no trouble of a machine");
     };
     let rule = paxosctl_tables::host::HostFaultRule {

@@ -108,7 +108,9 @@ pub fn simulate_mix(
         keys: KEYS,
         zipf: None,
         is_pinned: false,
-        mix: functions.map(|function| (function, weight(function))).collect(),
+        mix: functions
+            .map(|function| (function, weight(function)))
+            .collect(),
     };
     let mut generator = OpGenerator::new(model, &work, (0, 0), seed, (0, 1));
     if model == Model::Queue {

@@ -1,6 +1,7 @@
 //! Lowers fault selectors: nodes, servers, links and partitions.
 
 use paxosctl_tables::host::HostFault;
+use paxosctl_tables::internal::ServerFault;
 
 use super::key_name;
 use crate::fault::{
@@ -33,7 +34,7 @@ impl Lowering {
         if self.names.has(&other)
             && matches!(
                 kind.default_effect(),
-                FaultEffect::Machine(HostFault::Clock { .. })
+                FaultEffect::Machine(ServerFault::Host(HostFault::Clock { .. }))
             )
         {
             self.errors.error_with_help(

@@ -269,7 +269,7 @@ impl ClusterSource for ChatSource {
             self.sent_count += 1;
             self.send_message(dashboard, format!("message {}", self.sent_count))?;
         }
-        self.clusters.active_faults(&self.cluster.name)
+        self.clusters.load_active_faults(&self.cluster.name)
     }
 
     fn has_stopped(&self) -> bool {

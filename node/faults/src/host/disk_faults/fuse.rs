@@ -7,10 +7,22 @@ use std::path::{Path, PathBuf};
 
 use rand::RngExt;
 
-use super::{ActiveDiskFaults, DiskRule, EIO, HANG_TIME, Hold, HostFault, IoFault, State};
+use super::{
+    ActiveDiskFaults, DiskRule, EIO, FaultHit, HANG_TIME, Hold, HostFault, IoFault, ServerFault,
+    ServerRule, State,
+};
+
+/// [`ActiveDiskFaults::set`] for all kinds of rules.
+pub fn set_rules(
+    faults: &ActiveDiskFaults,
+    generation: u64,
+    rules: &[ServerRule],
+) -> Vec<FaultHit> {
+    faults.set_rules(generation, rules)
+}
 
 /// Whether a rule with this fault is in force for the file.
-pub fn has_rule(faults: &ActiveDiskFaults, fault: HostFault, file: Option<&Path>) -> bool {
+pub fn has_rule(faults: &ActiveDiskFaults, fault: ServerFault, file: Option<&Path>) -> bool {
     let is_match = |rule: &DiskRule| rule.fault == fault && rule.applies_to(file);
     faults.lock().rules.iter().any(is_match)
 }
@@ -55,7 +67,7 @@ pub fn write(faults: &ActiveDiskFaults, file: Option<&Path>) -> io::Result<()> {
 
 fn fail_if_hit(
     faults: &ActiveDiskFaults,
-    hits: Vec<(String, HostFault)>,
+    hits: Vec<(String, ServerFault)>,
     message: &str,
 ) -> io::Result<()> {
     if hits.is_empty() {
@@ -93,7 +105,7 @@ pub fn sync_all(
 ) -> io::Result<()> {
     faults.apply_to_sync(|rule| {
         let mut files = unsynced_files.iter();
-        (may_fail || rule.fault != HostFault::FailSync)
+        (may_fail || rule.fault != ServerFault::Host(HostFault::FailSync))
             && (rule.files.is_none() || files.any(|file| rule.applies_to(Some(file))))
     })
 }
