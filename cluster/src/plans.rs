@@ -63,6 +63,7 @@ pub const BUILT_IN: &[BuiltIn] = built_in![
     "etcd/divergence"
     "etcd/power-loss"
     "etcd/hung-disk"
+    "etcd/new-address"
     "etcd/write-errors"
     "etcd/read-errors"
     "etcd/lease"

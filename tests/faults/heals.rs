@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::net::{TcpListener, TcpStream, ToSocketAddrs, UdpSocket};
 use std::time::{Duration, Instant};
 use std::{env, process, thread};
 
@@ -50,11 +50,11 @@ fn case(kind: &FaultKind) -> Case {
         "duplicate" => Case::Probe("{link: s1 -> s2}", Unaffected),
         "clock" => Case::Probe("{node: s1, jump: -1h}", Unaffected),
         "drop" | "refuse" => Case::Probe("{link: s1 <-> s2}", Damaged),
+        "fail_lookup" | "stale_lookup" => Case::Probe("s2", Damaged),
         "partition" => Case::Probe("s1 | s2", Damaged),
         "isolate" | "kill" | "stop" | "power_off" | "wipe" | "roll_back" | "flip_byte"
-        | "disk_full" | "fail_fsync" | "torn_write" | "fail_read" | "fail_write" => {
-            Case::Probe("s1", Damaged)
-        }
+        | "disk_full" | "fail_fsync" | "torn_write" | "fail_read" | "fail_write"
+        | "new_address" => Case::Probe("s1", Damaged),
         "reset" | "stall" | "mode" => Case::OwnTest,
         "restart" | "do" => Case::NoHeal("it is over when its action returns"),
         "add" | "remove" | "replace" => Case::NoHeal("membership changes are permanent"),
@@ -120,7 +120,8 @@ fn call(peer: &str) -> io::Result<()> {
             return Err(error);
         }
     }
-    TcpStream::connect_timeout(&peer.parse().expect("an address"), PEER_TIMEOUT).map(drop)
+    let address = peer.to_socket_addrs()?.next().expect("an address");
+    TcpStream::connect_timeout(&address, PEER_TIMEOUT).map(drop)
 }
 
 fn probe_plan(faults: &str, traffic: &str) -> String {
@@ -129,7 +130,7 @@ fn probe_plan(faults: &str, traffic: &str) -> String {
         "name": "probe",
         "servers": {
             "start": role("heal_probe"),
-            "env": {"PEERS": "{servers:7001}", "OWN": "{ip}:7001"},
+            "env": {"PEERS": "{servers:7001}", "OWN": "{name_or_ip}:7001"},
             "ready": {"tcp": 7000},
         },
         "clients": {"speaks": "lines"},

@@ -1,5 +1,6 @@
 //! The effects of faults, injected by a plan or interactively.
 
+mod addresses;
 pub mod clocks;
 mod fault_effects;
 mod heals;

@@ -63,6 +63,7 @@ impl OpHistory {
             &self.hits,
         )
         .with_removals(&self.circumstances.removals)
+        .with_name_outages(&self.circumstances.name_outages)
         .with_thread_holds(&self.course, &self.circumstances.thread_holds)
     }
 

@@ -106,6 +106,11 @@ impl FaultEffect {
         }
     }
 
+    /// Whether the effect changes an address, or the lookups of a name.
+    pub fn is_address_fault(&self) -> bool {
+        matches!(self, FaultEffect::Machine(ServerFault::Address(_)))
+    }
+
     /// Whether the server loses its Paxos promises and so never votes again.
     pub fn is_permanent(&self) -> bool {
         matches!(self, FaultEffect::Damage(damage) if damage.is_permanent())

@@ -22,6 +22,7 @@ mod serialize;
 #[cfg(test)]
 pub(crate) mod tests;
 
+pub(crate) mod address_common;
 pub(crate) mod disk_common;
 mod link_common;
 mod member_common;
@@ -35,6 +36,7 @@ pub mod disk_full;
 pub mod drop;
 pub mod duplicate;
 pub mod fail_fsync;
+pub mod fail_lookup;
 pub mod fail_read;
 pub mod fail_write;
 pub mod flip_byte;
@@ -43,6 +45,7 @@ pub mod isolate;
 pub mod kill;
 pub mod mode;
 pub mod monotonic_clock;
+pub mod new_address;
 pub mod partition;
 pub mod pause;
 pub mod power_off;
@@ -54,6 +57,7 @@ pub mod reset;
 pub mod restart;
 pub mod roll_back;
 pub mod slow_disk;
+pub mod stale_lookup;
 pub mod stall;
 pub mod step;
 pub mod stop;
@@ -112,6 +116,9 @@ pub static KINDS: &[&FaultKind] = &[
     &fail_read::FAIL_READ,
     &fail_write::FAIL_WRITE,
     &hang_disk::HANG_DISK,
+    &new_address::NEW_ADDRESS,
+    &fail_lookup::FAIL_LOOKUP,
+    &stale_lookup::STALE_LOOKUP,
 ];
 
 /// A function that generates a random fault, or `None` if the cluster cannot afford one.

@@ -44,7 +44,10 @@ fn small_clusters_have_little_to_break() {
             "replace",
             "fail_read",
             "fail_write",
-            "hang_disk"
+            "hang_disk",
+            "new_address",
+            "fail_lookup",
+            "stale_lookup"
         ]
     );
     assert_eq!(possible(2, true), on_links);
@@ -81,7 +84,10 @@ fn legacy_faults_deserialize_unchanged() {
             "stall",
             "fail_read",
             "fail_write",
-            "hang_disk"
+            "hang_disk",
+            "new_address",
+            "fail_lookup",
+            "stale_lookup"
         ],
         "these came later"
     );

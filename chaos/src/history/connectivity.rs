@@ -11,7 +11,7 @@ use paxosctl_tables::link::{LinkFault, MessageKind, Rule, Side};
 
 use super::{FaultSpan, IntervalIndex, ProcessIndex, ProcessStates, RunRecord};
 use crate::name;
-use crate::record::{Removal, ThreadHold};
+use crate::record::{NameOutage, Removal, ThreadHold};
 use crate::system::Layout;
 use crate::under_test::{Action, LinkHits, NodeChange};
 
@@ -38,6 +38,7 @@ pub struct Connectivity {
     /// Spans in which some sidecar did not serve, besides those in which a fault kept it down.
     sidecar_outages: IntervalIndex<(u64, u64)>,
     removals: IntervalIndex<Removal>,
+    name_outages: IntervalIndex<NameOutage>,
     /// Times at which anything changes, ascending from 0.
     pub(crate) change_times: Vec<u64>,
 }
@@ -120,6 +121,7 @@ impl Connectivity {
         let mut connectivity = Connectivity {
             sidecar_outages: IntervalIndex::default(),
             removals: IntervalIndex::default(),
+            name_outages: IntervalIndex::default(),
             lifetimes: process_states,
             processes,
             cuts: cuts.collect(),
@@ -140,10 +142,30 @@ impl Connectivity {
             (removal.from_us, removal.to_us.unwrap_or(u64::MAX))
         });
         let times = removals.iter().flat_map(|it| [Some(it.from_us), it.to_us]);
-        self.change_times.extend(times.flatten());
+        self.with_change_times(times.flatten())
+    }
+
+    /// Counts a server as possibly down while other nodes cannot resolve its names.
+    pub(crate) fn with_name_outages(mut self, outages: &[NameOutage]) -> Connectivity {
+        self.name_outages = IntervalIndex::new(outages.to_vec(), |it| {
+            (it.from_us, it.to_us.unwrap_or(u64::MAX))
+        });
+        let times = outages.iter().flat_map(|it| [Some(it.from_us), it.to_us]);
+        self.with_change_times(times.flatten())
+    }
+
+    fn with_change_times(mut self, times: impl Iterator<Item = u64>) -> Connectivity {
+        self.change_times.extend(times);
         self.change_times.sort_unstable();
         self.change_times.dedup();
         self
+    }
+
+    fn is_unresolvable(&self, server: &str, at_us: u64) -> bool {
+        let mut outages = self.name_outages.candidates(at_us, at_us).iter();
+        outages.any(|it| {
+            it.server == server && (it.from_us..it.to_us.unwrap_or(u64::MAX)).contains(&at_us)
+        })
     }
 
     pub(crate) fn with_thread_holds(
@@ -274,7 +296,9 @@ impl Connectivity {
     /// servers connected to it, through which it can serve clients.
     pub(crate) fn serving(&self, at_us: u64) -> Vec<Vec<&str>> {
         let open = self.open_links(at_us, FaultSpan::maybe, |name| {
-            self.processes.maybe_out(name, at_us) || self.is_absent(name, at_us)
+            self.processes.maybe_out(name, at_us)
+                || self.is_absent(name, at_us)
+                || self.is_unresolvable(name, at_us)
         });
         if self.layout.is_structured {
             return self.serving_in_groups(&open, at_us);

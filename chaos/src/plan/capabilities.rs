@@ -191,6 +191,7 @@ impl CapabilityCheck<'_> {
 fn not_for(path: &[&str], class: &[SystemClass]) -> Option<(SystemClass, &'static str)> {
     let not_for = match path {
         ["cluster", "disk"] => disk_common::DISKLESS,
+        ["cluster", "addresses"] => crate::fault::address_common::WITHOUT_NAMES,
         ["stalls"] => &[
             (SystemClass::TheChat, PAUSE_HINT),
             (SystemClass::Maelstrom, PAUSE_HINT),

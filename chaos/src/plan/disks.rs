@@ -91,6 +91,7 @@ impl Plan {
                 .cluster
                 .disk
                 .or(self.needs_disks().then_some(DiskKind::Breakable));
+            self.topology.is_dynamic = self.has_dynamic_addresses();
             self.prepare_for = self.prepared_actions();
         }
         self

@@ -25,6 +25,7 @@ cluster:
   servers: 3                      # each has its own address, directory and processes
   disk: plain                     # or breakable, which disk faults need; default: what the faults need
   # clocks: {s3: +1h}             # clock skew from the start
+  # addresses: dynamic            # nodes find each other by name; default: if the faults need that
   clients: {ann: any, bob: s3}    # join at the start, bob connected to s3; or [ann, bob]
 traffic:                          # a client that acts without joining is also present from the start
   - {at: 1s, as: ann, write: {x: 1}}
@@ -68,6 +69,9 @@ faults:
   # - {at: 9s, for: 2s, fail_read: {node: s2, file: "*.db"}}            # reads fail with EIO
   # - {at: 9s, for: 2s, fail_write: {node: leader, probability: 10%}}   # writes fail with EIO
   # - {at: 9s, for: 5s, hang_disk: leader}                   # writes and syncs block, and the server keeps running
+  # - {at: 9s, new_address: s2, restart_after: 1s}           # it restarts under another IP address
+  # - {at: 9s, for: 2s, fail_lookup: s2}                     # other nodes cannot resolve its names
+  # - {at: 9s, for: 2s, stale_lookup: s2}                    # they get its previous address
   # - {at: 9s, for: 5s, monotonic_clock: {node: leader, rate: 0.5}}   # with --sim: its timeouts take twice as long
   # - {when: {calls: {any: "store.Write"}, site: any, nth: 3}, for: 300ms, stall: trigger()}   # with --sim: a failpoint
   # - {when: {reads_clock: leader, nth: 40, and: 300ms}, kill: trigger(), restart_after: 1s}   # a stall, and then a kill

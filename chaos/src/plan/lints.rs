@@ -52,6 +52,7 @@ pub fn lints(plan: &Plan) -> Vec<Lint> {
     };
     lints.extend(lint_may_violate(plan));
     lints.extend(super::history_size::lint(plan));
+    lints.extend(super::topology::lint(plan));
     lints
 }
 

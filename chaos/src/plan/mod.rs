@@ -47,6 +47,7 @@ mod spanned_str;
 mod synonyms;
 mod syntax_hints;
 mod time_scale;
+mod topology;
 mod trigger;
 
 pub mod emit;
@@ -77,6 +78,7 @@ pub use project::{Project, is_repository, lint as checkout_lint};
 pub use regression::Regression;
 pub use shell::{join_words, shell_quote};
 pub use time_scale::{MAX_SCALE, MIN_SCALE};
+pub use topology::Topology;
 pub use trigger::{
     Activity, Arming, FileActivity, Match, Trigger, TriggerEvent, Watch, WatchedServer,
 };
@@ -130,6 +132,9 @@ pub fn require_released_features(plan: Plan) -> Result<Plan, PlanErrors> {
         None if has_deletions(&plan) => "`delete` and `remove` have no Rust API".to_owned(),
         None if plan.effects().any(|effect| !effect.is_released()) => {
             "one of its fault kinds has no Rust API".to_owned()
+        }
+        None if !plan.topology.is_fixed() => {
+            "`addresses` and `members` have no Rust API".to_owned()
         }
         None if plan.probe.is_some() => "`probe` has no Rust API".to_owned(),
         None if plan.expect.error_rate.is_some() => "`error_rate` has no Rust API".to_owned(),
@@ -299,6 +304,8 @@ pub struct Plan {
     #[serde(default)]
     pub claims: Option<Claim>,
     pub cluster: Cluster,
+    #[serde(default, skip_serializing_if = "Topology::is_fixed")]
+    pub topology: Topology,
     pub traffic: Vec<Traffic>,
     pub faults: Vec<Fault>,
     /// Faults to be generated from the run's seed; `schedule::drawn` merges them with the others.

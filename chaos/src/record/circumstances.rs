@@ -21,6 +21,10 @@ pub struct Circumstances {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cut_writes: Vec<CutWrite>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub new_addresses: Vec<NewAddress>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub name_outages: Vec<NameOutage>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub recreations: Vec<Recreation>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unmatched_answer: Option<Box<super::UnmatchedAnswer>>,
@@ -101,6 +105,22 @@ pub struct Removal {
     /// The action during which the server exited in a way that may have been a crash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unclear_exit: Option<String>,
+}
+
+/// The address that a fault gave a server.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewAddress {
+    pub at_us: u64,
+    pub server: String,
+    pub address: std::net::Ipv4Addr,
+}
+
+/// The time in which a server's names did not resolve to its address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NameOutage {
+    pub server: String,
+    pub from_us: u64,
+    pub to_us: Option<u64>,
 }
 
 /// The time for which a failpoint held a thread. The actions of a `stall` have only the times at which the run loop noticed that.

@@ -16,8 +16,8 @@ mod unmatched_answer;
 pub use assertion::{AssertionRecord, UnreadAssertions, read_assertion};
 pub use assertion_kind::{AssertionKind, AssertionStatus};
 pub use circumstances::{
-    Circumstances, ClientOutage, CpuWait, CutWrite, PresumedLeader, ProbeDelay, Recreation,
-    Removal, RoleLeader, ShutdownCrash, SidecarState, ThreadHold,
+    Circumstances, ClientOutage, CpuWait, CutWrite, NameOutage, NewAddress, PresumedLeader,
+    ProbeDelay, Recreation, Removal, RoleLeader, ShutdownCrash, SidecarState, ThreadHold,
 };
 pub use clock_gaps::ClockGaps;
 pub(crate) use digests::NO_REPLICA;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use paxosctl_judge::OrderBy;
 use paxosctl_tables::host::HostFault;
-use paxosctl_tables::internal::ServerFault;
+use paxosctl_tables::internal::{AddressFault, ServerFault};
 
 use super::order::{self, Stage, Step};
 use super::{
@@ -202,6 +202,8 @@ fn heal_text(fault: &Fault) -> &'static str {
         FaultEffect::Pause => "resume",
         FaultEffect::Links(_) => "heal the links",
         FaultEffect::Machine(ServerFault::Host(HostFault::Clock { .. })) => "restore the clock",
+        FaultEffect::Machine(ServerFault::Address(AddressFault::Change)) => "restart",
+        FaultEffect::Machine(ServerFault::Address(_)) => "restore the lookups",
         FaultEffect::Machine(host_fault) if host_fault.is_fatal() => "heal the disk and restart",
         FaultEffect::Machine(_) => "heal the disk",
         FaultEffect::Modes => "end the mode",

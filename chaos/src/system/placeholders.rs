@@ -6,6 +6,8 @@ use crate::workload::Model;
 
 /// The placeholder for `{`.
 const BRACE: &str = "brace";
+/// The placeholder for the address at which other nodes find a node.
+const NAME_OR_IP: &str = "name_or_ip";
 
 /// Escapes braces so that expansion leaves the text unchanged, as for `${i}` in an imported script.
 pub fn escape_braces(text: &str) -> String {
@@ -32,6 +34,8 @@ pub struct Placeholders<'a> {
     pub servers: &'a [Host],
     /// The servers that may not be members.
     pub absent: &'a [String],
+    /// Whether addresses may change, so that other nodes are given by name.
+    pub uses_names: bool,
     /// The node that the text is for.
     pub node: &'a Host,
     /// The node's directory.
@@ -70,8 +74,9 @@ impl Placeholders<'_> {
                     filled.push_str(&value);
                     rest = &rest[placeholder.unwrap_or_default().len() + 2..];
                     // `{ip}:7000`, as in the probes of built-in clients.
-                    if let Some(after) =
-                        rest.strip_prefix(':').filter(|_| placeholder == Some("ip"))
+                    if let Some(after) = rest
+                        .strip_prefix(':')
+                        .filter(|_| matches!(placeholder, Some("ip" | NAME_OR_IP)))
                     {
                         let digits = after.find(|ch: char| !ch.is_ascii_digit());
                         let (port, after) = after.split_at(digits.unwrap_or(after.len()));
@@ -87,6 +92,15 @@ impl Placeholders<'_> {
         }
         filled.push_str(rest);
         Ok(filled)
+    }
+
+    fn name_or_ip(&self, host: &Host) -> String {
+        if self.uses_names {
+            &host.name
+        } else {
+            &host.ip
+        }
+        .clone()
     }
 
     /// The port on which `host` listens for what the description calls `port`. A server's own `port` replaces the port
@@ -116,12 +130,14 @@ impl Placeholders<'_> {
             .iter()
             .position(|server| server.name == node.name);
         let addresses = |servers: &mut dyn Iterator<Item = &Host>, port: &str| {
-            let all = servers.map(|host| format!("{}:{}", host.ip, self.port_of(host, port)));
+            let all = servers
+                .map(|host| format!("{}:{}", self.name_or_ip(host), self.port_of(host, port)));
             all.collect::<Vec<_>>().join(",")
         };
         Ok(Some(match placeholder {
             "name" => node.name.clone(),
             "ip" => node.ip.clone(),
+            NAME_OR_IP => self.name_or_ip(node),
             "dir" => self.dir.to_owned(),
             "concurrency" => self.concurrency.to_string(),
             "workload" => self.workload.as_str().to_owned(),
@@ -170,9 +186,9 @@ impl Placeholders<'_> {
                 if placeholder == BRACE {
                     return Ok(Some("{".to_owned()));
                 }
-                if let Some(name) = placeholder.strip_suffix(".ip") {
+                if let Some((name, part @ ("ip" | NAME_OR_IP))) = placeholder.rsplit_once('.') {
                     let server = self.servers.iter().find(|server| server.name == name);
-                    return Ok(server.map(|server| server.ip.clone()));
+                    return server.map_or(Ok(None), |server| self.value(part, server, depth));
                 }
                 let Some((kind, argument)) = placeholder.split_once(':') else {
                     return Ok(None);
@@ -197,7 +213,7 @@ impl Placeholders<'_> {
                     }
                     "server" if is_port => {
                         let own = self.own.unwrap_or(node);
-                        format!("{}:{}", own.ip, self.port_of(own, argument))
+                        format!("{}:{}", self.name_or_ip(own), self.port_of(own, argument))
                     }
                     "bundled" => {
                         return Ok(BuiltIn::bundled_file(argument)

@@ -45,5 +45,12 @@ pub use spec::HostSpec;
 pub use tmpfs::Tmpfs;
 pub use tracer::{ClockCoverage, ClockSet, ClockSetting};
 
+/// Items that paxosctl's own crates share. **They are no part of the API.**
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::net::dns::{Directory, LookupFault, LookupHits};
+    pub use crate::net::network::{address_of, set_directory, take_lookup_hits};
+}
+
 #[doc(hidden)]
 pub use crate::compat::root::*;

@@ -94,6 +94,7 @@ impl Setup {
             name: own,
             address: spec.address,
             names,
+            has_dynamic_names: false,
             dir: canonical(&spec.dir)?,
             has_disk: spec.disk.is_some(),
             dirs: (spec.dirs.iter())

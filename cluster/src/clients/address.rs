@@ -6,8 +6,8 @@ use std::net::{SocketAddr, ToSocketAddrs};
 pub struct Address {
     /// The address as written by the user.
     pub text: String,
-    /// Resolved socket addresses. Never empty.
-    pub resolved: Vec<SocketAddr>,
+    /// The port, unless the text has its own.
+    default_port: u16,
 }
 
 impl Address {
@@ -19,25 +19,29 @@ impl Address {
         if text.is_empty() {
             return Err("a server's address is empty".into());
         }
-        let resolved = match text.to_socket_addrs() {
-            Err(_) if !has_port(text) => (text, port).to_socket_addrs(),
+        let address = Address {
+            text: text.into(),
+            default_port: port,
+        };
+        match address.look_up() {
+            Ok(resolved) if resolved.is_empty() => Err(format!("`{text}` has no address")),
+            Ok(_) => Ok(address),
+            Err(error) => Err(format!(
+                "`{text}` is not a server's address such as s1:{port} or 10.77.0.1:{port}: {error}"
+            )),
+        }
+    }
+
+    /// The socket addresses. They are never cached, since a server may move.
+    ///
+    /// # Errors
+    /// The host does not resolve.
+    pub fn look_up(&self) -> std::io::Result<Vec<SocketAddr>> {
+        let resolved = match self.text.to_socket_addrs() {
+            Err(_) if !has_port(&self.text) => (&*self.text, self.default_port).to_socket_addrs(),
             resolved => resolved,
         };
-        let resolved: Vec<SocketAddr> = match resolved {
-            Ok(resolved) => resolved.collect(),
-            Err(error) => {
-                return Err(format!(
-                    "`{text}` is not a server's address such as s1:{port} or 10.77.0.1:{port}: {error}"
-                ));
-            }
-        };
-        match resolved.is_empty() {
-            true => Err(format!("`{text}` has no address")),
-            false => Ok(Address {
-                text: text.into(),
-                resolved,
-            }),
-        }
+        resolved.map(Vec::from_iter)
     }
 
     /// Whether `text`, such as an address reported by a server, refers to this address.
@@ -45,7 +49,7 @@ impl Address {
         self.text == text
             || text
                 .parse()
-                .is_ok_and(|address| self.resolved.contains(&address))
+                .is_ok_and(|address| self.look_up().is_ok_and(|all| all.contains(&address)))
     }
 
     /// The address without its port.

@@ -130,7 +130,7 @@ impl BufferedStream {
     /// # Errors
     /// The server refuses the connection or is unreachable.
     pub async fn connect_plain(address: &Address) -> io::Result<BufferedStream> {
-        let stream = TcpStream::connect(&address.resolved[..]).await?;
+        let stream = TcpStream::connect(&address.look_up()?[..]).await?;
         stream.set_nodelay(true)?;
         Ok(BufferedStream {
             stream,

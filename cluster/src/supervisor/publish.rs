@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use nix::libc;
 use nix::sys::socket::{setsockopt, sockopt};
-use paxosctl_hosts::{Host, HostSpec};
+use paxosctl_hosts::internal::address_of;
+use paxosctl_hosts::{Host, HostSpec, Network};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
@@ -82,18 +83,19 @@ impl Publisher {
             });
             listener.set_nonblocking(true)?;
             let _context = runtime.enter();
-            routes.push((tokio::net::TcpListener::from_std(listener)?, target.address));
+            routes.push((tokio::net::TcpListener::from_std(listener)?, target.clone()));
         }
         // No node's name starts with a dot.
         let dir = cluster.dir().join(".published");
         private_fs::make_dir(&dir)?;
         let spec = HostSpec::new(PUBLISHED_CLIENT, nth_address(ADDRESS_BLOCK, 0), &dir);
         let host = Host::start(cluster.network(), &spec).map_err(io::Error::other)?;
+        let network = cluster.network().clone();
         let (stop, stopped) = oneshot::channel();
         let thread = Builder::new().name("publish".into()).spawn(move || {
             let (host, tasks) = (Rc::new(RefCell::new(host)), LocalSet::new());
             for (listener, to) in routes {
-                tasks.spawn_local(accept_loop(listener, to, Rc::clone(&host)));
+                tasks.spawn_local(accept_loop(listener, to, network.clone(), Rc::clone(&host)));
             }
             let _ = tasks.block_on(&runtime, stopped);
         })?;
@@ -137,13 +139,22 @@ fn bind_all(targets: &[PublishTarget]) -> io::Result<Vec<TcpListener>> {
     listeners.collect()
 }
 
-async fn accept_loop(listener: tokio::net::TcpListener, to: SocketAddrV4, host: Rc<RefCell<Host>>) {
+async fn accept_loop(
+    listener: tokio::net::TcpListener,
+    to: PublishTarget,
+    network: Network,
+    host: Rc<RefCell<Host>>,
+) {
     loop {
         let Ok((mut client, _)) = listener.accept().await else {
             tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
-        let server = host.borrow_mut().begin_connect(to);
+        // A fault may have given the node a new address.
+        let ip = address_of(&network, &to.node).unwrap_or(*to.address.ip());
+        let server = host
+            .borrow_mut()
+            .begin_connect(SocketAddrV4::new(ip, to.address.port()));
         spawn_local(async move {
             match server.and_then(TcpStream::from_std) {
                 Ok(mut server) => {

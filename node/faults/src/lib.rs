@@ -22,7 +22,7 @@ pub use server_id::ServerId;
 pub mod internal {
     pub use crate::hold::Hold;
     pub use crate::host::disk_faults::{SyncHooks, disk_faults, fuse};
-    pub use crate::host::server_fault::{IoFault, ServerFault, ServerRule};
+    pub use crate::host::server_fault::{AddressFault, IoFault, ServerFault, ServerRule};
     pub use crate::link::decide::LinkHolds;
     pub use crate::link::delay_queue::HoldQueue;
 }

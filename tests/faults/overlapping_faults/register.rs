@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
@@ -52,7 +52,8 @@ fn abd_register() {
     let peers = env::var("PEERS").expect("the addresses of all replicas");
     let peers = peers.split(',').map(|address| {
         Arc::new(Peer {
-            address: address.parse().expect("an address"),
+            address: address.to_owned(),
+            cached: env::var_os("RESOLVE_ONCE").map(|_| or_exit(resolve(address))),
             idle: Mutex::default(),
             calls: AtomicUsize::new(0),
         })
@@ -140,8 +141,14 @@ fn serve_peer(mut stream: &TcpStream, replica: &Mutex<Replica>) -> io::Result<()
     Ok(())
 }
 
+fn resolve(address: &str) -> io::Result<SocketAddr> {
+    Ok(address.to_socket_addrs()?.next().expect("an address"))
+}
+
 struct Peer {
-    address: SocketAddr,
+    address: String,
+    /// The result of the only lookup, in a replica that has this bug.
+    cached: Option<SocketAddr>,
     idle: Mutex<Vec<TcpStream>>,
     calls: AtomicUsize,
 }
@@ -155,7 +162,10 @@ impl Peer {
         if let Some(Ok(version)) = idle.map(|stream| self.exchange(stream, request)) {
             return Ok(version);
         }
-        let stream = TcpStream::connect_timeout(&self.address, PEER_TIMEOUT)?;
+        let stream = TcpStream::connect_timeout(
+            &self.cached.map_or_else(|| resolve(&self.address), Ok)?,
+            PEER_TIMEOUT,
+        )?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(PEER_TIMEOUT))?;
         self.exchange(stream, request)

@@ -54,10 +54,10 @@ convert_struct!(Plan = engine::plan::Plan {
         block.ports = system.random_ports(&block.id);
     }
     let (system, stalls, prepare_for) = (system.into_engine(), None, Vec::new());
-    let (events, release, fail_fast, probe, regression, faults_until) = Default::default();
-} from_engine(system, random, stalls, prepare_for, events, release, fail_fast, probe, regression, faults_until) {
+    let (events, release, fail_fast, probe, regression, faults_until, topology) = Default::default();
+} from_engine(system, random, stalls, prepare_for, events, release, fail_fast, probe, regression, faults_until, topology) {
     // Only a saved run gets here with these, and its checks do not depend on them.
-    let _ = (stalls, prepare_for, events, release, probe);
+    let _ = (stalls, prepare_for, events, release, probe, topology);
     // Without this, a violated run only takes longer.
     let _ = fail_fast;
     // Only the program reads these.

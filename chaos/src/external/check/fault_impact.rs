@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use paxosctl_tables::host::HostFault;
-use paxosctl_tables::internal::{IoFault, ServerFault};
+use paxosctl_tables::internal::{AddressFault, IoFault, ServerFault};
 use paxosctl_text::{count, sanitize};
 
 use super::context::Context;
@@ -67,7 +67,10 @@ impl FaultImpact for Context<'_> {
         };
         let noun = hit_wording(fault).0;
         let effects = hit_counts.iter().map(|(server, times)| {
-            let effect = self.cut_write(injection, server);
+            let effect = match fault {
+                ServerFault::Address(AddressFault::Change) => self.new_address(injection, server),
+                _ => self.cut_write(injection, server),
+            };
             format!(
                 "{server}: {}",
                 effect.unwrap_or_else(|| count(*times, noun))
@@ -85,6 +88,14 @@ impl Context<'_> {
             in_range(writes, injection.begun_us()..u64::MAX, |write| write.at_us).iter();
         let write = later.find(|write| write.fault == injection.fault && write.server == server)?;
         Some(sanitize(&write.description))
+    }
+
+    fn new_address(&self, injection: &Injection, server: &str) -> Option<String> {
+        let all = &self.history.circumstances.new_addresses;
+        let mut later = in_range(all, injection.begun_us()..u64::MAX, |it| it.at_us).iter();
+        later
+            .find(|it| it.server == server)
+            .map(|it| format!("moved to {}", it.address))
     }
 
     /// The reason that a clock fault had no effect, if all of its servers were down while it lasted.
@@ -133,7 +144,8 @@ impl Context<'_> {
 
 /// The noun for one hit of a disk fault, and what to say of a server without a hit.
 fn hit_wording(fault: ServerFault) -> (&'static str, &'static str) {
-    use ServerFault::{Host, Io};
+    use ServerFault::{Address, Host, Io};
+    const NO_LOOKUP: &str = "was not looked up; most programs resolve a name only when they connect, so restart it during the fault";
     match fault {
         Io(IoFault::ReadError) => (
             "failed read",
@@ -141,6 +153,9 @@ fn hit_wording(fault: ServerFault) -> (&'static str, &'static str) {
         ),
         Io(IoFault::WriteError { .. }) => ("failed write", "had no write that failed"),
         Io(IoFault::Hang) => ("hung call", "wrote and synced nothing"),
+        Address(AddressFault::Change) => ("new address", "kept its address"),
+        Address(AddressFault::FailedLookup) => ("failed lookup", NO_LOOKUP),
+        Address(AddressFault::StaleLookup) => ("stale lookup", NO_LOOKUP),
         Host(HostFault::Full { .. }) => ("refused write", "did not fill its disk"),
         Host(HostFault::TornAppend) => ("torn write", "wrote nothing that could have been torn"),
         Host(HostFault::FailSync) => ("failed sync", "synced nothing"),
@@ -171,7 +186,9 @@ pub(super) fn disk_failure_spans<'a>(
         ServerFault::Io(IoFault::ReadError),
     ];
     let fails = |fault: &&Fault| {
-        disk_fault(fault).is_some_and(|fault| fault.is_fatal() && !others.contains(&fault))
+        disk_fault(fault).is_some_and(|fault| {
+            fault.is_disk_fault() && fault.is_fatal() && !others.contains(&fault)
+        })
     };
     let failing = BTreeSet::from_iter(plan.faults.iter().filter(fails).map(|fault| &fault.id));
     let mut spans: Vec<(&str, Range<u64>)> = Vec::new();

@@ -274,6 +274,7 @@ fn plan(model: Model, claim: Claim) -> Plan {
         prepare_for: Vec::new(),
         regression: None,
         faults_until: None,
+        topology: Default::default(),
         events: Default::default(),
         release: Default::default(),
         fail_fast: false,

@@ -143,6 +143,10 @@ fn cluster(plan: &Plan) -> YamlMap {
             .disk
             .and_then(|disk| name_in(&DiskKind::NAMES, disk)),
     );
+    map.put_some(
+        "addresses",
+        plan.topology.is_dynamic.then(|| "dynamic".to_owned()),
+    );
     if let Some(clocks) = &cluster.clocks {
         let mut clock_map = YamlMap::default();
         for (server, by_us) in clocks {

@@ -8,7 +8,7 @@ use super::{Lowering, MAX_CHAT_SERVERS, MAX_SERVERS};
 use crate::plan::error::{SourceSpan, suggest_or_list};
 use crate::plan::raw::{RawCluster, RawEntry, RawPlan, RawPorts};
 use crate::plan::yaml::Content;
-use crate::plan::{Cluster, DiskKind};
+use crate::plan::{Cluster, DiskKind, Topology};
 use crate::system::{Description, System};
 use crate::units::{signed_duration, signed_micros};
 
@@ -49,6 +49,16 @@ impl Lowering {
             (self.role_sizes).extend(count.map(|count| (role.to_owned(), count, entry.key.span)));
         }
         Some(RequestedCluster { raw, servers })
+    }
+
+    pub(super) fn topology(&mut self, requested: &RequestedCluster) -> Topology {
+        let is_dynamic = requested.raw.addresses.and_then(|entry| {
+            let help = "write dynamic, so that nodes find each other by name, or remove the key";
+            self.one_of(entry, &[("dynamic", true)], "not a kind of addresses", help)
+        });
+        Topology {
+            is_dynamic: is_dynamic.unwrap_or_default(),
+        }
     }
 
     /// The number of servers: the plan's, or else the description's.

@@ -7,16 +7,17 @@ about: a key-value store, replicated by Raft
 needs: {etcd: "sudo apt-get install -y etcd-server"}
 
 # The member list: {peers} is s1=http://10.0.0.1:2380,s2=http://10.0.0.2:2380 and so on, without removed servers.
+# {name_or_ip} is a server's name in plans that change addresses.
 lists:
-  peers: {each: "{name}=http://{ip}:2380", join: ",", members: true}
+  peers: {each: "{name}=http://{name_or_ip}:2380", join: ",", members: true}
 
 servers:
   # Each server has its own address, {ip}, and directory, {dir}. The same command restarts it.
   start: >
     etcd --name {name} --data-dir {dir}/data
     --listen-client-urls http://{ip}:2379,http://127.0.0.1:2379
-    --advertise-client-urls http://{ip}:2379
-    --listen-peer-urls http://{ip}:2380 --initial-advertise-peer-urls http://{ip}:2380
+    --advertise-client-urls http://{name_or_ip}:2379
+    --listen-peer-urls http://{ip}:2380 --initial-advertise-peer-urls http://{name_or_ip}:2380
     --initial-cluster {peers} --initial-cluster-state new
   ready: {speaks: etcd}
   within: 60s
@@ -34,9 +35,9 @@ do:
   transfer-leader: {run: "paxosctl operate etcd transfer-leader {ip}:2379", safe: leader}
   # etcd refuses a membership change until its members have been connected for five seconds.
   # A removed member of etcd 3.4 panics ("failed to find local ID") if a request arrives before it has stopped.
-  remove: {run: "paxosctl operate etcd remove {ip}:2379 {others:2379}", membership: remove, safe: any, may_abort: true}
+  remove: {run: "paxosctl operate etcd remove {name_or_ip}:2379 {others:2379}", membership: remove, safe: any, may_abort: true}
   add:
-    run: "paxosctl operate etcd add {ip}:2379 {others:2379}"
+    run: "paxosctl operate etcd add {name_or_ip}:2379 {others:2379}"
     membership: add
     wipe: true
     args: "--initial-cluster-state existing"

@@ -11,7 +11,7 @@ needs:
   java: *jdk
 
 lists:
-  voters: {each: "{i}@{ip}:9093", join: ",", of: controllers}
+  voters: {each: "{i}@{name_or_ip}:9093", join: ",", of: controllers}
 
 servers:
   env: &env
@@ -69,9 +69,9 @@ roles:
     # `files` are written only after `prepare`.
     prepare: >
       sh -c 'printf "%s\n" process.roles=controller node.id={i} log.dirs={dir}/data controller.quorum.voters={voters}
-      controller.listener.names=CONTROLLER listeners=CONTROLLER://{ip}:9093 > /tmp/format.properties &&
+      controller.listener.names=CONTROLLER listeners=CONTROLLER://{name_or_ip}:9093 > /tmp/format.properties &&
       exec java -Dlog4j2.simplelogLevel=ERROR kafka.tools.StorageTool format -t cGF4b3NjdGwta2Fma2EtMQ -c /tmp/format.properties'
-    start: java kafka.Kafka server.properties --override process.roles=controller --override listeners=CONTROLLER://{ip}:9093
+    start: java kafka.Kafka server.properties --override process.roles=controller --override listeners=CONTROLLER://{name_or_ip}:9093
     # Each controller records the leader that it knows of.
     leader:
       run: >
@@ -83,7 +83,7 @@ roles:
     # A broker needs only this file from the storage tool. Writing it directly saves a JVM start.
     files_once:
       data/meta.properties: "version=1\ncluster.id=cGF4b3NjdGwta2Fma2EtMQ\nnode.id={i}\n"
-    start: java kafka.Kafka server.properties --override process.roles=broker --override listeners=PLAINTEXT://{ip}:9092
+    start: java kafka.Kafka server.properties --override process.roles=broker --override listeners=PLAINTEXT://{name_or_ip}:9092
 
 # Compiles the client once for all nodes, into /run/javac.
 beside:

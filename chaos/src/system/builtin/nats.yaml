@@ -6,7 +6,7 @@ about: a message system whose streams are replicated by Raft
 needs: {nats-server: "sudo apt-get install -y nats-server"}
 
 lists:
-  routes: {each: "nats://{ip}:6222", join: ", "}
+  routes: {each: "nats://{name_or_ip}:6222", join: ", "}
 
 servers:
   files:

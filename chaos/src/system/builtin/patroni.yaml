@@ -13,7 +13,7 @@ needs:
   pg_rewind: "sudo apt-get install -y postgresql"
 
 lists:
-  peers: {of: etcd, each: "{name}=http://{ip}:2380", join: ","}
+  peers: {of: etcd, each: "{name}=http://{name_or_ip}:2380", join: ","}
 
 roles:
   postgres:
@@ -52,8 +52,8 @@ roles:
     clients: false
     start: >
       etcd --name {name} --data-dir {dir}/data --initial-cluster {peers}
-      --listen-client-urls http://{ip}:2379 --advertise-client-urls http://{ip}:2379
-      --listen-peer-urls http://{ip}:2380 --initial-advertise-peer-urls http://{ip}:2380
+      --listen-client-urls http://{ip}:2379 --advertise-client-urls http://{name_or_ip}:2379
+      --listen-peer-urls http://{ip}:2380 --initial-advertise-peer-urls http://{name_or_ip}:2380
     ready: {speaks: etcd}
     leader: {speaks: etcd}
 

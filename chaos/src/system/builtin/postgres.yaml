@@ -14,12 +14,12 @@ needs:
   psql: "sudo apt-get install -y postgresql"
 
 lists:
-  hosts: {each: "{ip}", join: ","}
+  hosts: {each: "{name_or_ip}", join: ","}
 
 servers:
   # Replicas start from a copy of s1, the first primary.
   after: s1
-  prepare: "pg_basebackup --host {s1.ip} --username postgres --pgdata data --checkpoint fast --no-sync --write-recovery-conf"
+  prepare: "pg_basebackup --host {s1.name_or_ip} --username postgres --pgdata data --checkpoint fast --no-sync --write-recovery-conf"
   files:
     hba.conf: |
       host all all all trust

@@ -8,7 +8,7 @@ needs:
   java: "sudo apt-get install -y zookeeper"
 
 lists:
-  members: {each: "server.{i}={ip}:2888:3888", join: "\n"}
+  members: {each: "server.{i}={name_or_ip}:2888:3888", join: "\n"}
 
 servers:
   files:

@@ -110,6 +110,9 @@ fn fault() -> impl Strategy<Value = String> {
         "for: 1s, fail_read: {node: s2, file: \"*.db\"}",
         "for: 1s, fail_write: {node: leader, probability: 10%}",
         "for: 1s, hang_disk: leader",
+        "new_address: s2, restart_after: 1s",
+        "for: 1s, fail_lookup: leader",
+        "for: 1s, stale_lookup: s1",
     ]);
     prop_oneof![
         6 => (at, action).prop_map(|(at, action)| format!("{at}, {action}")),

@@ -1,8 +1,10 @@
 //! The public handle to a virtual network and its switch thread.
 
+use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, OnceLock};
 use std::thread::{Builder, JoinHandle};
@@ -15,6 +17,7 @@ use nix::unistd::gettid;
 use paxosctl_tables::link::{LinkHits, LinkRules, LinkRulesError, Rule};
 use paxosctl_text::sanitize;
 
+use super::dns::{Directory, LookupHits};
 use super::link::{LinkTraffic, OtherPortTraffic};
 use super::switch::{Job, Switch};
 use crate::error::HostError;
@@ -55,6 +58,7 @@ struct Threads {
     switch: Option<JoinHandle<()>>,
     switch_id: Arc<OnceLock<u32>>,
     spawns: Sender<SpawnRequest>,
+    has_directory: AtomicBool,
 }
 
 /// A process to spawn on the thread that outlives all hosts: `PR_SET_PDEATHSIG` fires when the spawning *thread* exits.
@@ -94,6 +98,7 @@ impl Network {
             switch: Some(switch),
             switch_id,
             spawns,
+            has_directory: AtomicBool::new(false),
         };
         let spawner = Builder::new().name("hosts".into()).spawn(move || {
             for mut request in spawn_requests {
@@ -176,6 +181,10 @@ impl Network {
         self.with_switch(move |_| own().map_or(Duration::ZERO, Duration::from))
     }
 
+    pub(crate) fn has_directory(&self) -> bool {
+        self.threads.has_directory.load(Ordering::Relaxed)
+    }
+
     /// Runs a closure on the switch thread, between two packets, and returns its result.
     pub(crate) fn with_switch<R: Send + 'static>(
         &self,
@@ -210,6 +219,23 @@ impl Network {
         (self.threads.spawns.send(request)).map_err(|_| gone())?;
         result.recv().map_err(|_| gone())?
     }
+}
+
+/// Replaces the names of a network. The hosts that start after the first call look each other up through the name server.
+pub fn set_directory(network: &Network, directory: Directory) {
+    network.threads.has_directory.store(true, Ordering::Relaxed);
+    network.with_switch(|switch| switch.directory = Some(directory));
+}
+
+/// The wrong answers since the last call.
+pub fn take_lookup_hits(network: &Network) -> LookupHits {
+    network.with_switch(|switch| std::mem::take(&mut switch.lookup_hits))
+}
+
+/// The address with which a host has last started.
+pub fn address_of(network: &Network, host: &str) -> Option<Ipv4Addr> {
+    let host = host.to_owned();
+    network.with_switch(move |switch| switch.address_of(&host))
 }
 
 impl Threads {

@@ -26,7 +26,7 @@ use paxosctl_tables::internal::{Hold, HoldQueue, LinkHolds};
 use paxosctl_tables::link::{DelayQueue, LinkHits, LinkRules, PacketPorts, Side, Verdict};
 use paxosctl_tables::monotonic;
 
-use super::dns::{self, Zone};
+use super::dns::{self, Directory, LookupHits, Zone};
 use super::link::{Link, LinkTraffic, OtherPortTraffic};
 use super::packet;
 use super::subnet::Subnet;
@@ -64,6 +64,10 @@ pub(crate) struct Switch {
     delayed: DelayQueue<DelayedFrame>,
     /// Final hit counts of ended rules that have not been reported yet.
     ended: Vec<LinkHits>,
+    /// Replaces the zones of all hosts.
+    pub directory: Option<Directory>,
+    /// The hits that have not been reported yet.
+    pub lookup_hits: LookupHits,
 }
 
 /// A current or former host of the network.
@@ -121,6 +125,8 @@ impl Switch {
             classifier: Classifier::default(),
             delayed: DelayQueue::new(MAX_QUEUED_BYTES),
             ended: Vec::new(),
+            directory: None,
+            lookup_hits: LookupHits::new(),
         })
     }
 
@@ -321,7 +327,7 @@ impl Switch {
             return;
         };
         if address == dns::ADDRESS
-            && let Some(response) = self.hosts[from].zone.answer(frame)
+            && let Some(response) = self.answer_query(from, frame)
         {
             return self.inject(from, &response);
         }
@@ -332,6 +338,20 @@ impl Switch {
         if !self.reset_idle(route.way, frame) {
             self.enter_side(route, Side::Send, frame);
         }
+    }
+
+    fn answer_query(&mut self, host: usize, frame: &[u8]) -> Option<Vec<u8>> {
+        let host = &self.hosts[host];
+        match &self.directory {
+            Some(directory) => directory.answer(&host.name, frame, &mut self.lookup_hits),
+            None => host.zone.answer(frame),
+        }
+    }
+
+    /// The address with which a host has last joined.
+    pub fn address_of(&self, name: &str) -> Option<Ipv4Addr> {
+        let host = self.hosts.iter().find(|host| host.name == name)?;
+        Some(host.subnet.address)
     }
 
     /// Finds the ports of a frame as it enters a link. A healthy link delivers it at once, and does not need them.

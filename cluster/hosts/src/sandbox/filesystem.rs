@@ -269,7 +269,12 @@ fn make_etc_files(setup: &Setup) -> Result<(), SetupFailure> {
     let own = setup.image.iter().flat_map(|image| image.hostname.clone());
     let own = own.map(|name| (name, setup.address));
     let mut written = BTreeSet::new();
-    for (name, address) in own.chain(setup.names.clone()) {
+    let is_foreign = |name: &String| {
+        (setup.names.iter()).any(|(other, address)| other == name && *address != setup.address)
+    };
+    let mut names = setup.names.clone();
+    names.retain(|(name, _)| !setup.has_dynamic_names || !is_foreign(name));
+    for (name, address) in own.chain(names) {
         if written.insert((name.clone(), address)) {
             let _ = writeln!(hosts, "{address}\t{name}");
         }
@@ -283,8 +288,13 @@ fn make_etc_files(setup: &Setup) -> Result<(), SetupFailure> {
     let groups = format!("root:x:0:\nuser:x:{group}:\nnogroup:x:65534:\n");
     private_file("hosts", hosts.as_bytes())?;
     private_file("hostname", format!("{}\n", setup.name).as_bytes())?;
-    // Configure no name server, so that no lookup waits for one.
-    private_file("resolv.conf", b"")?;
+    // Without a name server, no lookup waits for one.
+    let resolver = if setup.has_dynamic_names {
+        crate::net::dns::RESOLV_CONF
+    } else {
+        ""
+    };
+    private_file("resolv.conf", resolver.as_bytes())?;
     private_file("passwd", &passwd)?;
     private_file("group", groups.as_bytes())
 }
@@ -332,8 +342,10 @@ fn private_file(name: &str, text: &[u8]) -> Result<(), SetupFailure> {
                 .and_then(|()| write(&target))
                 .map_err(|error| failed(&error))
         }
-        // Programs on this machine manage without a missing file, but hosts need `hosts` to find each other.
-        Err(error) if name == "hosts" => Err(failed(&error)),
+        // Programs on this machine manage without a missing file, but hosts need these to find each other.
+        Err(error) if ["hosts", "resolv.conf"].contains(&name) && !text.is_empty() => {
+            Err(failed(&error))
+        }
         Err(_) => Ok(()),
     }
 }

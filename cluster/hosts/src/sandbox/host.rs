@@ -130,7 +130,8 @@ impl Host {
         let failed = |error: io::Error| {
             HostError::Other(format!("cannot start the host {}: {error}", spec.name))
         };
-        let setup = Setup::from_spec(spec, image)?;
+        let mut setup = Setup::from_spec(spec, image)?;
+        setup.has_dynamic_names = network.has_directory();
         let zone = Zone(setup.names.clone());
         let disk = spec.disk.as_ref();
         if disk.is_some_and(|disk| disk.dir() != setup.dir) {

@@ -94,7 +94,7 @@ impl Init<'_> {
         })?;
         let others = setup.names.iter().map(|(_, address)| *address);
         let device = tun::make(&Subnet::new(setup.address, others))?;
-        if image.is_some() {
+        if image.is_some() || setup.has_dynamic_names {
             tun::route_name_server()?;
         }
         if root {

@@ -16,6 +16,8 @@ pub(crate) struct Setup {
     pub address: Ipv4Addr,
     /// The names and addresses of all hosts, this one included.
     pub names: Vec<(String, Ipv4Addr)>,
+    /// Whether the names of other hosts are left to the name server.
+    pub has_dynamic_names: bool,
     /// The host's own directory.
     pub dir: OsString,
     /// Whether the directory is on a FUSE disk that the owner serves.

@@ -53,6 +53,12 @@ impl ServerClock {
         }
     }
 
+    pub(super) fn set_address(&mut self, address: std::net::Ipv4Addr) {
+        if let Some(clock) = &mut self.monotonic {
+            clock.address = address;
+        }
+    }
+
     /// Sets the clock of a new host.
     ///
     /// # Errors

@@ -22,6 +22,7 @@ const NO_FAULT_DISK: &str = "it has no fault-injecting disk";
 impl ExternalBackend {
     /// Replaces the active disk and clock fault rules.
     pub(super) fn set_host_faults(&mut self, rules: &[ServerRule]) -> Vec<NodeChange> {
+        let before = self.map.uses_names.then(|| self.host_faults.clone());
         let names = self.host_faults.replace_all(rules);
         let generation = self.host_faults.generation();
         let mut changes = Vec::new();
@@ -37,8 +38,11 @@ impl ExternalBackend {
             let is_of_clock = clock.is_some();
             changes.extend(clock.map(|set| set.change(&node, generation)));
             let Some(disk) = &server.disk else {
-                if !is_of_clock {
+                let mut rules = self.host_faults.rules(&node).iter();
+                if rules.any(|rule| rule.what.is_disk_fault()) {
                     changes.push(NodeChange::noop(&node, NO_FAULT_DISK));
+                } else if !is_of_clock {
+                    changes.push(NodeChange::Machine { node, generation });
                 }
                 continue;
             };
@@ -49,7 +53,8 @@ impl ExternalBackend {
                 .iter()
                 .map(|rule| rule.id.clone())
                 .collect();
-            if !rules.is_empty() {
+            let mut faults = self.host_faults.rules(&node).iter().map(|rule| rule.what);
+            if faults.any(|fault| !matches!(fault, ServerFault::Address(_))) {
                 self.storage.record_rule(index);
             }
             self.record_hits(index, ended);
@@ -60,6 +65,9 @@ impl ExternalBackend {
             if !is_of_clock {
                 changes.push(NodeChange::Machine { node, generation });
             }
+        }
+        if let Some(before) = before {
+            self.apply_address_rules(&before);
         }
         changes
     }
@@ -94,7 +102,7 @@ impl ExternalBackend {
         }
     }
 
-    fn record_hits(&mut self, index: usize, strikes: Vec<FaultHit>) {
+    pub(super) fn record_hits(&mut self, index: usize, strikes: Vec<FaultHit>) {
         let at_us = self.now_us();
         if strikes.iter().any(|hit| hit.kills) {
             self.before_disk_fault(index);
@@ -135,7 +143,13 @@ impl ExternalBackend {
             .filter(|it| *it.1 > 0)
             .map(|it| it.0.clone())
             .collect();
-        self.host_faults.fatal_rule(&server.name, &active).is_some()
+        let is_move = |id: &String| {
+            let mut rules = self.host_faults.rules(&server.name).iter();
+            rules.any(|rule| rule.id == *id && !rule.what.is_disk_fault())
+        };
+        self.host_faults
+            .fatal_rule(&server.name, &active)
+            .is_some_and(|id| !is_move(&id))
     }
 
     /// The observation for a server exit that its disk faults explain, if they do. Also kills the server's remaining

@@ -246,6 +246,10 @@ impl ExternalBackend {
 
     fn launch(&mut self, index: usize, process: Option<&str>) -> Result<u32, StartError> {
         self.reset_disk_faults(index);
+        if self.map.uses_names {
+            // The supervisor knows a host by its address.
+            self.allow_stalls(self.stalls);
+        }
         // If the run loop heard only now that a disk fault ended the last process, it would take the new one for down.
         let name = &self.servers[index].name;
         self.inbox

@@ -2,6 +2,7 @@
 //! that use JSON lines, and a switch between all of them.
 
 mod actions;
+mod addresses;
 mod assertions;
 mod client;
 mod client_access;
@@ -146,6 +147,9 @@ pub struct ExternalBackend {
     links: LinkFaults,
     /// The active disk and clock faults.
     host_faults: HostFaultTables,
+    addresses: addresses::Addresses,
+    /// The longest stall of a thread that the supervisor may insert now.
+    stalls: Option<Duration>,
     /// Readiness probes of restarted servers that are not ready yet, by server index.
     restarting: BTreeMap<usize, Prober>,
     /// One readiness probe per server, while waiting for the system to settle.
@@ -325,6 +329,7 @@ impl ExternalBackend {
         self.poll_leader();
         self.poll_role_leaders();
         self.poll_links();
+        self.poll_lookups();
         self.poll_assertions();
         self.poll_settled();
         self.advance_final_reads();

@@ -1,8 +1,9 @@
 //! Names, addresses and directories of an external system's nodes, and expansion of the description's placeholders.
 
 mod bundled;
+mod names;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use paxosctl_engine::name::client_dir_name;
 use paxosctl_engine::plan::Plan;
 use paxosctl_engine::schedule;
 use paxosctl_engine::system::{
-    Claim, Command, Description, Host as Place, Layout, Placeholders, Release, ServerSpec,
+    Claim, Command, Description, Host as Place, Layout, Placeholders, Release,
 };
 
 use paxosctl_engine::workload::Model;
@@ -88,34 +89,6 @@ fn copy_into(from: &Path, to: &Path) -> std::io::Result<()> {
     }
 }
 
-/// `HOSTNAME.DOMAINNAME`, and `NAME.NETWORK` for each of a node's `names` and networks, as in Docker's DNS.
-fn qualified_names(node: &str, names: &[String], spec: &ServerSpec) -> Vec<String> {
-    let options = &spec.options;
-    let hostname = spec.container.hostname.as_deref().unwrap_or(node);
-    let in_domain = options.domainname.iter();
-    let in_domain = in_domain.map(|domain| format!("{hostname}.{domain}"));
-    let in_networks = options.networks.iter().flat_map(|network| {
-        let names = names.iter().map(String::as_str).chain([hostname]);
-        names.map(move |name| format!("{name}.{network}"))
-    });
-    let unique: BTreeSet<String> = in_domain.chain(in_networks).collect();
-    unique.into_iter().collect()
-}
-
-/// The additional names of a server or a sidecar, the unqualified ones first.
-fn aliases_of(description: &Description, node: &str) -> Vec<String> {
-    let spec = description.server_spec(node);
-    let container = &spec.container;
-    let mut names: Vec<String> = container
-        .hostname
-        .iter()
-        .chain(&container.names)
-        .cloned()
-        .collect();
-    names.extend(qualified_names(node, &names, &spec));
-    names
-}
-
 /// Names and addresses of all nodes of a plan.
 #[derive(Debug, Clone)]
 pub struct NodeMap {
@@ -124,9 +97,13 @@ pub struct NodeMap {
     pub layout: Layout,
     /// The servers that may not be members.
     pub(super) absent: Vec<String>,
+    /// Whether nodes find each other through the name server.
+    pub(super) uses_names: bool,
     /// The additional names of each server and sidecar.
     aliases: BTreeMap<String, Vec<String>>,
     others: Vec<Place>,
+    /// The name of the probe's client.
+    probe: String,
     /// The parent of the nodes' directories.
     dir: PathBuf,
     seed: u64,
@@ -196,11 +173,8 @@ impl NodeMap {
         for (part, name) in [(98, READER), (99, OBSERVER), (96, PROBER), (95, OPERATOR)] {
             others.push(entry(name.to_owned(), part, 0));
         }
-        others.push(entry(
-            paxosctl_engine::plan::probe::client_name(plan),
-            94,
-            0,
-        ));
+        let probe = paxosctl_engine::plan::probe::client_name(plan);
+        others.push(entry(probe.clone(), 94, 0));
         let nodes = plan
             .servers()
             .into_iter()
@@ -209,11 +183,13 @@ impl NodeMap {
             description: description.for_actions(&plan.prepared_actions()),
             layout: description.layout(plan.cluster.servers),
             aliases: nodes
-                .map(|node| (node.clone(), aliases_of(description, &node)))
+                .map(|node| (node.clone(), names::aliases_of(description, &node)))
                 .collect(),
             servers: servers.map(|(n, name)| entry(name, 0, n)).collect(),
             absent: Vec::new(),
+            uses_names: plan.has_dynamic_addresses(),
             others,
+            probe,
             dir: dir.to_owned(),
             seed,
             workload: plan.workload,
@@ -359,24 +335,10 @@ impl NodeMap {
     /// The specification of a node's host. A command about one server may run in any host, so all hosts see the same
     /// names and directories.
     pub fn host_spec(&self, node: &str) -> Option<HostSpec> {
-        let address = |entry: &Place| entry.ip.parse().ok();
-        let all = self.servers.iter().chain(&self.others);
-        let mut names = Vec::new();
-        for entry in all {
-            let ip = address(entry)?;
-            names.extend(self.aliases(&entry.name).into_iter().map(|name| (name, ip)));
-        }
-        // Aliases win: a Compose file may use `s2` for a different node than we do.
-        let own = self.servers.iter().chain(&self.others);
-        let own = own.filter(|entry| names.iter().all(|(name, _)| *name != entry.name));
-        let own: Vec<_> = own
-            .filter_map(|entry| Some((entry.name.clone(), address(entry)?)))
-            .collect();
-        names.extend(own);
         let bundled = self.bundled.iter();
         let bundled = bundled.map(|dir| (bundled::DIR_NAME.to_owned(), dir.path.clone()));
         Some(HostSpec {
-            names,
+            names: self.names()?,
             dirs: (self.servers.iter().map(|server| &server.name))
                 .chain(self.description.sidecars.keys())
                 .map(|name| (name.clone(), self.data(name)))
@@ -388,7 +350,7 @@ impl NodeMap {
             .chain(program_paths(&self.description))
             .collect(),
             has_clock: self.clocks.is_some() && self.is_server(node),
-            ..HostSpec::new(node, address(self.node(node)?)?, &self.data(node))
+            ..HostSpec::new(node, self.address(node)?, &self.data(node))
         })
     }
 
@@ -418,6 +380,7 @@ impl NodeMap {
             workload: self.workload,
             servers: &self.servers,
             absent: &self.absent,
+            uses_names: self.uses_names,
             node: entry,
             dir: &short_dir(&client_dir_name(node)).display().to_string(),
             own: self.own_server(node, share.process),

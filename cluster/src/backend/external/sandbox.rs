@@ -23,6 +23,7 @@ use crate::program::process::file_limit;
 #[derive(Debug)]
 pub struct Sandbox {
     pub host: Host,
+    pub(super) address: std::net::Ipv4Addr,
     pub(super) creations: CreationLog,
     exits: BTreeMap<Pid, String>,
     state: FaultState,
@@ -86,6 +87,7 @@ impl Sandbox {
         }
         Ok(Sandbox {
             host,
+            address: spec.address,
             creations: map.creations.clone(),
             exits: BTreeMap::new(),
             commands: BTreeMap::new(),

@@ -283,15 +283,16 @@ impl Server {
         }
     }
 
-    /// Replaces the host if its init process was killed.
+    /// Replaces the host if its init process was killed, or the server has a new address.
     ///
     /// # Errors
     /// The host cannot be created.
     pub fn renew_host(&mut self, map: &NodeMap, network: &Network) -> Result<(), StartError> {
-        if self.sandbox.host.is_lost() {
+        if self.sandbox.host.is_lost() || Some(self.sandbox.address) != map.address(&self.name) {
             self.sandbox.host.end();
             let (disk, rootfs) = (self.disk.as_ref(), self.rootfs.as_ref());
             self.sandbox = Sandbox::start_on(disk, rootfs, &self.name, map, network)?;
+            self.clock.set_address(self.sandbox.address);
             self.clock.apply_to(&mut self.sandbox.host)?;
         }
         Ok(())

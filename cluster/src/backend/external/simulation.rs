@@ -47,14 +47,14 @@ pub(super) fn monotonic_faults(plan: &Plan) -> Vec<String> {
 /// The monotonic clock of one server.
 #[derive(Debug)]
 pub(super) struct MonotonicClock {
-    address: Ipv4Addr,
+    pub address: Ipv4Addr,
     faults: Vec<String>,
 }
 
 impl MonotonicClock {
     /// `None` if no fault changes it.
     pub fn new(server: &str, map: &NodeMap) -> Option<MonotonicClock> {
-        let (address, faults) = (address(server, map)?, map.monotonic_faults.clone());
+        let (address, faults) = (map.address(server)?, map.monotonic_faults.clone());
         (guest::is_simulated() && !faults.is_empty()).then_some(MonotonicClock { address, faults })
     }
 
@@ -71,14 +71,11 @@ impl MonotonicClock {
 
 impl ExternalBackend {
     /// Lets the supervisor stall the servers' threads; `None` ends that. In real time the kernel schedules them.
-    pub(super) fn allow_stalls(&self, longest: Option<Duration>) {
+    pub(super) fn allow_stalls(&mut self, longest: Option<Duration>) {
+        self.stalls = longest;
         let servers = self.servers.iter().filter(|_| guest::is_simulated());
-        for address in servers.filter_map(|server| address(&server.name, &self.map)) {
+        for address in servers.filter_map(|server| self.map.address(&server.name)) {
             guest::allow_stalls(address, longest.unwrap_or_default());
         }
     }
-}
-
-fn address(server: &str, map: &NodeMap) -> Option<Ipv4Addr> {
-    map.node(server)?.ip.parse().ok()
 }

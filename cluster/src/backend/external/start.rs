@@ -226,6 +226,9 @@ impl ExternalBackend {
         let assertions = super::assertions::Assertions::new(&map);
         let secret_files = super::secret_files::SecretFiles(map.clone());
         let network = Network::start(seed)?;
+        if map.uses_names {
+            paxosctl_hosts::internal::set_directory(&network, map.directory(Vec::new()));
+        }
         let servers = map.servers.iter();
         let servers = servers
             .map(|node| Server::new(&node.name, &map, &network))
@@ -270,6 +273,8 @@ impl ExternalBackend {
             failpoints: Failpoints::default(),
             watches: super::watches::Watches::default(),
             host_faults: HostFaultTables::default(),
+            addresses: Default::default(),
+            stalls: None,
             restarting: BTreeMap::new(),
             settling: None,
             operations: Default::default(),

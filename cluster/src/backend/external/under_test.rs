@@ -46,6 +46,7 @@ impl Backend for ExternalBackend {
     }
 
     fn set_server_rules(&mut self, rules: &[ServerRule]) -> Result<Effect, BackendError> {
+        self.require_names(rules)?;
         self.note_fault();
         paxosctl_sim::guest::tick();
         let changes = self.set_host_faults(rules);

@@ -146,6 +146,7 @@ pub(super) fn plan(
         prepare_for: Vec::new(),
         regression: None,
         faults_until: None,
+        topology: Default::default(),
         events: Default::default(),
         release: Default::default(),
         fail_fast: false,

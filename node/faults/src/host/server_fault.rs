@@ -10,6 +10,8 @@ use super::{FilePattern, HostFault, HostFaultRule};
 pub enum ServerFault {
     /// Needs the FUSE file system.
     Io(IoFault),
+    /// Needs the name server of the virtual network.
+    Address(AddressFault),
     /// Stored without a tag, as in a [`HostFaultRule`].
     #[serde(untagged)]
     Host(HostFault),
@@ -30,12 +32,25 @@ pub enum IoFault {
     Hang,
 }
 
+/// A fault of a server's address, or of the lookups of its names by other nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AddressFault {
+    /// The server is killed, and has another address from its next start on.
+    Change,
+    /// Its names do not exist.
+    FailedLookup,
+    /// Its names resolve to its previous address.
+    StaleLookup,
+}
+
 impl ServerFault {
     /// Whether a hit may terminate the process.
     pub fn is_fatal(self) -> bool {
         match self {
             ServerFault::Host(fault) => fault.is_fatal(),
             ServerFault::Io(fault) => fault != IoFault::Hang,
+            ServerFault::Address(fault) => fault == AddressFault::Change,
         }
     }
 
@@ -44,6 +59,7 @@ impl ServerFault {
         match self {
             ServerFault::Host(fault) => fault.is_one_shot(),
             ServerFault::Io(_) => false,
+            ServerFault::Address(fault) => fault == AddressFault::Change,
         }
     }
 
@@ -52,6 +68,7 @@ impl ServerFault {
         match self {
             ServerFault::Host(fault) => !matches!(fault, HostFault::Clock { .. }),
             ServerFault::Io(_) => true,
+            ServerFault::Address(_) => false,
         }
     }
 }

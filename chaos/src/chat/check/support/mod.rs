@@ -113,6 +113,7 @@ impl TestHistory {
                 prepare_for: Vec::new(),
                 regression: None,
                 faults_until: None,
+                topology: Default::default(),
                 events: Default::default(),
                 release: Default::default(),
                 fail_fast: false,

@@ -7,8 +7,16 @@ use crate::system::{BuiltIn, Description};
 use crate::units::{ParseError, closest};
 
 /// Placeholders without an argument.
-const SIMPLE_PLACEHOLDERS: [&str; 7] =
-    ["name", "i", "ip", "dir", "here", "concurrency", "workload"];
+const SIMPLE_PLACEHOLDERS: [&str; 8] = [
+    "name",
+    "i",
+    "ip",
+    "name_or_ip",
+    "dir",
+    "here",
+    "concurrency",
+    "workload",
+];
 /// Placeholders that take a port after a colon.
 const WITH_A_PORT: [&str; 3] = ["servers", "others", "server"];
 /// Placeholders of a description with roles or shards.
@@ -162,7 +170,10 @@ fn near_miss(
         .map(String::as_str)
         .chain(scope.is_structured.then_some("shard"));
     let with_a_port: Vec<&str> = WITH_A_PORT.into_iter().chain(groups).collect();
-    if let Some(name) = token.strip_suffix(".ip") {
+    if let Some(name) = token
+        .strip_suffix(".ip")
+        .or(token.strip_suffix(".name_or_ip"))
+    {
         let servers: Vec<String> = (1..=scope.servers).map(|n| format!("s{n}")).collect();
         if servers.iter().any(|server| server == name) {
             return None;

@@ -1,0 +1,21 @@
+//! Restarts a server under another address, as a rescheduled container does: `new_address: s2`.
+
+use paxosctl_tables::internal::{AddressFault, ServerFault};
+
+use super::address_common::{ADDRESS_SEARCH, WITHOUT_NAMES};
+use super::disk_common::CLAIMED_BY_NAME;
+use super::{FaultEffect, FaultGenerator, FaultKind, SelectorKind};
+
+pub static NEW_ADDRESS: FaultKind = FaultKind {
+    not_for: WITHOUT_NAMES,
+    draw: Some(&FaultGenerator::on_one_server),
+    synonyms: "new-ip change-ip ip-change reschedule",
+    survives: Some(CLAIMED_BY_NAME),
+    search: Some(ADDRESS_SEARCH),
+    ..FaultKind::new(
+        "new_address",
+        "Kill servers, and give them another IP address",
+        SelectorKind::Servers,
+        &|_| FaultEffect::Machine(ServerFault::Address(AddressFault::Change)),
+    )
+};

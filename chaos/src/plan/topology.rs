@@ -1,0 +1,46 @@
+//! The keys of `cluster` that the released [`Cluster`](super::Cluster) lacks.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Lint, Plan};
+use crate::fault::new_address::NEW_ADDRESS;
+
+/// The parts of an external system's cluster that may change during a run.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Topology {
+    /// Whether the plan says `addresses: dynamic`.
+    pub is_dynamic: bool,
+}
+
+impl Topology {
+    pub(super) fn is_fixed(&self) -> bool {
+        *self == Topology::default()
+    }
+}
+
+impl Plan {
+    /// Whether nodes find each other by name, through the name server, because the plan requests that or its faults need it.
+    pub fn has_dynamic_addresses(&self) -> bool {
+        self.topology.is_dynamic || self.effects().any(|effect| effect.is_address_fault())
+    }
+}
+
+/// Warns of a new address that the description cannot follow.
+pub(super) fn lint(plan: &Plan) -> Option<Lint> {
+    let description = plan.system.description()?;
+    let fault = plan.faults.iter().find(|it| *it.spec.kind == NEW_ADDRESS)?;
+    let names_address = description
+        .lists
+        .values()
+        .any(|it| it.each.contains("{ip}"))
+        || serde_json::to_string(description).is_ok_and(|text| text.contains(".ip}"));
+    names_address.then(|| Lint {
+        line: fault.line,
+        message: format!(
+            "the description of {} gives servers the IP addresses of their peers, so they may not find a server that has moved",
+            paxosctl_text::sanitize(&description.name)
+        ),
+        help: "write {name_or_ip} for {ip} in its lists and advertised addresses, and {s1.name_or_ip} for {s1.ip}".to_owned(),
+    })
+}

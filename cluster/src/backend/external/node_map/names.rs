@@ -1,0 +1,75 @@
+//! The names under which nodes resolve each other.
+
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+
+use paxosctl_engine::system::{Description, Host as Place, ServerSpec};
+use paxosctl_hosts::internal::{Directory, LookupFault};
+
+use super::{NodeMap, OBSERVER, OPERATOR, PROBER, READER};
+
+/// `HOSTNAME.DOMAINNAME`, and `NAME.NETWORK` for each of a node's `names` and networks, as in Docker's DNS.
+fn qualified_names(node: &str, names: &[String], spec: &ServerSpec) -> Vec<String> {
+    let options = &spec.options;
+    let hostname = spec.container.hostname.as_deref().unwrap_or(node);
+    let in_domain = options.domainname.iter();
+    let in_domain = in_domain.map(|domain| format!("{hostname}.{domain}"));
+    let in_networks = options.networks.iter().flat_map(|network| {
+        let names = names.iter().map(String::as_str).chain([hostname]);
+        names.map(move |name| format!("{name}.{network}"))
+    });
+    let unique: BTreeSet<String> = in_domain.chain(in_networks).collect();
+    unique.into_iter().collect()
+}
+
+/// The additional names of a server or a sidecar, the unqualified ones first.
+pub(super) fn aliases_of(description: &Description, node: &str) -> Vec<String> {
+    let spec = description.server_spec(node);
+    let container = &spec.container;
+    let mut names: Vec<String> = container
+        .hostname
+        .iter()
+        .chain(&container.names)
+        .cloned()
+        .collect();
+    names.extend(qualified_names(node, &names, &spec));
+    names
+}
+
+impl NodeMap {
+    pub(in crate::program::backend::external) fn address(&self, node: &str) -> Option<Ipv4Addr> {
+        self.node(node)?.ip.parse().ok()
+    }
+
+    /// The names of all nodes, with their addresses.
+    pub(super) fn names(&self) -> Option<Vec<(String, Ipv4Addr)>> {
+        let address = |entry: &Place| entry.ip.parse().ok();
+        let all = self.servers.iter().chain(&self.others);
+        let mut names = Vec::new();
+        for entry in all {
+            let ip = address(entry)?;
+            names.extend(self.aliases(&entry.name).into_iter().map(|name| (name, ip)));
+        }
+        // Aliases win: a Compose file may use `s2` for a different node than we do.
+        let own = self.servers.iter().chain(&self.others);
+        let own = own.filter(|entry| names.iter().all(|(name, _)| *name != entry.name));
+        let own: Vec<_> = own
+            .filter_map(|entry| Some((entry.name.clone(), address(entry)?)))
+            .collect();
+        names.extend(own);
+        Some(names)
+    }
+
+    /// The name server's records. Faults spare the hosts from which paxosctl observes the system.
+    pub(in crate::program::backend::external) fn directory(
+        &self,
+        faults: Vec<LookupFault>,
+    ) -> Directory {
+        let own = [READER, OBSERVER, PROBER, OPERATOR, &self.probe];
+        Directory {
+            names: self.names().unwrap_or_default(),
+            faults,
+            spared: own.map(str::to_owned).into(),
+        }
+    }
+}

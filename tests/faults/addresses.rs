@@ -1,0 +1,108 @@
+//! New addresses, and lookups that fail or are stale.
+
+use serde_json::{Value, json};
+
+use super::overlapping_faults::register;
+use crate::harness::{Need, require};
+use crate::support::Workdir;
+
+fn plan(resolves_once: bool, faults: &str) -> Workdir {
+    require(&[Need::Hosts]);
+    let mut system = register::description();
+    if resolves_once {
+        system["servers"]["env"]["RESOLVE_ONCE"] = json!("1");
+    }
+    let workdir = Workdir::new();
+    workdir.write_file(
+        "plan.yaml",
+        &format!(
+            "version: 1\nsystem: {system}\ncluster: {{servers: 3, addresses: dynamic}}\nfaults: [{faults}]\nsettle: 3s\n\
+             traffic: [{{at: 0s, for: 3s, load: {{clients: 3, rate: 40/s, mix: {{read: 1, write: 1}}}}}}]\n"
+        ),
+    );
+    workdir
+}
+
+fn run(workdir: &Workdir, code: i32) -> Value {
+    let output = workdir.run(&["run", "plan.yaml", "--report", "json"]);
+    output.expect_code(code).json()
+}
+
+/// s3 has not restarted, so it is the only server that still has both old addresses.
+const TWO_MOVE: &str = "{at: 500ms, new_address: s1, restart_after: 200ms}, {at: 1500ms, new_address: s2, restart_after: 200ms}";
+
+fn assert_peers_and_clients_follow() {
+    let result = run(&plan(false, TWO_MOVE), 0);
+    let effect = result["faults"][1]["effect"].as_str().expect("an effect");
+    assert!(effect.contains("s2: moved to 10.77.50.2"), "{effect}");
+}
+
+#[apply(simulated!)]
+fn peers_and_clients_follow_a_server_to_its_new_address() {
+    assert_peers_and_clients_follow();
+}
+
+#[apply(slow!)]
+fn peers_and_clients_follow_a_server_to_its_new_address_in_real_time() {
+    assert_peers_and_clients_follow();
+}
+
+#[apply(simulated!)]
+fn a_peer_that_resolves_only_once_is_caught() {
+    let result = run(&plan(true, TWO_MOVE), 1);
+    let reasons = result["reasons"].to_string();
+    assert!(
+        reasons.contains("s3") && reasons.contains("settled"),
+        "{reasons}"
+    );
+}
+
+#[apply(simulated!)]
+fn wrong_answers_are_counted_and_excuse_their_servers() {
+    for (kind, hit) in [
+        ("fail_lookup", "failed lookup"),
+        ("stale_lookup", "stale lookup"),
+    ] {
+        let faults = format!(
+            "{{at: 300ms, for: 2s, {kind}: \"s1,s2\"}}, {{at: 400ms, kill: servers, restart_after: 100ms}}"
+        );
+        let workdir = plan(false, &faults);
+        let text = std::fs::read_to_string(workdir.path().join("plan.yaml")).expect("the plan");
+        workdir.write_file(
+            "plan.yaml",
+            &(text + "expect: {unavailable: {max: 1500ms}}\n"),
+        );
+        let result = run(&workdir, 0);
+        let effect = result["faults"][0]["effect"].as_str().expect("an effect");
+        assert!(effect.contains(hit), "{effect}");
+    }
+}
+
+#[apply(simulated!)]
+fn a_fault_that_no_lookup_meets_is_inconclusive() {
+    let result = run(&plan(true, "{at: 1s, for: 1s, fail_lookup: s2}"), 4);
+    assert!(
+        result["reasons"]
+            .to_string()
+            .contains("s2 was not looked up"),
+        "{result}"
+    );
+}
+
+#[apply(fast!)]
+fn a_description_with_the_addresses_of_peers_gets_a_warning() {
+    let workdir = Workdir::new();
+    for (system, is_warned) in [("redis", true), ("etcd", false)] {
+        let plan = format!(
+            "version: 1\nsystem: {system}\ncluster: {{servers: 3}}\ntraffic: [{{at: 0s, for: 2s, load: {{clients: 1}}}}]\n\
+             faults: [{{at: 1s, new_address: s2}}]\n"
+        );
+        workdir.write_file("plan.yaml", &plan);
+        let output = workdir.run(&["validate", "plan.yaml"]);
+        assert_eq!(
+            output.expect_code(0).stderr.contains("{name_or_ip}"),
+            is_warned,
+            "{output:?}"
+        );
+    }
+}
