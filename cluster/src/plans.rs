@@ -64,6 +64,8 @@ pub const BUILT_IN: &[BuiltIn] = built_in![
     "etcd/power-loss"
     "etcd/hung-disk"
     "etcd/new-address"
+    "etcd/grow"
+    "etcd/grow-to-five"
     "etcd/write-errors"
     "etcd/read-errors"
     "etcd/lease"

@@ -3,6 +3,7 @@
 mod addresses;
 pub mod clocks;
 mod fault_effects;
+mod growth;
 mod heals;
 mod interactive_disk_faults;
 mod interactive_faults;

@@ -82,6 +82,10 @@ impl Subject {
         // Single operations assert results that hold only under the plan's own faults.
         let traffic = &mut base.traffic;
         traffic.retain(|item| matches!(item.what, TrafficAction::Load { .. }));
+        // The generators aim faults at all servers.
+        if base.topology.members.take().is_some() {
+            base.faults.clear();
+        }
         let mut kinds = base.faults.iter().map(|fault| fault.spec.kind);
         if !kinds.all(|kind| is_claimed(&base.system, kind) && !super::kinds::is_destructive(kind))
         {
@@ -237,6 +241,7 @@ impl Subject {
     pub(super) fn parts(&self, candidate: &Candidate) -> emit::Parts {
         let mut plan = self.base.clone();
         plan.cluster.servers = candidate.servers;
+        plan.topology.members = candidate.members;
         plan.faults.retain(|_| candidate.has_own_faults);
         plan.cluster.disk = plan
             .cluster

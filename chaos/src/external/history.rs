@@ -58,7 +58,7 @@ impl OpHistory {
         Connectivity::with_layout(
             &self.course,
             vec![Vec::new(); servers],
-            VoterSet::all_servers(servers),
+            VoterSet::with_newcomers(&self.header.servers, &self.circumstances.removals),
             layout,
             &self.hits,
         )
@@ -79,7 +79,9 @@ impl OpHistory {
     pub(super) fn end(&self, reach: &Connectivity) -> FinalReads {
         let layout = &reach.layout;
         let servers = self.header.servers.iter();
-        let servers: Vec<&String> = servers.filter(|it| layout.serves_clients(it)).collect();
+        let servers: Vec<&String> = servers
+            .filter(|it| layout.serves_clients(it) && !reach.has_never_joined(it))
+            .collect();
         let runs = |server: &str| {
             reach.lifetimes.at_end(server) == ProcessState::Up
                 && !reach.is_absent(server, self.end_us)

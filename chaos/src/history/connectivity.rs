@@ -62,6 +62,34 @@ impl VoterSet {
         }]
     }
 
+    /// The voter sets of an external system. A new server may or may not vote from the first attempt to make it a voter until it has
+    /// joined, so two sets overlap then.
+    pub(crate) fn with_newcomers(servers: &[String], removals: &[Removal]) -> Vec<VoterSet> {
+        let mut joins = Vec::from_iter(removals.iter().filter(|it| it.is_new));
+        let is_initial = |server: &String| joins.iter().all(|it| it.server != *server);
+        let mut members = Vec::from_iter(servers.iter().map(is_initial));
+        joins.order_by(|it| it.may_vote_us);
+        let (mut sets, mut from_us) = (Vec::new(), 0);
+        for join in joins {
+            let index = servers.iter().position(|it| *it == join.server);
+            if let Some((index, may_vote_us)) = index.zip(join.may_vote_us) {
+                let to_us = join.to_us.unwrap_or(u64::MAX);
+                sets.push(VoterSet {
+                    from_us,
+                    to_us,
+                    members: members.clone(),
+                });
+                (members[index], from_us) = (true, may_vote_us);
+            }
+        }
+        sets.push(VoterSet {
+            from_us,
+            to_us: u64::MAX,
+            members,
+        });
+        sets
+    }
+
     fn is_majority(&self, votes: impl Fn(usize) -> bool) -> bool {
         let members = (0..self.members.len()).filter(|&server| self.members[server]);
         let all = members.clone().count();
@@ -191,6 +219,16 @@ impl Connectivity {
             .iter()
             .filter(|it| it.server == server);
         own.any(|it| it.from_us <= at_us && it.to_us.is_none_or(|to_us| at_us < to_us))
+    }
+
+    /// Whether the server is new, and never became a voting member.
+    pub(crate) fn has_never_joined(&self, server: &str) -> bool {
+        let mut open = self
+            .removals
+            .candidates(0, 0)
+            .iter()
+            .filter(|it| it.to_us.is_none());
+        open.any(|it| it.is_new && it.server == server)
     }
 
     /// Number of final members that may still vote at the end: their disk was not damaged, and they did not report that

@@ -192,6 +192,13 @@ fn not_for(path: &[&str], class: &[SystemClass]) -> Option<(SystemClass, &'stati
     let not_for = match path {
         ["cluster", "disk"] => disk_common::DISKLESS,
         ["cluster", "addresses"] => crate::fault::address_common::WITHOUT_NAMES,
+        ["cluster", "members"] => &[
+            (
+                SystemClass::TheChat,
+                "a fault adds a server to the chat: add: s4",
+            ),
+            (SystemClass::Maelstrom, DESCRIBED_HINT),
+        ],
         ["stalls"] => &[
             (SystemClass::TheChat, PAUSE_HINT),
             (SystemClass::Maelstrom, PAUSE_HINT),

@@ -25,6 +25,7 @@ cluster:
   servers: 3                      # each has its own address, directory and processes
   disk: plain                     # or breakable, which disk faults need; default: what the faults need
   # clocks: {s3: +1h}             # clock skew from the start
+  # members: 1                    # only s1 starts; the others join through an action, such as do: {add: s2}
   # addresses: dynamic            # nodes find each other by name; default: if the faults need that
   clients: {ann: any, bob: s3}    # join at the start, bob connected to s3; or [ann, bob]
 traffic:                          # a client that acts without joining is also present from the start

@@ -142,7 +142,7 @@ keys! {
 keys! {
     RawCluster, "`cluster`", free: false, {
         servers: "servers", first_leader: "first_leader", clients: "clients", ports: "ports",
-        disk: "disk", clocks: "clocks", roles: "roles", addresses: "addresses",
+        disk: "disk", clocks: "clocks", roles: "roles", addresses: "addresses", members: "members",
     }
 }
 

@@ -11,6 +11,8 @@ use crate::fault::new_address::NEW_ADDRESS;
 pub struct Topology {
     /// Whether the plan says `addresses: dynamic`.
     pub is_dynamic: bool,
+    /// The number of servers that form the cluster, if the others join later.
+    pub members: Option<u16>,
 }
 
 impl Topology {
@@ -20,6 +22,18 @@ impl Topology {
 }
 
 impl Plan {
+    /// The number of servers that are members at the start.
+    pub fn initial_members(&self) -> u16 {
+        self.cluster
+            .servers
+            .min(self.topology.members.unwrap_or(u16::MAX))
+    }
+
+    /// The servers of an external system that run only once an operator action adds them.
+    pub fn newcomers(&self) -> Vec<String> {
+        self.servers().split_off(self.initial_members().into())
+    }
+
     /// Whether nodes find each other by name, through the name server, because the plan requests that or its faults need it.
     pub fn has_dynamic_addresses(&self) -> bool {
         self.topology.is_dynamic || self.effects().any(|effect| effect.is_address_fault())

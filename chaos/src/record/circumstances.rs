@@ -90,12 +90,19 @@ pub struct PresumedLeader {
     pub server: String,
 }
 
-/// The time in which a server may not have been a member: from the first attempt to remove it until it had rejoined.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The time in which a server may not have been a member: from the first attempt to remove it, or from the start if it is new,
+/// until it had joined.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Removal {
     pub server: String,
     pub from_us: u64,
     pub to_us: Option<u64>,
+    /// Whether it had never been a member.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_new: bool,
+    /// The time from which a quorum may have counted it again: that of the first attempt to add it as a voter, or to promote it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub may_vote_us: Option<u64>,
     /// The time from which it was added and running, and only its readiness was awaited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_us: Option<u64>,

@@ -23,6 +23,9 @@ pub struct Attendance {
     /// Whether the server need not answer after the run: it was removed, has exited, or needs an operator.
     pub is_exempt: bool,
     pub is_removed: bool,
+    /// Whether the server was no member before the run.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_new: bool,
 }
 
 /// Whether a server answered one kind of operation.
@@ -64,8 +67,11 @@ impl RollCall {
                 let after = answers.clone().filter(|(_, it)| it.after).count();
                 // If no server answers, another should have taken over from a removed leader.
                 let needs_successor = after == 0 && members.clone().any(|it| !it.is_exempt);
+                // A new server must answer if each of several initial members did. A single one may have answered as the leader.
+                let mut initial = answers.clone().filter(|(server, _)| !server.is_new);
+                let all_answer = initial.clone().count() > 1 && initial.all(|(_, it)| it.before);
                 let due = answers.filter(|(server, it)| {
-                    it.before
+                    (it.before || (server.is_new && all_answer && !server.is_exempt))
                         && (it.after || !server.is_exempt || (server.is_removed && needs_successor))
                 });
                 let silent = due.clone().filter(|(_, it)| !it.after);

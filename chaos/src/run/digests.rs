@@ -105,6 +105,7 @@ impl<'a> Run<'a> {
 
     /// For each shard that serves clients and has at least two running members: those members, and an empty comparison.
     fn shards(&self, initial: &[(String, String)]) -> (Vec<Vec<String>>, Vec<ShardDigests>) {
+        let newcomers = self.plan.newcomers();
         let groups = self.plan.layout().groups.into_iter();
         let shards = groups
             .filter(|group| group.serves_clients)
@@ -119,6 +120,7 @@ impl<'a> Run<'a> {
                     .extract_if(.., |it| {
                         self.tracker.down().contains(it) || self.is_absent(it)
                     })
+                    .filter(|it| !(newcomers.contains(it) && self.is_absent(it)))
                     .filter(|it| initial.is_empty() || initial.contains(it) || !self.is_absent(it))
                     .count();
                 (

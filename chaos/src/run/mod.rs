@@ -226,11 +226,8 @@ impl Run<'_> {
             plan: self.plan.name.clone(),
             seed: self.seed,
             servers: schedule::all_servers(self.plan),
-            formed_with: self
-                .plan
-                .added_servers()
-                .next()
-                .map(|_| self.plan.cluster.servers),
+            formed_with: Some(self.plan.initial_members())
+                .filter(|&members| usize::from(members) < schedule::all_servers(self.plan).len()),
             clients,
             command,
             world: crate::under_test::recorded_mode(self.backend.world()),
@@ -269,6 +266,7 @@ impl Run<'_> {
     }
 
     fn phases(&mut self) -> Result<(), RunAbort> {
+        self.register_newcomers();
         let ended = self.traffic_and_faults();
         self.end_watches();
         ended?;

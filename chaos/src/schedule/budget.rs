@@ -23,7 +23,7 @@ pub(super) struct FaultBudget {
 impl FaultBudget {
     /// Creates a budget with the worst-case cost of the plan's faults already spent.
     pub fn new(plan: &Plan, seed: u64) -> FaultBudget {
-        let max_failures = usize::from(plan.cluster.servers.saturating_sub(1) / 2);
+        let max_failures = usize::from(plan.initial_members().saturating_sub(1) / 2);
         let view = ClusterView::from_plan(plan);
         FaultBudget::with_costs(plan, seed, max_failures, &|spec, resolved| {
             cost(spec, resolved, &view)

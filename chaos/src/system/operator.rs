@@ -58,9 +58,22 @@ impl SafeTarget {
 pub enum Membership {
     Remove,
     Add(Rejoin),
+    /// Adds a server that does not vote until it is promoted.
+    Learner(Rejoin),
+    Promote,
 }
 
-/// The way in which a removed server is started again.
+impl Membership {
+    /// `None` unless the change starts a server.
+    pub(crate) fn rejoin(&self) -> Option<&Rejoin> {
+        match self {
+            Membership::Add(rejoin) | Membership::Learner(rejoin) => Some(rejoin),
+            Membership::Remove | Membership::Promote => None,
+        }
+    }
+}
+
+/// The way in which a joining server is started.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Rejoin {
@@ -108,6 +121,24 @@ impl Operator {
         })
     }
 
+    /// Whether some action starts a server that is no member.
+    pub(crate) fn can_add(&self) -> bool {
+        self.actions.keys().any(|name| self.adds(name))
+    }
+
+    /// Whether this action starts a server that is no member.
+    pub(crate) fn adds(&self, action: &str) -> bool {
+        self.membership(action)
+            .and_then(Membership::rejoin)
+            .is_some()
+    }
+
+    /// The name of the action that promotes a learner.
+    pub(crate) fn promote_action(&self) -> Option<&str> {
+        let mut names = self.actions.keys().map(String::as_str);
+        names.find(|name| self.membership(name) == Some(&Membership::Promote))
+    }
+
     /// Whether this fault removes a server.
     pub(crate) fn is_removal(&self, spec: &FaultSpec) -> bool {
         matches!(spec.effect(), FaultEffect::Step(action) if self.removes(&action))
@@ -142,11 +173,11 @@ impl Description {
         rejoins: &dyn Fn(&str) -> bool,
     ) -> Option<(&'static str, &'static str)> {
         let action = self.operator.actions.get(name)?;
-        let has_join_args = action.membership.is_some()
-            && self
-                .operator
-                .rejoin()
-                .is_some_and(|(_, it)| !it.args.is_empty());
+        let rejoin = match &action.membership {
+            Some(Membership::Remove) => self.operator.rejoin().map(|(_, it)| it),
+            other => other.as_ref().and_then(Membership::rejoin),
+        };
+        let has_join_args = rejoin.is_some_and(|it| !it.args.is_empty());
         let is_nats = ProtocolSpec::from_command(&self.client).is_some_and(|it| it.name == "nats");
         let needs_account = is_nats
             && action

@@ -34,6 +34,8 @@ pub struct Placeholders<'a> {
     pub servers: &'a [Host],
     /// The servers that may not be members.
     pub absent: &'a [String],
+    /// The servers that have yet to join. Other servers are not told of them.
+    pub newcomers: &'a [String],
     /// Whether addresses may change, so that other nodes are given by name.
     pub uses_names: bool,
     /// The node that the text is for.
@@ -94,6 +96,12 @@ impl Placeholders<'_> {
         Ok(filled)
     }
 
+    fn is_known(&self, server: &Host) -> bool {
+        server == self.node
+            || !self.newcomers.contains(&server.name)
+            || !self.servers.contains(self.node)
+    }
+
     fn name_or_ip(&self, host: &Host) -> String {
         if self.uses_names {
             &host.name
@@ -131,6 +139,7 @@ impl Placeholders<'_> {
             .position(|server| server.name == node.name);
         let addresses = |servers: &mut dyn Iterator<Item = &Host>, port: &str| {
             let all = servers
+                .filter(|host| self.is_known(host))
                 .map(|host| format!("{}:{}", self.name_or_ip(host), self.port_of(host, port)));
             all.collect::<Vec<_>>().join(",")
         };
@@ -163,7 +172,7 @@ impl Placeholders<'_> {
                     .filter(|_| depth < 4)
                 {
                     let scope = self.description.list_scope(placeholder);
-                    let each = self.servers.iter();
+                    let each = self.servers.iter().filter(|server| self.is_known(server));
                     let each =
                         each.filter(|server| scope.includes(&server.name, &node.name, &layout));
                     let each = each.filter(|server| {

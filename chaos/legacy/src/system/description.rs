@@ -265,6 +265,7 @@ impl Placeholders<'_> {
         };
         let placeholders = engine::system::Placeholders {
             absent: &[],
+            newcomers: &[],
             uses_names: false,
             description,
             servers,

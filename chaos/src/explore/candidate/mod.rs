@@ -26,6 +26,8 @@ pub(super) struct Candidate {
     pub workload: Model,
     pub mode: Mode,
     pub servers: u16,
+    /// The number of initial members, if the cluster grows.
+    pub members: Option<u16>,
     pub seed: u64,
     /// The duration of the loads.
     pub length: Duration,

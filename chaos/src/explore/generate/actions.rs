@@ -8,7 +8,7 @@ use super::schedule::Schedule;
 use crate::explore::candidate::fault::{Action, Argument};
 use crate::explore::profile::Profile;
 use crate::fault::step::STEP;
-use crate::system::{Group, OperatorAction, SafeTarget};
+use crate::system::{Group, Membership, OperatorAction, SafeTarget};
 
 /// The smallest group from which a server is removed.
 const MIN_MEMBERS: usize = 3;
@@ -22,6 +22,8 @@ pub(in crate::explore) struct SafeAction {
     targets: Vec<String>,
     /// Whether it removes a server, which its heal adds again.
     pub removes: bool,
+    /// For an action that adds servers: the further actions that make each of them a voting member.
+    pub grows: Option<Vec<String>>,
 }
 
 impl Profile {
@@ -42,6 +44,8 @@ impl Profile {
             return Vec::new();
         };
         let layout = system.layout(schedule.servers.len() as u16);
+        let can_grow =
+            !layout.is_structured && schedule.servers.len() > 1 && schedule.spared.is_empty();
         let actions = operator.actions.iter().map(|(name, action)| {
             let removes = operator.removes(name);
             let groups = layout.groups.iter().filter(|group| {
@@ -55,9 +59,19 @@ impl Profile {
                 name: name.clone(),
                 targets: targets(action, &groups, is_whole),
                 removes,
+                grows: operator.adds(name).then(|| {
+                    let is_learner = matches!(action.membership, Some(Membership::Learner(_)));
+                    Vec::from_iter(
+                        operator
+                            .promote_action()
+                            .filter(|_| is_learner)
+                            .map(str::to_owned),
+                    )
+                }),
             }
         });
         actions
+            .filter(|it| can_grow || it.grows.is_none())
             .filter(|it| !it.targets.is_empty() && self.action_problem(&it.name).is_none())
             .collect()
     }
@@ -117,6 +131,37 @@ impl Schedule {
                 rest += self.restart;
             }
             at += lasts + rest;
+        }
+    }
+
+    /// Starts with two servers fewer, and adds them one by one. In this share of the cases, a member crashes during an addition.
+    pub(super) fn grow(&mut self, action: &SafeAction, crash_share: f64) {
+        let members = self.servers.len().saturating_sub(2).max(1);
+        self.members = Some(members as u16);
+        self.kinds.insert(STEP.name);
+        let newcomers = self.servers[members..].to_vec();
+        let gap = self.end / (newcomers.len() + 1) as f64;
+        for (number, server) in (1..).zip(&newcomers) {
+            let at = gap * (f64::from(number) - self.between(0.1, 0.5));
+            for name in [&action.name]
+                .into_iter()
+                .chain(action.grows.iter().flatten())
+            {
+                self.add(
+                    at,
+                    0.0,
+                    Action::new(&STEP, server, Argument::Name(name.clone())),
+                );
+            }
+            if self.chance(crash_share) {
+                let member = self.servers[..members]
+                    .choose(&mut self.rng)
+                    .expect("not empty")
+                    .clone();
+                let (crash, delay, down) =
+                    (self.crash(&member), self.crash_delay(), self.instant());
+                self.add(at + delay, down, crash);
+            }
         }
     }
 

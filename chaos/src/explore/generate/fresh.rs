@@ -286,7 +286,7 @@ impl Generator<'_> {
             || (upgrades && (self.is_plain() || !profile.kinds.contains(STOP.name)));
         let mut actions = profile.safe_actions(schedule);
         // A restart would start a removed server.
-        actions.retain(|it| !(upgrades && (in_turn || it.removes)));
+        actions.retain(|it| !(upgrades && (in_turn || it.removes || it.grows.is_some())));
         let none = (
             None,
             weight_if(
@@ -307,6 +307,8 @@ impl Generator<'_> {
         let action = actions
             .into_iter()
             .find(|it| Some(&it.name) == name.as_ref());
+        // Other faults would aim at servers that have not joined yet.
+        let grows = action.as_ref().is_some_and(|it| it.grows.is_some());
         let has_operator = action.is_some() || upgrades;
         let mut strategies = vec![
             (Strategy::Quiet, weight_if(has_operator, 8)),
@@ -325,7 +327,7 @@ impl Generator<'_> {
                 ),
             ),
         ];
-        if !in_turn && !kinds.is_empty() {
+        if !in_turn && !grows && !kinds.is_empty() {
             strategies.extend(self.overlapping_strategies(schedule, is_saturating));
         }
         let strategy = draw.pick("strategy", request.strategy, &strategies)?;
@@ -351,6 +353,7 @@ impl Generator<'_> {
         );
         // Nothing tells when a new member holds all the data.
         let is_alone = self.is_plain()
+            || grows
             || strategy == Strategy::Destructive
             || (in_turn && action.as_ref().is_some_and(|it| it.removes));
         let backgrounds = [
@@ -437,6 +440,10 @@ impl Generator<'_> {
                 (faults.strategy != Strategy::Quiet).then_some(faults.focus),
                 self.request.attempt,
             ),
+            (None, Some(action)) if action.grows.is_some() => {
+                let crashes = !faults.in_turn && !self.is_plain();
+                schedule.grow(action, if crashes { 0.7 } else { 0.0 });
+            }
             (None, Some(action)) if faults.in_turn => schedule.sequential_actions(action),
             (None, None) if faults.in_turn => {
                 if faults.epilogue == Epilogue::None && schedule.chance(0.6) {

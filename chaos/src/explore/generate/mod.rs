@@ -105,6 +105,7 @@ impl Profile {
             workload,
             mode,
             servers,
+            members: schedule.members,
             seed: u64::from(layout.seed % 1_000_000),
             length: Duration::from_secs_f64(length),
             loads: self.traffic(

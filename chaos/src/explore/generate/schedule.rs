@@ -33,6 +33,8 @@ pub(in crate::explore) struct Schedule {
     /// The time until a restarted server is ready.
     pub restart: f64,
     pub servers: Vec<String>,
+    /// The number of initial members, if the cluster grows.
+    pub members: Option<u16>,
     /// The servers that no fault may target.
     pub spared: Vec<String>,
     pub has_leader: bool,
@@ -54,6 +56,7 @@ impl Schedule {
             pace,
             end: f64::INFINITY,
             servers,
+            members: None,
             spared: Vec::new(),
             has_leader: false,
             role_targets: Vec::new(),

@@ -203,9 +203,12 @@ impl Explorer {
             return;
         };
         let operator = &description.operator;
-        // The heal of a removal runs the action that adds the server.
-        let names = description.steps.keys();
-        for name in names.filter(|name| operator.add_action() != Some(name.as_str())) {
+        // The heal of a removal runs the action that adds the server, and a learner's addition is followed by its promotion.
+        let is_implied = |name: &str| {
+            operator.promote_action() == Some(name)
+                || (operator.add_action() == Some(name) && operator.actions[name].safe.is_none())
+        };
+        for name in description.steps.keys().filter(|name| !is_implied(name)) {
             let coverage = ActionCoverage {
                 safe: (operator.actions.get(name)).is_some_and(|it| it.safe.is_some()),
                 retried: (operator.actions.get(name)).is_some_and(|it| it.retry),

@@ -129,10 +129,13 @@ fn check_roll_call(context: &Context, healed_us: u64, findings: &mut Findings) {
         } else {
             servers.join(", ")
         };
+        let subject = match shortfall.silent.iter().all(|it| it.1.before) {
+            true => format!("answered a {} before the run, but none", shortfall.kind),
+            false => format!("answered no {}", shortfall.kind),
+        };
         let error = shortfall.silent.iter().find_map(|it| it.1.error.as_deref());
         let message = format!(
-            "{who} answered a {} before the run, but none in the {} after healing; {} of the {} that should answer did; the last error: {}",
-            shortfall.kind,
+            "{who} {subject} in the {} after healing; {} of the {} that should answer did; the last error: {}",
             time(roll_call.to_us.saturating_sub(healed_us)),
             shortfall.after,
             count(shortfall.before as u64, "server"),
@@ -183,7 +186,8 @@ fn check_rejoins(context: &Context, limit_us: u64, findings: &mut Findings) {
             && !findings.excuse_delay((from_us, to_us), limit_us)
         {
             let message = format!(
-                "{server} was added again, but was not ready within {}",
+                "{server} was added{}, but was not ready within {}",
+                if removal.is_new { "" } else { " again" },
                 time(limit_us)
             );
             findings.violate_by(server, to_us, message);

@@ -45,7 +45,8 @@ fn check(context: &Context, resource: Resource, limit: u64) -> CheckResult {
     let mut findings = Findings::new(context, resource.check_name());
     let show = |amount| format_amount(resource, amount);
     let (mut measured, mut largest) = (0, 0);
-    for server in &context.history.header.servers {
+    let servers = context.history.header.servers.iter();
+    for server in servers.filter(|it| !context.connectivity.has_never_joined(it)) {
         let (name, key) = (sanitize(server), resource.key().replace('_', " "));
         let found = match measure(context, server, resource) {
             Ok(found) => found,

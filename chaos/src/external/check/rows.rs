@@ -40,6 +40,7 @@ pub(super) fn servers(context: &Context) -> Vec<ReplicaRow> {
         let started = started
             .filter(|change| matches!(change, NodeChange::Started { node, .. } if node == name));
         let state = match context.connectivity.lifetimes.at_end(name) {
+            _ if context.connectivity.has_never_joined(name) => "not joined",
             _ if context.connectivity.is_absent(name, history.end_us) => "removed",
             ProcessState::Up => "up",
             ProcessState::Down => "down",

@@ -441,6 +441,7 @@ fn servers_may_listen_on_different_ports() {
     });
     let placeholders = Placeholders {
         absent: &[],
+        newcomers: &[],
         uses_names: false,
         description: &description,
         servers: &servers,

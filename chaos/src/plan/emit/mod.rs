@@ -120,6 +120,9 @@ fn cluster(plan: &Plan) -> YamlMap {
         Some(sizes) => map.put("roles", sizes),
         None => map.put("servers", cluster.servers.to_string()),
     }
+    if plan.initial_members() < cluster.servers {
+        map.put("members", plan.initial_members().to_string());
+    }
     map.put_some(
         "first_leader",
         cluster.first_leader.map(|leader| leader.to_string()),

@@ -24,8 +24,13 @@ pub(super) fn action(command: &Command, action: Option<&OperatorAction>) -> Stri
     match &action.membership {
         None => map.put_some("retry", action.retry.then_some("true")),
         Some(Membership::Remove) => map.put("membership", "remove".to_owned()),
-        Some(Membership::Add(rejoin)) => {
-            map.put("membership", "add".to_owned());
+        Some(Membership::Promote) => map.put("membership", "promote".to_owned()),
+        Some(change @ (Membership::Add(rejoin) | Membership::Learner(rejoin))) => {
+            let is_learner = matches!(change, Membership::Learner(_));
+            map.put(
+                "membership",
+                if is_learner { "learner" } else { "add" }.to_owned(),
+            );
             map.put_some("wipe", rejoin.wipe.then_some("true"));
             map.put_some("args", words(&rejoin.args));
             map.put_some("start_first", rejoin.start_first.then_some("true"));

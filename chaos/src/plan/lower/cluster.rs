@@ -58,7 +58,34 @@ impl Lowering {
         });
         Topology {
             is_dynamic: is_dynamic.unwrap_or_default(),
+            members: requested.raw.members.and_then(|entry| self.members(entry)),
         }
+    }
+
+    /// The number of initial members.
+    fn members(&mut self, entry: RawEntry) -> Option<u16> {
+        let description = self.system.as_ref()?.description()?;
+        let servers = description.server_count().unwrap_or(self.names.servers);
+        let (problem, help) = if description.layout(servers).is_structured {
+            (
+                "has roles, shards or `tolerates`",
+                "only a cluster that is one majority quorum can grow; remove the key",
+            )
+        } else if !description.operator.can_add() {
+            (
+                "has no action that adds a server",
+                "define one with `membership: add` or `membership: learner` in its `do`",
+            )
+        } else {
+            let members = self.whole_number(entry, 1, servers.into())? as u16;
+            return (members < servers).then_some(members);
+        };
+        let message = format!(
+            "`members` needs servers that can join, but {} {problem}",
+            description.name
+        );
+        self.errors.error_with_help(entry.key.span, message, help);
+        None
     }
 
     /// The number of servers: the plan's, or else the description's.

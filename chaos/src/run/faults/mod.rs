@@ -329,7 +329,7 @@ impl Run<'_> {
     ) {
         // Only its addition starts a removed server.
         held.extend(free.extract_if(.., |node| {
-            self.is_absent(node) && self.tracker.down().contains(node)
+            self.is_out(node) && self.tracker.down().contains(node)
         }));
         if !free.is_empty() {
             return match action(free) {

@@ -47,16 +47,22 @@ enum Attempt {
 impl OperatorState {
     /// Whether a command or a membership change is in progress.
     pub fn is_busy(&self) -> bool {
-        !self.jobs.is_empty() || self.absences.iter().any(|it| it.adder().is_some())
+        !self.jobs.is_empty() || self.absences.iter().any(|it| it.adders().next().is_some())
     }
 
     pub(super) fn has_job(&self, injection: InjectionId) -> bool {
         self.jobs.iter().any(|job| job.injection == injection)
     }
 
+    pub(super) fn has_job_on(&self, injection: InjectionId, node: &str) -> bool {
+        self.jobs
+            .iter()
+            .any(|job| job.injection == injection && job.node == node)
+    }
+
     /// Whether a command or a membership change of this injection is in progress.
     pub fn is_in_progress(&self, injection: InjectionId) -> bool {
-        let mut adders = self.absences.iter().filter_map(Absence::adder);
+        let mut adders = self.absences.iter().flat_map(Absence::adders);
         adders.any(|adder| adder == injection) || self.has_job(injection)
     }
 }
@@ -89,7 +95,10 @@ impl<'a> Run<'a> {
             match action.membership {
                 None => self.start_job(injection, cause, node, &step),
                 Some(Membership::Remove) => self.remove_server(injection, cause, node, &step),
-                Some(Membership::Add(_)) => self.add_server(injection, cause, node, &step),
+                Some(Membership::Add(_) | Membership::Learner(_)) => {
+                    self.add_server(injection, cause, node, &step)
+                }
+                Some(Membership::Promote) => self.promote_server(injection, cause, node, &step),
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Membership changes of an external system: operator actions that remove a server and add it again.
+//! Membership changes of an external system: operator actions that remove a server, and that add a removed or a new one.
 //!
 //! A command that fails may have taken effect. Three rules keep that from being blamed on the system:
 //!
@@ -7,8 +7,11 @@
 //! - Commands are repeated until they succeed. A change that never completes makes the run inconclusive.
 //! - The server is killed and wiped only after its removal has succeeded, and wiped only once: later it may have voted.
 //!
+//! A new server is absent from the start, and a learner until it has been promoted.
+//!
 //! A removed server keeps running until it is to be added, because it must not serve stale data meanwhile.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::operator::RETRY_PAUSE;
@@ -18,14 +21,20 @@ use crate::history::{FaultStep, micros};
 use crate::name::server_of;
 use crate::plan::Fault;
 use crate::record::Removal;
-use crate::system::Rejoin;
+use crate::system::Membership;
 use crate::under_test::{Action, Crash, ExitStatus, NodeChange};
 
 /// A server that may not be a member.
 pub(super) struct Absence {
     server: String,
-    remover: InjectionId,
-    addition: Option<Addition>,
+    /// `None` for a new server.
+    remover: Option<InjectionId>,
+    /// The addition or promotion in progress, and the promotion that waits for it.
+    additions: VecDeque<Addition>,
+    /// Whether an action has been requested that adds it as a learner.
+    is_learner: bool,
+    /// The step and the action to which an exit belongs once that addition is complete.
+    added_by: Option<(ActionOrigin, String)>,
     /// Whether it crashed while it joined, which makes the absence permanent.
     has_crashed: bool,
 }
@@ -33,6 +42,8 @@ pub(super) struct Absence {
 struct Addition {
     injection: InjectionId,
     cause: ActionOrigin,
+    action: String,
+    is_promotion: bool,
     stage: Stage,
     /// The last reason that the server did not join.
     problem: Option<String>,
@@ -51,21 +62,37 @@ enum Stage {
 }
 
 impl Absence {
-    /// The injection that is adding the server.
-    pub fn adder(&self) -> Option<InjectionId> {
-        self.addition.as_ref().map(|addition| addition.injection)
+    fn new(server: &str, remover: Option<InjectionId>) -> Absence {
+        Absence {
+            server: server.to_owned(),
+            remover,
+            additions: VecDeque::new(),
+            is_learner: false,
+            added_by: None,
+            has_crashed: false,
+        }
+    }
+
+    /// The injections that are adding or promoting the server.
+    pub fn adders(&self) -> impl Iterator<Item = InjectionId> {
+        self.additions.iter().map(|addition| addition.injection)
     }
 
     fn is_joining(&self) -> bool {
-        self.addition
-            .as_ref()
-            .is_some_and(|it| !matches!(it.stage, Stage::Requested))
+        (self.additions.front()).is_some_and(|it| !matches!(it.stage, Stage::Requested))
     }
 
-    fn request_addition(&mut self, injection: InjectionId, cause: &ActionOrigin) {
-        self.addition.get_or_insert(Addition {
+    /// Whether an action may add the server now.
+    fn can_be_added(&self) -> bool {
+        self.additions.is_empty() && !self.is_learner
+    }
+
+    fn request(&mut self, injection: InjectionId, cause: &ActionOrigin, action: &str) {
+        self.additions.push_back(Addition {
             injection,
             cause: cause.clone(),
+            action: action.to_owned(),
+            is_promotion: self.is_learner,
             stage: Stage::Requested,
             problem: None,
         });
@@ -79,6 +106,31 @@ impl Run<'_> {
             .any(|server| server == server_of(node))
     }
 
+    /// Whether this server, or the server of this process, is absent and no learner, so that only its addition starts it.
+    pub(super) fn is_out(&self, node: &str) -> bool {
+        let mut absences = self.operations.absences.iter();
+        absences.any(|it| it.server == server_of(node) && it.added_by.is_none())
+    }
+
+    /// Whether this is a new server that no action has begun to add.
+    pub(super) fn is_newcomer(&self, node: &str) -> bool {
+        let mut absences = self.operations.absences.iter();
+        absences.any(|it| it.server == node && it.remover.is_none() && it.can_be_added())
+    }
+
+    /// Records that the servers beyond the initial members are absent and down.
+    pub(in crate::run) fn register_newcomers(&mut self) {
+        for server in self.plan.newcomers() {
+            self.tracker.ended(&server);
+            self.operations.absences.push(Absence::new(&server, None));
+            self.operations.removals.push(Removal {
+                server,
+                is_new: true,
+                ..Removal::default()
+            });
+        }
+    }
+
     pub(super) fn absent_servers(&self) -> impl Iterator<Item = &String> {
         self.operations
             .absences
@@ -90,9 +142,11 @@ impl Run<'_> {
     pub(super) fn removal_must_wait(&self, fault: &Fault) -> bool {
         let description = self.plan.system.description();
         let is_changing = |absence: &Absence| {
-            absence.addition.is_some()
-                || self.operations.has_job(absence.remover)
-                || (self.plan.faults[absence.remover.fault].lasts.is_some() && !absence.has_crashed)
+            !absence.additions.is_empty()
+                || absence.remover.is_some_and(|remover| {
+                    self.operations.has_job(remover)
+                        || (self.plan.faults[remover.fault].lasts.is_some() && !absence.has_crashed)
+                })
         };
         self.operations.absences.iter().any(is_changing)
             && description.is_some_and(|it| it.operator.is_removal(&fault.spec))
@@ -124,17 +178,11 @@ impl Run<'_> {
         self.operations.removals.push(Removal {
             server: server.to_owned(),
             from_us: micros(self.backend.now()),
-            to_us: None,
-            started_us: None,
-            aborts: Vec::new(),
-            unclear_exit: None,
+            ..Removal::default()
         });
-        self.operations.absences.push(Absence {
-            server: server.to_owned(),
-            remover: injection,
-            addition: None,
-            has_crashed: false,
-        });
+        self.operations
+            .absences
+            .push(Absence::new(server, Some(injection)));
         self.start_job(injection, cause, server, action);
     }
 
@@ -145,32 +193,49 @@ impl Run<'_> {
         server: &str,
         action: &str,
     ) {
+        let membership = self.operator().and_then(|it| it.membership(action));
         let mut absences = self.operations.absences.iter_mut();
-        match absences.find(|it| it.server == server && it.addition.is_none()) {
-            Some(absence) => absence.request_addition(injection, cause),
-            None => self.record_refusal(cause, server, action, "it is not removed"),
+        let Some(absence) = absences.find(|it| it.server == server && it.can_be_added()) else {
+            let reason = "it is not removed, nor beyond the plan's `cluster.members`";
+            return self.record_refusal(cause, server, action, reason);
+        };
+        absence.request(injection, cause, action);
+        absence.is_learner = matches!(membership, Some(Membership::Learner(_)));
+    }
+
+    pub(super) fn promote_server(
+        &mut self,
+        injection: InjectionId,
+        cause: &ActionOrigin,
+        server: &str,
+        action: &str,
+    ) {
+        let mut absences = self.operations.absences.iter_mut();
+        let is_due = |it: &Absence| {
+            it.is_learner && !it.has_crashed && !it.additions.iter().any(|it| it.is_promotion)
+        };
+        match absences.find(|it| it.server == server && is_due(it)) {
+            Some(absence) => absence.request(injection, cause, action),
+            None => self.record_refusal(cause, server, action, "it is not a learner"),
         }
     }
 
     /// Adds the server that this injection removed, if any.
     pub(super) fn heal_removal(&mut self, injection: InjectionId, cause: &ActionOrigin) {
+        let action = self.operator().and_then(|it| it.add_action());
         let mut absences = self.operations.absences.iter_mut();
-        if let Some(absence) = absences.find(|it| it.remover == injection) {
-            absence.request_addition(injection, cause);
+        let absence = absences.find(|it| it.remover == Some(injection) && it.can_be_added());
+        if let Some((absence, action)) = absence.zip(action) {
+            absence.request(injection, cause, action);
         }
     }
 
     /// Takes at most one step for each server, so that the observations of one step arrive before the next.
     pub(super) fn advance_absences(&mut self) {
-        let Some((action, rejoin)) = self.operator().and_then(|it| it.rejoin()) else {
-            return;
-        };
         let mut is_joining = self.operations.absences.iter().any(Absence::is_joining);
         for mut absence in std::mem::take(&mut self.operations.absences) {
             // Servers join one at a time, so that each knows the members.
-            if (is_joining && !absence.is_joining())
-                || !self.advance_addition(&mut absence, action, rejoin)
-            {
+            if (is_joining && !absence.is_joining()) || !self.advance_addition(&mut absence) {
                 is_joining |= absence.is_joining();
                 self.operations.absences.push(absence);
                 continue;
@@ -188,48 +253,56 @@ impl Run<'_> {
             .expect("every absence is recorded")
     }
 
-    /// Returns whether the server is a member again.
-    fn advance_addition(&mut self, absence: &mut Absence, action: &str, rejoin: &Rejoin) -> bool {
-        let Absence {
-            server,
-            remover,
-            addition: Some(addition),
-            ..
-        } = absence
-        else {
+    /// Returns whether the server is a voting member now.
+    fn advance_addition(&mut self, absence: &mut Absence) -> bool {
+        let (server, Some(addition)) = (&absence.server, absence.additions.front_mut()) else {
             return false;
         };
+        let action = &addition.action;
+        let rejoin = self
+            .operator()
+            .and_then(|it| it.membership(action)?.rejoin());
+        let will_vote = !absence.is_learner || addition.is_promotion;
         let (injection, cause, now) = (addition.injection, &addition.cause, self.backend.now());
-        let has_job = self.operations.has_job(*remover) || self.operations.has_job(injection);
+        let has_job = absence
+            .remover
+            .is_some_and(|it| self.operations.has_job(it))
+            || self.operations.has_job_on(injection, server);
         let is_down = self.tracker.down().contains(server);
         let has_exited = self
             .tracker
             .down()
             .iter()
             .any(|node| server_of(node) == server);
-        let is_started = matches!(addition.stage, Stage::Joining(_)) && !has_job && !has_exited;
+        let is_started =
+            will_vote && matches!(addition.stage, Stage::Joining(_)) && !has_job && !has_exited;
         let started_us = &mut self.removal(server).started_us;
         *started_us = is_started.then(|| started_us.unwrap_or(micros(now)));
         match addition.stage {
             _ if self.is_busy(std::slice::from_ref(server)) => {}
             Stage::Requested | Stage::Stopped if has_job => {}
             Stage::Requested => {
-                self.kill_absent(cause, server);
-                if !rejoin.start_first {
+                self.removal(server).may_vote_us = will_vote.then_some(micros(now));
+                addition.stage = Stage::Joining(now);
+                if !addition.is_promotion {
+                    self.kill_absent(cause, server);
+                    addition.stage = Stage::Stopped;
+                }
+                if rejoin.is_none_or(|it| !it.start_first) {
                     self.start_job(injection, cause, server, action);
                 }
-                addition.stage = Stage::Stopped;
             }
             _ if self.faults.holds.is_held(server) => {}
             // A `restart` fault has started it.
             Stage::Stopped if !is_down => self.kill_absent(cause, server),
             Stage::Stopped => {
+                let rejoin = rejoin.expect("a promotion skips this stage");
                 self.operator_backend().prepare_rejoin(server, rejoin);
                 self.start_absent(cause, server);
                 addition.stage = Stage::Started;
             }
             Stage::Started => {
-                if rejoin.start_first {
+                if rejoin.is_some_and(|it| it.start_first) {
                     self.start_job(injection, cause, server, action);
                 }
                 addition.stage = Stage::Joining(now + RETRY_PAUSE);
@@ -239,10 +312,15 @@ impl Run<'_> {
                 self.start_absent(cause, server);
                 addition.stage = Stage::Joining(now + RETRY_PAUSE);
             }
-            Stage::Joining(_) if is_down || has_job || self.crashes.starting.contains(server) => {}
+            Stage::Joining(_) if is_down || has_job => {}
+            // A learner need not serve clients, and so need not become ready. It must only outlive a refusal of its start.
+            Stage::Joining(due)
+                if self.crashes.starting.contains(server) && (will_vote || now < due) => {}
             Stage::Joining(_) => {
                 self.record_end(cause, action);
-                return true;
+                absence.added_by = Some((cause.clone(), action.clone()));
+                absence.additions.pop_front();
+                return will_vote;
             }
         }
         false
@@ -282,20 +360,28 @@ impl Run<'_> {
             return;
         };
         let Absence {
-            remover, addition, ..
+            remover,
+            additions,
+            added_by,
+            ..
         } = &mut self.operations.absences[index];
-        let remover = *remover;
-        let joining = addition
-            .as_mut()
+        let (remover, added_by) = (*remover, added_by.clone());
+        let joining = additions
+            .front_mut()
             .filter(|it| matches!(it.stage, Stage::Started | Stage::Joining(_)))
             .map(|addition| {
                 let last = last_lines.last().map_or("", String::as_str);
                 addition.problem = Some(paxosctl_text::message(&format!("{status}: {last}")));
-                (addition.injection, addition.cause.clone())
-            });
-        let action = match (&joining, self.plan.faults[remover.fault].spec.effect()) {
-            (None, FaultEffect::Step(removal)) => removal,
-            _ => operator.add_action().unwrap_or_default().to_owned(),
+                (addition.cause.clone(), addition.action.clone())
+            })
+            .or(added_by);
+        let removal = remover.map(|it| (it, self.plan.faults[it.fault].spec.effect()));
+        let (cause, action) = match (joining.clone(), removal) {
+            (Some(joining), _) => joining,
+            (None, Some((remover, FaultEffect::Step(action)))) => {
+                (self.cause(remover, FaultStep::Break), action)
+            }
+            (None, _) => return self.record_death(now, node, status, last_lines),
         };
         self.removal(server).started_us = None;
         let exit = ExitStatus::parse(&status);
@@ -320,17 +406,16 @@ impl Run<'_> {
         };
         if !is_excused {
             // As after any other start, a server that crashed stays down.
-            if let Some((injection, cause)) = joining {
-                self.operations.absences[index].addition = None;
+            if joining.is_some() {
                 self.operations.absences[index].has_crashed = true;
-                self.cancel_jobs(injection);
-                self.record_end(&cause, &action);
+                for addition in std::mem::take(&mut self.operations.absences[index].additions) {
+                    self.cancel_jobs(addition.injection);
+                    self.record_end(&addition.cause, &addition.action);
+                }
                 self.finish_deferred();
             }
             return self.record_death(now, node, status, last_lines);
         }
-        let cause =
-            joining.map_or_else(|| self.cause(remover, FaultStep::Break), |(_, cause)| cause);
         let nodes = vec![node.clone()];
         let changes = vec![NodeChange::Exited { node, status }];
         self.apply_changes(&changes, micros(now));
@@ -342,18 +427,18 @@ impl Run<'_> {
 
     /// Records the incomplete additions as failed. Their servers stay absent.
     pub(super) fn abandon_additions(&mut self) {
-        let action = self
-            .operator()
-            .and_then(|it| it.add_action())
-            .unwrap_or_default();
         let absences = self.operations.absences.iter_mut();
-        let open = absences.filter_map(|it| Some((it.server.clone(), it.addition.take()?)));
+        let open = absences.flat_map(|it| {
+            it.additions
+                .drain(..)
+                .map(|addition| (it.server.clone(), addition))
+        });
         for (server, addition) in Vec::from_iter(open) {
             let problem = addition
                 .problem
                 .map_or(String::new(), |it| format!(" ({it})"));
-            let reason = format!("it had not rejoined by the end of the run{problem}");
-            self.record_refusal(&addition.cause, &server, action, &reason);
+            let reason = format!("it had not joined by the end of the run{problem}");
+            self.record_refusal(&addition.cause, &server, &addition.action, &reason);
         }
     }
 }

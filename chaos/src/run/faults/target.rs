@@ -117,10 +117,15 @@ impl Run<'_> {
         if (needs_leader && is_disputed(None)) || queries.iter().map(Some).any(is_disputed) {
             return Poll::Ready(Err(LeaderDoubt::Disputed.explain(WHEN_DUE)));
         }
-        let resolved = resolved.map_err(|error| {
+        let mut resolved = resolved.map_err(|error| {
             let doubt = self.backend.why_no_leader().filter(|_| needs_leader);
             doubt.map_or(error, ResolveError)
         })?;
+        if let ResolvedTarget::Nodes(nodes) = &mut resolved
+            && !fault.spec.names_node(&|_| true)
+        {
+            nodes.retain(|node| !self.is_newcomer(node));
+        }
         if needs_leader {
             leaders.extend(view.leader);
         }

@@ -1,6 +1,7 @@
 //! Operator actions, membership changes and digests on a scripted system, in virtual time.
 
 mod digests;
+mod growth;
 mod starts;
 
 use serde_json::json;
@@ -119,20 +120,23 @@ impl Store {
     }
 
     fn run(&mut self, system: &str, rest: &str) -> RunResult {
-        let plan = parse(system, rest).unwrap_or_else(|errors| panic!("{errors}"));
+        self.run_plan(&parse(system, rest).unwrap_or_else(|errors| panic!("{errors}")))
+    }
+
+    fn run_plan(&mut self, plan: &Plan) -> RunResult {
         let mut writer = HistoryWriter::new(Vec::new());
         let mut sink = |line: Line| writer.write(&line).expect("into memory");
         run(
-            &plan,
+            plan,
             1,
-            checker::state_tracker(&plan),
+            checker::state_tracker(plan),
             self,
             &mut sink,
             &mut |_| {},
             &|| false,
         );
         let bytes = writer.finish().expect("into memory");
-        external::check::judge(&external::read(&bytes[..]).expect("a history"), &plan)
+        external::check::judge(&external::read(&bytes[..]).expect("a history"), plan)
     }
 }
 

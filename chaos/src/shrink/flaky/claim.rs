@@ -161,6 +161,10 @@ fn is_safe(plan: &Plan, trace: &Trace, fault: &Fault, name: &str) -> bool {
     let Some(action) = operator.actions.get(name) else {
         return false;
     };
+    if operator.promote_action() == Some(name) {
+        // It does nothing without the addition of a learner, which is judged by itself.
+        return true;
+    }
     let selects = |plain: NodeSelector, wanted: Pick| match fault.spec.nodes() {
         Some(NodeSelector::Role(RoleSelector::Of { pick, .. })) => *pick == wanted,
         selector => selector == Some(&plain),

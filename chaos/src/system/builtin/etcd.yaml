@@ -41,6 +41,15 @@ do:
     membership: add
     wipe: true
     args: "--initial-cluster-state existing"
+    safe: any
+  # etcd has at most one learner, and promotes it only once it has caught up.
+  add-learner:
+    run: "paxosctl operate etcd add-learner {name_or_ip}:2379 {others:2379}"
+    membership: learner
+    wipe: true
+    args: "--initial-cluster-state existing"
+    safe: any
+  promote: {run: "paxosctl operate etcd promote {name_or_ip}:2379 {others:2379}", membership: promote}
 
 supports: {bytes: 256KiB}
 workloads: [register, set, mutex, bank, long-fork, unique-ids, watch]

@@ -214,6 +214,9 @@ impl ExternalBackend {
                 .map_or(Progress::AlreadyUp, Progress::Started));
         }
         let index = self.server_index(node)?;
+        if self.map.newcomers.iter().any(|it| it == node) {
+            return Err(StartError::Description("no action has added it yet".into()));
+        }
         let next = match state {
             State::AwaitingExit if self.servers[index].is_up(process) => {
                 return Ok(Progress::AlreadyUp);

@@ -97,6 +97,8 @@ pub struct NodeMap {
     pub layout: Layout,
     /// The servers that may not be members.
     pub(super) absent: Vec<String>,
+    /// The absent servers that have never run.
+    pub(super) newcomers: Vec<String>,
     /// Whether nodes find each other through the name server.
     pub(super) uses_names: bool,
     /// The additional names of each server and sidecar.
@@ -186,7 +188,8 @@ impl NodeMap {
                 .map(|node| (node.clone(), names::aliases_of(description, &node)))
                 .collect(),
             servers: servers.map(|(n, name)| entry(name, 0, n)).collect(),
-            absent: Vec::new(),
+            absent: plan.newcomers(),
+            newcomers: plan.newcomers(),
             uses_names: plan.has_dynamic_addresses(),
             others,
             probe,
@@ -380,6 +383,7 @@ impl NodeMap {
             workload: self.workload,
             servers: &self.servers,
             absent: &self.absent,
+            newcomers: &self.newcomers,
             uses_names: self.uses_names,
             node: entry,
             dir: &short_dir(&client_dir_name(node)).display().to_string(),

@@ -102,7 +102,7 @@ impl ExternalBackend {
             return Ok(());
         }
         let mut servers = plan.servers();
-        servers.retain(|it| self.map.layout.serves_clients(it));
+        servers.retain(|it| self.map.layout.serves_clients(it) && !self.map.absent.contains(it));
         let commands: Vec<CommandId> = servers.iter().map(|it| self.start_digest(it)).collect();
         while !self.operations.running.is_empty() {
             self.check_interrupt()?;
@@ -273,6 +273,7 @@ impl OperatorBackend for ExternalBackend {
 
     fn prepare_rejoin(&mut self, name: &str, rejoin: &Rejoin) {
         self.operations.joins += 1;
+        self.map.newcomers.retain(|it| it != name);
         let number = self.operations.joins.to_string();
         let args = rejoin
             .args

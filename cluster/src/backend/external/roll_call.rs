@@ -249,6 +249,12 @@ impl ExternalBackend {
             ..Attendance::default()
         });
         self.roll_call.servers = attendances.collect();
+        for attendance in &mut self.roll_call.servers {
+            attendance.is_new = attendance
+                .server
+                .iter()
+                .any(|it| self.map.newcomers.contains(it));
+        }
         let first_timeout = plan
             .settle
             .saturating_mul(2)
@@ -257,10 +263,11 @@ impl ExternalBackend {
             let has_lasted =
                 |since: Option<Duration>, time| since.is_some_and(|it| monotonic() >= it + time);
             let is_present = |it: &mut Attendance| {
-                asker
-                    .targets
-                    .iter()
-                    .all(|target| answers(it, *target).before)
+                it.is_new
+                    || asker
+                        .targets
+                        .iter()
+                        .all(|target| answers(it, *target).before)
             };
             if self.roll_call.servers.iter_mut().all(is_present)
                 || has_lasted(asker.first_answer, OTHER_ANSWERS_TIMEOUT)

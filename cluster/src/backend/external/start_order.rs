@@ -72,7 +72,11 @@ impl ExternalBackend {
         let mut startup = Startup {
             begun,
             probes: self.servers.iter().map(|_| None).collect(),
-            ready: vec![false; self.servers.len()],
+            ready: Vec::from_iter(
+                self.servers
+                    .iter()
+                    .map(|it| self.map.newcomers.contains(&it.name)),
+            ),
             restarts: self.servers.iter().map(policy).collect(),
             restart_at: vec![None; self.servers.len()],
             setups: GroupSetup::all(&self.map),

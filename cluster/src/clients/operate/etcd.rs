@@ -32,6 +32,10 @@ pub enum Action {
     Remove,
     /// Announce the server as a new member
     Add,
+    /// Announce the server as a new member that does not vote
+    AddLearner,
+    /// Make the learner a voting member
+    Promote,
     /// Print the server's revision and a hash of its keys
     Digest,
 }
@@ -54,7 +58,9 @@ pub async fn run(action: Action, servers: &[Address], peer_port: u16) -> Report 
         Action::Remove => {
             through_any(others, async |via| remove(via, &peer, servers.len()).await).await
         }
-        Action::Add => through_any(others, async |via| add(via, &peer).await).await,
+        Action::Add => through_any(others, async |via| add(via, &peer, false).await).await,
+        Action::AddLearner => through_any(others, async |via| add(via, &peer, true).await).await,
+        Action::Promote => through_any(others, async |via| promote(via, &peer).await).await,
         Action::Digest => digest(&mut connect(own).await?).await,
     }
 }
@@ -141,7 +147,7 @@ async fn remove(via: &Address, peer: &str, servers: usize) -> Report {
     Ok("removed".to_owned())
 }
 
-async fn add(via: &Address, peer: &str) -> Report {
+async fn add(via: &Address, peer: &str, is_learner: bool) -> Report {
     let client = &mut connect(via).await?;
     let members = members(client).await?;
     if !members.iter().any(|member| has_peer_url(member, peer)) {
@@ -152,11 +158,28 @@ async fn add(via: &Address, peer: &str) -> Report {
         call(
             client,
             "cluster/member/add",
-            json!({ "peerURLs": [format!("{scheme}{peer}")] }),
+            json!({ "peerURLs": [format!("{scheme}{peer}")], "isLearner": is_learner }),
         )
         .await?;
     }
     Ok("added".to_owned())
+}
+
+async fn promote(via: &Address, peer: &str) -> Report {
+    let client = &mut connect(via).await?;
+    let members = members(client).await?;
+    let Some(member) = members.iter().find(|member| has_peer_url(member, peer)) else {
+        return failed(format!("no member has the peer URL http{peer}"));
+    };
+    if member["isLearner"] == true {
+        call(
+            client,
+            "cluster/member/promote",
+            json!({ "ID": member["ID"] }),
+        )
+        .await?;
+    }
+    Ok("promoted".to_owned())
 }
 
 /// Reads the server's own keys. etcd's `HashKV` also covers the history, which members compact at different times.

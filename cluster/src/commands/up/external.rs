@@ -57,6 +57,9 @@ fn start(
     on_event: Box<dyn FnMut(&Observation) + Send>,
 ) -> Result<Supervisor, Failure> {
     let (name, clusters) = (request.name.as_str(), &request.clusters);
+    if request.plan.topology.members.is_some() {
+        return Err(Failure::Usage("`cluster.members` needs `paxosctl run`, because only a plan changes the members of an external system".into()));
+    }
     let _lock = clusters.lock_waiting(name)?;
     refuse_if_up(clusters, name)?;
     let dir = clusters.cluster_dir(name);

@@ -11,6 +11,15 @@ use crate::system::{
     SafeTarget,
 };
 
+/// A value of `membership`.
+#[derive(Clone, Copy)]
+enum Change {
+    Remove,
+    Add,
+    Learner,
+    Promote,
+}
+
 impl Lowering {
     /// Lowers `do` into the description.
     pub(super) fn operator_actions(
@@ -47,9 +56,24 @@ impl Lowering {
                 (Some(Membership::Add(_)), _) if add != Some(name) => {
                     ("is a second action with `membership: add`", "keep only one")
                 }
-                (Some(Membership::Add(_)), Some(_)) => (
-                    "adds a server, and cannot be `safe`",
-                    "declare the removal safe: the server is added again when that fault ends",
+                (
+                    Some(Membership::Add(_) | Membership::Learner(_)),
+                    Some(SafeTarget::Leader | SafeTarget::Follower),
+                ) => (
+                    "adds a server, which is neither leader nor follower yet",
+                    "write safe: any, so that `explore` grows the cluster",
+                ),
+                (Some(Membership::Learner(_)), _)
+                    if description.operator.promote_action().is_none() =>
+                {
+                    (
+                        "adds a learner, but no action promotes it",
+                        "define an action with `membership: promote`",
+                    )
+                }
+                (Some(Membership::Promote), Some(_)) => (
+                    "promotes a learner, and cannot be `safe`",
+                    "declare the learner's addition safe: `explore` then promotes it",
                 ),
                 (Some(Membership::Remove), Some(_)) if add.is_none() => (
                     "is safe only if the server can be added again",
@@ -89,35 +113,43 @@ impl Lowering {
     }
 
     fn membership(&mut self, raw: &RawAction, known: &PlaceholderScope) -> Option<Membership> {
-        let names = [("remove", false), ("add", true)];
-        let adds = match raw.membership {
-            Some(entry) => Some(self.one_of(
-                entry,
-                &names,
-                "not a membership change",
-                "write remove or add",
-            )?),
+        let names = [
+            ("remove", Change::Remove),
+            ("add", Change::Add),
+            ("learner", Change::Learner),
+            ("promote", Change::Promote),
+        ];
+        let help = "write remove, add, learner or promote";
+        let change = match raw.membership {
+            Some(entry) => Some(self.one_of(entry, &names, "not a membership change", help)?),
             None => None,
         };
-        if adds != Some(true) {
+        if !matches!(change, Some(Change::Add | Change::Learner)) {
             for RawEntry { key, .. } in [raw.wipe, raw.args, raw.start_first].into_iter().flatten()
             {
                 let message = format!(
                     "`{}` needs `membership: add`",
                     key.text().unwrap_or_default()
                 );
-                let help = "it applies to the start of a server that was removed";
+                let help = "it applies to the start of a server that joins";
                 self.errors.error_with_help(key.span, message, help);
             }
-            return adds.map(|_| Membership::Remove);
+            return change.map(|change| match change {
+                Change::Promote => Membership::Promote,
+                _ => Membership::Remove,
+            });
         }
         let mut known = known.clone();
         known.lists.push(JOIN_PLACEHOLDER.replace(['{', '}'], ""));
-        Some(Membership::Add(Rejoin {
+        let rejoin = Rejoin {
             wipe: self.is_set(raw.wipe),
             args: self.argument_list(raw.args, &known),
             start_first: self.is_set(raw.start_first),
-        }))
+        };
+        Some(match change {
+            Some(Change::Learner) => Membership::Learner(rejoin),
+            _ => Membership::Add(rejoin),
+        })
     }
 
     fn action_role(&mut self, entry: RawEntry, known: &PlaceholderScope) -> Option<String> {

@@ -64,6 +64,7 @@ fn expand(plan: &Plan, node: &str, text: &str) -> String {
     let servers: Vec<Host> = plan.servers().iter().map(|name| host(name)).collect();
     let placeholders = Placeholders {
         absent: &[],
+        newcomers: &[],
         uses_names: false,
         description: plan.system.description().expect("a description"),
         servers: &servers,

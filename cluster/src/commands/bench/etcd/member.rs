@@ -63,6 +63,7 @@ pub fn members(
         let dir = dir.join(&name);
         let placeholders = Placeholders {
             absent: &[],
+            newcomers: &[],
             uses_names: false,
             description: &etcd,
             servers: &hosts,

@@ -1,0 +1,74 @@
+//! Servers that were never members join, as voters and as learners.
+
+use super::*;
+
+/// Runs the faults on three servers, of which only s1 is a member. Returns the backend's log.
+#[track_caller]
+fn grow(mut store: Store, faults: &str, verdict: Verdict) -> String {
+    let actions =
+        "do: {learn: {run: learn, membership: learner}, vote: {run: vote, membership: promote}, ";
+    let system = SYSTEM.replace("do: {", actions);
+    let mut plan = parse(&system, &format!("faults: [{faults}]")).expect("a plan");
+    plan.topology.members = Some(1);
+    store.down.extend(plan.newcomers());
+    store.absent.extend(plan.newcomers());
+    let result = store.run_plan(&plan);
+    assert_eq!(
+        result.verdict, verdict,
+        "{:?} {:?}",
+        result.reasons, store.log
+    );
+    store.log.join(", ")
+}
+
+#[test]
+fn new_servers_join_one_at_a_time() {
+    let log = grow(
+        Store::default(),
+        "{at: 1s, do: {add: \"s2,s3\"}}",
+        Verdict::Pass,
+    );
+    assert_eq!(
+        log,
+        "1 add s2, 2 wipe s2, 2 start s2, 2 add s3, 3 wipe s3, 3 start s3"
+    );
+}
+
+#[test]
+fn a_promotion_waits_for_the_learner() {
+    let log = grow(
+        Store::default(),
+        "{at: 1s, do: {learn: s2}}, {at: 1s, do: {vote: s2}}",
+        Verdict::Pass,
+    );
+    assert_eq!(log, "1 learn s2, 2 wipe s2, 2 start s2, 2 vote s2");
+}
+
+#[test]
+fn a_learner_restarts_after_a_fault() {
+    let faults = "{at: 1s, do: {learn: s2}}, {at: 5s, kill: s2, restart_after: 1s}";
+    assert!(grow(Store::default(), faults, Verdict::Pass).ends_with("5 kill s2, 6 start s2"));
+}
+
+#[test]
+fn only_a_new_server_is_added_and_only_a_learner_promoted() {
+    for fault in ["{at: 1s, do: {add: s1}}", "{at: 1s, do: {vote: s2}}"] {
+        assert_eq!(grow(Store::default(), fault, Verdict::Inconclusive), "");
+    }
+}
+
+#[test]
+fn a_new_server_that_crashes_or_never_becomes_ready_is_a_violation() {
+    let crashing = Store {
+        failing_starts: 1,
+        status: Some("signal 11"),
+        ..Store::default()
+    };
+    let unready = Store {
+        bug: Some(Bug::NeverReady),
+        ..Store::default()
+    };
+    for store in [crashing, unready] {
+        grow(store, "{at: 1s, do: {add: s2}}", Verdict::Violated);
+    }
+}

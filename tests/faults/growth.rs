@@ -1,0 +1,157 @@
+//! Servers that were never members join a cluster.
+
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::Mutex;
+use std::{env, thread};
+
+use serde_json::{Value, json};
+
+use super::overlapping_faults::register::role;
+use crate::harness::{Need, require};
+use crate::support::Workdir;
+
+fn ask(server: &str, request: &Value) -> io::Result<Value> {
+    let mut stream = TcpStream::connect(server)?;
+    stream.write_all(format!("{request}\n").as_bytes())?;
+    let mut line = String::new();
+    BufReader::new(stream).read_line(&mut line)?;
+    Ok(serde_json::from_str(&line)?)
+}
+
+/// A set on the first member, to which the others forward. If `BUG` is `snapshot`, a server that joins misses the elements so far, and if
+/// it is `mute`, it refuses every request.
+#[apply(role!)]
+fn growing_set() {
+    let [members, bug] = ["MEMBERS", "BUG"].map(|name| env::var(name).expect("a setting"));
+    println!("members: {members}");
+    let primary = members.split(',').next().expect("a member");
+    let is_primary = env::var("OWN").is_ok_and(|own| own == primary);
+    let has_bug = |name: &str| bug == name && env::var("NAME").is_ok_and(|it| it == "s3");
+    let mut missed = 0;
+    if has_bug("snapshot") {
+        let all = ask(primary, &json!({"f": "read"})).expect("the primary runs");
+        missed = all["value"].as_array().expect("a set").len();
+    }
+    let elements = Mutex::new(Vec::new());
+    let serve = |mut stream: &TcpStream| -> io::Result<()> {
+        for line in BufReader::new(stream).lines() {
+            let request: Value = serde_json::from_str(&line?)?;
+            let mut response = if has_bug("mute") {
+                json!({"type": "fail", "error": "catching up"})
+            } else if !is_primary {
+                ask(primary, &request)?
+            } else if request["f"] == "read" {
+                json!({"type": "ok", "value": *elements.lock().expect("not poisoned")})
+            } else {
+                elements
+                    .lock()
+                    .expect("not poisoned")
+                    .push(request["value"].clone());
+                json!({"type": "ok"})
+            };
+            if let Some(all) = response["value"].as_array_mut() {
+                all.drain(..missed);
+            }
+            response["id"] = request["id"].clone();
+            stream.write_all(format!("{response}\n").as_bytes())?;
+        }
+        Ok(())
+    };
+    let listener = TcpListener::bind(("0.0.0.0", 7000)).expect("a free port");
+    thread::scope(|scope| {
+        for stream in listener.incoming().flatten() {
+            scope.spawn(move || serve(&stream));
+        }
+    });
+}
+
+fn plan(bug: &str, members: u16, faults: &str) -> Workdir {
+    let system = json!({
+        "name": "growing",
+        "servers": {
+            "start": role("growing_set"),
+            "env": {"MEMBERS": "{servers:7000}", "OWN": "{ip}:7000", "NAME": "{name}", "BUG": bug},
+            "ready": {"tcp": 7000},
+        },
+        "clients": {"speaks": "lines"},
+        "do": {
+            "add": {"run": "true", "membership": "add"},
+            "learn": {"run": "true", "membership": "learner"},
+            "promote": {"run": "true", "membership": "promote"},
+        },
+        "workloads": ["set"],
+    });
+    let workdir = Workdir::new();
+    workdir.write_file(
+        "plan.yaml",
+        &format!(
+            "version: 1\nsystem: {system}\ncluster: {{servers: 3, members: {members}}}\nfaults: [{faults}]\nsettle: 3s\n\
+             traffic: [{{at: 0s, for: 3s, load: {{clients: 3, rate: 30/s}}}}]\n"
+        ),
+    );
+    workdir
+}
+
+fn run(workdir: &Workdir, code: i32) -> Value {
+    require(&[Need::Hosts]);
+    let output = workdir.run(&["run", "plan.yaml", "--report", "json", "--out", "run"]);
+    output.expect_code(code).json()
+}
+
+const GROWTH: &str =
+    "{at: 500ms, do: {add: s2}}, {at: 1s, do: {learn: s3}}, {at: 2s, do: {promote: s3}}";
+
+#[apply(simulated!)]
+fn a_server_is_told_only_of_those_that_have_joined() {
+    let workdir = plan("none", 1, GROWTH);
+    run(&workdir, 0);
+    for count in 1..=3 {
+        let log = workdir
+            .path()
+            .join(format!("run/nodes/s{count}/output.log"));
+        let log = std::fs::read_to_string(log).expect("a log");
+        assert_eq!(log.matches(":7000").count(), count, "{log}");
+    }
+}
+
+#[apply(simulated!)]
+fn a_new_server_without_the_earlier_data_is_caught() {
+    let result = run(&plan("snapshot", 1, GROWTH), 1);
+    assert!(result["reasons"].to_string().contains("s3"), "{result}");
+}
+
+#[apply(simulated!)]
+fn a_new_server_that_never_serves_is_caught() {
+    let result = run(&plan("mute", 2, "{at: 1s, do: {add: s3}}"), 1);
+    assert!(result["reasons"].to_string().contains("s3"), "{result}");
+}
+
+#[apply(simulated!)]
+fn a_server_that_no_action_adds_never_runs() {
+    let workdir = plan("mute", 2, "{at: 1s, for: 200ms, pause: servers}");
+    run(&workdir, 0);
+    assert!(!workdir.path().join("run/nodes/s3/output.log").exists());
+}
+
+#[apply(fast!)]
+fn members_are_refused_where_no_server_can_join() {
+    let workdir = plan("none", 1, GROWTH);
+    let up = workdir.run(&["up", "plan.yaml"]);
+    assert!(
+        up.expect_code(2).stderr.contains("needs `paxosctl run`"),
+        "{up:?}"
+    );
+    workdir.write_file(
+        "plan.yaml",
+        "version: 1\nsystem: zookeeper\ncluster: {servers: 3, members: 1}\n",
+    );
+    let output = workdir.run(&["validate", "plan.yaml"]);
+    assert!(
+        output
+            .expect_code(2)
+            .stderr
+            .contains("has no action that adds a server"),
+        "{output:?}"
+    );
+}
