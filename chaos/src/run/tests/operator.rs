@@ -527,7 +527,12 @@ fn contradictory_actions_are_rejected() {
         ("safe: any", "role: data", "unknown role"),
         ("safe: any", "wipe: true", "needs `membership: add`"),
         ("safe: any", "membership: add", "second action"),
-        ("wipe: true", "safe: any", "cannot be `safe`"),
+        ("wipe: true", "safe: leader", "neither leader nor follower"),
+        (
+            "membership: add",
+            "membership: learner",
+            "no action promotes it",
+        ),
         ("run: defrag, ", "", "has no command"),
     ] {
         let errors = parse(&SYSTEM.replace(from, to), "")
