@@ -4,14 +4,17 @@ use paxosctl_tables::internal::{AddressFault, ServerFault};
 
 use super::address_common::{ADDRESS_SEARCH, WITHOUT_NAMES};
 use super::disk_common::CLAIMED_BY_NAME;
-use super::{FaultEffect, FaultGenerator, FaultKind, SelectorKind};
+use super::{FaultEffect, FaultGenerator, FaultKind, SearchProfile, SelectorKind};
 
 pub static FAIL_LOOKUP: FaultKind = FaultKind {
     not_for: WITHOUT_NAMES,
     draw: Some(&FaultGenerator::on_one_server),
     synonyms: "dns-error dns-failure dns-chaos nxdomain",
     survives: Some(CLAIMED_BY_NAME),
-    search: Some(ADDRESS_SEARCH),
+    search: Some(SearchProfile {
+        needs_restart: true,
+        ..ADDRESS_SEARCH
+    }),
     ..FaultKind::new(
         "fail_lookup",
         "Make lookups of servers' names fail (NXDOMAIN)",

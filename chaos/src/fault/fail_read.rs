@@ -3,7 +3,7 @@
 use paxosctl_tables::internal::{IoFault, ServerFault};
 
 use super::disk_common::{CLAIMED_BY_NAME, FILE, IO_SEARCH, WITHOUT_FUSE};
-use super::{FaultEffect, FaultGenerator, FaultKind, SelectorKind};
+use super::{FaultEffect, FaultGenerator, FaultKind, SearchProfile, SelectorKind};
 
 pub static FAIL_READ: FaultKind = FaultKind {
     keys: &[FILE],
@@ -11,7 +11,10 @@ pub static FAIL_READ: FaultKind = FaultKind {
     draw: Some(&FaultGenerator::on_one_server),
     synonyms: "read-error read-fault read-failure bad-sector",
     survives: Some(CLAIMED_BY_NAME),
-    search: Some(IO_SEARCH),
+    search: Some(SearchProfile {
+        needs_restart: true,
+        ..IO_SEARCH
+    }),
     ..FaultKind::new(
         "fail_read",
         "Make servers' file reads fail (EIO)",

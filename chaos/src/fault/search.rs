@@ -24,8 +24,10 @@ pub struct SearchProfile {
     pub lasts: (f64, f64),
     /// Whether the calibration also injects the fault on all servers at once.
     pub calibrates_on_all: bool,
-    /// Whether the kind is left out unless it is claimed, instead of being tried once.
+    /// Whether the kind is left out unless it is claimed, instead of being tried once. A pass then needs a run in which it took effect.
     pub needs_claim: bool,
+    /// Whether the server is restarted during the fault, which many systems would otherwise never notice.
+    pub needs_restart: bool,
     /// Draws the parameters, in plan syntax and each after a comma.
     pub parameters: fn(&mut ParameterDraw) -> String,
 }
@@ -40,6 +42,7 @@ impl SearchProfile {
         lasts: (0.4, 3.0),
         calibrates_on_all: true,
         needs_claim: false,
+        needs_restart: false,
         parameters: |_| String::new(),
     };
 }

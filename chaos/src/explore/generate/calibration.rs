@@ -24,6 +24,7 @@ use crate::explore::profile::Profile;
 use crate::explore::summary::KindStatus;
 use crate::explore::trial::{Attempt, Purpose, Trial};
 use crate::fault::kill::KILL;
+use crate::fault::new_address::NEW_ADDRESS;
 use crate::fault::partition::PARTITION;
 use crate::fault::pause::PAUSE;
 use crate::fault::stop::STOP;
@@ -246,6 +247,10 @@ impl Explorer {
         let on_all = profile(kind).calibrates_on_all && !self.profile.subject.spares_majority();
         let second = twice.then(|| match on_all {
             true => "servers".to_owned(),
+            // Only the last move shows in the final state, and the first server is the likeliest primary.
+            false if *kind == NEW_ADDRESS && !schedule.has_leader => {
+                schedule.targets().swap_remove(0)
+            }
             false => schedule.any_server(),
         });
         let first = schedule.leader();

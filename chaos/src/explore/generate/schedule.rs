@@ -22,6 +22,9 @@ use crate::fault::{FaultKind, HealPolicy, ParameterDraw, SelectorKind};
 /// The selector of all links between servers.
 pub(in crate::explore) const PEER_LINKS: &str = "servers <-> servers";
 
+/// The share of a fault's duration after which its server is killed, if it needs a restart, and for which that server stays down.
+const RESTART_SHARE: f64 = 0.05;
+
 /// The faults of one plan, with the random choices that hold for the whole run.
 #[derive(Debug)]
 pub(in crate::explore) struct Schedule {
@@ -41,6 +44,8 @@ pub(in crate::explore) struct Schedule {
     /// Targets for the roles of a system that has several.
     pub role_targets: Vec<String>,
     pub kinds: BTreeSet<&'static str>,
+    /// Whether the search uses `kill`, even if this schedule's own kinds lack it.
+    may_restart: bool,
     items: Vec<PlannedFault>,
 }
 
@@ -60,9 +65,9 @@ impl Schedule {
             spared: Vec::new(),
             has_leader: false,
             role_targets: Vec::new(),
+            may_restart: kinds.contains(KILL.name),
             kinds,
             restart: 0.0,
-
             items: Vec::new(),
         }
     }
@@ -152,6 +157,13 @@ impl Schedule {
 
     /// A fault of this kind with random parameters. `target` names servers; a link fault affects their links.
     pub fn action(&mut self, kind: &'static FaultKind, target: &str) -> Action {
+        // A selector could give the restart another server than the fault.
+        let is_named = target == "servers"
+            || target
+                .split(',')
+                .all(|name| self.servers.iter().any(|it| it == name));
+        let server = (profile(kind).needs_restart && !is_named).then(|| self.any_server());
+        let target = server.as_deref().unwrap_or(target);
         let link = match (target, self.rng.random_range(0..4)) {
             ("servers", _) => PEER_LINKS.to_owned(),
             (_, 0) => format!("{target} -> rest"),
@@ -193,25 +205,40 @@ impl Schedule {
     pub fn add(&mut self, at: f64, lasts: f64, action: Action) {
         if at < self.end && self.kinds.contains(action.kind.name) {
             let lasts = lasts.min(self.end - at);
-            self.items.push(PlannedFault {
-                id: 0,
-                start: Start::At(at),
-                lasts,
-                action,
-            });
+            self.push(Start::At(at), lasts, action);
         }
     }
 
     /// Adds a fault that waits for an event.
     pub fn add_triggered(&mut self, when: When, times: u32, lasts: f64, action: Action) {
         if self.kinds.contains(action.kind.name) {
+            self.push(Start::When(when, times), lasts, action);
+        }
+    }
+
+    /// Adds a fault, and before it the restart that it needs, so that the next fault waits for the longer of the two.
+    fn push(&mut self, start: Start, lasts: f64, action: Action) {
+        let needs_restart = action.kind.search.is_some_and(|it| it.needs_restart);
+        if needs_restart && self.may_restart {
+            let mut start = start.clone();
+            match &mut start {
+                Start::At(at) => *at += RESTART_SHARE * lasts,
+                Start::When(when, _) => *when.delay.get_or_insert(0.0) += RESTART_SHARE * lasts,
+            }
+            let action = Action::on(&KILL, &action.target);
             self.items.push(PlannedFault {
                 id: 0,
-                start: Start::When(when, times),
-                lasts,
+                start,
+                lasts: RESTART_SHARE * lasts,
                 action,
             });
         }
+        self.items.push(PlannedFault {
+            id: 0,
+            start,
+            lasts,
+            action,
+        });
     }
 
     /// Adds a fault that begins `gap` after the servers of the previous fault are ready again.

@@ -4,7 +4,7 @@
 //! decided in a run in which a fault took effect. It must also be decided under each essential fault kind in the default
 //! workload, and under any kind that left it inconclusive when injected alone: a system that is unreadable after every
 //! restart still decides its checks in the runs that only pause it. Likewise, `converged` must be decided after each
-//! operator action.
+//! operator action. A kind that only its name claims must have taken effect, and deletions must have met a restart.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +14,7 @@ use crate::explore::kinds::is_destructive;
 use crate::explore::modes::Mode;
 use crate::explore::summary::evidence::Decision;
 use crate::explore::trial::{Purpose, Trial};
+use crate::fault::kill::KILL;
 use crate::fault::{FaultEffect, FaultKind};
 use crate::plan::Plan;
 use crate::result::{CheckResult, Outcome, RunResult};
@@ -67,6 +68,12 @@ impl Explorer {
         let is_essential = |name: &str| {
             (explored.iter()).any(|(kind, profile)| kind.name == name && profile.is_essential)
         };
+        let has_deletions = matches!(trial.candidate.mode, Mode::Deletes | Mode::Removals);
+        let required = explored.iter().filter(|(kind, profile)| {
+            self.profile.kinds.contains(kind.name)
+                && ((is_default && profile.needs_claim) || (has_deletions && **kind == KILL))
+        });
+        let required = Vec::from_iter(required.map(|(kind, _)| kind.name));
         let evidence = &mut self.report.evidence;
         for check in &result.checks {
             if check.outcome == Outcome::NotJudged || is_exempt(check) {
@@ -86,6 +93,13 @@ impl Explorer {
                 evidence.add_decision(Decision {
                     workload: None,
                     ..decision(Some(action))
+                });
+            }
+            for kind in &required {
+                evidence.add_decision(Decision {
+                    decided: 0,
+                    undecided: 0,
+                    ..decision(Some(kind))
                 });
             }
             for kind in &kinds {

@@ -224,6 +224,36 @@ fn io_faults_are_explored_only_if_claimed() {
 }
 
 #[test]
+fn a_claimed_read_error_meets_a_restart_and_must_take_effect() {
+    let subject = || described(3, "survives: [kill, fail_read]");
+    let (report, _) = explore(subject(), [1, 3], 30, |plan| {
+        for fault in plan
+            .faults
+            .iter()
+            .filter(|it| it.spec.kind.name == "fail_read")
+        {
+            let mut kills = plan.faults.iter().filter(|it| it.spec.kind.name == "kill");
+            assert!(
+                kills.any(|kill| kill.spec.on == fault.spec.on),
+                "{}",
+                plan.source
+            );
+        }
+        let mut result = holds(plan);
+        for row in &mut result.faults {
+            row.bit &= !row.planned.starts_with("fail_read");
+        }
+        result
+    });
+    assert_eq!(report.verdict(), Verdict::Inconclusive);
+    assert!(
+        report.reasons().concat().contains("fail_read"),
+        "{:?}",
+        report.reasons()
+    );
+}
+
+#[test]
 fn a_claimed_kind_that_needs_simulation_prevents_a_pass_in_real_time() {
     for (is_simulated, verdict) in [(false, Verdict::Inconclusive), (true, Verdict::Pass)] {
         let mut subject = described(3, "survives: [process, monotonic_clock]");
