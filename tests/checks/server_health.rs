@@ -68,6 +68,9 @@ fn a_dead_thread_is_reported_and_violates_only_if_forbidden() {
         report.stdout
     );
 
+    let junit = workdir.run(&["report", "run", "--report", "junit"]);
+    assert!(junit.stdout.contains("s1 panicked at"), "{}", junit.stdout);
+
     let events = "events: {stored: {renames: next}, traced: Traceback, silent: never}\n";
     let keys = format!("{RESTART}{events}forbid: [panic, stored, traced, silent]");
     let result = project("thread-dies", 2, &keys)
@@ -95,6 +98,21 @@ fn a_panic_that_ends_its_process_is_judged_as_an_exit() {
         .json();
     assert_eq!(checks_with(&result, "violated"), ["nodes-alive"]);
     assert!(checks_with(&result, "holds").contains(&"forbidden-events"));
+}
+
+#[apply(slow!)]
+fn an_exit_that_a_fault_causes_hides_no_earlier_panic() {
+    let keys = RESTART.replace(
+        "}]",
+        "}, {at: 1500ms, torn_write: s1, restart_after: 500ms}]",
+    );
+    let result = project("thread-dies", 3, &keys)
+        .simulate("plan.yaml")
+        .json();
+    assert!(
+        result["panics"][0]["at_us"].as_u64().expect("a time") < 1_000_000,
+        "{result}"
+    );
 }
 
 #[apply(slow!)]

@@ -184,6 +184,12 @@ fn suite(result: &RunResult, class: &str) -> Suite {
             .iter()
             .map(|run| ("replaced_run", run.clone())),
     );
+    properties.extend(
+        result
+            .panics
+            .iter()
+            .map(|panic| ("panic", panic.to_string())),
+    );
     let mut suite = Suite::new(&result.plan, result.duration_us, properties);
     // The seed appears here, not in the names of cases.
     let note = changed_timing(result).map_or_else(String::new, |it| it + "\n");

@@ -23,6 +23,19 @@ impl ExternalBackend {
     /// Replaces the active disk and clock fault rules.
     pub(super) fn set_host_faults(&mut self, rules: &[ServerRule]) -> Vec<NodeChange> {
         let before = self.map.uses_names.then(|| self.host_faults.clone());
+        for server in &mut self.servers {
+            if !self
+                .host_faults
+                .rules(&server.name)
+                .iter()
+                .any(|rule| rule.what.is_fatal())
+                && rules
+                    .iter()
+                    .any(|rule| rule.node == server.name && rule.what.is_fatal())
+            {
+                server.faulty_since = crate::program::clock::monotonic();
+            }
+        }
         let names = self.host_faults.replace_all(rules);
         let generation = self.host_faults.generation();
         let mut changes = Vec::new();
@@ -170,6 +183,12 @@ impl ExternalBackend {
         let struck: Vec<String> = server.fault_hits.keys().cloned().collect();
         let fell =
             (self.host_faults).explain_exit(&server.name, &ended.status.to_string(), &struck)?;
+        // No check judges this exit, so it must not hide a panic from before the fault.
+        for (_, period) in &mut server.unexpected_exits {
+            if period.contains(&server.faulty_since) {
+                *period = server.faulty_since..=*period.end();
+            }
+        }
         server.signal(None, Signal::SIGKILL);
         // A restart must wait until they are gone.
         server.sandbox.stop_by(crate::program::clock::monotonic());

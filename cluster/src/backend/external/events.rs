@@ -21,7 +21,7 @@ use super::server::Server;
 use crate::program::redact;
 
 /// A panic that its process outlives by less than this is the cause of the exit, and is judged with it.
-const FATAL_PANIC_DELAY: Duration = Duration::from_secs(2);
+pub(super) const FATAL_PANIC_DELAY: Duration = Duration::from_secs(2);
 /// The different panics that are kept for each log. Further panics add to the count of the last.
 const MAX_PANICS: usize = 10;
 const MAX_TEXT_CHARS: usize = 400;
@@ -154,9 +154,8 @@ fn survived_panics(
     ready_us: u64,
 ) -> Vec<Occurrence> {
     let exits = server.unexpected_exits.iter().filter(|(own, _)| own == log);
-    let fatal_us = Vec::from_iter(
-        exits.map(|(_, at)| micros(at.saturating_sub(FATAL_PANIC_DELAY))..=micros(*at)),
-    );
+    let fatal_us =
+        Vec::from_iter(exits.map(|(_, period)| micros(*period.start())..=micros(*period.end())));
     let mut groups: Vec<(String, Occurrence)> = Vec::new();
     for offset in panics::find(output) {
         let printed_us = output.time_us(offset);

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use super::super::events::FATAL_PANIC_DELAY;
 use paxosctl_engine::under_test::{Crash, ExitStatus, ExpectedExit};
 
 use super::{NodeMap, Server, ServerProcess};
@@ -73,9 +74,12 @@ impl Server {
         {
             self.note_shutdown(index, status, map);
         }
-        let exits = unexpected
-            .iter()
-            .map(|exit| (exit.log.clone(), monotonic()));
+        let exits = unexpected.iter().map(|exit| {
+            (
+                exit.log.clone(),
+                monotonic().saturating_sub(FATAL_PANIC_DELAY)..=monotonic(),
+            )
+        });
         self.unexpected_exits.extend(exits);
         self.advance_hooks(map);
         unexpected
