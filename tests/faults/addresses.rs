@@ -1,5 +1,10 @@
 //! New addresses, and lookups that fail or are stale.
 
+use std::env;
+use std::net::ToSocketAddrs;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
 use serde_json::{Value, json};
 
 use super::overlapping_faults::register;
@@ -55,6 +60,46 @@ fn a_peer_that_resolves_only_once_is_caught() {
         reasons.contains("s3") && reasons.contains("settled"),
         "{reasons}"
     );
+}
+
+/// A client of the register that resolves its server only once.
+#[apply(role!)]
+fn stubborn_client() {
+    let server = env::var("SERVER").expect("a server");
+    let address = server
+        .to_socket_addrs()
+        .expect("it resolves")
+        .next()
+        .expect("an address");
+    let mut client = Command::new(env!("CARGO_BIN_EXE_paxosctl"));
+    client.args([
+        "speak",
+        "http",
+        "--read=GET /{key}",
+        "--write=PUT /{key} {value}",
+        &address.to_string(),
+    ]);
+    panic!("{}", client.exec());
+}
+
+#[apply(simulated!)]
+fn a_client_that_resolves_only_once_is_caught() {
+    for (settle, code, key) in [("1s", 1, "reasons"), ("20s", 0, "notes")] {
+        let workdir = plan(false, "");
+        let mut system = register::description();
+        system["clients"] = json!({"run": format!("env SERVER={{server:7000}} {}", register::role("stubborn_client"))});
+        let text = format!(
+            "version: 1\nsystem: {system}\ncluster: {{servers: 3}}\nsettle: {settle}\n\
+             faults: [{{at: 500ms, new_address: s1, restart_after: 200ms}}]\n\
+             traffic: [{{at: 0s, for: 8s, load: {{clients: 3, rate: 9/s, mix: {{read: 1, write: 1}}}}}}]\n"
+        );
+        workdir.write_file("plan.yaml", &text);
+        let result = run(&workdir, code);
+        assert!(
+            result[key].to_string().contains("load1 did not reach s1"),
+            "{result}"
+        );
+    }
 }
 
 #[apply(simulated!)]

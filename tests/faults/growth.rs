@@ -123,8 +123,19 @@ fn a_new_server_without_the_earlier_data_is_caught() {
 
 #[apply(simulated!)]
 fn a_new_server_that_never_serves_is_caught() {
-    let result = run(&plan("mute", 2, "{at: 1s, do: {add: s3}}"), 1);
-    assert!(result["reasons"].to_string().contains("s3"), "{result}");
+    for (members, faults) in [(2, "{at: 1s, do: {add: s3}}"), (1, GROWTH)] {
+        let result = run(&plan("mute", members, faults), 1);
+        assert!(result["reasons"].to_string().contains("s3"), "{result}");
+    }
+}
+
+#[apply(simulated!)]
+fn the_silence_of_the_only_new_server_is_noted() {
+    let result = run(&plan("mute", 1, "{at: 1s, do: {add: s3}}"), 0);
+    assert!(
+        result["notes"].to_string().contains("s3 joined, but"),
+        "{result}"
+    );
 }
 
 #[apply(simulated!)]

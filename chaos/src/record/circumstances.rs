@@ -119,7 +119,7 @@ pub struct Removal {
 pub struct NewAddress {
     pub at_us: u64,
     pub server: String,
-    pub address: std::net::Ipv4Addr,
+    pub address: String,
 }
 
 /// The time in which a server's names did not resolve to its address.

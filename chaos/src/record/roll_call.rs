@@ -50,6 +50,15 @@ pub struct Shortfall<'a> {
 }
 
 impl RollCall {
+    /// The servers that have joined, and have not answered after the run.
+    pub fn silent_newcomers(&self) -> impl Iterator<Item = &str> {
+        let silent = self
+            .servers
+            .iter()
+            .filter(|it| it.is_new && !it.is_exempt && !it.read.after && !it.write.after);
+        silent.filter_map(|it| it.server.as_deref())
+    }
+
     /// Counts servers instead of comparing names, because another server may have become the leader. It may have another role, but
     /// not another shard.
     pub fn shortfalls(&self, layout: &Layout) -> Vec<Shortfall<'_>> {
@@ -67,9 +76,10 @@ impl RollCall {
                 let after = answers.clone().filter(|(_, it)| it.after).count();
                 // If no server answers, another should have taken over from a removed leader.
                 let needs_successor = after == 0 && members.clone().any(|it| !it.is_exempt);
-                // A new server must answer if each of several initial members did. A single one may have answered as the leader.
+                // New servers must answer if all initial members did, and two servers show that not only a leader answers.
                 let mut initial = answers.clone().filter(|(server, _)| !server.is_new);
-                let all_answer = initial.clone().count() > 1 && initial.all(|(_, it)| it.before);
+                let all_answer =
+                    initial.clone().count().max(after) > 1 && initial.all(|(_, it)| it.before);
                 let due = answers.filter(|(server, it)| {
                     (it.before || (server.is_new && all_answer && !server.is_exempt))
                         && (it.after || !server.is_exempt || (server.is_removed && needs_successor))

@@ -7,10 +7,13 @@ use paxosctl_tables::link::LinkFault;
 
 use super::{ClusterView, ResolvedTarget, injection_rng, resolve_statically};
 use crate::fault::{FaultEffect, FaultSpec};
-use crate::plan::Plan;
+use crate::plan::{Fault, Plan};
 
 /// Time after a heal until a server counts as healthy again.
 const RECOVERY_TIME: Duration = Duration::from_secs(1);
+
+/// Time from an action that adds or promotes a new server until it counts as a healthy member.
+const JOIN_TIME: Duration = Duration::from_secs(8);
 
 /// Use of the fault budget over time. Of 2f+1 servers, f may be faulty at a time.
 #[derive(Debug)]
@@ -23,11 +26,25 @@ pub(super) struct FaultBudget {
 impl FaultBudget {
     /// Creates a budget with the worst-case cost of the plan's faults already spent.
     pub fn new(plan: &Plan, seed: u64) -> FaultBudget {
-        let max_failures = usize::from(plan.initial_members().saturating_sub(1) / 2);
+        let max_failures = usize::from(plan.cluster.servers.saturating_sub(1) / 2);
         let view = ClusterView::from_plan(plan);
-        FaultBudget::with_costs(plan, seed, max_failures, &|spec, resolved| {
+        let mut budget = FaultBudget::with_costs(plan, seed, max_failures, &|spec, resolved| {
             cost(spec, resolved, &view)
-        })
+        });
+        for (size, server) in (plan.initial_members() + 1..).zip(plan.newcomers()) {
+            let joins = plan
+                .faults
+                .iter()
+                .filter(|it| is_join(plan, it) && it.spec.names_node(&|name| name == server));
+            let mut joined = Duration::MAX;
+            for at in joins.map(|fault| fault.at) {
+                joined = at + JOIN_TIME;
+                budget.spend(at, joined, 1);
+            }
+            // A cluster tolerates a further failure only once its size is odd again.
+            budget.spend(Duration::ZERO, joined, usize::from(size % 2));
+        }
+        budget
     }
 
     /// Like [`FaultBudget::new`], for some of the servers: `cost` counts those that a fault makes unavailable.
@@ -49,7 +66,7 @@ impl FaultBudget {
                 .find(|server| layout.serves_clients(server)),
             ..ClusterView::from_plan(plan)
         };
-        for fault in &plan.faults {
+        for fault in plan.faults.iter().filter(|fault| !is_join(plan, fault)) {
             for number in 1..=fault.times {
                 let mut rng = injection_rng(seed, &fault.id, number);
                 let cost = match resolve_statically(&fault.spec, &view, &layout, &mut rng) {
@@ -104,6 +121,19 @@ impl FaultBudget {
     }
 }
 
+/// Whether the fault adds or promotes a server of a cluster that grows.
+fn is_join(plan: &Plan, fault: &Fault) -> bool {
+    let (FaultEffect::Step(action), Some(description)) =
+        (fault.spec.effect(), plan.system.description())
+    else {
+        return false;
+    };
+    let operator = &description.operator;
+    plan.topology.members.is_some()
+        && operator.membership(&action).is_some()
+        && !operator.removes(&action)
+}
+
 /// Number of servers that a fault removes from the largest group that can still serve.
 fn cost(spec: &FaultSpec, resolved: &ResolvedTarget, view: &ClusterView) -> usize {
     let is_server = |name: &String| view.servers.contains(name);
@@ -146,6 +176,17 @@ mod tests {
         );
         let plan = crate::plan::parse(std::path::Path::new("test.yaml"), &text).expect("a plan");
         FaultBudget::new(&plan, 1)
+    }
+
+    #[test]
+    fn the_budget_grows_with_the_cluster() {
+        let text = "version: 1\nsystem: etcd\ncluster: {servers: 5, members: 3}\ntraffic: [{at: 0s, for: 60s, load: {clients: 1}}]\n\
+            faults: [{at: 10s, do: {add: s4}}, {at: 30s, do: {add: s5}}]";
+        let plan = crate::plan::parse(std::path::Path::new("test.yaml"), text).expect("a plan");
+        let budget = FaultBudget::new(&plan, 1);
+        let remaining =
+            [2, 12, 22, 32, 50].map(|at| budget.remaining(seconds(at), seconds(at + 1)));
+        assert_eq!(remaining, [1, 0, 1, 0, 2]);
     }
 
     #[test]

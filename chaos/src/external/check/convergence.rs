@@ -80,6 +80,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     check_rejoins(context, limit_us, &mut findings);
     findings.count_as(None, "cluster", &predicate);
     check_roll_call(context, stopped_us, &mut findings);
+    super::stranded_clients::check(context, &mut findings);
     let mut down = 0;
     let servers = history.header.servers.iter();
     let members: Vec<&String> = servers
@@ -109,6 +110,18 @@ pub(super) fn untested_writes_note(context: &Context) -> Option<String> {
     let mut servers = context.circumstances.roll_call.as_ref()?.servers.iter();
     (probe::obstacle(context.plan).is_none() && !servers.any(|it| it.write.before)).then(|| {
         "no server accepted the roll call's write before the run, so none was asked for a write afterwards".to_owned()
+    })
+}
+
+/// The note on new servers whose silence the roll call cannot judge.
+pub(super) fn silent_newcomers_note(context: &Context) -> Option<String> {
+    let roll_call = context.circumstances.roll_call.as_ref()?;
+    let silent = Vec::from_iter(roll_call.silent_newcomers().map(sanitize));
+    (!silent.is_empty() && roll_call.shortfalls(&context.connectivity.layout).is_empty()).then(|| {
+        format!(
+            "{} joined, but answered no client after the run; that is correct only if the leader alone answers. To tell, start with two members",
+            silent.join(", ")
+        )
     })
 }
 

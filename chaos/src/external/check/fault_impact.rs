@@ -95,7 +95,7 @@ impl Context<'_> {
         let mut later = in_range(all, injection.begun_us()..u64::MAX, |it| it.at_us).iter();
         later
             .find(|it| it.server == server)
-            .map(|it| format!("moved to {}", it.address))
+            .map(|it| format!("moved to {}", sanitize(&it.address)))
     }
 
     /// The reason that a clock fault had no effect, if all of its servers were down while it lasted.

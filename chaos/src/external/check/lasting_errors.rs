@@ -24,10 +24,16 @@ struct Sample {
 
 impl Sample {
     fn of(context: &Context, from_us: u64, is_included: impl Fn(&Operation) -> bool) -> Sample {
+        // No answer is due from a server that is removed, or has not joined.
+        let is_due = |operation: &&Operation| {
+            let server = context.history.asked.server(operation);
+            server.is_none_or(|it| !context.connectivity.is_absent(it, operation.called_us))
+        };
         let operations = || {
             context
                 .own_ops()
                 .filter(|it| it.called_us >= from_us && is_included(it))
+                .filter(is_due)
         };
         Sample {
             from_us,

@@ -26,6 +26,7 @@ mod routes;
 mod rows;
 mod sidecar_exits;
 mod storage;
+mod stranded_clients;
 mod transactions;
 mod unmatched_answer;
 mod watch;
@@ -83,6 +84,8 @@ pub fn judge_context(context: &Context) -> RunResult {
                 .and_then(|(_, evidence)| outages::unprobed_note(context, evidence)),
         );
         notes.extend(convergence::untested_writes_note(context));
+        notes.extend(convergence::silent_newcomers_note(context));
+        notes.extend(stranded_clients::notes(context));
         notes.extend(lasting_errors::note(context));
         if would_pass(&checks) {
             let model = context.plan.workload;

@@ -80,7 +80,7 @@ impl ExternalBackend {
         self.circumstances.new_addresses.push(NewAddress {
             at_us,
             server: server.name.clone(),
-            address,
+            address: address.to_string(),
         });
         server.sandbox.terminate(Signal::SIGKILL);
         if let Some(disk) = &server.disk {

@@ -378,7 +378,10 @@ impl ExternalBackend {
         self.roll_call.to_us = self.now_us();
         let began = self.probe.asker.as_ref().and_then(|asker| asker.began);
         let is_over = is_late && began.is_some_and(|it| monotonic() >= it + MIN_FINAL_TIME);
-        if is_over || self.roll_call.shortfalls(&self.map.layout).is_empty() {
+        // A new server gets the least time even if it need not answer, since its answer may oblige the others.
+        let awaits_newcomer = self.roll_call.silent_newcomers().next().is_some()
+            && began.is_none_or(|it| monotonic() < it + MIN_FINAL_TIME);
+        if is_over || (!awaits_newcomer && self.roll_call.shortfalls(&self.map.layout).is_empty()) {
             self.end_roll_call();
             self.circumstances.roll_call =
                 (!self.roll_call.servers.is_empty()).then(|| self.roll_call.clone());
