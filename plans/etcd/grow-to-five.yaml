@@ -1,4 +1,5 @@
-# etcd grows from three members to five, and then tolerates two failures.
+# etcd grows from three members to five.
+# It then tolerates two failures.
 # etcd refuses a new member until all others have been connected for five seconds, so each command is repeated for a while.
 version: 1
 name: etcd-grow-to-five

@@ -32,7 +32,7 @@ traffic:                          # a client that acts without joining is also p
   - {at: 1s, as: ann, write: {x: 1}}
   - {as: bob, read: x, sees: 1}   # without `at`: when the previous operation completes
   - {as: bob, cas: {x: [1, 2]}}   # compare-and-set from 1 to 2
-  - {as: bob, delete: y}          # a set has `remove: 5` instead
+  # - {as: bob, delete: y}        # a set has `remove: 5` instead
   - {as: ann, read: x, sees: 2}
   # a set      add: 5, read: all
   # a log      append: 5, read: all

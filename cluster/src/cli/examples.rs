@@ -103,7 +103,7 @@ disk-full s1 --for 10s # writes fail with ENOSPC
 fail-read s1 --for 10s # reads fail with EIO
 fail-write s1 --probability 10% # some writes fail with EIO
 hang-disk leader --for 30s # it keeps running, but cannot write
-new-address s2 --for 2s # restart it after 2 s, under another address
+new-address s2 --for 2s # restart it at another address
 fail-lookup s2 --for 10s # other nodes cannot resolve s2
 stale-lookup s2 --for 10s # they get its previous address
 torn-write s1 --for 2s # restart it after 2 s

@@ -107,7 +107,7 @@ pub fn template() -> StyledStr {
     }
     let _ = writeln!(
         text,
-        "\n{header}Faults{header:#}, for a cluster started by `up`:"
+        "{header}Faults{header:#}, for a cluster started by `up`:"
     );
     for line in wrap(&all_fault_commands(), COLUMNS - 2) {
         let _ = writeln!(text, "  {literal}{line}{literal:#}");

@@ -90,11 +90,11 @@ fn link_fault_table(
     )
 }
 
-/// Table of the active disk and clock faults.
+/// Table of the active disk, clock and address faults.
 fn host_fault_table(in_force: &ActiveFaults) -> String {
     let disks = in_force.disks.iter();
     columns(
-        &["DISK OR CLOCK FAULT", "DESCRIPTION"],
+        &["SERVER FAULT", "DESCRIPTION"],
         disks.map(|disks| vec![disks.fault.clone(), disks.words.clone()]),
     )
 }

@@ -131,7 +131,12 @@ pub(super) fn await_crashes(
         let all_crashed = ended.len() == nodes.len();
         if all_crashed || monotonic() >= deadline || interrupt.is_set() {
             if !ended.is_empty() {
-                note(&format!("the fault crashed {}", ended.join(", ")));
+                let verb = if host_fault.is_disk_fault() {
+                    "crashed"
+                } else {
+                    "killed"
+                };
+                note(&format!("the fault {verb} {}", ended.join(", ")));
             }
             let alive = nodes.iter().filter(|node| !ended.contains(node));
             let alive: Vec<&str> = alive.map(String::as_str).collect();

@@ -1,9 +1,9 @@
 //! Builder of synthetic chat histories: it describes a correct run, which a test then corrupts in one place.
 
 mod expect;
+mod plan;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::time::Duration;
 
 use paxosctl_node::event::{Acceptance, Event};
@@ -15,7 +15,7 @@ use paxosctl_tables::link::{LinkFault, Rule, Side};
 
 use crate::fault::{FaultKind, FaultSpec, NodeSelector, Selector};
 use crate::history::{self, ActionLine, FaultStep, Line, Phase, RunHeader};
-use crate::plan::{Cluster, Expect, Fault, Load, Plan, Traffic, TrafficAction};
+use crate::plan::{Fault, Load, Plan, Traffic, TrafficAction};
 use crate::result::RunResult;
 use crate::under_test::{Action, LogSource, NodeChange};
 
@@ -88,40 +88,7 @@ impl TestHistory {
                 system: None,
                 planted: None,
             })],
-            plan: Plan {
-                path: PathBuf::from("plans/story.yaml"),
-                source: String::new(),
-                name: "story".to_string(),
-                seed: Some(7),
-                system: Default::default(),
-                workload: Default::default(),
-                claims: None,
-                cluster: Cluster {
-                    servers,
-                    first_leader: None,
-                    clients: names.clone(),
-                    own_servers: BTreeMap::new(),
-                    clocks: None,
-                    disk: None,
-                    balancer_port: None,
-                    server_port: None,
-                },
-                traffic: Vec::new(),
-                faults: Vec::new(),
-                random: Vec::new(),
-                stalls: None,
-                prepare_for: Vec::new(),
-                regression: None,
-                faults_until: None,
-                topology: Default::default(),
-                events: Default::default(),
-                release: Default::default(),
-                fail_fast: false,
-                probe: None,
-                settle: Duration::from_secs(10),
-                expect: Expect::default(),
-                time_scale: 1.0,
-            },
+            plan: plan::without_traffic(servers, names.clone()),
             now_us: 0,
             ballot,
             logs: vec![Vec::new(); usize::from(servers)],
