@@ -1,4 +1,4 @@
-# An etcd leader exits when it cannot write, and another takes over.
+# etcd replaces a leader that cannot write.
 # Every write of the leader fails with EIO. The heal restarts it, and no acknowledged write is lost.
 version: 1
 name: etcd-write-errors

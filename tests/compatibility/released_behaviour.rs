@@ -61,7 +61,7 @@ fn every_valid_plan_survives_conversion_and_has_one_stored_form() {
     for plan in plans {
         if paxosctl_engine::plan::require_released_features(plan.clone()).is_err() {
             let refusal = plan::load(&plan.path).expect_err("the types cannot hold it");
-            assert!(refusal.to_string().contains("has no Rust API"));
+            assert!(refusal.to_string().contains("no Rust API"));
             continue;
         }
         let released = Plan::from_engine(plan.clone());

@@ -241,7 +241,8 @@ fn a_claimed_read_error_meets_a_restart_and_must_take_effect() {
         }
         let mut result = holds(plan);
         for row in &mut result.faults {
-            row.bit &= !row.planned.starts_with("fail_read");
+            row.bit &= !(plan.faults.iter())
+                .any(|it| it.id == row.fault && it.spec.kind.name == "fail_read");
         }
         result
     });
