@@ -116,6 +116,30 @@ fn an_exit_that_a_fault_causes_hides_no_earlier_panic() {
 }
 
 #[apply(slow!)]
+fn a_panic_from_a_disk_error_is_fatal_although_another_fault_precedes_the_exit() {
+    for second in [
+        "kill: s1, restart_after: 100ms",
+        "for: 100ms, fail_write: s1",
+    ] {
+        let faults = format!("{{at: 300ms, for: 600ms, fail_write: s1}}, {{at: 1s, {second}}}");
+        let keys = format!("faults: [{faults}]\nforbid: [panic]");
+        let result = project("panics-on-error", 3, &keys)
+            .simulate("plan.yaml")
+            .json();
+        assert!(
+            checks_with(&result, "holds").contains(&"forbidden-events"),
+            "{result}"
+        );
+        assert!(
+            result["faults"][0]["effect"]
+                .to_string()
+                .contains("failed write"),
+            "{result}"
+        );
+    }
+}
+
+#[apply(slow!)]
 fn a_leak_is_found_although_a_restart_frees_it_and_replays() {
     let keys = "faults: [{at: 3s, kill: s1, restart_after: 100ms}]
 expect: {growth: {open_files: 10, threads: 10, disk: 10kB}}";

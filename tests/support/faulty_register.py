@@ -1,4 +1,4 @@
-"""One register over HTTP. Its arguments name its bugs: `thread-dies`, `crashes` and `leaks`."""
+"""One register over HTTP. Its arguments name its bugs: `thread-dies`, `crashes`, `leaks` and `panics-on-error`."""
 import os
 import socket
 import sys
@@ -42,7 +42,11 @@ while True:
     with listener.accept()[0] as accepted:
         try:
             serve(accepted)
-        except OSError:
+        except OSError as error:
+            if "panics-on-error" in BUGS and error.errno == 5:
+                print("Exception in thread writer:", error, flush=True)
+                time.sleep(1)
+                sys.exit(1)
             continue
         if "leaks" in BUGS:
             leaked.append((accepted.dup(), bytearray(b"x" * 200_000)))

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::fault::FaultKind;
 use paxosctl_text::count;
 use serde::{Deserialize, Serialize};
 
@@ -204,6 +205,9 @@ impl Evidence {
             Some(reason) => format!(
                 "inconclusive without faults: {reason}; test the client with `paxosctl system check --try`"
             ),
+            None if kind.as_deref().and_then(|it| FaultKind::by_name(it)?.search).is_some_and(|it| it.needs_restart) => {
+                "it may take effect only if its server restarts, which needs `kill` in `survives`; otherwise allow more time with --for".to_owned()
+            }
             None => "allow more time with --for, or choose a workload with --workload".to_owned(),
         };
         format!(

@@ -1,14 +1,15 @@
 //! Finds the clients that never reach a server again after it has moved, as one does that resolves its name only once.
 //!
-//! The roll call cannot show this, because its client processes are new. It is the control instead: the server answers it.
+//! The roll call cannot show this, because its client processes are new. It is the control instead: the server answers it the same kind of operation.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use paxosctl_judge::workloads::Operation;
 use paxosctl_text::{sanitize, time};
 
 use super::context::Context;
 use super::error_rate::is_error;
+use super::outage_scopes::stores;
 use crate::check::Findings;
 use crate::history::micros;
 
@@ -39,12 +40,16 @@ fn find<'a>(context: &'a Context) -> Vec<Stranded<'a>> {
         .roll_call
         .iter()
         .flat_map(|it| &it.servers);
-    let answering = attendances.filter(|it| it.read.after && (it.write.after || !it.write.before));
-    let mut servers = BTreeSet::from_iter(answering.filter_map(|it| it.server.as_deref()));
-    servers.retain(|server| moves.iter().any(|it| it.server == *server));
+    // For each server that has moved: whether it answered a read, and a write.
+    let mut servers = BTreeMap::from_iter(
+        attendances.filter_map(|it| Some((it.server.as_deref()?, [it.read.after, it.write.after]))),
+    );
+    servers.retain(|server, _| moves.iter().any(|it| it.server == *server));
     let mut routes: BTreeMap<(u32, &str), Vec<&Operation>> = BTreeMap::new();
     for operation in context.own_ops().filter(|_| !servers.is_empty()) {
-        if let Some(server) = history.server(operation).filter(|it| servers.contains(it)) {
+        let kind = usize::from(stores(context, operation));
+        let has_control = |server: &&str| servers.get(server).is_some_and(|answers| answers[kind]);
+        if let Some(server) = history.server(operation).filter(has_control) {
             routes
                 .entry((history.client_index(operation), server))
                 .or_default()

@@ -90,6 +90,7 @@ impl ExternalBackend {
         if !server.is_up(process) {
             return Err(NodeChange::noop(name, "it is down"));
         }
+        self.excuse_recent_panics(node);
         // A process cannot exit while a trigger holds one of its file operations. But a hold that the shutdown itself causes must last.
         let earlier_holds = self.watches.take_holds(node);
         let server = self.server(node).expect("it was found above");

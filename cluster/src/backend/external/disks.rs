@@ -14,7 +14,9 @@ use paxosctl_tables::host::FaultHit;
 use paxosctl_tables::internal::{IoFault, ServerFault, ServerRule};
 
 use super::ExternalBackend;
+use super::events::FATAL_PANIC_DELAY;
 use super::server::UnexpectedExit;
+use crate::program::clock::monotonic;
 
 /// Reason that a fault cannot be injected into an ordinary directory.
 const NO_FAULT_DISK: &str = "it has no fault-injecting disk";
@@ -24,16 +26,11 @@ impl ExternalBackend {
     pub(super) fn set_host_faults(&mut self, rules: &[ServerRule]) -> Vec<NodeChange> {
         let before = self.map.uses_names.then(|| self.host_faults.clone());
         for server in &mut self.servers {
-            if !self
-                .host_faults
-                .rules(&server.name)
+            if rules
                 .iter()
-                .any(|rule| rule.what.is_fatal())
-                && rules
-                    .iter()
-                    .any(|rule| rule.node == server.name && rule.what.is_fatal())
+                .any(|rule| rule.node == server.name && rule.what.is_fatal())
             {
-                server.faulty_since = crate::program::clock::monotonic();
+                server.faulty_since.get_or_insert_with(monotonic);
             }
         }
         let names = self.host_faults.replace_all(rules);
@@ -92,6 +89,10 @@ impl ExternalBackend {
         self.host_faults.process_started(&server.name);
         let table = self.host_faults.table(&server.name);
         let rules = self.host_faults.rules(&server.name);
+        server.faulty_since = rules
+            .iter()
+            .any(|rule| rule.what.is_fatal())
+            .then(monotonic);
         let hangs = Vec::from_iter(rules.iter().filter(|rule| is_hang(rule)).cloned());
         (server.fault_hits).retain(|id, _| hangs.iter().any(|rule| rule.id == *id));
         if let (Some(disk), Some(table)) = (&server.disk, table) {
@@ -185,14 +186,33 @@ impl ExternalBackend {
             (self.host_faults).explain_exit(&server.name, &ended.status.to_string(), &struck)?;
         // No check judges this exit, so it must not hide a panic from before the fault.
         for (_, period) in &mut server.unexpected_exits {
-            if period.contains(&server.faulty_since) {
-                *period = server.faulty_since..=*period.end();
+            if let Some(since) = server.faulty_since.filter(|it| period.contains(it)) {
+                *period = since..=*period.end();
             }
         }
         server.signal(None, Signal::SIGKILL);
         // A restart must wait until they are gone.
-        server.sandbox.stop_by(crate::program::clock::monotonic());
+        server.sandbox.stop_by(monotonic());
         Some(fell)
+    }
+
+    /// Notes that a fault ends a server. If it has had a disk error, it may have been about to exit from a recent panic.
+    pub(super) fn excuse_recent_panics(&mut self, name: &str) {
+        let Some(server) = self.servers.iter_mut().find(|it| it.name == name) else {
+            return;
+        };
+        let struck: Vec<String> = server.fault_hits.keys().cloned().collect();
+        if let (Some(since), Some(_)) = (
+            server.faulty_since,
+            self.host_faults.fatal_rule(name, &struck),
+        ) {
+            let now = monotonic();
+            let period = since.max(now.saturating_sub(FATAL_PANIC_DELAY))..=now;
+            let logs = server.log_paths(&self.map).into_iter();
+            server
+                .unexpected_exits
+                .extend(logs.map(|log| (log, period.clone())));
+        }
     }
 
     /// Ends the host of a stopped server, and returns its disk. The error is the no-op that gives the reason.

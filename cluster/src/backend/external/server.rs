@@ -53,10 +53,10 @@ pub struct Server {
     pub hooks: Hooks,
     /// The processes that crashed after they were asked to stop, and have not been reported yet.
     pub shutdown_crashes: Vec<UnexpectedExit>,
-    /// The log of each process that exited by itself, with the monotonic times at which a panic may have caused that exit.
+    /// The log of each process that exited by itself or after a disk error, with the monotonic times at which a panic may have been fatal.
     pub(super) unexpected_exits: Vec<(PathBuf, std::ops::RangeInclusive<Duration>)>,
-    /// The monotonic time since which a fault may end the server.
-    pub(super) faulty_since: Duration,
+    /// The monotonic time of the first fault since its start that may end it.
+    pub(super) faulty_since: Option<Duration>,
     /// The fatal signal of an orphan, until it is recorded.
     orphan_crash: Option<i32>,
     /// Remarks on its startup that have not been reported yet.
@@ -136,7 +136,7 @@ impl Server {
             hooks: Hooks::default(),
             shutdown_crashes: Vec::new(),
             unexpected_exits: Vec::new(),
-            faulty_since: Duration::ZERO,
+            faulty_since: None,
             orphan_crash: None,
             notes: Vec::new(),
             programs: Vec::new(),
