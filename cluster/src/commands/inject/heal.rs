@@ -281,8 +281,10 @@ mod tests {
 
     fn split(down: &[&str], manual: &[&str]) -> (Vec<String>, Vec<String>) {
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-        let mut in_force = ActiveFaults::default();
-        in_force.down = names(manual);
+        let in_force = ActiveFaults {
+            down: names(manual),
+            ..ActiveFaults::default()
+        };
         split_by_cause(names(down).into_iter().collect(), &in_force)
     }
 
