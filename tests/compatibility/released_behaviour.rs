@@ -176,3 +176,18 @@ fn flaky_failure_is_retried() {
     let never = measure_failure_rate(&shrunk.plan, 7, 20, &mut oracle, &|| true);
     assert_eq!(never.to_string(), "was not rerun");
 }
+
+#[apply(fast!)]
+fn an_explorer_generates_only_plans_that_the_released_types_hold() {
+    use paxosctl_chaos::explore::{Explorer, Subject};
+
+    let base = parse("version: 1\nsystem: etcd\ncluster: {servers: 3}\n");
+    let explorer = Explorer::new(Subject::system(base, None), 1, Some(Duration::from_secs(1)));
+    for number in 1..=60 {
+        let trial = explorer.search(number).expect("a trial");
+        let plan = explorer
+            .plan(&trial, Path::new("plan.yaml"))
+            .expect("valid");
+        parse(&plan.source);
+    }
+}

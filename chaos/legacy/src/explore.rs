@@ -87,7 +87,7 @@ impl Explorer {
     /// `failover` replaces the measurement of the failover time.
     pub fn new(subject: Subject, seed: u64, failover: Option<Duration>) -> Explorer {
         let mut subject = subject.into_engine();
-        subject.may_delete = false;
+        subject.has_released_types = true;
         released(engine::explore::Explorer::new(subject, seed, failover))
     }
 

@@ -84,7 +84,8 @@ impl Subject {
 
     /// The description, if the search chooses its own operations and may add deletions.
     fn deleting_system(&self) -> Option<&Description> {
-        let is_free = self.may_delete && self.base.traffic.is_empty() && self.is_observable();
+        let is_free =
+            !self.has_released_types && self.base.traffic.is_empty() && self.is_observable();
         self.base.system.description().filter(|_| is_free)
     }
 

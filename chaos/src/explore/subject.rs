@@ -15,8 +15,8 @@ use crate::workload::Model;
 pub struct Subject {
     /// Whether the runs are in virtual time.
     pub is_simulated: bool,
-    /// Whether generated plans may have `delete` and `remove`, which the released Rust types cannot hold.
-    pub may_delete: bool,
+    /// Whether generated plans must fit the released Rust types, which have no `delete`, `remove` or `members`.
+    pub has_released_types: bool,
     pub(super) base: Plan,
     /// The `random` blocks of the user's plan, which no run uses.
     random: Vec<RandomFaults>,
@@ -62,7 +62,7 @@ impl Subject {
         }
         Subject {
             is_simulated: false,
-            may_delete: true,
+            has_released_types: false,
             base,
             random: Vec::new(),
             system: Some(system),
@@ -93,7 +93,7 @@ impl Subject {
         }
         Subject {
             is_simulated: false,
-            may_delete: true,
+            has_released_types: false,
             random,
             system: None,
             workloads: vec![base.workload],
