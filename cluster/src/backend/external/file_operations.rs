@@ -11,7 +11,9 @@ use paxosctl_hosts::{FileEvent, FileOperation};
 const FILE_NAME: &str = "file-operations.json";
 /// Distinct pairs of event and pattern that are counted. Further names, which are probably random, count as `*`.
 const MAX_PATTERNS: usize = 256;
-const MAX_TIMES: u64 = 32;
+const MAX_TIMES: usize = 32;
+/// A burst of operations gets one time, so that it cannot crowd out the later ones.
+const MIN_INTERVAL_US: u64 = 20_000;
 /// Length from which a word that mixes letters and digits, or cases, is taken for a random or hexadecimal id.
 const MIN_ID_LENGTH: usize = 6;
 
@@ -51,8 +53,10 @@ impl OperationCounts {
                 ..Default::default()
             });
         row.count += 1;
-        row.times_us
-            .extend((row.count <= MAX_TIMES).then_some(at_us));
+        let is_apart = |last_us: &u64| at_us >= last_us + MIN_INTERVAL_US;
+        if row.times_us.len() < MAX_TIMES && row.times_us.last().is_none_or(is_apart) {
+            row.times_us.push(at_us);
+        }
     }
 
     /// The patterns of the files on which this event occurred.

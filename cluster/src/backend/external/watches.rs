@@ -12,8 +12,7 @@ use std::time::Duration;
 
 use paxosctl_engine::plan::{Activity, Plan, Watch};
 use paxosctl_engine::under_test::{DETECTION_LAG, HOLD_LIMIT, Observation};
-use paxosctl_hosts::{FileEvent, FileOperation, HeldOperation};
-use paxosctl_sim::guest;
+use paxosctl_hosts::{FileEvent, HeldOperation};
 use paxosctl_text::{count, message};
 
 use super::ExternalBackend;
@@ -142,10 +141,7 @@ impl ExternalBackend {
             let (state, name) = (Arc::clone(&self.watches.0), server.name.clone());
             if let Some(disk) = &server.disk {
                 disk.observe(move |event| lock(&state).on_file_event(&name, event));
-                // Writes are too frequent to count them in every run in real time.
-                if guest::is_simulated() {
-                    disk.observe_writes();
-                }
+                disk.observe_writes();
             }
         }
     }
@@ -166,11 +162,6 @@ impl ExternalBackend {
         if let Activity::Prints(text) = &watch.activity {
             // Earlier output counts only for the triggers that were already armed.
             self.match_output(text);
-        }
-        if matches!(&watch.activity, Activity::File(file) if file.event == event_name(FileOperation::Write))
-        {
-            let disks = self.servers.iter().flat_map(|server| &server.disk);
-            disks.for_each(|disk| disk.observe_writes());
         }
         self.failpoints
             .arm(id, watch, self.reported_leader.as_deref());
