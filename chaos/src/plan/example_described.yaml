@@ -57,7 +57,7 @@ faults:
   - {when: {leader_changed: 1}, for: 500ms, delay: {link: "servers <-> servers", by: 20ms}}
   # - {when: {after: f1, and: 200ms}, clock: {node: s2, jump: 1h}}      # after f1 heals; also {ready: s2}, {ready: all}
   # - {when: {prints: {s2: "installing snapshot"}}, kill: s2}
-  # - {when: {syncs: {any: "*.wal"}, stage: before, from: 2s, nth: 3}, power_off: trigger()}   # on the server that syncs
+  # - {when: {syncs: {any: "*.wal"}, stage: before, from: 2s, until: 9s, nth: 3}, power_off: trigger()}   # on the server that syncs
   # - {when: {renames: {leader: "*.snap"}, probability: 20%}, times: 3, kill: trigger(), restart_after: 1s}
   #   also creates: {s2: "*.tmp"}, writes: {any: "*"}, removes: {follower: "*.wal"}, reaches: {any: an assertion}
   - {at: 6s, restart: {node: s2, program: etcd}}             # restart with another binary, such as ./etcd-3.5

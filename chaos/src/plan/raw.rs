@@ -258,7 +258,7 @@ keys! {
         acked: "acked", leader_changed: "leader_changed", ready: "ready", after: "after", prints: "prints", and: "and",
         creates: "creates", writes: "writes", syncs: "syncs", renames: "renames", removes: "removes", reaches: "reaches",
         calls: "calls", reads_clock: "reads_clock", site: "site",
-        from: "from", nth: "nth", probability: "probability", stage: "stage",
+        from: "from", until: "until", nth: "nth", probability: "probability", stage: "stage",
     }
 }
 

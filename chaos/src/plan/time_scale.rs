@@ -107,6 +107,7 @@ impl Scale {
             if let Some(Arming::Time(from)) = &mut when.from {
                 *from = self.time(*from);
             }
+            when.until = when.until.map(|until| self.time(until));
             when
         });
         Fault {

@@ -11,7 +11,7 @@ use super::{Failpoint, Fault};
 use crate::fault::FilePattern;
 use crate::units::{format_duration, format_share};
 
-/// An event that a fault waits for, and the moment from which it counts.
+/// An event that a fault waits for, and the period in which it counts.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(
     try_from = "crate::stored::trigger::StoredTrigger",
@@ -21,6 +21,8 @@ pub struct Trigger {
     pub event: TriggerEvent,
     /// `None`: the start of the run.
     pub from: Option<Arming>,
+    /// The time at which the trigger is disarmed. `None`: the end of the traffic.
+    pub until: Option<Duration>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -151,7 +153,11 @@ pub struct Watch {
 /// A trigger that is armed from the start of the run.
 impl From<TriggerEvent> for Trigger {
     fn from(event: TriggerEvent) -> Trigger {
-        Trigger { event, from: None }
+        Trigger {
+            event,
+            from: None,
+            until: None,
+        }
     }
 }
 
@@ -249,8 +255,12 @@ impl fmt::Display for Trigger {
             }
         }
         match &self.from {
-            Some(Arming::Time(time)) => write!(f, ", from {}", format_duration(*time)),
-            Some(Arming::Fault(fault)) => write!(f, ", from {fault}"),
+            Some(Arming::Time(time)) => write!(f, ", from {}", format_duration(*time))?,
+            Some(Arming::Fault(fault)) => write!(f, ", from {fault}")?,
+            None => {}
+        }
+        match self.until {
+            Some(time) => write!(f, ", until {}", format_duration(time)),
             None => Ok(()),
         }
     }
@@ -301,6 +311,8 @@ mod tests {
                 r#"{when: {leader_changed: 1, from: f1}, kill: leader}"#,
                 false,
             ),
+            (r#"{when: {after: f1, until: 3s}, kill: s2}"#, false),
+            (r#"{when: {prints: {s2: x}, until: 3s}, kill: s2}"#, false),
         ] {
             let plan = plan(fault).unwrap_or_else(|errors| panic!("{errors}"));
             assert_eq!(plan.needs_disks(), needs_disks);
@@ -318,9 +330,13 @@ mod tests {
                 plan.faults
             );
         }
-        let plan = plan("{when: {creates: {s2: x}, nth: 2, from: 2s}, kill: s2}").expect("valid");
+        let plan = plan("{when: {creates: {s2: x}, nth: 2, from: 2s, until: 3s}, kill: s2}")
+            .expect("valid");
         let when = plan.scaled(2.0).faults[1].when.clone().expect("a trigger");
-        assert_eq!(when.to_string(), "s2 creates `x`, match 2, from 4s");
+        assert_eq!(
+            when.to_string(),
+            "s2 creates `x`, match 2, from 4s, until 6s"
+        );
     }
 
     #[test]
@@ -361,6 +377,10 @@ mod tests {
             (
                 "{when: {after: f1, from: 1s}, kill: s1}",
                 "`from` cannot be combined with `after`",
+            ),
+            (
+                "{when: {acked: 1, from: 2s, until: 2s}, kill: s1}",
+                "`until` is not after 2s, when the trigger is armed",
             ),
             (
                 "{when: {acked: 1, from: f2}, kill: s1}",

@@ -55,15 +55,20 @@ impl Run<'_> {
             if let Some(due) = self.arming_time(index, now) {
                 self.arm(index, due);
             }
+            let until = self.triggers.states[&index].trigger.until;
             // Faults that rearm could otherwise keep each other going long after the traffic.
-            let status = if first > 1 && now >= end {
+            let status = if until.is_some_and(|until| now >= until) || (first > 1 && now >= end) {
                 TriggerStatus::Expired
             } else if self.is_triggered(index) {
                 TriggerStatus::Matched
             } else {
                 TriggerStatus::Waiting
             };
-            if self.omit_if_in_doubt(index, status) || status == TriggerStatus::Expired {
+            let is_in_doubt = self.omit_if_in_doubt(index, status);
+            if is_in_doubt || status == TriggerStatus::Expired {
+                if first == 1 && !is_in_doubt {
+                    self.omit_untriggered(index);
+                }
                 self.backend.end_watch(index);
                 continue;
             }

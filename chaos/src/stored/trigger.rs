@@ -1,7 +1,9 @@
 //! The stored form of a [`Trigger`].
 //!
-//! A trigger with an arming or a [`Match`] is stored as JSON in the text of a [`StoredTrigger::Prints`]. The four
+//! A trigger with an arming, an end or a [`Match`] is stored as JSON in the text of a [`StoredTrigger::Prints`]. The four
 //! highest server ids, which no cluster has, mark such a trigger and stand for the roles of [`WatchedServer`].
+
+use std::time::Duration;
 
 use paxosctl_tables::ServerId;
 use serde::{Deserialize, Serialize};
@@ -29,6 +31,8 @@ pub enum StoredTrigger {
 struct Condition {
     event: ConditionEvent,
     from: Option<Arming>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    until: Option<Duration>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -75,12 +79,13 @@ impl StoredTrigger {
 }
 
 impl From<Trigger> for StoredTrigger {
-    fn from(Trigger { event, from }: Trigger) -> StoredTrigger {
-        match (event.into(), from) {
-            (ConditionEvent::Plain(plain), None) => plain,
-            (event, from) => StoredTrigger::Prints {
+    fn from(Trigger { event, from, until }: Trigger) -> StoredTrigger {
+        match event.into() {
+            ConditionEvent::Plain(plain) if from.is_none() && until.is_none() => plain,
+            event => StoredTrigger::Prints {
                 server: CONDITION,
-                text: serde_json::to_string(&Condition { event, from }).expect("it has no map"),
+                text: serde_json::to_string(&Condition { event, from, until })
+                    .expect("it has no map"),
             },
         }
     }
@@ -90,7 +95,7 @@ impl TryFrom<StoredTrigger> for Trigger {
     type Error = String;
 
     fn try_from(stored: StoredTrigger) -> Result<Trigger, String> {
-        let Condition { event, from } = match stored {
+        let Condition { event, from, until } = match stored {
             StoredTrigger::Prints {
                 server: CONDITION,
                 text,
@@ -102,7 +107,7 @@ impl TryFrom<StoredTrigger> for Trigger {
             ConditionEvent::Plain(plain) => plain.into_plain_event(),
             ConditionEvent::Match(wanted) => TriggerEvent::Match(wanted),
         };
-        Ok(Trigger { event, from })
+        Ok(Trigger { event, from, until })
     }
 }
 

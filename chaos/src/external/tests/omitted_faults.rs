@@ -48,8 +48,7 @@ fn omitted_kill(recorded_ms: u64) -> SyntheticRun {
 }
 
 fn trigger(run: &mut SyntheticRun) {
-    let (event, from) = (TriggerEvent::Acked(1), None);
-    run.plan.faults[0].when = Some(Trigger { event, from });
+    run.plan.faults[0].when = Some(Trigger::from(TriggerEvent::Acked(1)));
 }
 
 fn declare_safe(run: &mut SyntheticRun) {

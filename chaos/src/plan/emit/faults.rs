@@ -65,6 +65,7 @@ fn trigger_map(when: &Trigger, and: Duration) -> YamlMap {
         Arming::Fault(fault) => scalar(fault),
     });
     map.put_some("from", from);
+    map.put_some("until", when.until.map(format_duration));
     map.put_some("and", Some(format_duration(and)).filter(|_| !and.is_zero()));
     map
 }

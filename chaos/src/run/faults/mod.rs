@@ -357,9 +357,13 @@ impl Run<'_> {
     /// At the end of the run, records the faults whose trigger never occurred.
     pub(super) fn abandon_untriggered(&mut self) {
         for fault in std::mem::take(&mut self.waiting) {
-            let reason = ResolveError(self.missed(fault));
-            self.omit(InjectionId { fault, number: 1 }, &reason);
+            self.omit_untriggered(fault);
         }
+    }
+
+    pub(super) fn omit_untriggered(&mut self, fault: usize) {
+        let reason = ResolveError(self.missed(fault));
+        self.omit(InjectionId { fault, number: 1 }, &reason);
     }
 
     /// Records that a fault is not injected.

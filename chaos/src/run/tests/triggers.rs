@@ -155,6 +155,29 @@ fn events_before_the_arming_do_not_count_even_if_they_are_observed_after_it() {
 }
 
 #[test]
+fn an_event_after_until_fires_nothing() {
+    for (until, fires) in [("2900ms", false), ("3100ms", true)] {
+        let text = format!(
+            "version: 1\nsystem: etcd\ncluster: {{servers: 3}}\nsettle: 1s\n\
+            traffic: [{{at: 9s, as: ann, read: x}}]\n\
+            faults: [{{when: {{leader_changed: 1, until: {until}}}, kill: s2}}]\n"
+        );
+        let plan =
+            plan::parse(Path::new("test.yaml"), &text).unwrap_or_else(|errors| panic!("{errors}"));
+        let mut fake = FakeBackend::new(&plan);
+        for (at, observation) in [leader("s1", 100), leader("s3", 3000)] {
+            fake.schedule(at, observation);
+        }
+        let actions = actions(&plan, &mut fake);
+        assert_eq!(actions[0].contains("s2"), fires, "{actions:#?}");
+        assert!(
+            actions[0].starts_with(if fires { "3" } else { "2.9" }),
+            "{actions:#?}"
+        );
+    }
+}
+
+#[test]
 fn a_stopped_server_is_not_ready_before_its_restart() {
     let text = "version: 1\nsystem: etcd\ncluster: {servers: 3}\nsettle: 1s\n\
         traffic: [{at: 9s, as: ann, read: x}]\n\

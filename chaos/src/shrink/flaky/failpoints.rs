@@ -76,7 +76,8 @@ fn alone(plan: &Plan, trace: &Trace, held: Fault) -> Option<Plan> {
     let mut end = LEAD_IN + TAIL + recovery_gap(&faults, trace) * 2;
     for fault in &mut faults {
         if fault.when == held.when {
-            fault.when.as_mut()?.from = Some(Arming::Time(LEAD_IN));
+            let trigger = fault.when.as_mut()?;
+            (trigger.from, trigger.until) = (Some(Arming::Time(LEAD_IN)), None);
             fault.times = ROUNDS;
         }
         end += (fault.at + fault.lasts.unwrap_or_default()) * fault.times;

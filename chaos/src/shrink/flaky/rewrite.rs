@@ -30,6 +30,7 @@ pub(super) fn pruned(plan: &Plan, trace: &Trace) -> Plan {
                 times,
                 every: fault.every.filter(|_| times > 1),
                 drawn_by: None,
+                when: open_ended(fault),
                 ..fault.clone()
             });
         }
@@ -46,6 +47,15 @@ pub(super) fn pruned(plan: &Plan, trace: &Trace) -> Plan {
         }
         _ => left,
     }
+}
+
+/// The trigger without its `until`, which made no difference to the firings that took place, and could disarm a slower run.
+fn open_ended(fault: &Fault) -> Option<Trigger> {
+    let trigger = fault.when.clone()?;
+    Some(Trigger {
+        until: None,
+        ..trigger
+    })
 }
 
 /// Like [`pruned`], but a simulated run stays identical until its violation. Even a fault without effect changes the schedule, and
@@ -98,7 +108,7 @@ pub(super) fn as_happened(plan: &Plan, trace: &Trace) -> Vec<Fault> {
             every: None,
             ..fault.clone()
         };
-        match fault.when.clone() {
+        match open_ended(fault) {
             // Faults that repeat together keep their order within the first round.
             None if fault.times == 1 || periods.len() == 1 => {}
             Some(mut when) if when.activity().is_some() => {
@@ -277,6 +287,7 @@ pub(super) fn by_events(plan: &Plan, trace: &Trace) -> Plan {
                 let election = Trigger {
                     event: TriggerEvent::LeaderChanged(count),
                     from: Some(Arming::Fault(earlier.id.clone())),
+                    until: None,
                 };
                 events.push((*at, election));
             }

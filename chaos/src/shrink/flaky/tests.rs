@@ -71,7 +71,7 @@ fn simulate(plan: &Plan, bug: &Bug, rng: &mut ChaCha8Rng) -> Option<Trace> {
             None => Duration::ZERO,
             Some(Trigger {
                 event: plan::TriggerEvent::After(id),
-                from: None,
+                ..
             }) => match due.iter().rfind(|(.., it)| it.id == *id) {
                 Some((at, _, earlier)) => *at + earlier.lasts.unwrap_or_default(),
                 None => continue,

@@ -87,6 +87,7 @@ impl Lowering {
                 || [
                     raw.and,
                     raw.from,
+                    raw.until,
                     raw.nth,
                     raw.probability,
                     raw.stage,
@@ -117,7 +118,22 @@ impl Lowering {
             Some(from) => Some(from?),
             None => None,
         };
-        Some(Trigger { event, from })
+        let mut trigger = Trigger {
+            event,
+            from,
+            until: None,
+        };
+        if let Some(entry) = raw.until {
+            let (armed, until) = (trigger.earliest_arming(), self.duration(entry)?);
+            if until <= armed {
+                let armed = units::format_duration(armed);
+                let message = format!("`until` is not after {armed}, when the trigger is armed");
+                let help = "like `from`, it is a time since the start of the run";
+                self.errors.error_with_help(entry.value.span, message, help);
+            }
+            trigger.until = Some(until);
+        }
+        Some(trigger)
     }
 
     /// Reports the keys that do not apply to this event.
