@@ -124,6 +124,20 @@ fn wrong_answers_are_counted_and_excuse_their_servers() {
 }
 
 #[apply(simulated!)]
+fn a_client_starts_while_a_name_does_not_resolve() {
+    let workdir = plan(false, "");
+    let system = register::description();
+    let text = format!(
+        "version: 1\nsystem: {system}\ncluster: {{servers: 3}}\nsettle: 3s\n\
+         faults: [{{at: 300ms, for: 2s, fail_lookup: s3}}, {{at: 500ms, kill: ann, restart_after: 100ms}}, {{at: 1500ms, restart: s1}}]\n\
+         traffic: [{{at: 0s, for: 3s, load: {{clients: 3, rate: 40/s, mix: {{read: 1, write: 1}}}}}}, {{at: 0s, join: ann}}, {{at: 1s, as: ann, write: {{x: 1}}}}]\n"
+    );
+    workdir.write_file("plan.yaml", &text);
+    let result = run(&workdir, 0);
+    assert!(!result.to_string().contains("still starting"), "{result}");
+}
+
+#[apply(simulated!)]
 fn a_fault_that_no_lookup_meets_is_inconclusive() {
     let result = run(&plan(true, "{at: 1s, for: 1s, fail_lookup: s2}"), 4);
     assert!(

@@ -19,16 +19,21 @@ impl Address {
         if text.is_empty() {
             return Err("a server's address is empty".into());
         }
-        let address = Address {
-            text: text.into(),
-            default_port: port,
-        };
+        let address = Address::unresolved(text, port);
         match address.look_up() {
             Ok(resolved) if resolved.is_empty() => Err(format!("`{text}` has no address")),
             Ok(_) => Ok(address),
             Err(error) => Err(format!(
                 "`{text}` is not a server's address such as s1:{port} or 10.77.0.1:{port}: {error}"
             )),
+        }
+    }
+
+    /// An address whose host is looked up only when it is used.
+    pub fn unresolved(text: &str, port: u16) -> Address {
+        Address {
+            text: text.into(),
+            default_port: port,
         }
     }
 

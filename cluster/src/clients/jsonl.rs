@@ -34,6 +34,10 @@ pub(crate) const FINAL_READS_ENV: &str = "PAXOSCTL_FINAL_READS";
 /// itself.
 pub(crate) const LOCAL_READS_ENV: &str = "PAXOSCTL_LOCAL_READS";
 
+/// Environment variable that is set for clients if the addresses are dynamic. A name that does not resolve may then be the
+/// effect of a fault, and is no mistake in the arguments.
+pub(crate) const DYNAMIC_ADDRESSES_ENV: &str = "PAXOSCTL_DYNAMIC_ADDRESSES";
+
 /// Environment variable with the key that a leader probe is asked about.
 pub(crate) const LEADER_KEY_ENV: &str = "PAXOSCTL_KEY";
 

@@ -202,6 +202,10 @@ fn run_task(task: impl Future<Output = Result<Exit, Failure>> + 'static) -> Resu
 
 fn found(addresses: &[String], port: u16) -> Result<Vec<Address>, Failure> {
     let addresses = addresses.iter();
+    if std::env::var_os(jsonl::DYNAMIC_ADDRESSES_ENV).is_some() {
+        let unresolved = addresses.map(|address| Address::unresolved(address, port));
+        return Ok(unresolved.collect());
+    }
     let found = addresses.map(|address| Address::resolve(address, port));
     found.collect::<Result<_, _>>().map_err(Failure::Usage)
 }

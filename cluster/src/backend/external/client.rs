@@ -29,7 +29,8 @@ use super::start::{CLIENT_TIMEOUT, LAST_LINES, StartError};
 use crate::program::backend::common::load::CompletedOp;
 use crate::program::backend::common::output_capture::{OutputCapture, OutputLog, last_lines};
 use crate::program::clients::jsonl::{
-    ClientLine, FINAL_READS_ENV, LOCAL_READS_ENV, Reader, SESSIONS_ENV, write_request,
+    ClientLine, DYNAMIC_ADDRESSES_ENV, FINAL_READS_ENV, LOCAL_READS_ENV, Reader, SESSIONS_ENV,
+    write_request,
 };
 use crate::program::clock::monotonic;
 use crate::program::process::cpu_wait;
@@ -197,6 +198,9 @@ impl Client {
         super::assertions::assign_file(&mut env, &self.name, false, map);
         let checks_sessions = self.process_per_session && matches!(map.claim(), Claim::Ordered(_));
         env.extend(checks_sessions.then(|| (SESSIONS_ENV.into(), "1".into())));
+        if map.uses_names {
+            env.extend([(DYNAMIC_ADDRESSES_ENV.into(), "1".into())]);
+        }
         let reads_locally = self.name == READER && map.claim().allows_stale_reads();
         env.extend(reads_locally.then(|| (LOCAL_READS_ENV.into(), "1".into())));
         env.extend(
