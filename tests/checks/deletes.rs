@@ -163,3 +163,19 @@ fn a_value_may_have_a_mebibyte() {
     let result = simulate(&store("register", false, json!({})), load);
     assert_eq!(result["verdict"], "pass", "{result}");
 }
+
+#[apply(fast!)]
+fn a_missing_removal_gets_advice_that_fits_the_client() {
+    let http = r#"{name: kv, servers: {start: kv, ready: {tcp: 1}}, workloads: [set],
+        clients: {speaks: http, port: 1, read: "GET /", add: "POST / {value}"}}"#;
+    for (system, advice) in [("nats", "leave `remove` out"), (http, "DELETE /")] {
+        let plan = format!(
+            "version: 1\nsystem: {system}\ncluster: {{servers: 3}}\nworkload: set\n\
+             traffic: [{{at: 0s, for: 2s, load: {{clients: 1, mix: {{add: 1, remove: 1}}}}}}]\n"
+        );
+        let workdir = Workdir::new();
+        workdir.write_file("plan.yaml", &plan);
+        let output = workdir.run(&["validate", "plan.yaml"]);
+        assert!(output.expect_code(2).stderr.contains(advice), "{output:?}");
+    }
+}

@@ -71,14 +71,22 @@ impl Lowering {
     /// Reports a deletion that the built-in client cannot send.
     pub(super) fn check_implemented(&mut self, kind: OpKind, span: SourceSpan) {
         let description = self.known_description().filter(|_| kind.is_deletion());
-        if description.is_some_and(|it| it.implements(kind) == Some(false)) {
-            let name = kind.as_str();
-            self.errors.error_with_help(
-                span,
-                format!("this system's client has no `{name}` request"),
-                format!("give an HTTP client one, as in {name}: \"DELETE /…\", or use a client program of your own"),
-            );
-        }
+        let Some(description) = description.filter(|known| known.implements(kind) == Some(false))
+        else {
+            return;
+        };
+        let name = kind.as_str();
+        let protocol = ProtocolSpec::from_command(&description.client);
+        let remedy = if protocol.is_some_and(|known| known.name == "http") {
+            format!("give the HTTP client one, as in {name}: \"DELETE /…\"")
+        } else {
+            format!("leave `{name}` out of the plan")
+        };
+        self.errors.error_with_help(
+            span,
+            format!("this system's client has no `{name}` request"),
+            format!("{remedy}, or use a client program of your own"),
+        );
     }
 
     fn known_description(&self) -> Option<&Description> {
