@@ -116,6 +116,14 @@ fn a_server_is_told_only_of_those_that_have_joined() {
 }
 
 #[apply(simulated!)]
+fn the_first_start_of_a_new_server_is_no_restart() {
+    let faults = "{at: 500ms, do: {add: s2}}, {at: 1s, do: {add: s3}}, {at: 2s, restart: s3}";
+    let result = run(&plan("none", 1, faults), 0);
+    let restarts = [0, 1, 2].map(|server| result["replicas"][server]["restarts"].as_u64());
+    assert_eq!(restarts, [0, 0, 1].map(Some), "{result}");
+}
+
+#[apply(simulated!)]
 fn a_new_server_without_the_earlier_data_is_caught() {
     let result = run(&plan("snapshot", 1, GROWTH), 1);
     assert!(result["reasons"].to_string().contains("s3"), "{result}");
@@ -130,8 +138,15 @@ fn a_new_server_that_never_serves_is_caught() {
 }
 
 #[apply(simulated!)]
-fn the_silence_of_the_only_new_server_is_noted() {
-    let result = run(&plan("mute", 1, "{at: 1s, do: {add: s3}}"), 0);
+fn the_silence_of_the_only_new_server_needs_a_digest() {
+    let result = run(&plan("mute", 1, "{at: 1s, do: {add: s3}}"), 4);
+    assert!(result.to_string().contains("join-unconfirmed"), "{result}");
+
+    let workdir = plan("mute", 1, "{at: 1s, do: {add: s3}}");
+    let text = std::fs::read_to_string(workdir.path().join("plan.yaml")).expect("the plan");
+    let with_digest = text.replace("system: {", r#"system: {"digest":{"run":"echo 7"},"#);
+    workdir.write_file("plan.yaml", &with_digest);
+    let result = run(&workdir, 0);
     assert!(
         result["notes"].to_string().contains("s3 joined, but"),
         "{result}"

@@ -9,13 +9,14 @@ use paxosctl_text::{count, sanitize, time, truncate};
 
 use super::context::Context;
 use super::error_rate::MAX_CHARS;
+use super::stranded_clients::{self, Stranded};
 use crate::check::Findings;
 use crate::history::{HEAL, Phase, ProcessState, micros};
 use crate::plan::probe;
 use crate::result::{CheckResult, ReasonCode, Violation};
 use crate::under_test::Action;
 
-pub(crate) fn check(context: &Context) -> CheckResult {
+pub(super) fn check(context: &Context, stranded: &[Stranded]) -> CheckResult {
     let mut findings = Findings::new(context, "settled");
     let history = context.history;
     let expect = &context.plan.expect;
@@ -80,7 +81,7 @@ pub(crate) fn check(context: &Context) -> CheckResult {
     check_rejoins(context, limit_us, &mut findings);
     findings.count_as(None, "cluster", &predicate);
     check_roll_call(context, stopped_us, &mut findings);
-    super::stranded_clients::check(context, &mut findings);
+    stranded_clients::check(context, stranded, &mut findings);
     let mut down = 0;
     let servers = history.header.servers.iter();
     let members: Vec<&String> = servers
@@ -110,18 +111,6 @@ pub(super) fn untested_writes_note(context: &Context) -> Option<String> {
     let mut servers = context.circumstances.roll_call.as_ref()?.servers.iter();
     (probe::obstacle(context.plan).is_none() && !servers.any(|it| it.write.before)).then(|| {
         "no server accepted the roll call's write before the run, so none was asked for a write afterwards".to_owned()
-    })
-}
-
-/// The note on new servers whose silence the roll call cannot judge.
-pub(super) fn silent_newcomers_note(context: &Context) -> Option<String> {
-    let roll_call = context.circumstances.roll_call.as_ref()?;
-    let silent = Vec::from_iter(roll_call.silent_newcomers().map(sanitize));
-    (!silent.is_empty() && roll_call.shortfalls(&context.connectivity.layout).is_empty()).then(|| {
-        format!(
-            "{} joined, but answered no client after the run; that is correct only if the leader alone answers. To tell, start with two members",
-            silent.join(", ")
-        )
     })
 }
 

@@ -17,6 +17,7 @@ mod fault_impact;
 mod forbidden_events;
 mod growth;
 mod ignored_keys;
+mod joins;
 mod lasting_errors;
 mod loss;
 mod omitted_faults;
@@ -75,6 +76,8 @@ pub fn judge_context(context: &Context) -> RunResult {
     let mut notes = Vec::new();
     // Liveness is not checked in an interrupted run.
     if context.history.ending == HistoryEnding::Complete {
+        let stranded = stranded_clients::find(context);
+        checks.push(convergence::check(context, &stranded));
         checks.extend(liveness_checks(context, &limits));
         digests::mention_divergence(context, &mut checks);
         doubts.extend(sidecar_exits::doubts(context, &checks));
@@ -84,13 +87,14 @@ pub fn judge_context(context: &Context) -> RunResult {
                 .and_then(|(_, evidence)| outages::unprobed_note(context, evidence)),
         );
         notes.extend(convergence::untested_writes_note(context));
-        notes.extend(convergence::silent_newcomers_note(context));
-        notes.extend(stranded_clients::notes(context));
+        notes.extend(joins::notes(context));
+        notes.extend(stranded_clients::notes(context, &stranded));
         notes.extend(lasting_errors::note(context));
         if would_pass(&checks) {
             let model = context.plan.workload;
             doubts.extend(claimed::doubt(&checks, model, context.claim));
             doubts.extend(traffic_shortfall(context));
+            doubts.extend(joins::doubt(context));
             let writes = context
                 .own_ops()
                 .filter(|it| outage_scopes::stores(context, it));
@@ -323,13 +327,13 @@ fn operations(context: &Context, workload: &Workload) -> Vec<CheckResult> {
     checks.collect()
 }
 
+/// The liveness checks that follow `settled`.
 fn liveness_checks(context: &Context, limits: &[(Limit, Evidence)]) -> Vec<CheckResult> {
     let check_limit = |name| {
         let (limit, evidence) = limits.iter().find(|it| it.0.check_name() == name)?;
         Some(outages::check(context, *limit, evidence))
     };
-    let mut checks = vec![convergence::check(context)];
-    checks.extend(digests::check(context));
+    let mut checks = Vec::from_iter(digests::check(context));
     checks.extend(expected_read::check(context));
     checks.extend(check_acked_share(context));
     checks.extend(check_limit("unavailable"));

@@ -35,10 +35,12 @@ pub(super) fn servers(context: &Context) -> Vec<ReplicaRow> {
         }
     }
     let has_leaders = !history.leaders.is_empty() || !history.circumstances.role_leaders.is_empty();
+    let newcomers = context.plan.newcomers();
     let row = |name: &String| {
         let started = history.actions.iter().flat_map(|line| &line.changes);
         let started = started
             .filter(|change| matches!(change, NodeChange::Started { node, .. } if node == name));
+        let first_starts = usize::from(newcomers.contains(name));
         let state = match context.connectivity.lifetimes.at_end(name) {
             _ if context.connectivity.has_never_joined(name) => "not joined",
             _ if context.connectivity.is_absent(name, history.end_us) => "removed",
@@ -53,7 +55,7 @@ pub(super) fn servers(context: &Context) -> Vec<ReplicaRow> {
         ReplicaRow {
             server: name.clone(),
             state: state.to_owned(),
-            restarts: started.count() as u64,
+            restarts: started.count().saturating_sub(first_starts) as u64,
             led_us: has_leaders.then(|| led.sum()),
             answered: known.map(|index| responses[index]),
             ..ReplicaRow::default()

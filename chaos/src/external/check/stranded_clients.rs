@@ -14,7 +14,7 @@ use crate::check::Findings;
 use crate::history::micros;
 
 /// A client whose operations on a server all ended in errors from the last heal on, although the server had answered it before.
-struct Stranded<'a> {
+pub(super) struct Stranded<'a> {
     client: &'a str,
     server: &'a str,
     from_us: u64,
@@ -32,7 +32,7 @@ impl Stranded<'_> {
     }
 }
 
-fn find<'a>(context: &'a Context) -> Vec<Stranded<'a>> {
+pub(super) fn find<'a>(context: &'a Context) -> Vec<Stranded<'a>> {
     let history = &context.history.asked;
     let moves = &context.circumstances.new_addresses;
     let attendances = context
@@ -96,9 +96,9 @@ fn limit_us(context: &Context) -> u64 {
     )
 }
 
-pub(super) fn check(context: &Context, findings: &mut Findings) {
+pub(super) fn check(context: &Context, clients: &[Stranded], findings: &mut Findings) {
     let limit_us = limit_us(context);
-    for stranded in find(context) {
+    for stranded in clients {
         let period = (stranded.from_us, stranded.to_us);
         if period.1 - period.0 > limit_us && !findings.excuse_delay(period, limit_us) {
             let message = format!("{}; the limit is {}", stranded.describe(), time(limit_us));
@@ -108,16 +108,14 @@ pub(super) fn check(context: &Context, findings: &mut Findings) {
 }
 
 /// The notes on clients whose traffic ended before the limit.
-pub(super) fn notes(context: &Context) -> Vec<String> {
+pub(super) fn notes(context: &Context, clients: &[Stranded]) -> Vec<String> {
     let limit_us = limit_us(context);
-    let brief = find(context)
-        .into_iter()
-        .filter(|it| it.to_us - it.from_us <= limit_us);
+    let brief = (clients.iter()).filter(|stranded| stranded.to_us - stranded.from_us <= limit_us);
     brief
-        .map(|it| {
+        .map(|stranded| {
             format!(
                 "{}; with traffic for more than {}, that would be a violation",
-                it.describe(),
+                stranded.describe(),
                 time(limit_us)
             )
         })

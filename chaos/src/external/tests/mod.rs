@@ -14,6 +14,7 @@ mod forbidden_events;
 mod growth;
 mod imported;
 mod invariance;
+mod joins;
 mod keys;
 mod limits;
 mod omitted_faults;

@@ -1,0 +1,95 @@
+//! The evidence that new servers have joined.
+
+use super::faults::kill;
+use super::{SyntheticRun, synthetic_run};
+use crate::history::Line;
+use crate::record::{Digests, Removal, ShardDigests};
+use crate::result::Verdict;
+use crate::system::Claim;
+use crate::workload::Model;
+
+/// A run in which the servers beyond `members` were added at once, and no response names its server.
+fn growth(members: u16) -> SyntheticRun {
+    let appends = (1..90).map(|number| format!("ann {number}0..{number}5 append {number}\n"));
+    let all = Vec::from_iter(1..90);
+    let script = format!(
+        "{}final 1000\nbob 1010..1020 read {all:?}",
+        String::from_iter(appends)
+    );
+    let mut run = synthetic_run(Model::Log, Claim::Linearizable, &script);
+    run.plan.topology.members = Some(members);
+    let additions = run.plan.newcomers().into_iter().map(|server| Removal {
+        server,
+        is_new: true,
+        may_vote_us: Some(1_000),
+        to_us: Some(2_000),
+        ..Removal::default()
+    });
+    run.circumstances.removals = additions.collect();
+    name_server(&mut run, None);
+    run
+}
+
+fn name_server(run: &mut SyntheticRun, server: Option<&str>) {
+    for line in &mut run.lines {
+        if let Line::Return(response) = line {
+            response.server = server.map(str::to_owned);
+        }
+    }
+}
+
+fn print_digests(run: &mut SyntheticRun, digests: [&str; 3]) {
+    let printed = (1..).zip(digests);
+    let printed = printed.map(|(number, digest)| (format!("s{number}"), digest.to_owned()));
+    let shard = ShardDigests {
+        printed: printed.collect(),
+        ..ShardDigests::default()
+    };
+    run.circumstances.digests = Some(Box::new(Digests {
+        shards: vec![shard],
+        ..Digests::default()
+    }));
+}
+
+/// `None` if the run is inconclusive for lack of evidence. Otherwise the servers that a note calls unchecked.
+fn unchecked(members: u16, change: impl FnOnce(&mut SyntheticRun)) -> Option<String> {
+    let mut run = growth(members);
+    change(&mut run);
+    let result = run.check();
+    if format!("{:?}", result.reasons).contains("nothing shows that s2, s3 joined") {
+        assert_eq!(result.verdict, Verdict::Inconclusive);
+        return None;
+    }
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    let notes = result.notes.iter();
+    let parts = notes.filter_map(|note| note.split_once(" answered no client, so"));
+    Some(parts.map(|(servers, _)| servers).collect())
+}
+
+#[test]
+fn growth_from_one_member_needs_evidence() {
+    assert_eq!(unchecked(1, |_| {}), None);
+    assert_eq!(unchecked(1, |run| name_server(run, Some("s1"))), None);
+    for digests in [["", "", ""], ["7", "-", "-"], ["-", "7", "7"]] {
+        assert_eq!(unchecked(1, |run| print_digests(run, digests)), None);
+    }
+}
+
+#[test]
+fn one_piece_of_evidence_suffices_and_the_other_servers_are_noted() {
+    let elect = |run: &mut SyntheticRun| {
+        run.lines.push(Line::Leader {
+            at_us: 400_000,
+            server: Some("s3".to_owned()),
+        });
+    };
+    for (actual, expected) in [
+        (unchecked(1, |run| name_server(run, Some("s2"))), "s3"),
+        (unchecked(1, elect), "s2"),
+        (unchecked(1, |run| print_digests(run, ["7"; 3])), ""),
+        (unchecked(1, kill), "s2, s3"),
+        (unchecked(2, |_| {}), "s3"),
+    ] {
+        assert_eq!(actual.as_deref(), Some(expected));
+    }
+}
