@@ -1,22 +1,20 @@
 //! Connectivity between nodes over time, and from it the periods in which a quorum was possible.
 
+mod cuts;
 mod groups;
 mod over_time;
+mod server_periods;
+mod voter_set;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use paxosctl_judge::OrderBy;
-use paxosctl_tables::ServerId;
-use paxosctl_tables::link::{LinkFault, MessageKind, Rule, Side};
-
 use super::{FaultSpan, IntervalIndex, ProcessIndex, ProcessStates, RunRecord};
-use crate::name;
 use crate::record::{NameOutage, Removal, ThreadHold};
 use crate::system::Layout;
-use crate::under_test::{Action, LinkHits, NodeChange};
-
-/// By sender and receiver, the spans in which all messages were dropped.
-type Cuts<Spans> = BTreeMap<String, BTreeMap<String, Spans>>;
+use crate::under_test::LinkHits;
+use cuts::{Cuts, cuts};
+use server_periods::ServerPeriods;
+pub use voter_set::VoterSet;
 
 /// State of a run's processes and links over time.
 ///
@@ -37,64 +35,12 @@ pub struct Connectivity {
     pub(crate) layout: Layout,
     /// Spans in which some sidecar did not serve, besides those in which a fault kept it down.
     sidecar_outages: IntervalIndex<(u64, u64)>,
-    removals: IntervalIndex<Removal>,
-    name_outages: IntervalIndex<NameOutage>,
+    removals: ServerPeriods,
+    /// The new servers that never became voting members.
+    never_joined: Vec<String>,
+    name_outages: ServerPeriods,
     /// Times at which anything changes, ascending from 0.
     pub(crate) change_times: Vec<u64>,
-}
-
-/// A set of voters, and the period in which it may be in force.
-#[derive(Debug)]
-pub struct VoterSet {
-    pub from_us: u64,
-    pub to_us: u64,
-    /// For each server of the run, whether it is a voter.
-    pub members: Vec<bool>,
-}
-
-impl VoterSet {
-    /// A single voter set of all servers, for the whole run.
-    pub fn all_servers(servers: usize) -> Vec<VoterSet> {
-        vec![VoterSet {
-            from_us: 0,
-            to_us: u64::MAX,
-            members: vec![true; servers],
-        }]
-    }
-
-    /// The voter sets of an external system. A new server may or may not vote from the first attempt to make it a voter until it has
-    /// joined, so two sets overlap then.
-    pub(crate) fn with_newcomers(servers: &[String], removals: &[Removal]) -> Vec<VoterSet> {
-        let mut joins = Vec::from_iter(removals.iter().filter(|it| it.is_new));
-        let is_initial = |server: &String| joins.iter().all(|it| it.server != *server);
-        let mut members = Vec::from_iter(servers.iter().map(is_initial));
-        joins.order_by(|it| it.may_vote_us);
-        let (mut sets, mut from_us) = (Vec::new(), 0);
-        for join in joins {
-            let index = servers.iter().position(|it| *it == join.server);
-            if let Some((index, may_vote_us)) = index.zip(join.may_vote_us) {
-                let to_us = join.to_us.unwrap_or(u64::MAX);
-                sets.push(VoterSet {
-                    from_us,
-                    to_us,
-                    members: members.clone(),
-                });
-                (members[index], from_us) = (true, may_vote_us);
-            }
-        }
-        sets.push(VoterSet {
-            from_us,
-            to_us: u64::MAX,
-            members,
-        });
-        sets
-    }
-
-    fn is_majority(&self, votes: impl Fn(usize) -> bool) -> bool {
-        let members = (0..self.members.len()).filter(|&server| self.members[server]);
-        let all = members.clone().count();
-        members.filter(|&server| votes(server)).count() > all / 2
-    }
 }
 
 impl Connectivity {
@@ -148,8 +94,9 @@ impl Connectivity {
             .map(|(from, cuts)| (from, cuts.into_iter().map(index).collect()));
         let mut connectivity = Connectivity {
             sidecar_outages: IntervalIndex::default(),
-            removals: IntervalIndex::default(),
-            name_outages: IntervalIndex::default(),
+            removals: ServerPeriods::default(),
+            never_joined: Vec::new(),
+            name_outages: ServerPeriods::default(),
             lifetimes: process_states,
             processes,
             cuts: cuts.collect(),
@@ -166,34 +113,32 @@ impl Connectivity {
 
     /// Counts removed servers as possibly down, even while they run.
     pub(crate) fn with_removals(mut self, removals: &[Removal]) -> Connectivity {
-        self.removals = IntervalIndex::new(removals.to_vec(), |removal| {
-            (removal.from_us, removal.to_us.unwrap_or(u64::MAX))
-        });
-        let times = removals.iter().flat_map(|it| [Some(it.from_us), it.to_us]);
-        self.with_change_times(times.flatten())
+        let periods = removals
+            .iter()
+            .map(|removal| (&removal.server, removal.from_us, removal.to_us));
+        self.removals = self.index_periods(ServerPeriods::new(periods));
+        let open = removals
+            .iter()
+            .filter(|removal| removal.is_new && removal.to_us.is_none());
+        self.never_joined = open.map(|removal| removal.server.clone()).collect();
+        self
     }
 
     /// Counts a server as possibly down while other nodes cannot resolve its names.
     pub(crate) fn with_name_outages(mut self, outages: &[NameOutage]) -> Connectivity {
-        self.name_outages = IntervalIndex::new(outages.to_vec(), |it| {
-            (it.from_us, it.to_us.unwrap_or(u64::MAX))
-        });
-        let times = outages.iter().flat_map(|it| [Some(it.from_us), it.to_us]);
-        self.with_change_times(times.flatten())
-    }
-
-    fn with_change_times(mut self, times: impl Iterator<Item = u64>) -> Connectivity {
-        self.change_times.extend(times);
-        self.change_times.sort_unstable();
-        self.change_times.dedup();
+        let periods = outages
+            .iter()
+            .map(|outage| (&outage.server, outage.from_us, outage.to_us));
+        self.name_outages = self.index_periods(ServerPeriods::new(periods));
         self
     }
 
-    fn is_unresolvable(&self, server: &str, at_us: u64) -> bool {
-        let mut outages = self.name_outages.candidates(at_us, at_us).iter();
-        outages.any(|it| {
-            it.server == server && (it.from_us..it.to_us.unwrap_or(u64::MAX)).contains(&at_us)
-        })
+    /// Adds the bounds of the periods to the change times.
+    fn index_periods(&mut self, periods: ServerPeriods) -> ServerPeriods {
+        self.change_times.extend(periods.change_times());
+        self.change_times.sort_unstable();
+        self.change_times.dedup();
+        periods
     }
 
     pub(crate) fn with_thread_holds(
@@ -213,22 +158,12 @@ impl Connectivity {
 
     /// Whether an operator action may have removed the server at this time.
     pub(crate) fn is_absent(&self, server: &str, at_us: u64) -> bool {
-        let mut own = self
-            .removals
-            .candidates(at_us, at_us)
-            .iter()
-            .filter(|it| it.server == server);
-        own.any(|it| it.from_us <= at_us && it.to_us.is_none_or(|to_us| at_us < to_us))
+        self.removals.contains(server, at_us)
     }
 
     /// Whether the server is new, and never became a voting member.
     pub(crate) fn has_never_joined(&self, server: &str) -> bool {
-        let mut open = self
-            .removals
-            .candidates(0, 0)
-            .iter()
-            .filter(|it| it.to_us.is_none());
-        open.any(|it| it.is_new && it.server == server)
+        self.never_joined.iter().any(|name| name == server)
     }
 
     /// Number of final members that may still vote at the end: their disk was not damaged, and they did not report that
@@ -336,7 +271,7 @@ impl Connectivity {
         let open = self.open_links(at_us, FaultSpan::maybe, |name| {
             self.processes.maybe_out(name, at_us)
                 || self.is_absent(name, at_us)
-                || self.is_unresolvable(name, at_us)
+                || self.name_outages.contains(name, at_us)
         });
         if self.layout.is_structured {
             return self.serving_in_groups(&open, at_us);
@@ -476,124 +411,4 @@ fn components(mut reach: Vec<Vec<bool>>) -> Vec<Vec<bool>> {
     (0..count)
         .map(|a| (0..count).map(|b| both(a, b)).collect())
         .collect()
-}
-
-/// Computes, for every directed link, the spans in which all messages were dropped.
-///
-/// A port fault may cut a link on which `hits` shows that it dropped a packet, but never certainly does: other ports stay open.
-fn cuts(
-    record: &RunRecord,
-    hits: &[LinkHits],
-    sidecars: &[String],
-    processes: &ProcessIndex,
-) -> Cuts<Vec<FaultSpan>> {
-    let hit_links: BTreeSet<(&str, &str)> = (hits.iter())
-        .flat_map(|hits| hits.links.iter().map(|(link, _)| (&*hits.rule, &**link)))
-        .collect();
-    let drops_on_port = |rule: &Rule, from: &str, to: &str| {
-        !rule.ports().is_empty() && hit_links.contains(&(&*rule.id, &*name::link(from, to)))
-    };
-    let mut names: Vec<&str> = record.header.servers.iter().map(String::as_str).collect();
-    names.extend(
-        record
-            .header
-            .clients
-            .iter()
-            .chain(sidecars)
-            .map(String::as_str),
-    );
-    names.push("balancer");
-    let mut cuts = Cuts::<Vec<FaultSpan>>::new();
-    let mut rule_sets: Vec<_> = record
-        .actions
-        .iter()
-        .filter_map(|line| match &line.action {
-            Action::Links { rules } => Some((line, rules)),
-            _ => None,
-        })
-        .collect();
-    rule_sets.order_by(|(line, _)| line.at_us);
-    for (line, rules) in rule_sets {
-        // A node certainly enforces the rules only if it reported them, or is down and will start with them. A paused
-        // node briefly keeps its old rules when it resumes.
-        let enforces = |node: &str| {
-            line.changes.iter().any(|change| match change {
-                NodeChange::Links { node: changed, .. } => changed == node,
-                NodeChange::LinksLater { node: changed, .. } => {
-                    changed == node && !processes.maybe_paused(node, line.done_us)
-                }
-                _ => false,
-            })
-        };
-        let total: Vec<&Rule> = rules
-            .iter()
-            .filter(|rule| loses_all_of_a_kind(rule))
-            .collect();
-        for from in &names {
-            let sent = total.iter().filter(|rule| matches(&rule.from, from));
-            let sent: Vec<&Rule> = sent.copied().collect();
-            for to in names.iter().filter(|to| *to != from) {
-                let matching: Vec<&&Rule> = sent
-                    .iter()
-                    .filter(|rule| matches(&rule.to, to))
-                    .filter(|rule| cuts_off(rule, from, to) || drops_on_port(rule, from, to))
-                    .collect();
-                let whole = || matching.iter().filter(|rule| cuts_off(rule, from, to));
-                let sure = whole().any(|rule| match rule.on {
-                    Side::Send => enforces(from),
-                    Side::Receive => enforces(to),
-                });
-                let open = (cuts.get_mut(*from))
-                    .and_then(|cuts| cuts.get_mut(*to)?.last_mut())
-                    .filter(|span| span.to_us == u64::MAX);
-                match (matching.is_empty(), open) {
-                    (true, Some(span)) => {
-                        span.surely_to_us = span.surely_to_us.min(line.at_us);
-                        span.to_us = line.done_us;
-                    }
-                    (false, Some(span)) if whole().next().is_none() => {
-                        span.surely_to_us = match span.surely_from_us {
-                            u64::MAX => span.surely_to_us,
-                            _ => span.surely_to_us.min(line.at_us),
-                        };
-                    }
-                    (false, Some(span)) if sure => {
-                        // Certain from now on at the latest.
-                        span.surely_from_us = span.surely_from_us.min(line.done_us);
-                    }
-                    (false, None) => {
-                        let surely_from_us = if sure { line.done_us } else { u64::MAX };
-                        let span = FaultSpan::open(line.at_us, surely_from_us);
-                        let cuts = cuts.entry(from.to_string()).or_default();
-                        cuts.entry(to.to_string()).or_default().push(span);
-                    }
-                    _ => {}
-                }
-            }
-        }
-    }
-    cuts
-}
-
-fn loses_all_of_a_kind(rule: &Rule) -> bool {
-    rule.what == LinkFault::Drop && rule.probability >= 1.0
-}
-
-/// Whether the rule drops all message kinds that matter between the two nodes. A server in dead mode drops everything
-/// except its registration.
-fn cuts_off(rule: &Rule, from: &str, to: &str) -> bool {
-    let is_server = |name: &str| name.parse::<ServerId>().is_ok();
-    let needed = MessageKind::ALL.iter().filter(|kind| match kind {
-        MessageKind::Control => from == "balancer" || to == "balancer",
-        MessageKind::Request | MessageKind::LogRead | MessageKind::Session => {
-            is_server(from) != is_server(to)
-        }
-        _ => is_server(from) && is_server(to),
-    });
-    let is_for_all = || needed.into_iter().all(|kind| rule.kinds.contains(kind));
-    rule.types.is_empty() && (rule.kinds.is_empty() || is_for_all())
-}
-
-fn matches(pattern: &str, name: &str) -> bool {
-    pattern == "*" || pattern == name
 }
