@@ -54,6 +54,12 @@ pub struct LookupFault {
 /// The number of wrong answers, by rule and by the host whose name was looked up.
 pub type LookupHits = BTreeMap<(String, String), u64>;
 
+/// Passes the query in a frame to `respond`, and frames the response.
+fn reply(frame: &[u8], respond: impl FnOnce(&[u8]) -> Option<Vec<u8>>) -> Option<Vec<u8>> {
+    let datagram = Datagram::parse(frame).filter(|datagram| datagram.to.port() == PORT)?;
+    Some(datagram.reply(&respond(datagram.payload)?))
+}
+
 impl Directory {
     /// The frame that answers a query of the host `asker`, or `None` if the frame is not one.
     pub(crate) fn answer(
@@ -62,8 +68,7 @@ impl Directory {
         frame: &[u8],
         hits: &mut LookupHits,
     ) -> Option<Vec<u8>> {
-        let datagram = Datagram::parse(frame).filter(|datagram| datagram.to.port() == PORT)?;
-        Some(datagram.reply(&self.respond(asker, datagram.payload, hits)?))
+        reply(frame, |query| self.respond(asker, query, hits))
     }
 
     fn respond(&self, asker: &str, query: &[u8], hits: &mut LookupHits) -> Option<Vec<u8>> {
@@ -100,8 +105,7 @@ impl Directory {
 impl Zone {
     /// The frame that answers a query, or `None` if the frame is not one.
     pub fn answer(&self, frame: &[u8]) -> Option<Vec<u8>> {
-        let datagram = Datagram::parse(frame).filter(|datagram| datagram.to.port() == PORT)?;
-        Some(datagram.reply(&self.respond(datagram.payload, TTL_SECONDS)?))
+        reply(frame, |query| self.respond(query, TTL_SECONDS))
     }
 
     fn respond(&self, query: &[u8], ttl: u32) -> Option<Vec<u8>> {

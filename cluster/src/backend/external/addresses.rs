@@ -62,9 +62,11 @@ impl ExternalBackend {
             );
             self.record_name_outage(name, faults.len() > count);
         }
-        self.addresses.has_lookup_faults |= !faults.is_empty();
+        let has_lookup_faults = !faults.is_empty();
         set_directory(&self.network, self.map.directory(faults));
+        // This collects the last hits of the faults that have just been healed.
         self.poll_lookups();
+        self.addresses.has_lookup_faults = has_lookup_faults;
     }
 
     /// Kills the server. Its next start replaces its host, whose kernel closes its connections until then.

@@ -107,13 +107,9 @@ impl EventCounter {
     }
 
     /// `ready_us` is the start of the run on the monotonic clock.
-    fn count_lines(&mut self, server: &str, log: &Path, ready_us: u64) {
-        if self.lines.is_empty() {
-            return;
-        }
-        let output = SavedOutput::read(log, self.log_lengths.get(log).copied().unwrap_or(0));
+    fn count_lines(&mut self, server: &str, output: &SavedOutput, ready_us: u64) {
         for (name, texts) in self.lines.clone() {
-            let offsets = texts.iter().flat_map(|text| output.find(text));
+            let offsets = texts.iter().flat_map(|text| output.find_in_run(text));
             let (count, first) = offsets.fold((0, usize::MAX), |(count, first), offset| {
                 (count + 1, first.min(offset))
             });
@@ -184,8 +180,9 @@ impl ExternalBackend {
         for server in &self.servers {
             server.drain_output();
             for log in server.log_paths(&self.map) {
-                counter.count_lines(&server.name, &log, ready_us);
-                let output = SavedOutput::read(&log, 0);
+                let startup_bytes = counter.log_lengths.get(&log).copied().unwrap_or(0);
+                let output = SavedOutput::read(&log, startup_bytes);
+                counter.count_lines(&server.name, &output, ready_us);
                 circumstances
                     .panics
                     .extend(survived_panics(server, &log, &output, ready_us));

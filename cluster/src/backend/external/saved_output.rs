@@ -14,24 +14,35 @@ pub(super) struct SavedOutput {
     text: Vec<u8>,
     /// Offsets in `text`, each with the monotonic time in microseconds of the output from there on.
     times: Vec<(usize, u64)>,
+    /// The offset in `text` at which the output of the startup ends.
+    startup_end: usize,
 }
 
 impl SavedOutput {
-    /// Reads a log without its first `skipped` bytes.
-    pub fn read(log: &Path, skipped: usize) -> SavedOutput {
+    /// Reads a log whose first `startup_bytes` were printed before the run.
+    pub fn read(log: &Path, startup_bytes: usize) -> SavedOutput {
         let mut text = fs::read(log).unwrap_or_default();
         let (mut filter, mut times) = (EscapeFilter::default(), Vec::new());
-        let (mut from, mut length) = (skipped.min(text.len()), 0);
+        let (mut from, mut length, mut startup_end) = (0, 0, 0);
         // Removing escape sequences moves the text to which the index refers.
         for (at_us, offset) in read_index(log).into_iter().chain([(u64::MAX, u64::MAX)]) {
             let to = offset.clamp(from as u64, text.len() as u64) as usize;
-            let kept = filter.retain_text(&mut text[from..to]);
-            text.copy_within(from..from + kept, length);
-            (from, length) = (to, length + kept);
+            for end in [startup_bytes.clamp(from, to), to] {
+                let kept = filter.retain_text(&mut text[from..end]);
+                text.copy_within(from..from + kept, length);
+                (from, length) = (end, length + kept);
+                if end <= startup_bytes {
+                    startup_end = length;
+                }
+            }
             times.push((length, at_us));
         }
         text.truncate(length);
-        SavedOutput { text, times }
+        SavedOutput {
+            text,
+            times,
+            startup_end,
+        }
     }
 
     /// Whether the middle of the log was dropped.
@@ -42,6 +53,12 @@ impl SavedOutput {
     /// The offset of each occurrence of a text.
     pub fn find<'a>(&'a self, text: &'a str) -> impl Iterator<Item = usize> + 'a {
         memmem::find_iter(&self.text, text)
+    }
+
+    /// The offset of each occurrence of a text after the startup.
+    pub fn find_in_run<'a>(&'a self, text: &'a str) -> impl Iterator<Item = usize> + 'a {
+        memmem::find_iter(&self.text[self.startup_end..], text)
+            .map(|offset| self.startup_end + offset)
     }
 
     /// The offset of the line that contains an offset.
@@ -83,11 +100,12 @@ mod tests {
         fs::write(&log, "bad 1\n\x1b[31mbad\x1b[0m 2\nb\x1b[1mad 3").expect("a log");
         fs::write(index_path(&log), "10 0\n20 6\n30 21\n").expect("an index");
         let output = SavedOutput::read(&log, 6);
-        let found = output.find("bad ").map(|offset| {
+        let found = output.find_in_run("bad ").map(|offset| {
             let line = output.lines_from(offset).next().expect("a line");
             format!("{line} at {}", output.time_us(offset))
         });
         assert_eq!(Vec::from_iter(found), ["bad 2 at 20", "bad 3 at 30"]);
+        assert_eq!(output.find("bad ").count(), 3);
         assert!(!output.is_truncated());
     }
 }
