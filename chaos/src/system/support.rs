@@ -1,4 +1,4 @@
-//! What a system and its client support beyond the operations and values that every client knows.
+//! Optional features of a system and its client: deletions and large values.
 
 use serde::{Deserialize, Serialize};
 

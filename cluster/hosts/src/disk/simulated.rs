@@ -93,7 +93,7 @@ pub(super) struct RunningSync {
     until: Hold,
     /// Identifies the hold to the supervisor.
     token: u64,
-    /// What takes effect at the end. `None` for a sync that has failed, and for a write, which its caller repeats.
+    /// The sync that takes effect at `end`. `None` for a sync that has failed, and for a write, which its caller repeats.
     effect: Option<PendingSync>,
 }
 

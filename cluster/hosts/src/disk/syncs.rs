@@ -32,7 +32,7 @@ pub struct PendingSync {
     writer: Option<u32>,
 }
 
-/// What a sync covers. Paths are relative to the disk's root.
+/// The file or the disk that a sync covers. Paths are relative to the disk's root.
 #[derive(Debug)]
 enum SyncTarget {
     File {
