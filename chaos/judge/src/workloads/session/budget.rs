@@ -45,6 +45,11 @@ impl WorkBudget {
         (spent < self.limit.get()).then_some(())
     }
 
+    /// The work charged so far.
+    pub fn spent(&self) -> usize {
+        self.spent.get()
+    }
+
     pub fn is_exhausted(&self) -> bool {
         self.spent.get() >= self.limit.get()
     }

@@ -46,7 +46,8 @@ type Bits = [u64; WORDS];
 pub(super) struct ScanSize {
     /// Writes followed at a time, at most as many as [`Bits`] holds.
     pub batch: usize,
-    /// Nodes scanned beyond the last write of a batch in the first round.
+    /// Nodes scanned beyond the last write of a batch in the first round, and steps on each side of an ambiguous read on
+    /// which its source is tested first.
     pub margin: usize,
 }
 

@@ -12,6 +12,7 @@ mod comparisons;
 mod graph;
 mod registers;
 mod search;
+mod sources;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -25,13 +26,14 @@ use serde::{Deserialize, Serialize};
 use super::amount::Amount;
 use super::checked::Checked;
 use super::context::Context;
-use super::findings::Verdict;
+use super::findings::{Verdict, Violation};
 use super::linearizable;
 use super::op_findings::OpFindings;
 use super::workload::Model;
 use budget::{WorkBudget, halfway};
 use causal::ScanSize;
-use steps::SessionSteps;
+use sources::SourceSearch;
+use steps::{SessionStep, SessionSteps};
 
 /// A history of at most this many steps is tested for linearizability even after the deadline.
 const SHORT_HISTORY_STEPS: usize = 10_000;
@@ -235,7 +237,7 @@ impl SessionChecker<'_> {
         let mut findings = OpFindings::new(property);
         match self.decide(requirement) {
             Some(false) => {
-                let violation = minimize(steps, requirement).violation(message);
+                let violation = explain(steps, requirement, message);
                 findings.violate(&violation.operations.clone(), || violation);
                 // The checker decides the history as a whole, so it finds one counterexample and cannot count them.
                 let amount = Amount::new(1, "operation", &format!("violated {property}"));
@@ -325,6 +327,25 @@ fn satisfies(steps: &SessionSteps, requirement: Requirement, budget: &WorkBudget
         Model::Register => registers::satisfies(steps, requirement, ScanSize::DEFAULT, budget),
         _ => collections::satisfies(steps, requirement, budget),
     }
+}
+
+/// Reports a violation with few steps. If no write of its value can be the source of some read, a proof would list all
+/// those writes; the report shows the conflict with one source, and says that the others fail too.
+fn explain(steps: &SessionSteps, requirement: Requirement, message: &str) -> Violation {
+    let budget = WorkBudget::new(steps.context.deadline());
+    let isolate =
+        || SourceSearch::new(steps, requirement, ScanSize::DEFAULT, &budget)?.isolate_read();
+    let is_ambiguous = steps.context.model == Model::Register
+        && steps.all.iter().any(SessionStep::has_several_sources);
+    if let Some((read, isolated)) = is_ambiguous.then(isolate).flatten() {
+        let minimal = minimize(&isolated, requirement);
+        let mut violation = minimal.violation(message);
+        let read = steps.context.describe_op_at(read.index);
+        violation.message +=
+            &format!("\nno other write or delete of that key explains this: {read}");
+        return violation;
+    }
+    minimize(steps, requirement).violation(message)
 }
 
 /// Minimizes a violation by delta debugging: removes ever shorter runs of steps while the rest still violates the

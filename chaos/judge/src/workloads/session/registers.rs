@@ -2,11 +2,13 @@
 //!
 //! As for Terry et al., all servers order writes in the same way. A guarantee says which writes a read must have seen;
 //! so these are no newer than its source, and the guarantee holds if all such constraints have no cycle. For the
-//! guarantees about reads that takes linear time. Those about writes are decided by [`causal`].
+//! guarantees about reads that takes linear time. Those about writes are decided by [`causal`]. If values repeat,
+//! [`super::sources`] chooses the sources.
 
 use super::budget::WorkBudget;
 use super::causal::{self, ScanSize};
 use super::graph::OrderGraph;
+use super::sources::SourceSearch;
 use super::steps::SessionSteps;
 use super::{Guarantee, Requirement, search};
 use crate::int_map::IntMap;
@@ -17,85 +19,35 @@ const STEP_WORK: usize = 4;
 /// Each step's source, if known. Indexes after the steps stand for the initial value of each key.
 pub(super) type Sources = [Option<usize>];
 
-/// Whether the steps satisfy the demand; `None` if the budget runs out. If a value was written more than once, each
-/// source is tried, which may take exponential time.
+/// Whether the steps satisfy the demand; `None` if the budget runs out.
 pub(super) fn satisfies(
     steps: &SessionSteps,
     demand: Requirement,
     scan: ScanSize,
     budget: &WorkBudget,
 ) -> Option<bool> {
-    let all = &steps.all;
-    budget.spend(all.len())?;
-    let mut writers: IntMap<_, Vec<usize>> = IntMap::default();
-    for (at, step) in all.iter().enumerate().filter(|(_, step)| step.writes) {
-        writers
-            .entry((step.key, step.written))
-            .or_default()
-            .push(at);
-    }
-    let writers_of = |at: usize| {
-        writers
-            .get(&(all[at].key, all[at].read))
-            .map_or(&[][..], Vec::as_slice)
-    };
-    // The most likely source first.
-    let candidates = |at: usize| {
-        let writers = writers_of(at);
-        let (before, after) = writers.split_at(writers.partition_point(|&write| write < at));
-        let first = all[at].read.is_null().then_some(all.len() + all[at].key);
-        before
-            .iter()
-            .rev()
-            .copied()
-            .chain(first)
-            .chain(after.iter().copied())
-    };
-    let mut sources = vec![None; all.len()];
-    let mut ambiguous = Vec::new();
-    for (at, step) in all.iter().enumerate() {
-        if !step.reads || writers_of(at).len() < step.writers_of_read {
-            continue;
+    SourceSearch::new(steps, demand, scan, budget)?.has_solution()
+}
+
+/// Whether the steps satisfy the demand with these sources. A read without a source is unconstrained.
+pub(super) fn satisfies_with(
+    (steps, sources): (&SessionSteps, &Sources),
+    demand: Requirement,
+    scan: ScanSize,
+    budget: &WorkBudget,
+) -> Option<bool> {
+    budget.spend(STEP_WORK * steps.all.len() + 100)?;
+    let effective = effective_sources(steps, sources);
+    match demand {
+        Requirement::Guarantees(guarantees) => {
+            satisfies_guarantees(steps, &effective, guarantees, scan, budget)
         }
-        match (candidates(at).next(), candidates(at).nth(1)) {
-            (_, Some(_)) => ambiguous.push(at),
-            // A read of an unwritten value is left to `invented`. Such a `cas` would have to follow itself.
-            (None, _) => sources[at] = step.writes.then_some(at),
-            (only, None) => sources[at] = only,
-        }
-    }
-    // Backtracking stack: for each ambiguous read so far, the sources still to try.
-    let mut untried = Vec::new();
-    loop {
-        budget.spend(STEP_WORK * all.len() + 100)?;
-        let effective = effective_sources(steps, &sources);
-        let is_satisfied = match demand {
-            Requirement::Guarantees(guarantees) => {
-                satisfies_guarantees(steps, &effective, guarantees, scan, budget)
-            }
-            Requirement::Sequential => search::has_order(steps, &effective, budget),
-        };
-        if is_satisfied? {
-            let Some(&next) = ambiguous.get(untried.len()) else {
-                return Some(true);
-            };
-            untried.push((next, candidates(next)));
-        }
-        loop {
-            let Some((read, others)) = untried.last_mut() else {
-                return Some(false);
-            };
-            sources[*read] = others.next();
-            if sources[*read].is_some() {
-                break;
-            }
-            untried.pop();
-        }
+        Requirement::Sequential => search::has_order(steps, &effective, budget),
     }
 }
 
 /// An indeterminate `cas` counts as having read its source only if its own write was read.
-fn effective_sources(steps: &SessionSteps, sources: &Sources) -> Vec<Option<usize>> {
+pub(super) fn effective_sources(steps: &SessionSteps, sources: &Sources) -> Vec<Option<usize>> {
     let mut effective = vec![None; sources.len()];
     for mut at in (0..sources.len()).filter(|&at| steps.all[at].is_acked) {
         while let (Some(None), Some(&Some(source))) = (effective.get(at), sources.get(at)) {

@@ -34,6 +34,13 @@ pub(super) struct SessionStep {
     pub is_acked: bool,
 }
 
+impl SessionStep {
+    /// Whether the step read a value that its register got more than once in the whole history, initially or by writes.
+    pub fn has_several_sources(&self) -> bool {
+        self.reads && self.writers_of_read + usize::from(self.read.is_null()) > 1
+    }
+}
+
 #[derive(Clone)]
 pub(super) struct SessionSteps<'a> {
     pub context: &'a Context<'a>,

@@ -2,7 +2,9 @@
 
 use super::*;
 
-/// A relation on the operations of a history, and on one initial write for each of them.
+const MAX_KEYS: usize = 4;
+
+/// A relation on the operations of a history, and on the initial write of each key.
 #[derive(Clone)]
 struct Relation(Vec<u128>);
 
@@ -30,23 +32,41 @@ fn pairs(count: usize) -> impl Iterator<Item = (usize, usize)> {
     (0..count).flat_map(move |one| (0..count).map(move |other| (one, other)))
 }
 
+/// The value that an operation reads (`part` 0) or writes (`part` 1).
+fn value(op: &Op, part: usize) -> &Json {
+    match op.1 {
+        OpKind::Cas => &op.3[part],
+        _ => &op.3,
+    }
+}
+
+/// Tries every choice of sources for the operations after those that have `sources` already.
+fn registers_satisfy(ops: &[Op], guarantees: &[Guarantee], sources: &[Option<usize>]) -> bool {
+    let Some(op) = ops.get(sources.len()) else {
+        return sources_satisfy(ops, guarantees, sources);
+    };
+    let satisfy = |source| registers_satisfy(ops, guarantees, &[sources, &[source]].concat());
+    if op.1 == OpKind::Write {
+        return satisfy(None);
+    }
+    let is_source = |&at: &usize| {
+        ops[at].1 != OpKind::Read && ops[at].2 == op.2 && value(&ops[at], 1) == value(op, 0)
+    };
+    let initial = value(op, 0).is_null().then_some(ops.len() + op.2 as usize);
+    let candidates: Vec<usize> = (0..ops.len()).filter(is_source).chain(initial).collect();
+    // More sources only add constraints, so a choice that fails already need not be completed.
+    let padded = [sources, &vec![None; ops.len() - sources.len()]].concat();
+    (candidates.len() == 1 || sources_satisfy(ops, guarantees, &padded))
+        && candidates.into_iter().map(Some).any(satisfy)
+}
+
 /// Lists every constraint on the order of writes, and looks for a cycle.
-fn registers_satisfy(ops: &[Op], guarantees: &[Guarantee]) -> bool {
+fn sources_satisfy(ops: &[Op], guarantees: &[Guarantee], sources: &[Option<usize>]) -> bool {
     let [your_writes, monotonic_reads, monotonic_writes, follow_reads] =
         Guarantee::ALL.map(|guarantee| guarantees.contains(&guarantee));
     let writes = |at: usize| ops[at].1 != OpKind::Read;
-    let part = |at: usize, part: usize| match ops[at].1 {
-        OpKind::Cas => &ops[at].3[part],
-        _ => &ops[at].3,
-    };
     let initial = |at: usize| ops.len() + ops[at].2 as usize;
-    let source = |at: usize| {
-        let mut all = 0..ops.len();
-        let write = all.find(|&write| writes(write) && part(write, 1) == part(at, 0));
-        (ops[at].1 != OpKind::Write).then(|| write.unwrap_or(initial(at)))
-    };
-    let sources: Vec<Option<usize>> = (0..ops.len()).map(source).collect();
-    let mut past = Relation(vec![0; 2 * ops.len()]);
+    let mut past = Relation(vec![0; ops.len() + MAX_KEYS]);
     let mut older = past.clone();
     for (earlier, later) in pairs(ops.len()) {
         if earlier >= later || ops[earlier].0 != ops[later].0 {
@@ -125,7 +145,7 @@ fn register_guarantees_match_the_reference() {
         reconnect(&mut ops, rng);
         let mut guarantees = Guarantee::ALL.to_vec();
         guarantees.retain(|_| rng.random_bool(0.7));
-        let holds = registers_satisfy(&ops, &guarantees);
+        let holds = registers_satisfy(&ops, &guarantees, &[]);
         verdicts[usize::from(holds)] += 1;
         let history = history(&ops);
         let context = Context::new(&history, Model::Register, false, END);
@@ -141,6 +161,116 @@ fn register_guarantees_match_the_reference() {
         }
     }
     assert!(verdicts.iter().all(|&count| count > 500), "{verdicts:?}");
+}
+
+/// A short history in which about half of the writes are deletes, values may repeat, and some outcomes are unknown.
+fn with_deletes(rng: &mut ChaCha8Rng) -> Vec<Op> {
+    let values = [2, 4, 99][rng.random_range(0..3)];
+    let size = (rng.random_range(6..12), rng.random_range(2..5), values);
+    let mut ops = lagging(Model::Register, rng, size, 0.6);
+    let delete_if_even = |value: &mut Json| {
+        if value
+            .as_u64()
+            .is_some_and(|number| number.is_multiple_of(2))
+        {
+            *value = Json::Null;
+        }
+    };
+    let has_cas = rng.random_bool(0.5);
+    for op in &mut ops {
+        if op.1 == OpKind::Cas && !has_cas {
+            (op.1, op.3) = (OpKind::Write, op.3[1].take());
+        }
+        match op.3.as_array_mut() {
+            Some(pair) => pair.iter_mut().for_each(delete_if_even),
+            None => delete_if_even(&mut op.3),
+        }
+        op.4 = op.1 == OpKind::Read || rng.random_bool(0.85);
+    }
+    if rng.random() {
+        ops.sort_by_key(|op| op.0);
+    }
+    // An indeterminate write that its session outlives is a session of its own.
+    for at in 0..ops.len() {
+        if !ops[at].4 && ops[at + 1..].iter().any(|later| later.0 == ops[at].0) {
+            ops[at].0 = 8 + at as u32;
+        }
+    }
+    ops
+}
+
+/// Tries every subset of the indeterminate operations from index `from` on.
+fn some_outcome_satisfies(ops: &[Op], guarantees: &[Guarantee], from: usize) -> bool {
+    let Some(at) = (from..ops.len()).find(|&at| !ops[at].4) else {
+        return registers_satisfy(ops, guarantees, &[]);
+    };
+    some_outcome_satisfies(ops, guarantees, at + 1)
+        || some_outcome_satisfies(&[&ops[..at], &ops[at + 1..]].concat(), guarantees, at)
+}
+
+fn compare_histories_with_deletes(seeds: u64) {
+    let mut verdicts = [[0, 0]; 2];
+    for seed in 0..seeds {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+        let ops = with_deletes(rng);
+        let mut guarantees = Guarantee::ALL.to_vec();
+        guarantees.retain(|_| rng.random_bool(0.8));
+        let is_sequential = brute_force(Model::Register, &Vec::from_iter(&ops), &State::new());
+        let holds = some_outcome_satisfies(&ops, &guarantees, 0);
+        let mut history = history(&ops);
+        // Short operations make real time mislead the guess.
+        let duration_us = rng.random_range(0..6000);
+        for operation in &mut history.operations {
+            operation.returned_us = operation.called_us + duration_us;
+        }
+        let context = Context::new(&history, Model::Register, false, END);
+        let steps = SessionSteps::new(&context);
+        let scan = ScanSize {
+            batch: rng.random_range(1..4),
+            margin: rng.random_range(0..6),
+        };
+        let cases = [
+            (Requirement::Sequential, is_sequential),
+            (Requirement::Guarantees(&guarantees), holds),
+        ];
+        for ((demand, expected), verdicts) in cases.into_iter().zip(&mut verdicts) {
+            verdicts[usize::from(expected)] += 1;
+            let satisfies =
+                |steps| registers::satisfies(steps, demand, scan, &WorkBudget::new(None));
+            assert_eq!(
+                satisfies(&steps),
+                Some(expected),
+                "seed {seed}, {demand:?}: {ops:?}"
+            );
+            // Minimization relies on this.
+            let removed = rng.random_range(0..ops.len());
+            let rest = steps.without(removed..removed + 1);
+            assert!(
+                !expected || satisfies(&rest) == Some(true),
+                "seed {seed}, {demand:?}"
+            );
+            if !expected {
+                assert!(
+                    !explain(&steps, demand, "").operations.is_empty(),
+                    "seed {seed}"
+                );
+            }
+        }
+    }
+    println!("violated and satisfied, for sequential and for the guarantees: {verdicts:?}");
+    let mut counts = verdicts.iter().flatten();
+    assert!(counts.all(|&count| count > seeds / 20), "{verdicts:?}");
+}
+
+#[test]
+fn histories_with_deletes_match_the_reference() {
+    compare_histories_with_deletes(500);
+}
+
+#[test]
+#[ignore = "manual: takes minutes"]
+fn manual_many_histories_with_deletes_match_the_reference() {
+    compare_histories_with_deletes(200_000);
 }
 
 #[test]

@@ -6,6 +6,10 @@
 //! writes. When steps wait for each other in a cycle, one of the choices in it is reversed; when none is left, the
 //! search backjumps to the last decision involved (Prosser 1993). If writes took effect roughly in call order, the time
 //! is linear.
+//!
+//! This search takes the sources as given. [`guess`] uses the same steps and decisions to find likely sources.
+
+mod guess;
 
 use std::collections::BTreeSet;
 
@@ -13,6 +17,10 @@ use super::budget::WorkBudget;
 use super::registers::Sources;
 use super::steps::SessionSteps;
 use crate::OrderBy;
+use crate::int_map::IntMap;
+use crate::workloads::history::Operation;
+use crate::workloads::workload::OpKind;
+pub(super) use guess::guess_sources;
 
 /// The reason that one step waits for another.
 #[derive(Clone, Copy)]
@@ -24,18 +32,29 @@ enum WaitReason {
     Follows(usize),
 }
 
-/// A decision to reverse one of several pairs of writes.
+/// The reversal of one choice in a cycle.
+#[derive(Clone, Copy)]
+enum Reversal {
+    /// The first write precedes the second.
+    Order(usize, usize),
+    /// The read does not have this source. Only [`guess`] chooses sources.
+    Source { read: usize, source: usize },
+}
+
+/// A decision to reverse one of several choices.
+#[derive(Default)]
 struct Decision {
-    /// The candidate pairs, each in its reversed order. The last is being tried.
-    pairs: Vec<(usize, usize)>,
-    /// The earlier decisions that made this one necessary, or that ruled out a pair.
+    /// The last reversal is being tried.
+    reversals: Vec<Reversal>,
+    /// The earlier decisions that made this one necessary, or that ruled out a reversal.
     depends_on: BTreeSet<usize>,
 }
 
 struct OrderSearch<'a> {
     steps: &'a SessionSteps<'a>,
-    sources: &'a Sources,
-    previous: Vec<Option<usize>>,
+    sources: Vec<Option<usize>>,
+    /// For each step, the steps of its session that it directly follows.
+    previous: Vec<[Option<u32>; 2]>,
     /// For each write, its readers and the length of their prefix that is known to be placed.
     readers: Vec<(Vec<usize>, usize)>,
     /// The order so far, each step with its key's previous write; and each step's position in it.
@@ -48,6 +67,8 @@ struct OrderSearch<'a> {
     decisions: Vec<Decision>,
     /// For each write, the writes that were decided to precede it, each with its decision.
     after: Vec<Vec<(usize, usize)>>,
+    /// For each read, the sources that were decided against, each with its decision.
+    excluded: IntMap<usize, Vec<(usize, usize)>>,
 }
 
 /// Whether such an order exists; `None` if the budget runs out first.
@@ -57,23 +78,9 @@ pub(super) fn has_order(
     budget: &WorkBudget,
 ) -> Option<bool> {
     let count = steps.all.len();
-    let mut search = OrderSearch {
-        steps,
-        sources,
-        previous: steps.previous(),
-        readers: vec![(Vec::new(), 0); count + steps.keys],
-        order: Vec::new(),
-        rank: vec![None; count],
-        last_write: (count..count + steps.keys).collect(),
-        next: 0,
-        decisions: Vec::new(),
-        after: vec![Vec::new(); count],
-    };
-    for (read, source) in sources.iter().enumerate() {
-        source
-            .iter()
-            .for_each(|&source| search.readers[source].0.push(read));
-    }
+    let previous = steps.previous().into_iter();
+    let previous = previous.map(|step| [step.map(|step| step as u32), None]);
+    let mut search = OrderSearch::new(steps, sources, previous.collect());
     // A stack of steps that each wait for the next, and each step's depth in it.
     let mut waiting: Vec<(usize, WaitReason)> = Vec::new();
     let mut depth = vec![None; count];
@@ -81,7 +88,8 @@ pub(super) fn has_order(
     while step < count {
         budget.spend(1)?;
         if let Some(depth_of_step) = depth[step] {
-            if !search.resolve(&waiting[depth_of_step..]) {
+            let decision = search.reversals(&waiting[depth_of_step..]);
+            if !search.decide(decision) {
                 return Some(false);
             }
             waiting.drain(..).for_each(|(step, _)| depth[step] = None);
@@ -99,7 +107,49 @@ pub(super) fn has_order(
     Some(true)
 }
 
-impl OrderSearch<'_> {
+impl<'a> OrderSearch<'a> {
+    fn new(steps: &'a SessionSteps, sources: &Sources, previous: Vec<[Option<u32>; 2]>) -> Self {
+        let count = steps.all.len();
+        let mut readers = vec![(Vec::new(), 0); count + steps.keys];
+        for (read, source) in sources.iter().enumerate() {
+            source
+                .iter()
+                .for_each(|&source| readers[source].0.push(read));
+        }
+        OrderSearch {
+            steps,
+            sources: sources.to_vec(),
+            previous,
+            readers,
+            order: Vec::new(),
+            rank: vec![None; count],
+            last_write: (count..count + steps.keys).collect(),
+            next: 0,
+            decisions: Vec::new(),
+            after: vec![Vec::new(); count],
+            excluded: IntMap::default(),
+        }
+    }
+
+    fn operation(&self, step: usize) -> &'a Operation {
+        self.steps.context.operation(self.steps.all[step].index)
+    }
+
+    /// How far this order of two steps contradicts real time: the time from the response to `second` to the call of `first`.
+    fn inversion_us(&self, first: usize, second: usize) -> u64 {
+        let first = self.operation(first);
+        // A write that stands in for the source of a read may be much older than the read.
+        if first.function == OpKind::Read {
+            return 0;
+        }
+        (first.called_us).saturating_sub(self.operation(second).latest_us())
+    }
+
+    fn previous(&self, step: usize) -> impl Iterator<Item = usize> + use<> {
+        let previous = self.previous[step].into_iter().flatten();
+        previous.map(|other| other as usize)
+    }
+
     fn first_unplaced(&mut self) -> usize {
         while let Some(Some(_)) = self.rank.get(self.next) {
             self.next += 1;
@@ -110,7 +160,7 @@ impl OrderSearch<'_> {
     /// An unplaced step that must precede this one.
     fn blocker(&mut self, step: usize) -> Option<(usize, WaitReason)> {
         let is_unplaced = |other: &usize| self.rank.get(*other) == Some(&None);
-        let mut by_history = self.previous[step].into_iter().chain(self.sources[step]);
+        let mut by_history = self.previous(step).chain(self.sources[step]);
         if let Some(other) = by_history.find(is_unplaced) {
             return Some((other, WaitReason::History));
         }
@@ -147,44 +197,52 @@ impl OrderSearch<'_> {
         }
     }
 
-    /// Makes a decision that breaks this cycle. Returns false if none is possible.
-    fn resolve(&mut self, cycle: &[(usize, WaitReason)]) -> bool {
-        let mut decision = Decision {
-            pairs: Vec::new(),
-            depends_on: BTreeSet::new(),
-        };
+    /// The reversals of pairs of writes that would break this cycle.
+    fn reversals(&self, cycle: &[(usize, WaitReason)]) -> Decision {
+        let mut decision = Decision::default();
+        let mut pairs = Vec::new();
         for &(step, reason) in cycle {
             match reason {
                 WaitReason::History => {}
                 WaitReason::Decision(earlier) => drop(decision.depends_on.insert(earlier)),
-                WaitReason::Follows(write) => decision.pairs.push((step, write)),
+                WaitReason::Follows(write) => pairs.push((step, write)),
             }
         }
         // Try the most likely pair first: writes that were concurrent.
-        let operation = |step: usize| self.steps.context.operation(self.steps.all[step].index);
-        decision.pairs.order_by(|&(first, second)| {
-            std::cmp::Reverse(
-                operation(first)
-                    .called_us
-                    .saturating_sub(operation(second).latest_us()),
-            )
-        });
-        while decision.pairs.is_empty() {
+        pairs.order_by(|&(first, second)| std::cmp::Reverse(self.inversion_us(first, second)));
+        let reversal = |(first, second)| Reversal::Order(first, second);
+        decision.reversals = pairs.into_iter().map(reversal).collect();
+        decision
+    }
+
+    /// Makes the decision, or backjumps if it has no reversal. Returns false if no reversal is left at all.
+    fn decide(&mut self, mut decision: Decision) -> bool {
+        while decision.reversals.is_empty() {
             let Some(last) = decision.depends_on.pop_last() else {
                 return false;
             };
             let others = std::mem::take(&mut decision.depends_on);
             for mut undone in self.decisions.drain(last..).rev() {
-                let (_, second) = undone.pairs.pop().expect("one is being tried");
-                self.after[second].pop();
+                match undone.reversals.pop().expect("one is being tried") {
+                    Reversal::Order(_, second) => self.after[second].pop(),
+                    Reversal::Source { read, .. } => self.excluded.entry(read).or_default().pop(),
+                };
                 decision = undone;
             }
             decision.depends_on.extend(others);
         }
-        let (first, second) = decision.pairs[decision.pairs.len() - 1];
-        self.after[second].push((first, self.decisions.len()));
+        let reversal = decision.reversals[decision.reversals.len() - 1];
+        let index = self.decisions.len();
         self.decisions.push(decision);
-        self.truncate_order(self.rank[second].unwrap_or(self.order.len()));
+        match reversal {
+            Reversal::Order(first, second) => {
+                self.after[second].push((first, index));
+                self.truncate_order(self.rank[second].unwrap_or(self.order.len()));
+            }
+            Reversal::Source { read, source } => {
+                self.excluded.entry(read).or_default().push((source, index));
+            }
+        }
         true
     }
 
