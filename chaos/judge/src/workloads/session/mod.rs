@@ -333,11 +333,21 @@ fn satisfies(steps: &SessionSteps, requirement: Requirement, budget: &WorkBudget
 /// those writes; the report shows the conflict with one source, and says that the others fail too.
 fn explain(steps: &SessionSteps, requirement: Requirement, message: &str) -> Violation {
     let budget = WorkBudget::new(steps.context.deadline());
-    let isolate =
-        || SourceSearch::new(steps, requirement, ScanSize::DEFAULT, &budget)?.isolate_read();
-    let is_ambiguous = steps.context.model == Model::Register
-        && steps.all.iter().any(SessionStep::has_several_sources);
-    if let Some((read, isolated)) = is_ambiguous.then(isolate).flatten() {
+    if steps.context.model != Model::Register
+        || !steps.all.iter().any(SessionStep::has_several_sources)
+    {
+        return minimize(steps, requirement).violation(message);
+    }
+    // Most violations remain if each ambiguous read may have a source outside the steps. No source is then searched for.
+    let mut relaxed = steps.clone();
+    for step in &mut relaxed.all {
+        step.writers_of_read += usize::from(step.has_several_sources());
+    }
+    if satisfies(&relaxed, requirement, &budget) == Some(false) {
+        return minimize(&relaxed, requirement).violation(message);
+    }
+    let search = SourceSearch::new(steps, requirement, ScanSize::DEFAULT, &budget);
+    if let Some((read, isolated)) = search.and_then(SourceSearch::isolate_read) {
         let minimal = minimize(&isolated, requirement);
         let mut violation = minimal.violation(message);
         let read = steps.context.describe_op_at(read.index);

@@ -106,13 +106,17 @@ fn predecessors(steps: &SessionSteps, demand: Requirement) -> Vec<[Option<u32>; 
             Requirement::Sequential => true,
         });
     let spans_keys = monotonic_writes || follow_reads;
+    // A write follows earlier reads only through the last read. A history on which writes-follow-reads is checked alone can
+    // pass only if it has monotonic reads too, so assume them.
+    let chains_reads = monotonic_reads || (follow_reads && !your_writes && !monotonic_writes);
     let mut last: IntMap<_, [Option<u32>; 2]> = IntMap::default();
     let previous = (0..).zip(&steps.all).map(|(at, step)| {
         let scope = (step.session, if spans_keys { 0 } else { step.key });
         let [read, write] = last.entry(scope).or_default();
+        let only_if = |is_required: bool, other| if is_required { other } else { None };
         let previous = [
-            read.filter(|_| monotonic_reads || step.writes),
-            write.filter(|_| your_writes || step.writes),
+            only_if(chains_reads || step.writes, *read),
+            only_if(your_writes || step.writes, *write),
         ];
         *read = step.reads.then_some(at).or(*read);
         *write = step.writes.then_some(at).or(*write);

@@ -6,11 +6,12 @@ use nix::time::{ClockId, clock_gettime};
 
 use super::*;
 
-const REQUIREMENTS: [Requirement; 6] = [
+const REQUIREMENTS: [Requirement; 7] = [
     Requirement::Sequential,
     Requirement::Guarantees(&Guarantee::ALL),
     Requirement::Guarantees(&[Guarantee::ReadYourWrites]),
     Requirement::Guarantees(&[Guarantee::MonotonicReads]),
+    Requirement::Guarantees(&[Guarantee::WritesFollowReads]),
     Requirement::Guarantees(&[Guarantee::MonotonicReads, Guarantee::MonotonicWrites]),
     Requirement::Guarantees(&[Guarantee::MonotonicReads, Guarantee::WritesFollowReads]),
 ];
