@@ -154,8 +154,25 @@ jobs:
       - name: Install the system under test
         run: sudo apt-get update && sudo apt-get install -y etcd-server
 
+      # Each night goes on from the ledger of the last. The first night has none, and starts afresh.
+      - uses: actions/cache/restore@v5
+        with:
+          path: last-night
+          key: paxosctl-ledger-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: paxosctl-ledger-
+
       - name: Search for new bugs
-        run: paxosctl explore "$EXPLORE_SYSTEM" --for "$EXPLORE_FOR" --out exploration --report table --report markdown=exploration.md
+        run: paxosctl explore "$EXPLORE_SYSTEM" --for "$EXPLORE_FOR" --continue last-night --out exploration --report table --report markdown=exploration.md
+
+      - name: Keep the ledger for the next night
+        if: ${{ !cancelled() }}
+        run: mkdir -p last-night && cp exploration/ledger.json last-night/
+
+      - if: ${{ !cancelled() }}
+        uses: actions/cache/save@v5
+        with:
+          path: last-night
+          key: paxosctl-ledger-${{ github.run_id }}-${{ github.run_attempt }}
 
       - name: Write the job summary
         if: ${{ !cancelled() }}

@@ -87,8 +87,15 @@ explore:
     - if: $CI_PIPELINE_SOURCE == "schedule"
   # Allow for EXPLORE_FOR, ten minutes of minimization, and the build of your servers.
   timeout: 90m
+  # Each night goes on from the ledger of the last. The first night has none, and starts afresh.
+  cache:
+    key: paxosctl-ledger
+    paths: [last-night]
+    when: always
   script:
-    - paxosctl explore "$EXPLORE_SYSTEM" --for "$EXPLORE_FOR" --out exploration --report table --report junit=exploration.xml
+    - paxosctl explore "$EXPLORE_SYSTEM" --for "$EXPLORE_FOR" --continue last-night --out exploration --report table --report junit=exploration.xml
+  after_script:
+    - mkdir -p last-night && cp exploration/ledger.json last-night/
   artifacts:
     when: always
     paths: [exploration]

@@ -81,7 +81,7 @@ fn an_unwritable_report_is_refused_before_the_search() {
 }
 
 #[apply(slow!)]
-fn a_finding_is_saved_as_a_plan_that_fails() {
+fn a_finding_is_saved_as_a_plan_that_fails_and_that_the_next_search_repeats() {
     require(&[Need::Hosts]);
     let workdir = with_store("[kill]");
     let options = "--fail-fast --shrink-for 1s --out out --report junit=junit.xml";
@@ -92,7 +92,6 @@ fn a_finding_is_saved_as_a_plan_that_fails() {
         out.stdout
     );
     let report = saved_report(&workdir, "out");
-    assert_eq!(report["kinds"]["kill"]["status"], "left-out");
     let junit = fs::read_to_string(workdir.path().join("junit.xml")).expect("a report");
     assert!(junit.contains("<failure"), "{junit}");
     let finding = &report["findings"][0];
@@ -101,6 +100,12 @@ fn a_finding_is_saved_as_a_plan_that_fails() {
         .unwrap_or("runs/only-kill/plan.yaml");
     workdir.run(&["run", &format!("out/{plan}")]).expect_code(1);
     workdir.run(&["check", "out/runs/only-kill"]).expect_code(1);
+
+    let options = "--continue out --runs 1 --no-shrink --out next";
+    workdir.run(&explore(options)).expect_code(1);
+    let next = saved_report(&workdir, "next");
+    assert_eq!(next["strategies"]["inherited"], 1, "{next}");
+    assert_eq!(next["kinds"]["kill"]["status"], "left-out");
     assert_no_processes(&workdir);
 }
 
@@ -108,7 +113,7 @@ fn a_finding_is_saved_as_a_plan_that_fails() {
 fn shards_merge_into_one_verdict_and_an_interruption_keeps_its_results() {
     require(&[Need::Hosts]);
     let workdir = with_store("[pause]");
-    let arguments = explore("--shard 1/2 --out out/1");
+    let arguments = explore("--shard 1/2 --out out/1 --continue none");
     // The first run is over when the pace is printed.
     let (child, _) = spawn_until_stderr(&workdir, &arguments, "faults are paced by", 1);
     kill(Pid::from_raw(child.id() as i32), Signal::SIGTERM).expect("it runs");
@@ -119,6 +124,12 @@ fn shards_merge_into_one_verdict_and_an_interruption_keeps_its_results() {
         out.stdout
     );
     assert!(out.stdout.contains(" --shard 1/2"), "{}", out.stdout);
+    assert!(
+        out.stdout
+            .contains("starts afresh, because none has no ledger.json"),
+        "{}",
+        out.stdout
+    );
     assert_no_processes(&workdir);
     assert!(saved_report(&workdir, "out/1")["acknowledged"].as_u64() > Some(0));
     assert!(!entries(&workdir, "out/1").contains(&"work".to_owned()));

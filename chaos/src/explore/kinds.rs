@@ -1,12 +1,17 @@
 //! The fault kinds that exploration uses, and which of them a system claims to survive.
 
 use paxosctl_judge::OrderBy;
+use rand::RngExt;
 
 use super::Explorer;
 use super::summary::KindStatus;
 use crate::fault::power_off::POWER_OFF;
 use crate::fault::{FaultKind, SearchProfile, SelectorKind};
 use crate::system::System;
+
+/// A kind is idle if this many injections have all had no effect. It is then used in this share of the runs.
+const IDLE_INJECTIONS: u64 = 5;
+const IDLE_SHARE: f64 = 0.1;
 
 /// Whether the kind destroys synced data. Together with any second fault that can cost a correct system its only copy
 /// of a write, so such a kind is never combined.
@@ -88,6 +93,21 @@ impl Explorer {
             .then(|| format!("searching without {}: {reason}", omitted.join(", ")))?;
         self.report.add_note(note.clone());
         Some(note)
+    }
+
+    /// The kinds that the run of this name does without, because they never take effect, as a slow sync on a server that never syncs.
+    pub(super) fn idle_kinds(&self, run: &str) -> Vec<&'static str> {
+        let mut kinds = FaultKind::explored();
+        let mut rng = self.profile.rng(&format!("{run} idle kinds"));
+        kinds.retain(|(kind, profile)| {
+            let is_idle = self
+                .report
+                .kinds
+                .get(kind.name)
+                .is_some_and(|used| used.effective == 0 && used.injected >= IDLE_INJECTIONS);
+            is_idle && !profile.needs_claim && !rng.random_bool(IDLE_SHARE)
+        });
+        kinds.into_iter().map(|(kind, _)| kind.name).collect()
     }
 
     /// Enters every kind that can be injected into the report, and the claimed kinds into the search.

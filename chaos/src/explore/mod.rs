@@ -6,7 +6,8 @@
 //! |---|---|
 //! | `candidate` | the typed input of a run |
 //! | `profile` | what calibration has measured and admitted. Whatever fails there is left out, so that it hides nothing else |
-//! | `generate`, `corpus`, `proposals` | the sources of candidates: new ones, mutations that aim at events, and those that obligations ask for |
+//! | `corpus` | the events that runs have shown, their causes, and the ledger of the faults that have met them |
+//! | `generate`, `proposals` | the sources of candidates: strategies that combine faults, sweeps over events, and the runs that obligations ask for |
 //! | `queue`, `scheduler` | the trials that wait, and the choice of the next run |
 //! | `review` | draws coverage, findings and repetitions from a finished run |
 //! | `summary` | the result, its obligations and its verdict |
@@ -40,7 +41,6 @@ use std::time::Duration;
 use crate::plan::{self, Plan, PlanErrors};
 use crate::result::{CodeCoverage, RunResult};
 use corpus::Corpus;
-use corpus::places::Places;
 use durations::Durations;
 use generate::dimensions::Combinations;
 use generate::fresh::{Generator, Limits, Request};
@@ -55,6 +55,7 @@ use summary::activity::Activity;
 use summary::evidence::ModeStatus;
 
 pub(crate) use corpus::event::mentions_protocol;
+pub use corpus::ledger::Ledger;
 pub use corpus::vocabulary::{FileOperationCount, Vocabulary, observe};
 pub use failover::measure_failover;
 pub use kinds::Facility;
@@ -70,6 +71,7 @@ pub use trial::Trial;
 #[derive(Debug, Clone, Copy)]
 enum Source {
     Generator,
+    Survey,
     Events,
     Failpoints,
 }
@@ -79,7 +81,6 @@ enum Source {
 pub struct Explorer {
     profile: Profile,
     corpus: Corpus,
-    places: Places,
     code: CodeCoverage,
     combinations: Combinations,
     attempts: Attempts,
@@ -95,8 +96,7 @@ impl Explorer {
     /// `failover` replaces the measurement of the failover time.
     pub fn new(subject: Subject, seed: u64, failover: Option<Duration>) -> Explorer {
         let mut explorer = Explorer {
-            corpus: Corpus::default(),
-            places: Places::default(),
+            corpus: Corpus::new(subject.base.system.name()),
             code: CodeCoverage::default(),
             combinations: Combinations::default(),
             attempts: Attempts::default(),
@@ -173,6 +173,9 @@ impl Explorer {
         fits: &dyn Fn(&Trial) -> bool,
     ) -> Option<Trial> {
         let (profile, corpus, name) = (&self.profile, &self.corpus, format!("run-{number}"));
+        limits.withheld.extend(self.idle_kinds(&name));
+        // The ledger keeps sweeps away from known violations, so they need not avoid a whole kind.
+        let sweep_limits = limits.clone();
         limits.withheld.extend(
             self.combinations
                 .avoided_kinds(&mut profile.rng(&format!("{name} kinds"))),
@@ -189,10 +192,14 @@ impl Explorer {
         self.proposal(number)
             .and_then(generate)
             .filter(fits)
-            .or_else(|| match preferred {
-                Source::Events => corpus.mutate(profile, name.clone(), &limits),
-                Source::Failpoints => self.places.trial(profile, name.clone(), &limits),
-                Source::Generator => None,
+            .or_else(|| {
+                match preferred {
+                    Source::Survey => profile.survey(name.clone()),
+                    Source::Events => self.sweep(name.clone(), false, &sweep_limits),
+                    Source::Failpoints => self.sweep(name.clone(), true, &sweep_limits),
+                    Source::Generator => None,
+                }
+                .filter(fits)
             })
             .or_else(|| generate(Request::default()))
     }
@@ -243,6 +250,13 @@ impl Explorer {
             let claims = parsed.claims;
             parsed.clone_from(pinned);
             parsed.claims = claims;
+        }
+        // Many descriptions presume three replicas, and never become ready with fewer.
+        if let Some(description) = plan.system.description_mut()
+            && self.tries_smaller_size(trial)
+        {
+            let limit = self.profile.timing.usual_start_limit();
+            description.servers.ready_within = description.servers.ready_within.min(limit);
         }
         Ok(plan)
     }

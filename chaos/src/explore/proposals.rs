@@ -24,6 +24,8 @@ pub(super) struct Attempts {
     runs: BTreeMap<Need, Runs>,
     /// The workloads that got a run with a single fault kind.
     pub simplified: BTreeSet<String>,
+    /// For each kind, the runs in a row in which it alone caused a violation.
+    pub failures_alone: BTreeMap<&'static str, u32>,
 }
 
 /// The runs for one obligation.

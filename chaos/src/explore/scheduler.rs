@@ -1,12 +1,10 @@
 //! Chooses the next run. Of a trial, the scheduler knows its rank, its cost and whether it needs the machine to itself.
 //!
-//! Calibration has a share of the *job time*, which is the time limit multiplied by the number of jobs. The sources of the
+//! Calibration has a share of the *job time*, which is the summed duration of all runs, as far as it can be foreseen. The sources of the
 //! search have shares of the measured CPU time. A run that only waits for its system to recover holds up nothing.
 
 use std::task::Poll;
 use std::time::Duration;
-
-use paxosctl_judge::OrderBy;
 
 use super::generate::fresh::Limits;
 use super::kinds::profile;
@@ -19,12 +17,12 @@ use crate::fault::power_off::POWER_OFF;
 
 /// Calibration gets one part in this many of the job time.
 const CALIBRATION_ONE_IN: u32 = 5;
-/// Trials are cheap if they take at most one part in this many of the job time.
-const CHEAP_ONE_IN: u32 = 20;
+/// Without the failover time the pace is a guess, so its first measurement may go on until one part in this many of the time.
+const MEASUREMENT_ONE_IN: u32 = 2;
 /// The search waits for this many attempts to measure the failover time.
 const FAILOVER_ATTEMPTS: usize = 2;
-/// The shares of the search's cost for mutations, and for saturating runs.
-const MUTATION_SHARE: f64 = 0.4;
+/// The shares of the search's cost for sweeps, and for saturating runs.
+const SWEEP_SHARE: f64 = 0.55;
 const SATURATION_SHARE: f64 = 0.15;
 /// The share of a simulated search for failpoints: if functions are known, and with only clock reads.
 const FAILPOINT_SHARES: [f64; 2] = [0.45, 0.25];
@@ -55,7 +53,7 @@ struct Running {
 #[derive(Clone, Copy, Default)]
 struct Costs {
     fresh: f64,
-    mutated: f64,
+    swept: f64,
     saturated: f64,
     failpoints: f64,
     runs: u32,
@@ -64,11 +62,11 @@ struct Costs {
 pub struct Scheduler {
     limit: Duration,
     stage: Stage,
+    jobs: usize,
     job_time: Duration,
-    /// The job time that is left for calibration.
-    allowance: Duration,
     running: Vec<Running>,
     costs: Costs,
+    has_surveyed: bool,
     /// The numbers of the search's remaining plans; `None` once it has ended.
     numbers: Option<Box<dyn Iterator<Item = u64>>>,
 }
@@ -87,10 +85,11 @@ impl Scheduler {
         Scheduler {
             limit,
             stage: Stage::Measuring(0),
+            jobs: 1,
             job_time: limit,
-            allowance: Duration::ZERO,
             running: Vec::new(),
             costs: Costs::default(),
+            has_surveyed: !explorer.profile.subject.is_observable(),
             numbers: Some(Box::new(numbers)),
         }
     }
@@ -144,6 +143,7 @@ impl Scheduler {
     ) {
         self.running.retain(|it| it.trial.name != trial.name);
         explorer.attempts.note_end(trial);
+        explorer.corpus.note_end(trial);
         explorer.queue.add(Rank::Urgent, retry);
         if trial.is_search() {
             self.costs.add(trial, cost.as_secs_f64());
@@ -185,18 +185,43 @@ impl Scheduler {
             if self.active().count() > 0 {
                 return None;
             }
-            if attempt < FAILOVER_ATTEMPTS && self.running.is_empty() {
+            if attempt < FAILOVER_ATTEMPTS {
+                let time_left = |one_in: u32| (self.limit / one_in).saturating_sub(elapsed);
                 // An attempt has two runs.
-                let time_left = (self.limit / CALIBRATION_ONE_IN).saturating_sub(elapsed)
-                    / if jobs > 1 { 1 } else { 2 };
-                explorer
-                    .queue
-                    .add(Rank::Urgent, explorer.failover_trials(attempt, time_left));
+                let share = time_left(CALIBRATION_ONE_IN) / if jobs > 1 { 1 } else { 2 };
+                let mut trials = explorer.fitting_failover_trials(attempt, share);
+                if attempt == 0 && trials.is_empty() {
+                    trials = explorer.fitting_failover_trials(0, time_left(MEASUREMENT_ONE_IN));
+                    trials.truncate(jobs);
+                    if trials.is_empty() {
+                        explorer.advise_failover("no time was left to measure the failover time");
+                    }
+                }
+                explorer.queue.add(Rank::Urgent, trials);
                 self.stage = Stage::Measuring(attempt + 1);
             } else {
+                if elapsed > self.limit / CALIBRATION_ONE_IN && explorer.report.runs.calibration > 1
+                {
+                    explorer.advise_failover("calibration took more than a fifth of the time");
+                }
                 self.begin_search(explorer, jobs);
             }
         }
+        let reach = &explorer.report.reach;
+        let concurrent = jobs.min(self.running.len() + 1) as u32;
+        let pending: Duration = self
+            .running
+            .iter()
+            .map(|run| explorer.expected_duration(&run.trial) / 2)
+            .sum();
+        let spent = Duration::from_micros(reach.calibration_us + reach.search_us) + pending;
+        let left = self
+            .limit
+            .saturating_sub(elapsed)
+            .saturating_mul(concurrent);
+        self.job_time = spent
+            .saturating_add(left)
+            .min(self.limit.saturating_mul(jobs.max(self.jobs) as u32));
         if let Some(trial) = self.calibration(explorer, admits) {
             return Some((Some(Rank::Calibration), trial));
         }
@@ -208,13 +233,11 @@ impl Scheduler {
     fn begin_search(&mut self, explorer: &mut Explorer, jobs: usize) {
         explorer.finish_measurement();
         (self.stage, self.job_time) = (Stage::Searching, self.limit.saturating_mul(jobs as u32));
-        self.allowance = self.unspent(explorer);
-        explorer.queue.add(
-            Rank::Optional,
-            explorer
-                .longer_failover_trial()
-                .filter(|_| self.running.is_empty()),
-        );
+        self.jobs = jobs;
+        let mut allowance = self.unspent(explorer);
+        explorer
+            .queue
+            .add(Rank::Optional, explorer.longer_failover_trial());
         explorer
             .queue
             .add(Rank::Unclaimed, explorer.unclaimed_trials());
@@ -224,40 +247,40 @@ impl Scheduler {
             trials.extract_if(.., |it| it.candidate.mode == Mode::Progress),
         );
         explorer.require(&trials);
-        let cheap = self.job_time / CHEAP_ONE_IN;
-
-        trials.order_by(|it| !explorer.tries_other_size(it));
-        for trial in trials.into_iter().chain(explorer.disk_trial()) {
+        for trial in trials {
             let cost = explorer.expected_duration(&trial);
             let is_essential = trial
                 .single_kind()
                 .is_some_and(|it| profile(it).is_essential);
-            let rank = match is_dispensable(explorer, &trial) {
-                true if explorer.tries_smaller_size(&trial) || cost > cheap.max(self.allowance) => {
-                    Rank::Optional
-                }
-                false if cost > self.allowance || !is_essential => Rank::Postponed,
-                _ => {
-                    self.allowance = self.allowance.saturating_sub(cost);
-                    Rank::Calibration
-                }
+            let rank = if explorer.tries_other_size(&trial) {
+                Rank::Optional
+            } else if is_essential && cost <= allowance {
+                allowance = allowance.saturating_sub(cost);
+                Rank::Calibration
+            } else {
+                Rank::Postponed
             };
             explorer.queue.add(rank, [trial]);
         }
     }
 
-    /// Runs may have taken longer than expected, or have been repeated.
+    /// The job time that is left for calibration, once its runs in progress have ended.
     fn unspent(&self, explorer: &Explorer) -> Duration {
-        (self.job_time / CALIBRATION_ONE_IN)
-            .saturating_sub(Duration::from_micros(explorer.report.reach.calibration_us))
+        let running = self
+            .running
+            .iter()
+            .filter(|run| !run.trial.is_search() && run.trial.purpose != Purpose::Screening);
+        let pending: Duration = running
+            .map(|run| explorer.expected_duration(&run.trial))
+            .sum();
+        let spent = Duration::from_micros(explorer.report.reach.calibration_us);
+        (self.job_time / CALIBRATION_ONE_IN).saturating_sub(spent + pending)
     }
 
     fn calibration(&mut self, explorer: &mut Explorer, admits: Admits) -> Option<Trial> {
-        let unspent = self.unspent(explorer);
-        self.allowance = self.allowance.min(unspent);
         loop {
             let trial = pop_fitting(explorer, Rank::Calibration, admits)?;
-            if is_dispensable(explorer, &trial) || explorer.expected_duration(&trial) <= unspent {
+            if explorer.expected_duration(&trial) <= self.unspent(explorer) {
                 return Some(trial);
             }
             explorer.queue.add(Rank::Postponed, [trial]);
@@ -293,7 +316,8 @@ impl Scheduler {
             explorer.queue.promote(Rank::Unclaimed, Rank::Optional);
         }
         let postponed = explorer.queue.take_all(Rank::Postponed);
-        let screenings = explorer.screenings(postponed, self.job_time);
+        let screenings =
+            explorer.screenings(postponed, self.limit.saturating_mul(self.jobs as u32));
         explorer.queue.add(Rank::Required, screenings);
         let leaves_reserve = |time| admits(time + late.unwrap_or_default() * LATE_RESERVE);
         let first = |explorer: &mut Explorer, ranks: [Rank; 2]| {
@@ -315,27 +339,25 @@ impl Scheduler {
 
     /// The first optional trial for which calibration's share has room.
     fn affordable(&mut self, explorer: &mut Explorer, admits: Admits) -> Option<Trial> {
-        let costs = explorer
+        let unspent = self.unspent(explorer);
+        let mut costs = explorer
             .queue
             .of(Rank::Optional)
-            .map(|it| explorer.expected_duration(it));
-        let (position, cost) = costs
-            .enumerate()
-            .find(|(_, cost)| *cost <= self.allowance && admits(*cost))?;
-        self.allowance -= cost;
+            .map(|trial| explorer.expected_duration(trial));
+        let position = costs.position(|cost| cost <= unspent && admits(cost))?;
+        drop(costs);
         explorer.queue.take(Rank::Optional, position)
     }
 
     fn search(&mut self, explorer: &Explorer, is_near_end: bool, admits: Admits) -> Option<Trial> {
         // Runs in progress count with the mean cost.
         let mut costs = self.costs;
-        let mean =
-            (costs.fresh + costs.mutated + costs.failpoints + 1.0) / f64::from(costs.runs + 1);
+        let mean = (costs.fresh + costs.swept + costs.failpoints + 1.0) / f64::from(costs.runs + 1);
         self.running
             .iter()
             .filter(|it| it.trial.is_search())
             .for_each(|it| costs.add(&it.trial, mean));
-        let ordinary = costs.fresh + costs.mutated;
+        let ordinary = costs.fresh + costs.swept;
         let waiting = self.running.iter().filter(|it| {
             it.is_waiting || (it.calibrates_kind() && it.trial.single_kind() == Some(&POWER_OFF))
         });
@@ -352,12 +374,14 @@ impl Scheduler {
                 })
                 .collect(),
         };
-        let failpoint_share = FAILPOINT_SHARES[usize::from(explorer.places.is_empty())];
-        let source = if explorer.profile.allows_failpoints()
+        let failpoint_share = FAILPOINT_SHARES[usize::from(!explorer.corpus.has_functions())];
+        let source = if !self.has_surveyed {
+            Source::Survey
+        } else if explorer.profile.allows_failpoints()
             && costs.failpoints <= failpoint_share * (ordinary + costs.saturated + costs.failpoints)
         {
             Source::Failpoints
-        } else if costs.mutated < MUTATION_SHARE * ordinary {
+        } else if costs.swept < SWEEP_SHARE * ordinary {
             Source::Events
         } else {
             Source::Generator
@@ -370,6 +394,7 @@ impl Scheduler {
             .filter_map(|number| explorer.search_with(number, source, limits.clone(), &fits))
             .find(fits)?;
         self.numbers = Some(numbers);
+        self.has_surveyed |= matches!(source, Source::Survey) && trial.need.is_none();
         Some(trial)
     }
 }
@@ -383,18 +408,13 @@ impl Running {
 impl Costs {
     fn add(&mut self, trial: &Trial, cost: f64) {
         self.runs += 1;
-        match trial.aims.is_empty() {
+        match trial.candidate.aims().next() {
             _ if trial.candidate.is_saturating => self.saturated += cost,
-            _ if trial.candidate.failpoints().next().is_some() => self.failpoints += cost,
-            true => self.fresh += cost,
-            false => self.mutated += cost,
+            Some((_, aim)) if aim.event.is_failpoint() => self.failpoints += cost,
+            Some(_) => self.swept += cost,
+            None => self.fresh += cost,
         }
     }
-}
-
-/// Whether a pass can do without this trial of the calibration, so that no screening replaces it.
-fn is_dispensable(explorer: &Explorer, trial: &Trial) -> bool {
-    explorer.tries_other_size(trial) || trial.candidate.is_breakable
 }
 
 /// Removes the first trial of a rank that fits into the time, and all before it. The baseline always fits.

@@ -78,6 +78,11 @@ impl Timing {
         (low.as_secs_f64(), high.clamp(low, low * 3).as_secs_f64())
     }
 
+    /// A generous limit for a start that goes as the first one did.
+    pub fn usual_start_limit(&self) -> Duration {
+        Duration::from_secs(self.overhead.as_secs() * 2 + 10)
+    }
+
     /// The time limit for recovery after the last heal. Only a run that violates it waits this long.
     pub fn settle(&self) -> Duration {
         let paced = Duration::from_secs_f64(self.pace().1 * 20.0);

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::candidate::Candidate;
-use super::corpus::mutation::Aim;
 use super::generate::dimensions::Choice;
 use super::summary::obligations::Need;
 use crate::system::Release;
@@ -23,9 +22,8 @@ pub struct Trial {
     pub(super) has_failed_to_start: bool,
     /// The obligation that proposed it.
     pub(super) need: Option<Need>,
-    /// The values that a new candidate drew, or the pairs of event and fault that a mutation added.
+    /// The values that a new candidate drew.
     pub(super) choices: Vec<Choice>,
-    pub(super) aims: Vec<Aim>,
 }
 
 /// Whether a trial repeats an earlier one, and why.
@@ -76,7 +74,6 @@ impl Trial {
             has_failed_to_start: false,
             need: None,
             choices: Vec::new(),
-            aims: Vec::new(),
         }
     }
 

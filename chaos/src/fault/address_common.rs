@@ -1,6 +1,6 @@
 //! Definitions shared by the faults of addresses and name lookups.
 
-use super::{SearchProfile, SystemClass};
+use super::SystemClass;
 
 /// Systems whose servers do not find each other by name.
 pub(crate) const WITHOUT_NAMES: &[(SystemClass, &str)] = &[
@@ -13,10 +13,3 @@ pub(crate) const WITHOUT_NAMES: &[(SystemClass, &str)] = &[
         "Maelstrom nodes have no addresses; use `kill` or `partition`",
     ),
 ];
-
-pub(super) const ADDRESS_SEARCH: SearchProfile = SearchProfile {
-    weight: 2,
-    calibrates_on_all: false,
-    needs_claim: true,
-    ..SearchProfile::DEFAULT
-};

@@ -50,7 +50,7 @@ pub static CLOCK: FaultKind = FaultKind {
         calibration_rank: 16,
         draw_rank: 16,
         weight: 2,
-        calibrates_on_all: false,
+        hits_all: false,
         parameters: |draw| {
             let sign = if draw.rng.random_bool(0.5) { '-' } else { '+' };
             format!(", jump: {sign}{}", draw.duration(2.0, 100.0))

@@ -1,6 +1,6 @@
 //! Definitions shared by disk faults.
 
-use super::{ParamSpec, ParamType, SearchProfile, SurvivesEntry, SystemClass};
+use super::{ParamSpec, ParamType, SurvivesEntry, SystemClass};
 
 /// Limits a fault to some files.
 pub(super) const FILE: ParamSpec = ParamSpec {
@@ -29,14 +29,6 @@ pub(super) const WITHOUT_FUSE: &[(SystemClass, &str)] = &[
 pub(super) const CLAIMED_BY_NAME: SurvivesEntry = SurvivesEntry {
     group: None,
     list_rank: u8::MAX,
-};
-
-/// The part in exploration of the kinds that fail or hold reads and writes.
-pub(super) const IO_SEARCH: SearchProfile = SearchProfile {
-    weight: 2,
-    calibrates_on_all: false,
-    needs_claim: true,
-    ..SearchProfile::DEFAULT
 };
 
 /// Systems whose nodes have no disk.

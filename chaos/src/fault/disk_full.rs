@@ -6,8 +6,8 @@ use rand::RngExt;
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{
-    DefaultInRandom, FaultEffect, FaultKind, ParamSpec, ParamType, ParamValue, SearchProfile,
-    SelectorKind, SurvivesEntry,
+    DefaultInRandom, EventWeights, FaultEffect, FaultKind, ParamSpec, ParamType, ParamValue,
+    SearchProfile, SelectorKind, SurvivesEntry,
 };
 
 pub static DISK_FULL: FaultKind = FaultKind {
@@ -34,7 +34,8 @@ pub static DISK_FULL: FaultKind = FaultKind {
     search: Some(SearchProfile {
         calibration_rank: 18,
         draw_rank: 18,
-        calibrates_on_all: false,
+        hits_all: false,
+        at_events: EventWeights::new(2, 5, 2),
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

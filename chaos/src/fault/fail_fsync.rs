@@ -5,8 +5,8 @@ use paxosctl_tables::internal::ServerFault;
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{
-    DefaultInRandom, FaultEffect, FaultGenerator, FaultKind, SearchProfile, SelectorKind,
-    SurvivesEntry,
+    DefaultInRandom, EventWeights, FaultEffect, FaultGenerator, FaultKind, SearchProfile,
+    SelectorKind, SurvivesEntry,
 };
 
 pub static FAIL_FSYNC: FaultKind = FaultKind {
@@ -23,7 +23,8 @@ pub static FAIL_FSYNC: FaultKind = FaultKind {
         calibration_rank: 17,
         draw_rank: 17,
         weight: 2,
-        calibrates_on_all: false,
+        hits_all: false,
+        at_events: EventWeights::new(2, 5, 2),
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

@@ -2,7 +2,7 @@
 
 use paxosctl_tables::internal::{IoFault, ServerFault};
 
-use super::disk_common::{CLAIMED_BY_NAME, FILE, IO_SEARCH, WITHOUT_FUSE};
+use super::disk_common::{CLAIMED_BY_NAME, FILE, WITHOUT_FUSE};
 use super::{FaultEffect, FaultGenerator, FaultKind, SearchProfile, SelectorKind};
 
 pub static FAIL_READ: FaultKind = FaultKind {
@@ -13,7 +13,7 @@ pub static FAIL_READ: FaultKind = FaultKind {
     survives: Some(CLAIMED_BY_NAME),
     search: Some(SearchProfile {
         needs_restart: true,
-        ..IO_SEARCH
+        ..SearchProfile::OPT_IN
     }),
     ..FaultKind::new(
         "fail_read",

@@ -2,7 +2,7 @@
 
 use paxosctl_tables::internal::{IoFault, ServerFault};
 
-use super::disk_common::{CLAIMED_BY_NAME, FILE, IO_SEARCH, WITHOUT_FUSE};
+use super::disk_common::{CLAIMED_BY_NAME, FILE, WITHOUT_FUSE};
 use super::{
     FaultEffect, FaultGenerator, FaultKind, ParamSpec, ParamType, SearchProfile, SelectorKind,
 };
@@ -23,7 +23,7 @@ pub static FAIL_WRITE: FaultKind = FaultKind {
     survives: Some(CLAIMED_BY_NAME),
     search: Some(SearchProfile {
         parameters: |draw| draw.pick(&[("", 2), (", probability: 30%", 1)]).to_owned(),
-        ..IO_SEARCH
+        ..SearchProfile::OPT_IN
     }),
     ..FaultKind::new(
         "fail_write",

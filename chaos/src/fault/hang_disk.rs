@@ -2,7 +2,7 @@
 
 use paxosctl_tables::internal::{IoFault, ServerFault};
 
-use super::disk_common::{CLAIMED_BY_NAME, FILE, IO_SEARCH, WITHOUT_FUSE};
+use super::disk_common::{CLAIMED_BY_NAME, FILE, WITHOUT_FUSE};
 use super::{FaultEffect, FaultGenerator, FaultKind, SearchProfile, SelectorKind};
 
 pub static HANG_DISK: FaultKind = FaultKind {
@@ -14,7 +14,7 @@ pub static HANG_DISK: FaultKind = FaultKind {
     search: Some(SearchProfile {
         // A hang matters once it outlasts a failover.
         lasts: (1.0, 5.0),
-        ..IO_SEARCH
+        ..SearchProfile::OPT_IN
     }),
     ..FaultKind::new(
         "hang_disk",

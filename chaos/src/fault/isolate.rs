@@ -26,7 +26,7 @@ pub static ISOLATE: FaultKind = FaultKind {
         calibration_rank: 7,
         draw_rank: 6,
         weight: 2,
-        calibrates_on_all: false,
+        hits_all: false,
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

@@ -1,8 +1,8 @@
 //! Kills nodes with SIGKILL: `kill: leader`.
 
 use super::{
-    DefaultInRandom, FaultEffect, FaultGenerator, FaultGroup, FaultKind, SearchProfile,
-    SelectorKind, SurvivesEntry,
+    DefaultInRandom, EventWeights, FaultEffect, FaultGenerator, FaultGroup, FaultKind,
+    SearchProfile, SelectorKind, SurvivesEntry,
 };
 
 pub static KILL: FaultKind = FaultKind {
@@ -20,6 +20,8 @@ pub static KILL: FaultKind = FaultKind {
         weight: 3,
         is_essential: true,
         lasts: (0.04, 2.5),
+        at_events: EventWeights::new(10, 14, 36),
+        lasts_at_event: (0.02, 0.4),
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

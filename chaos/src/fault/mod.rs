@@ -76,7 +76,7 @@ pub use help::manual_table;
 pub use params::{ParamSpec, ParamType, ParamValue, Params};
 pub use paxosctl_tables::host::FilePattern;
 pub use role_selector::{Pick, RoleSelector};
-pub use search::{ParameterDraw, SearchProfile};
+pub use search::{EventWeights, ParameterDraw, SearchProfile};
 pub(crate) use selector::format_links;
 pub use selector::{
     GroupMember, LinkSelector, NodeSelector, Partition, PartitionShape, Selector, ServerMode,

@@ -27,7 +27,7 @@ pub static MONOTONIC_CLOCK: FaultKind = FaultKind {
     search: Some(SearchProfile {
         weight: 2,
         lasts: (3.0, 12.0),
-        calibrates_on_all: false,
+        hits_all: false,
         parameters: |draw| {
             format!(
                 ", rate: {}",

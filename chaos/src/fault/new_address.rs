@@ -2,16 +2,19 @@
 
 use paxosctl_tables::internal::{AddressFault, ServerFault};
 
-use super::address_common::{ADDRESS_SEARCH, WITHOUT_NAMES};
+use super::address_common::WITHOUT_NAMES;
 use super::disk_common::CLAIMED_BY_NAME;
-use super::{FaultEffect, FaultGenerator, FaultKind, SelectorKind};
+use super::{FaultEffect, FaultGenerator, FaultKind, SearchProfile, SelectorKind};
 
 pub static NEW_ADDRESS: FaultKind = FaultKind {
     not_for: WITHOUT_NAMES,
     draw: Some(&FaultGenerator::on_one_server),
     synonyms: "new-ip change-ip ip-change reschedule",
     survives: Some(CLAIMED_BY_NAME),
-    search: Some(ADDRESS_SEARCH),
+    search: Some(SearchProfile {
+        outlasts_heal: true,
+        ..SearchProfile::OPT_IN
+    }),
     ..FaultKind::new(
         "new_address",
         "Kill servers, and give them another IP address",

@@ -5,8 +5,9 @@ use rand::seq::IndexedRandom;
 
 use super::ports::PORT;
 use super::{
-    DefaultInRandom, FaultEffect, FaultGenerator, FaultGroup, FaultKind, FaultSpec, GeneratedFault,
-    GroupMember, Partition, PartitionShape, SearchProfile, Selector, SelectorKind, SurvivesEntry,
+    DefaultInRandom, EventWeights, FaultEffect, FaultGenerator, FaultGroup, FaultKind, FaultSpec,
+    GeneratedFault, GroupMember, Partition, PartitionShape, SearchProfile, Selector, SelectorKind,
+    SurvivesEntry,
 };
 
 pub static PARTITION: FaultKind = FaultKind {
@@ -24,7 +25,8 @@ pub static PARTITION: FaultKind = FaultKind {
         draw_rank: 2,
         weight: 12,
         is_essential: true,
-        calibrates_on_all: false,
+        hits_all: false,
+        at_events: EventWeights::new(10, 5, 2),
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

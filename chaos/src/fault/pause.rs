@@ -1,8 +1,8 @@
 //! Pauses nodes with SIGSTOP: `pause: random(1)`.
 
 use super::{
-    DefaultInRandom, FaultEffect, FaultGenerator, FaultGroup, FaultKind, SearchProfile,
-    SelectorKind, SurvivesEntry,
+    DefaultInRandom, EventWeights, FaultEffect, FaultGenerator, FaultGroup, FaultKind,
+    SearchProfile, SelectorKind, SurvivesEntry,
 };
 
 pub static PAUSE: FaultKind = FaultKind {
@@ -17,7 +17,8 @@ pub static PAUSE: FaultKind = FaultKind {
         calibration_rank: 4,
         draw_rank: 4,
         weight: 3,
-        calibrates_on_all: false,
+        hits_all: false,
+        at_events: EventWeights::new(7, 4, 45),
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

@@ -4,7 +4,7 @@ use rand::seq::IndexedRandom;
 
 use super::disk_common::DISKLESS;
 use super::{
-    DiskDamage, FaultEffect, FaultGroup, FaultKind, ParamSpec, ParamType, ParamValue,
+    DiskDamage, EventWeights, FaultEffect, FaultGroup, FaultKind, ParamSpec, ParamType, ParamValue,
     SearchProfile, SelectorKind, SurvivesEntry, UnsyncedPolicy, variant_names,
 };
 
@@ -42,6 +42,8 @@ pub static POWER_OFF: FaultKind = FaultKind {
             "none" => String::new(),
             keep => format!(", keep: {keep}"),
         },
+        at_events: EventWeights::new(6, 14, 18),
+        lasts_at_event: (0.02, 0.4),
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

@@ -5,7 +5,8 @@ use paxosctl_tables::link::LinkFault;
 use super::link_common::{CONNECTION_PROBABILITY, CONNECTIONLESS};
 use super::ports::PORT;
 use super::{
-    FaultEffect, FaultGenerator, FaultGroup, FaultKind, SearchProfile, SelectorKind, SurvivesEntry,
+    EventWeights, FaultEffect, FaultGenerator, FaultGroup, FaultKind, SearchProfile, SelectorKind,
+    SurvivesEntry,
 };
 
 pub static RESET: FaultKind = FaultKind {
@@ -20,6 +21,8 @@ pub static RESET: FaultKind = FaultKind {
     search: Some(SearchProfile {
         calibration_rank: 12,
         draw_rank: 12,
+        at_events: EventWeights::new(10, 7, 1),
+        lasts_at_event: (0.05, 0.4),
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

@@ -22,12 +22,17 @@ pub struct SearchProfile {
     pub is_essential: bool,
     /// Bounds on the duration of an independent fault, in paces.
     pub lasts: (f64, f64),
-    /// Whether the calibration also injects the fault on all servers at once.
-    pub calibrates_on_all: bool,
+    /// Its weights among the faults at an event, and the bounds on its duration there.
+    pub at_events: EventWeights,
+    pub lasts_at_event: (f64, f64),
+    /// Whether the calibration, and some faults at events, hit all servers at once.
+    pub hits_all: bool,
     /// Whether the kind is left out unless it is claimed, instead of being tried once. A pass then needs a run in which it took effect.
     pub needs_claim: bool,
     /// Whether the server is restarted during the fault, which many systems would otherwise never notice.
     pub needs_restart: bool,
+    /// Whether the effect of the last injection stays after its heal.
+    pub outlasts_heal: bool,
     /// Draws the parameters, in plan syntax and each after a comma.
     pub parameters: fn(&mut ParameterDraw) -> String,
 }
@@ -40,11 +45,42 @@ impl SearchProfile {
         weight: 1,
         is_essential: false,
         lasts: (0.4, 3.0),
-        calibrates_on_all: true,
+        at_events: EventWeights::new(1, 1, 1),
+        lasts_at_event: (0.9, 2.5),
+        hits_all: true,
         needs_claim: false,
         needs_restart: false,
+        outlasts_heal: false,
         parameters: |_| String::new(),
     };
+
+    /// A kind that only its name in `survives` claims. A user who names it cares about it.
+    pub const OPT_IN: SearchProfile = SearchProfile {
+        weight: 2,
+        at_events: EventWeights::new(4, 4, 4),
+        hits_all: false,
+        needs_claim: true,
+        ..SearchProfile::DEFAULT
+    };
+}
+
+/// The weights of a fault kind at each sort of event. The kind cannot act where its weight is 0.
+#[derive(Debug, Clone, Copy)]
+pub struct EventWeights {
+    /// At output, assertions, changes of leader and operator actions.
+    pub other: u32,
+    pub file: u32,
+    pub failpoint: u32,
+}
+
+impl EventWeights {
+    pub const fn new(other: u32, file: u32, failpoint: u32) -> EventWeights {
+        EventWeights {
+            other,
+            file,
+            failpoint,
+        }
+    }
 }
 
 /// The random source of a fault's parameters.

@@ -2,7 +2,7 @@
 
 use paxosctl_tables::internal::{AddressFault, ServerFault};
 
-use super::address_common::{ADDRESS_SEARCH, WITHOUT_NAMES};
+use super::address_common::WITHOUT_NAMES;
 use super::disk_common::CLAIMED_BY_NAME;
 use super::{FaultEffect, FaultGenerator, FaultKind, SearchProfile, SelectorKind};
 
@@ -13,7 +13,7 @@ pub static STALE_LOOKUP: FaultKind = FaultKind {
     survives: Some(CLAIMED_BY_NAME),
     search: Some(SearchProfile {
         needs_restart: true,
-        ..ADDRESS_SEARCH
+        ..SearchProfile::OPT_IN
     }),
     ..FaultKind::new(
         "stale_lookup",

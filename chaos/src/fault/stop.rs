@@ -17,7 +17,8 @@ pub static STOP: FaultKind = FaultKind {
         calibration_rank: 6,
         draw_rank: 7,
         lasts: (0.04, 2.5),
-        calibrates_on_all: false,
+        hits_all: false,
+        lasts_at_event: (0.02, 0.4),
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

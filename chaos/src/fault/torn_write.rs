@@ -5,8 +5,8 @@ use paxosctl_tables::internal::ServerFault;
 
 use super::disk_common::{DISKLESS, FILE};
 use super::{
-    DefaultInRandom, FaultEffect, FaultGenerator, FaultGroup, FaultKind, SearchProfile,
-    SelectorKind, SurvivesEntry,
+    DefaultInRandom, EventWeights, FaultEffect, FaultGenerator, FaultGroup, FaultKind,
+    SearchProfile, SelectorKind, SurvivesEntry,
 };
 
 pub static TORN_WRITE: FaultKind = FaultKind {
@@ -24,7 +24,9 @@ pub static TORN_WRITE: FaultKind = FaultKind {
         calibration_rank: 5,
         draw_rank: 5,
         weight: 2,
-        calibrates_on_all: false,
+        hits_all: false,
+        at_events: EventWeights::new(1, 3, 1),
+        lasts_at_event: (0.3, 1.0),
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

@@ -36,6 +36,9 @@ pub struct ExploreArgs {
     /// Run only shard K of N of the search, such as 3/16 or auto/16, for `report merge`. All shards need the same --seed
     #[arg(long, value_name = "K/N", requires_all = ["out", "seed"])]
     pub shard: Option<ShardArg>,
+    /// Go on from the earlier search, or the shards, in DIR: repeat its failing plans, then try the pairs of event and fault that have waited longest
+    #[arg(long = "continue", value_name = "DIR")]
+    pub continues: Option<PathBuf>,
     /// End the search at its first finding
     #[arg(long)]
     pub fail_fast: bool,

@@ -1,20 +1,21 @@
 //! The faults of a candidate. Their times are in paces while a schedule is built, and in seconds afterwards.
 
 use crate::explore::corpus::event::Event;
+use crate::explore::corpus::ledger::Aim;
 use crate::fault::search::millis;
 use crate::fault::{FaultKind, HealPolicy};
-use crate::plan::Failpoint;
 use crate::plan::emit::quoted;
 use crate::system::Release;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::explore) struct PlannedFault {
-    /// It seeds the fault's random choices, and so stays the same in a mutation.
+    /// It seeds the fault's random choices.
     pub id: usize,
     pub start: Start,
     /// Zero for a fault that ends by itself.
     pub lasts: f64,
     pub action: Action,
+    pub aim: Option<Aim>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -29,8 +30,8 @@ pub(in crate::explore) enum Start {
 pub(in crate::explore) struct When {
     pub cause: Cause,
     pub from: Option<f64>,
+    pub until: Option<f64>,
     pub nth: u32,
-
     pub is_before: bool,
     pub delay: Option<f64>,
 }
@@ -42,7 +43,6 @@ pub(in crate::explore) enum Cause {
     LeaderChanges(u32),
     /// An event on a server.
     Event(Event, String),
-    Failpoint(Failpoint, String),
 }
 
 /// A fault without its times.
@@ -70,8 +70,8 @@ impl When {
         When {
             cause,
             from: None,
+            until: None,
             nth: 1,
-
             is_before: false,
             delay: None,
         }
@@ -85,27 +85,23 @@ impl When {
     }
 
     fn yaml(&self) -> String {
+        let watched =
+            |key: &str, server: &str, text: &str| format!("{key}: {{{server}: {}}}", quoted(text));
         let mut text = match &self.cause {
             Cause::Recovery(id) => format!("after: f{id}"),
             Cause::LeaderChanges(count) => format!("leader_changed: {count}"),
-            Cause::Failpoint(failpoint, server) => Vec::from_iter(
-                failpoint
-                    .entries(server)
-                    .iter()
-                    .map(|(key, value)| format!("{key}: {value}")),
-            )
-            .join(", "),
-            Cause::Event(event, server) => {
-                format!(
-                    "{}: {{{server}: {}}}",
-                    event.source.key(),
-                    quoted(&event.text)
-                )
+            Cause::Event(Event::Output(text), server) => watched("prints", server, text),
+            Cause::Event(Event::File(key, files), server) => watched(key, server, files),
+            Cause::Event(Event::Assertion(id), server) => watched("reaches", server, id),
+            Cause::Event(Event::Failpoint(failpoint), server) => {
+                let entries = failpoint.entries(server).into_iter();
+                Vec::from_iter(entries.map(|(key, value)| format!("{key}: {value}"))).join(", ")
             }
+            Cause::Event(event, _) => unreachable!("no trigger waits for a server that {event}"),
         };
         text.extend(self.from.map(|it| format!(", from: {}", millis(it))));
+        text.extend(self.until.map(|time| format!(", until: {}", millis(time))));
         text.extend((self.nth > 1).then(|| format!(", nth: {}", self.nth)));
-
         text.extend(self.is_before.then_some(", stage: before"));
         text.extend(self.delay.map(|it| format!(", and: {}", millis(it))));
         text
@@ -146,8 +142,27 @@ impl PlannedFault {
             Start::When(when, _) => when
                 .from
                 .iter_mut()
+                .chain(&mut when.until)
                 .chain(&mut when.delay)
                 .for_each(|it| *it *= factor),
+        }
+    }
+
+    /// The event at which it is injected.
+    pub fn event(&self) -> Option<&Event> {
+        match (&self.aim, &self.start) {
+            (Some(aim), _) => Some(&aim.event),
+            (
+                _,
+                Start::When(
+                    When {
+                        cause: Cause::Event(event, _),
+                        ..
+                    },
+                    _,
+                ),
+            ) => Some(event),
+            _ => None,
         }
     }
 

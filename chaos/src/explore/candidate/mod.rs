@@ -1,19 +1,21 @@
-//! The input of one run: loads, faults and a seed. Repetitions and mutations change these values, and YAML is emitted last.
+//! The input of one run: loads, faults and a seed. Repetitions change these values, and YAML is emitted last.
 
 pub(super) mod fault;
 pub(super) mod load;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
-use super::corpus::event::Event;
+use super::corpus::ledger::Aim;
+use super::generate::traffic::Volume;
 use super::modes::Mode;
 use super::subject::Subject;
 use crate::fault::search::millis;
-use crate::plan::{Failpoint, emit};
+use crate::plan::{Plan, emit};
 use crate::system::Release;
 use crate::workload::Model;
-use fault::{Cause, PlannedFault, Start, When};
+use fault::PlannedFault;
 use load::{Load, Operations};
 
 /// The operations per second of the traffic that a repetition adds.
@@ -39,29 +41,20 @@ pub(super) struct Candidate {
     pub probe: Option<Probe>,
     /// Whether the faults of the user's plan precede `faults`.
     pub has_own_faults: bool,
-
+    /// The failing plan of an earlier search whose cluster, traffic and faults it repeats, after the signature of its finding.
+    pub inherited: Option<(String, Arc<Plan>)>,
     pub faults: Vec<PlannedFault>,
     /// The longest stall of a thread, in seconds.
     pub stalls: Option<f64>,
     pub settle: Duration,
     /// Seconds per pace.
     pub pace: f64,
-    pub room: Room,
+    pub volume: Volume,
     /// The release with which the servers start.
     pub release: Release,
     /// Whether the disks are breakable even if no fault needs that, so that file operations are observed.
     pub is_breakable: bool,
     pub is_saturating: bool,
-}
-
-/// The servers on which a further fault stays within the system's claim.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) enum Room {
-    #[default]
-    None,
-    /// Only one server may be faulty, and all faults so far are on this one.
-    On(String),
-    Anywhere,
 }
 
 /// A last light load, with the expectation that acknowledgements resume.
@@ -93,38 +86,10 @@ impl Candidate {
         self.faults.iter().map(|it| it.action.kind.name).collect()
     }
 
-    /// The events that faults wait for, each with the fault's position.
-    pub fn triggers(&self) -> impl Iterator<Item = (usize, &Event)> {
-        self.causes().filter_map(|(position, cause)| match cause {
-            Cause::Event(event, _) => Some((position, event)),
-            _ => None,
-        })
-    }
-
-    /// The failpoints that faults wait for, each with the fault's position.
-    pub fn failpoints(&self) -> impl Iterator<Item = (usize, &Failpoint)> {
-        self.causes().filter_map(|(position, cause)| match cause {
-            Cause::Failpoint(failpoint, _) => Some((position, failpoint)),
-            _ => None,
-        })
-    }
-
-    fn causes(&self) -> impl Iterator<Item = (usize, &Cause)> {
-        self.faults
-            .iter()
-            .enumerate()
-            .filter_map(|(position, fault)| match &fault.start {
-                Start::When(When { cause, .. }, _) => Some((position, cause)),
-                _ => None,
-            })
-    }
-
-    pub fn has_disks(&self) -> bool {
-        self.is_breakable
-            || self
-                .faults
-                .iter()
-                .any(|it| it.action.kind.default_effect().is_disk_fault())
+    /// The pairs that it tries, each with the position of its fault.
+    pub fn aims(&self) -> impl Iterator<Item = (usize, &Aim)> {
+        let faults = self.faults.iter().enumerate();
+        faults.filter_map(|(position, fault)| Some((position, fault.aim.as_ref()?)))
     }
 
     /// An estimate of the run's work, in operations.
@@ -146,6 +111,12 @@ impl Candidate {
     /// The plan's text after its name.
     pub fn yaml(&self, subject: &Subject) -> String {
         let mut parts = subject.parts(self);
+        if let Some((_, plan)) = &self.inherited {
+            parts = emit::Parts {
+                system: parts.system,
+                ..emit::Parts::of(plan)
+            };
+        }
         parts.traffic.extend(
             self.loads
                 .iter()

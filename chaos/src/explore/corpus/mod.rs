@@ -1,117 +1,106 @@
-//! The corpus: the events that runs have shown, each with candidates that cause it.
+//! The corpus: the events that runs have shown, each with the faults that cause it.
 
-mod branch;
 pub(super) mod event;
-pub(super) mod failpoints;
-pub(super) mod mutation;
-pub(super) mod places;
+mod failing;
+pub(super) mod ledger;
+pub(super) mod order;
+mod places;
+pub(super) mod stimulus;
 pub(super) mod vocabulary;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Explorer;
-use super::candidate::{Candidate, Room};
-use super::kinds::is_destructive;
 use super::trial::{Attempt, Purpose, Trial};
-use crate::fnv::fnv1a;
-use crate::system::EventSource;
+use crate::plan::Failpoint;
 use event::Event;
-use mutation::Reaction;
+use ledger::Ledger;
 use vocabulary::Vocabulary;
 
-/// Bound on the events of each source. Events of a single run make room first, since they often contain a random name.
-const MAX_EVENTS: usize = 1000;
-const MAX_PARENTS: usize = 4;
-/// More occurrences in a run do not make an event easier to hit.
-const AMPLE_COUNT: u64 = 6;
-/// A candidate with more triggers on events is not mutated further.
-const MAX_TRIGGERS: usize = 8;
+/// The weight of an event that the user has named.
+const NAMED_INTEREST: f64 = 16.0;
+/// The weight of clock reads. That of all functions together is 1.
+const CLOCK_INTEREST: f64 = 0.08;
 /// Of the lines that only the leader prints, those with these words are more likely to announce its victory.
 const VICTORY_WORDS: [&str; 6] = ["lead", "won", "wins", "elected", "primary", "master"];
 
 #[derive(Debug, Default)]
 pub(super) struct Corpus {
-    entries: BTreeMap<Event, Entry>,
-    runs: u64,
+    pub ledger: Ledger,
+    /// The kinds that runs in progress try at each event.
+    in_progress: BTreeMap<Event, BTreeSet<&'static str>>,
     /// For each line, the runs without faults in which a single server printed it, at most twice.
     solo_runs: BTreeMap<String, u32>,
     runs_without_faults: u32,
 }
 
-#[derive(Debug, Default)]
-struct Entry {
-    runs: u64,
-    /// The most occurrences in one run.
-    peak: u64,
-    /// A hash of the runs. Events that share it belong to one step, such as a start.
-    fingerprint: u64,
-    parents: Vec<Arc<Parent>>,
-    /// The runs that were started with each reaction to the event.
-    tries: BTreeMap<Reaction, u32>,
-    /// The runs in which its trigger never fired, and those in which it fired before a known violation.
-    misses: u32,
-    failures: u32,
-}
-
-/// A candidate, and the events of its run.
-#[derive(Debug)]
-pub(super) struct Parent {
-    candidate: Candidate,
-    run: Vocabulary,
-}
-
-impl Parent {
-    /// A good parent causes the event often, and is cheap.
-    fn merit(&self, event: &Event) -> f64 {
-        self.run.counts[event].min(AMPLE_COUNT) as f64
-            / self.candidate.effort().sqrt()
-            / (1 + self.candidate.triggers().count()) as f64
-    }
-}
-
 impl Corpus {
-    /// Adds the events of a run. `candidate` is its input, if further faults may be added to that.
-    fn add(&mut self, mut run: Vocabulary, candidate: Option<&Candidate>) {
-        let counts = run.counts.clone();
-        run.printers.clear();
-        self.runs += 1;
-        let parent = candidate
-            .filter(|it| it.triggers().count() <= MAX_TRIGGERS)
-            .map(|it| {
-                Arc::new(Parent {
-                    candidate: it.clone(),
-                    run,
-                })
-            });
-        let mut sizes = BTreeMap::<EventSource, usize>::new();
-        self.entries
-            .keys()
-            .for_each(|it| *sizes.entry(it.source.clone()).or_default() += 1);
-        self.entries.retain(|event, entry| {
-            entry.runs > 1 || sizes[&event.source] < MAX_EVENTS || counts.contains_key(event)
-        });
-        for (event, count) in counts {
-            if sizes.get(&event.source) >= Some(&MAX_EVENTS) && !self.entries.contains_key(&event) {
+    pub fn new(system: &str) -> Corpus {
+        Corpus {
+            ledger: Ledger::new(system),
+            ..Corpus::default()
+        }
+    }
+
+    /// Adds the events of a run whose faults a sweep can repeat.
+    fn add(&mut self, trial: &Trial, run: &Vocabulary, interest: impl Fn(&Event) -> f64) {
+        self.ledger.add_run(|event| run.counts.contains_key(event));
+        let (is_full, label) = (self.ledger.is_full(), trial.label());
+        for (event, &count) in &run.counts {
+            let stimuli = run.stimuli(event, &trial.candidate, self.ledger.runs);
+            if stimuli.is_empty()
+                || (is_full && !event.is_failpoint() && !self.ledger.events.contains_key(event))
+            {
                 continue;
             }
-            let entry = self.entries.entry(event.clone()).or_default();
-            entry.runs += 1;
-            entry.peak = entry.peak.max(count);
-            entry.fingerprint = fnv1a(
-                [entry.fingerprint, self.runs]
-                    .into_iter()
-                    .flat_map(u64::to_le_bytes),
-            );
-            if let Some(parent) = &parent {
-                // The newest parent always stays, so that the event is met in ever new circumstances.
-                entry
-                    .parents
-                    .sort_by(|one, other| other.merit(&event).total_cmp(&one.merit(&event)));
-                entry.parents.truncate(MAX_PARENTS - 1);
-                entry.parents.push(Arc::clone(parent));
+            let entry = self.ledger.events.entry(event.clone()).or_default();
+            (entry.runs, entry.peak) = (entry.runs + 1, entry.peak.max(count));
+            entry.interest = run
+                .interests
+                .get(event)
+                .copied()
+                .unwrap_or_else(|| interest(event));
+            entry.workloads.insert(label.clone());
+            stimuli
+                .into_iter()
+                .rev()
+                .for_each(|stimulus| entry.add_stimulus(stimulus));
+        }
+    }
+
+    pub fn note_start(&mut self, trial: &Trial) {
+        let mut first = None;
+        for (_, aim) in trial.candidate.aims() {
+            self.in_progress
+                .entry(aim.event.clone())
+                .or_default()
+                .insert(aim.kind);
+            first.get_or_insert(aim);
+        }
+        if let Some(aim) = first.filter(|_| trial.attempt == Attempt::First) {
+            self.ledger.sweeps.entry(aim.kind.to_owned()).or_default()
+                [usize::from(aim.event.is_failpoint())] += 1;
+        }
+    }
+
+    pub fn note_end(&mut self, trial: &Trial) {
+        for (_, aim) in trial.candidate.aims() {
+            if let Some(kinds) = self.in_progress.get_mut(&aim.event) {
+                kinds.remove(aim.kind);
             }
         }
+    }
+
+    fn is_in_progress(&self, event: &Event, kind: &str) -> bool {
+        self.in_progress
+            .get(event)
+            .is_some_and(|kinds| kinds.contains(kind))
+    }
+
+    pub fn has_functions(&self) -> bool {
+        let mut events = self.ledger.events.keys();
+        events
+            .any(|event| matches!(event, Event::Failpoint(place) if *place != Failpoint::ClockRead))
     }
 
     /// Notes the lines that only one server printed. Without faults there is one election, so those lines are its winner's.
@@ -142,27 +131,36 @@ impl Corpus {
     /// The pattern of the files that are synced most often, which are probably the WAL. The data directory itself does not count.
     pub fn most_synced(&self) -> Option<&str> {
         let syncs = self
-            .entries
+            .ledger
+            .events
             .iter()
-            .filter(|(event, _)| event.source.key() == "syncs" && event.text != ".");
-        syncs
-            .max_by_key(|(_, entry)| entry.peak)
-            .map(|(event, _)| &*event.text)
+            .filter_map(|(event, entry)| match event {
+                Event::File(key, files) if key == "syncs" && files != "." && entry.peak > 0 => {
+                    Some((entry.peak, files.as_str()))
+                }
+                _ => None,
+            });
+        syncs.max().map(|(_, files)| files)
     }
 
     /// The events that any run with faults is likely to have, with their weights.
     pub fn common_events(&self) -> Vec<(&Event, u32)> {
-        let common = self
-            .entries
-            .iter()
-            .filter(|(_, entry)| entry.runs * 4 >= self.runs);
-        common.map(|(event, _)| (event, event.interest())).collect()
+        let common = self.ledger.events.iter().filter(|(event, entry)| {
+            matches!(
+                event,
+                Event::Output(_) | Event::File(..) | Event::Assertion(_)
+            ) && entry.peak > 0
+                && entry.runs * 4 >= self.ledger.runs
+        });
+        common
+            .map(|(event, _)| (event, event.interest() as u32))
+            .collect()
     }
 }
 
 impl Explorer {
     /// Adds the events of a finished run to those at which later runs inject faults.
-    pub fn learn(&mut self, trial: &Trial, vocabulary: Vocabulary) {
+    pub fn learn(&mut self, trial: &Trial, mut vocabulary: Vocabulary) {
         let candidate = &trial.candidate;
         if !self.profile.subject.is_observable() {
             return;
@@ -181,24 +179,49 @@ impl Explorer {
                 .printers
                 .keys()
                 .map(|text| Event::line(text).to_string());
-            let events = vocabulary.counts.keys().map(Event::to_string).chain(lines);
+            let events = vocabulary
+                .counts
+                .keys()
+                .filter(|event| !event.is_failpoint());
+            let events = events.map(Event::to_string).chain(lines);
             self.report
                 .activity
                 .add_run(events.collect(), !candidate.faults.is_empty());
         }
-        self.corpus
-            .add(vocabulary, trial.is_parent().then_some(candidate));
+        // No sweep upgrades or grows its cluster, or adds a fault to one that destroys data.
+        if !candidate.release.is_current()
+            || candidate.members.is_some()
+            || !vocabulary.is_repeatable()
+        {
+            return;
+        }
+        if self.profile.allows_failpoints() {
+            vocabulary.add_failpoint(Failpoint::ClockRead, 0, CLOCK_INTEREST);
+        }
+        let named = self.profile.subject.base.named_events();
+        self.corpus.add(trial, &vocabulary, |event| {
+            let is_named = named.values().any(|named| {
+                named
+                    .patterns
+                    .iter()
+                    .any(|pattern| event.is_named(&named.source, pattern))
+            });
+            if is_named {
+                NAMED_INTEREST
+            } else {
+                event.interest()
+            }
+        });
     }
-}
 
-impl Trial {
-    /// Whether further faults may be added to its candidate.
-    fn is_parent(&self) -> bool {
-        let Candidate { faults, room, .. } = &self.candidate;
-        *room != Room::None
-            && self.attempt == Attempt::First
-            && !faults.is_empty()
-            && !faults.iter().any(|it| is_destructive(it.action.kind))
-            && self.candidate.failpoints().next().is_none()
+    /// The ledger as a later search would inherit it.
+    pub fn ledger(&self) -> &Ledger {
+        &self.corpus.ledger
+    }
+
+    /// Forgets the inherited events that no longer occur, and enters the numbers of pairs into the report.
+    pub fn record_pairs(&mut self) {
+        self.corpus.ledger.forget();
+        self.corpus.ledger.summarize_in(&mut self.report);
     }
 }

@@ -1,19 +1,14 @@
-//! The places in the servers' code that runs have reached, and their priority as failpoints.
+//! The places in the servers' code that a run has reached, and their weights as failpoints.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-
-use rand::seq::IndexedRandom;
-use rand_chacha::ChaCha8Rng;
 
 use super::event::mentions_protocol;
+use super::vocabulary::Vocabulary;
 use crate::explore::Explorer;
-use crate::explore::candidate::Candidate;
 use crate::explore::trial::{Purpose, Trial};
 use crate::history::micros;
 use crate::plan::Failpoint;
 use crate::result::{CodeCoverage, CodeHit, CodeOrigin, FunctionCoverage, ProgramRun, RunResult};
-use crate::workload::Model;
 
 /// Parts of the names or files of functions that handle replicated state, and of those that rarely do.
 const STATE_WORDS: [&str; 14] = [
@@ -39,8 +34,11 @@ const CHORE_WORDS: [&str; 14] = [
 
 const PROFILE_ONE_IN: u64 = 6;
 
-/// Places are drawn by class first, because the least promising classes are the largest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The share of the weight that goes to the request path. The rest is for the places that only faults lead to.
+const REQUEST_PATH_SHARE: f64 = 0.7;
+
+/// Each class has a fixed share of the weight, because the least promising classes are the largest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Class {
     Entry,
     Synchronization,
@@ -48,163 +46,112 @@ enum Class {
     Dependency,
 }
 
-const CLASS_WEIGHTS: [(Class, u32); 4] = [
-    (Class::Entry, 3),
-    (Class::Synchronization, 4),
-    (Class::Call, 2),
-    (Class::Dependency, 1),
-];
-
-#[derive(Debug)]
-pub(super) struct Place {
-    class: Class,
-    interest: f64,
-    /// The workloads whose runs reached it.
-    pub workloads: Vec<Model>,
-    /// Whether a load reaches it without any fault.
-    pub is_on_request_path: bool,
-    /// The latest candidate with faults that reached it, and the second at which it did.
-    pub parent: Option<(Arc<Candidate>, f64)>,
-    /// Grows with each try, and faster if the failpoint missed or its run had a violation.
-    uses: u32,
-}
-
-#[derive(Debug, Default)]
-pub(in crate::explore) struct Places(BTreeMap<Failpoint, Place>);
-
-/// The places among which one trial chooses.
-pub(super) struct Pool<'a>(Vec<(&'a Failpoint, &'a Place)>);
-
-impl Place {
-    fn new(function: &FunctionCoverage, hit: &CodeHit, runs_at_startup: bool) -> Place {
-        let file = function
-            .definition
-            .file
-            .as_deref()
-            .and_then(|it| it.rsplit('/').next());
-        let text = format!(
-            "{} {}",
-            function.definition.function,
-            file.unwrap_or_default()
-        )
-        .to_lowercase();
-        let has = |words: &[&str]| words.iter().any(|it| text.contains(it));
-        let by_name = if has(&CHORE_WORDS) {
-            0.15
-        } else if has(&STATE_WORDS) || mentions_protocol(&text) {
-            3.0
-        } else {
-            1.0
-        };
-        let class = match (function.origin, hit.site) {
+impl Class {
+    fn of(function: &FunctionCoverage, hit: &CodeHit) -> Class {
+        match (function.origin, hit.site) {
             (CodeOrigin::Dependency, _) => Class::Dependency,
             (_, None) => Class::Entry,
             _ if hit.synchronizes => Class::Synchronization,
             _ => Class::Call,
-        };
-        // Startup includes the heartbeats of an idle cluster.
-        Place {
-            class,
-            interest: by_name * if runs_at_startup { 0.3 } else { 1.0 },
-            workloads: Vec::new(),
-            is_on_request_path: false,
-            parent: None,
-            uses: 0,
+        }
+    }
+
+    fn share(self) -> f64 {
+        match self {
+            Class::Entry => 0.3,
+            Class::Synchronization => 0.4,
+            Class::Call => 0.2,
+            Class::Dependency => 0.1,
         }
     }
 }
 
-impl<'a> Pool<'a> {
-    /// Removes a place, preferring the promising and untried ones.
-    pub fn draw(&mut self, rng: &mut ChaCha8Rng) -> Option<(&'a Failpoint, &'a Place)> {
-        let (class, _) = CLASS_WEIGHTS
-            .choose_weighted(rng, |(class, weight)| {
-                weight * u32::from(self.0.iter().any(|it| it.1.class == *class))
-            })
-            .ok()?;
-        let drawn = *self
-            .0
-            .choose_weighted(rng, |(_, it)| {
-                if it.class == *class {
-                    it.interest / f64::from(1 + it.uses).powi(2)
-                } else {
-                    0.0
-                }
-            })
-            .ok()?;
-        self.0.retain(|it| !std::ptr::eq(it.1, drawn.1));
-        Some(drawn)
+fn weight_by_name(function: &FunctionCoverage) -> f64 {
+    let file = function
+        .definition
+        .file
+        .as_deref()
+        .and_then(|path| path.rsplit('/').next());
+    let text = format!(
+        "{} {}",
+        function.definition.function,
+        file.unwrap_or_default()
+    )
+    .to_lowercase();
+    let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
+    if has(&CHORE_WORDS) {
+        0.15
+    } else if has(&STATE_WORDS) || mentions_protocol(&text) {
+        3.0
+    } else {
+        1.0
     }
 }
 
-impl Places {
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    pub(super) fn pool(&self, wanted: impl Fn(&Place) -> bool) -> Pool<'_> {
-        Pool(self.0.iter().filter(|it| wanted(it.1)).collect())
-    }
-
-    fn add(
-        &mut self,
-        trial: &Trial,
-        first_fault_us: u64,
-        functions: &[FunctionCoverage],
-        hits: &[CodeHit],
-    ) {
-        let candidate = &trial.candidate;
-        let parent =
-            (trial.is_parent() && !candidate.is_saturating).then(|| Arc::new(candidate.clone()));
+impl Vocabulary {
+    /// Adds the places that one program reached before `end_us`. The final reads come after all faults.
+    fn add_places(&mut self, functions: &[FunctionCoverage], hits: &[CodeHit], end_us: u64) {
         let at_startup = BTreeSet::from_iter(
             hits.iter()
-                .filter(|it| it.at_us.is_none())
-                .map(|it| it.function),
+                .filter(|hit| hit.at_us.is_none())
+                .map(|hit| hit.function),
         );
+        let first_fault = self
+            .injections
+            .first()
+            .map_or(f64::INFINITY, |fault| fault.at);
+        let (mut places, mut totals) = (Vec::new(), BTreeMap::<(Class, bool), f64>::new());
         for hit in hits {
-            // The final reads come after all faults.
-            let Some(at_us) = hit.at_us.filter(|it| *it < micros(candidate.length)) else {
+            let Some(at_us) = hit.at_us.filter(|at_us| *at_us < end_us) else {
                 continue;
             };
             let function = &functions[hit.function];
-            let name = function.definition.function.clone();
-            let failpoint = if hit.site.is_some() {
-                Failpoint::Site(name, hit.site)
+            // Startup includes the heartbeats of an idle cluster.
+            let weight = weight_by_name(function)
+                * if at_startup.contains(&hit.function) {
+                    0.3
+                } else {
+                    1.0
+                };
+            let group = (Class::of(function, hit), (at_us as f64) < first_fault * 1e6);
+            *totals.entry(group).or_default() += weight;
+            places.push((
+                function.definition.function.clone(),
+                hit.site,
+                at_us,
+                group,
+                weight,
+            ));
+        }
+        for (name, site, at_us, group @ (class, is_on_request_path), weight) in places {
+            let share = if is_on_request_path {
+                REQUEST_PATH_SHARE
+            } else {
+                1.0 - REQUEST_PATH_SHARE
+            };
+            let failpoint = if site.is_some() {
+                Failpoint::Site(name, site)
             } else {
                 Failpoint::Entry(name)
             };
-            let place = self
-                .0
-                .entry(failpoint)
-                .or_insert_with(|| Place::new(function, hit, at_startup.contains(&hit.function)));
-            if !place.workloads.contains(&candidate.workload) {
-                place.workloads.push(candidate.workload);
-            }
-            place.is_on_request_path |= at_us < first_fault_us;
-            if let Some(parent) = &parent {
-                place.parent = Some((Arc::clone(parent), at_us as f64 / 1e6));
-            }
-        }
-    }
-
-    /// `has_fired` says whether the fault at a position of the candidate was injected.
-    pub fn note_end(
-        &mut self,
-        candidate: &Candidate,
-        is_violated: bool,
-        has_fired: impl Fn(usize) -> bool,
-    ) {
-        for (position, failpoint) in candidate.failpoints() {
-            if let Some(place) = self.0.get_mut(failpoint) {
-                place.uses += 1 + u32::from(is_violated || !has_fired(position));
-            }
+            self.add_failpoint(
+                failpoint,
+                at_us,
+                share * class.share() * weight / totals[&group],
+            );
         }
     }
 }
 
 impl Explorer {
-    /// Adds the functions that a run reached to the coverage, and to the places for later failpoints.
-    pub fn learn_code(&mut self, trial: &Trial, result: &RunResult, mut runs: Vec<ProgramRun>) {
+    /// Adds the functions that a run reached to the coverage, and to its `events`, if later runs are to learn from those.
+    pub fn learn_code(
+        &mut self,
+        trial: &Trial,
+        result: &RunResult,
+        mut runs: Vec<ProgramRun>,
+        events: Option<&mut Vocabulary>,
+    ) {
         let is_current = trial.candidate.release.is_current();
         runs.retain(|it| is_current || self.code.program(it.program.checksum).is_some());
         // A pass says nothing about code that only unclaimed faults reached.
@@ -216,19 +163,18 @@ impl Explorer {
             .notes
             .iter()
             .for_each(|note| self.report.add_note(note.clone()));
-        for run in runs
-            .iter()
-            .filter(|_| is_current && result.violated().next().is_none())
-        {
+        let Some(events) = events else {
+            return;
+        };
+        for run in &runs {
             let program = self
                 .code
                 .program(run.program.checksum)
                 .expect("it was added");
-            self.places.add(
-                trial,
-                result.first_fault_us(),
+            events.add_places(
                 &program.functions,
                 &run.hits,
+                micros(trial.candidate.length),
             );
         }
     }

@@ -2,15 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::Read;
+use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
 use super::event::Event;
+use super::stimulus::{Injection, Stimulus};
+use crate::explore::candidate::Candidate;
+use crate::explore::kinds::is_destructive;
+use crate::fault::FaultKind;
+use crate::history::Line;
 use crate::history::output_index::{began_us, literal_text, read_index};
-use crate::plan::Plan;
-use crate::result::{AssertionStatus, RunResult};
+use crate::plan::{Failpoint, Plan};
+use crate::record::{Fact, Record};
+use crate::result::RunResult;
 use crate::system::EventSource;
 
 /// Bound on the kinds of lines, for servers whose every line differs.
@@ -19,6 +25,10 @@ const MAX_LINES: usize = 1000;
 const MAX_BYTES: u64 = 1 << 20;
 /// Bound on the times of one event.
 const MAX_TIMES: usize = 32;
+/// The resolution of the observed times, in seconds. A file operation has the time of the poll before it.
+const RESOLUTION: f64 = 0.02;
+/// An event of the load recurs if it was seen this many times, or over this many seconds, before the first fault.
+const RECURRENCE: (usize, f64) = (8, 0.5);
 /// A file name with fewer constant letters is qualified by its directory.
 const MIN_NAME_LETTERS: usize = 2;
 
@@ -44,19 +54,111 @@ pub struct Vocabulary {
     pub(super) printers: BTreeMap<String, Vec<u64>>,
     /// The seconds at which some of the occurrences took place.
     pub(super) times: BTreeMap<Event, Vec<f64>>,
-    /// The second at which each fault of the plan was first injected, by its id.
-    pub(super) injections: BTreeMap<String, f64>,
+    /// The weights of the failpoints.
+    pub(super) interests: BTreeMap<Event, f64>,
+    pub(super) injections: Vec<Injection>,
 }
 
 impl Vocabulary {
     /// Counts the lines of one server's output.
     pub fn add_output(&mut self, output: &str) {
-        self.add_server(output.lines().map(|line| (Some(0), line)));
+        self.add_server(output.lines().map(|line| (Some(0), line)), &[]);
     }
 
     /// Counts file operations. `event` is their `when` key, and `pattern` matches their files.
     pub fn add_file_operations(&mut self, event: &str, pattern: &str, count: u64) {
-        self.add(Event::new(EventSource::from_key(event), pattern), count);
+        self.add(Event::File(event.to_owned(), pattern.to_owned()), count);
+    }
+
+    pub(super) fn add_failpoint(&mut self, failpoint: Failpoint, at_us: u64, interest: f64) {
+        self.interests
+            .insert(Event::Failpoint(failpoint.clone()), interest);
+        self.add_at(Event::Failpoint(failpoint), &[at_us]);
+    }
+
+    /// Whether the run had only faults that a sweep may combine with others.
+    pub(super) fn is_repeatable(&self) -> bool {
+        self.injections.iter().all(|fault| {
+            fault.action.is_some()
+                || FaultKind::by_name(&fault.kind)
+                    .is_some_and(|kind| kind.search.is_some() && !is_destructive(kind))
+        })
+    }
+
+    /// The stimuli of an event in the run of this candidate, which has the number `run`.
+    pub(super) fn stimuli(&self, event: &Event, candidate: &Candidate, run: u64) -> Vec<Stimulus> {
+        let Some(times) = self.times.get(event) else {
+            return vec![Stimulus {
+                is_recurring: true,
+                ..Stimulus::default()
+            }];
+        };
+        let earlier = |time: f64| {
+            self.injections
+                .partition_point(|fault| fault.at <= time + RESOLUTION)
+        };
+        // No trigger is armed after the traffic.
+        let times = &times[..times.partition_point(|time| *time < candidate.length.as_secs_f64())];
+        let groups = times.chunk_by(|one, other| earlier(*one) == earlier(*other));
+        let stimuli = groups.map(|times| {
+            let (first, mut faults) = (times[0], &self.injections[..earlier(times[0])]);
+            if let Event::Action(_) = event {
+                faults = self
+                    .injections
+                    .iter()
+                    .find(|fault| fault.at == first && fault.action.is_some())
+                    .map_or(faults, std::slice::from_ref);
+            }
+            let recurs = event.is_failpoint()
+                || times.len() >= RECURRENCE.0
+                || times[times.len() - 1] - first >= RECURRENCE.1;
+            Stimulus {
+                is_recurring: faults.is_empty() && recurs,
+                count: times.len() as u32,
+                moment: (run << 32) + (first / RESOLUTION) as u64,
+                servers: candidate.servers,
+                volume: candidate.volume,
+                ..Stimulus::of_event(faults, first, candidate.pace)
+            }
+        });
+        stimuli.collect()
+    }
+
+    fn add_at(&mut self, event: Event, times_us: &[u64]) {
+        self.add(event.clone(), times_us.len() as u64);
+        self.add_times(event, times_us);
+    }
+
+    /// Adds the assertions that the history shows, and returns its leaders with the times at which they were reported.
+    fn add_history(&mut self, history: &Path) -> Vec<(u64, String)> {
+        let mut leaders: Vec<(u64, String)> = Vec::new();
+        let lines = fs::File::open(history)
+            .into_iter()
+            .flat_map(|file| BufReader::new(file).split(b'\n').map_while(Result::ok));
+        // Operations are most of a history, and parsing them would take as long as the run's check.
+        let is_operation = |line: &[u8]| {
+            line.starts_with(br#"{"type":"call""#) || line.starts_with(br#"{"type":"return""#)
+        };
+        for line in lines
+            .filter(|line| !is_operation(line))
+            .filter_map(|line| Line::read(&line).ok())
+        {
+            match line {
+                Line::Leader {
+                    at_us,
+                    server: Some(server),
+                } => leaders.push((at_us, server)),
+                Line::Record(Record {
+                    at_us,
+                    fact: Fact::Assertion(assertion),
+                }) if assertion.is_satisfied() && !assertion.kind.is_invariant() => {
+                    self.add_at(Event::Assertion(assertion.id), &[at_us]);
+                }
+                _ => {}
+            }
+        }
+        leaders.dedup_by(|later, earlier| later.1 == earlier.1);
+        leaders
     }
 
     fn add(&mut self, event: Event, count: u64) {
@@ -69,15 +171,22 @@ impl Vocabulary {
         let times = self.times.entry(event).or_default();
         times.extend(times_us.iter().map(|us| *us as f64 / 1e6));
         times.sort_by(f64::total_cmp);
+        times.dedup_by(|later, earlier| *later - *earlier < RESOLUTION);
         times.truncate(MAX_TIMES);
     }
 
-    /// Each line comes with its time, or with `None` if it precedes the run.
-    fn add_server<'a>(&mut self, output: impl Iterator<Item = (Option<u64>, &'a str)>) {
+    /// Each line comes with its time, or with `None` if it precedes the run. A `named` text stands for the lines that have it.
+    fn add_server<'a>(
+        &mut self,
+        output: impl Iterator<Item = (Option<u64>, &'a str)>,
+        named: &[&'a str],
+    ) {
         let mut lines: BTreeMap<&str, Vec<Option<u64>>> = BTreeMap::new();
         // An indented line continues an earlier one, as in a stack trace.
         for (at_us, line) in output.filter(|it| !it.1.starts_with('\t')) {
-            if let Some(text) = literal_text(line)
+            let own = named.iter().copied().find(|text| line.contains(text));
+            if let Some(text) = own
+                .or_else(|| literal_text(line))
                 .filter(|text| lines.len() < MAX_LINES || lines.contains_key(text))
             {
                 lines.entry(text).or_default().push(at_us);
@@ -89,8 +198,7 @@ impl Vocabulary {
                 .or_default()
                 .push(all.len() as u64);
             let times_us = Vec::from_iter(all.into_iter().flatten());
-            self.add(Event::line(text), times_us.len() as u64);
-            self.add_times(Event::line(text), &times_us);
+            self.add_at(Event::line(text), &times_us);
         }
     }
 }
@@ -135,6 +243,11 @@ pub fn observe(
 ) -> Vocabulary {
     let mut vocabulary = Vocabulary::default();
     let ready_us = began_us(nodes).unwrap_or(u64::MAX);
+    let named = plan
+        .named_events()
+        .into_values()
+        .filter(|event| event.source == EventSource::Output);
+    let named = Vec::from_iter(named.flat_map(|event| event.patterns.iter().map(String::as_str)));
     for server in plan.servers() {
         let entries = fs::read_dir(nodes.join(server))
             .into_iter()
@@ -144,36 +257,47 @@ pub fn observe(
             .map(|it| it.path())
             .filter(|it| it.extension().is_some_and(|it| it == "log"));
         let lines = Vec::from_iter(logs.flat_map(|log| dated_lines(&log, ready_us)));
-        vocabulary.add_server(lines.iter().map(|(at_us, line)| (*at_us, line.as_str())));
+        vocabulary.add_server(
+            lines.iter().map(|(at_us, line)| (*at_us, line.as_str())),
+            &named,
+        );
     }
     for operations in files {
-        let event = Event::new(
-            EventSource::from_key(&operations.event),
-            file_name(&operations.file),
+        let event = Event::File(
+            operations.event.clone(),
+            file_name(&operations.file).to_owned(),
+        );
+        // The operations of the cluster's start have the time 0.
+        let times_us = Vec::from_iter(
+            operations
+                .times_us
+                .iter()
+                .copied()
+                .filter(|at_us| *at_us > 0),
         );
         vocabulary.add(event.clone(), operations.count);
-        vocabulary.add_times(event, &operations.times_us);
+        vocabulary.add_times(event, &times_us);
     }
-    for row in result.faults.iter().filter(|it| !it.never_fired()) {
-        vocabulary
-            .injections
-            .entry(row.fault.clone())
-            .or_insert(row.fired_at_us as f64 / 1e6);
-    }
-    for row in result
-        .assertions
-        .iter()
-        .filter(|it| !it.kind.is_invariant() && it.status == AssertionStatus::Holds)
+    let leaders = vocabulary.add_history(&nodes.with_file_name("history.jsonl"));
+    if !plan
+        .system
+        .description()
+        .is_some_and(|known| known.survives.spare_majority)
     {
-        vocabulary.add(Event::new(EventSource::Assertion, &row.id), 1);
+        vocabulary.add_at(
+            Event::LeaderChange,
+            &Vec::from_iter(leaders.iter().skip(1).map(|(at_us, _)| *at_us)),
+        );
     }
-    for (name, event) in plan.named_events() {
-        if let ([text], Some(&count @ 1..)) = (&event.patterns[..], result.events.get(name))
-            && event.source != EventSource::Function
-        {
+    vocabulary.injections = Injection::of_run(plan, result, &leaders);
+    for fault in vocabulary.injections.clone() {
+        if let Some(name) = fault.action {
+            vocabulary.add(Event::Action(name.clone()), 1);
             vocabulary
-                .counts
-                .insert(Event::new(event.source.clone(), text), count);
+                .times
+                .entry(Event::Action(name))
+                .or_default()
+                .push(fault.at);
         }
     }
     vocabulary

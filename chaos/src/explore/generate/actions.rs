@@ -19,7 +19,7 @@ const CRASH_DELAY: (f64, f64) = (0.015, 0.4);
 #[derive(Debug, Clone)]
 pub(in crate::explore) struct SafeAction {
     pub name: String,
-    targets: Vec<String>,
+    pub targets: Vec<String>,
     /// Whether it removes a server, which its heal adds again.
     pub removes: bool,
     /// For an action that adds servers: the further actions that make each of them a voting member.
@@ -112,6 +112,15 @@ impl Schedule {
         )
     }
 
+    /// The fault that runs an action on `target`, or on another if it is not safe there.
+    pub(super) fn invoke_on(&mut self, action: &SafeAction, target: &str) -> Action {
+        let (mut fault, _) = self.invoke(action);
+        if action.targets.iter().any(|safe| safe == target) {
+            target.clone_into(&mut fault.target);
+        }
+        fault
+    }
+
     /// Runs an action again and again, in this share of the cases with a crash while it runs.
     pub(super) fn repeated_action(&mut self, action: &SafeAction, crash_share: f64) {
         let mut at = self.between(1.0, 2.0).min(self.end / 2.0);
@@ -167,7 +176,7 @@ impl Schedule {
         }
     }
 
-    fn crash_delay(&mut self) -> f64 {
+    pub(super) fn crash_delay(&mut self) -> f64 {
         self.between(CRASH_DELAY.0, CRASH_DELAY.1) / self.pace
     }
 

@@ -8,7 +8,7 @@
 //! | | the modes of a workload: `cas`, deletes, removals, progress notifications, and Kafka's transactions and consumer groups | a mode whose operation never succeeds is left out, and the report says so |
 //! | | 5 and 4 servers without faults, if the system has 3 and its description neither fixes their number nor names one of them | a size that passes gets some of the runs. A violation here makes the search inconclusive: search that size with `--servers`, or rule it out with `count` |
 //! | | 2 servers and 1, likewise | a size that does not start or serve is only a note, because many descriptions presume three replicas |
-//! | | each claimed fault kind alone | a claimed kind that causes a violation is a finding, and is left out so that it does not hide other bugs |
+//! | | each claimed fault kind alone | a claimed kind that causes a violation is a finding. If it does so three times in a row, it is left out so that it does not hide other bugs |
 
 use std::time::Duration;
 
@@ -24,7 +24,6 @@ use crate::explore::profile::Profile;
 use crate::explore::summary::KindStatus;
 use crate::explore::trial::{Attempt, Purpose, Trial};
 use crate::fault::kill::KILL;
-use crate::fault::new_address::NEW_ADDRESS;
 use crate::fault::partition::PARTITION;
 use crate::fault::pause::PAUSE;
 use crate::fault::stop::STOP;
@@ -70,6 +69,34 @@ impl Explorer {
             kinds.map(|kind| self.failover_trial(kind, &(attempt + 1).to_string(), outage));
         let fits = |trial: &Trial| attempt == 0 || self.expected_duration(trial) < time_left;
         trials.filter(fits).collect()
+    }
+
+    /// Like [`Explorer::failover_trials`], but even the first attempt must fit into the time, if need be with the shortest outage.
+    pub(in crate::explore) fn fitting_failover_trials(
+        &self,
+        attempt: usize,
+        time_left: Duration,
+    ) -> Vec<Trial> {
+        let mut trials = self.failover_trials(attempt, time_left);
+        for trial in &mut trials {
+            if let Purpose::Failover(kind) = trial.purpose
+                && let Some(kind) = FaultKind::by_name(kind)
+                && self.expected_duration(trial) > time_left
+            {
+                *trial = self.failover_trial(kind, "1", OUTAGES[0]);
+            }
+        }
+        trials.retain(|trial| self.expected_duration(trial) <= time_left);
+        trials
+    }
+
+    /// Notes a problem that `--failover` would have avoided.
+    pub(in crate::explore) fn advise_failover(&mut self, problem: &str) {
+        if !self.profile.timing.is_given && !self.failover_kinds().is_empty() {
+            self.report.add_note(format!(
+                "{problem}; give the failover time with --failover, or allow more time with --for"
+            ));
+        }
     }
 
     /// One more measurement, if the outages so far were too short. The search does not wait for it.
@@ -135,18 +162,6 @@ impl Explorer {
         let essential = trials.len().min(3);
         trials.splice(essential..essential, workloads.chain(modes).chain(sizes));
         trials
-    }
-
-    /// A run without faults that shows the usual file operations, and whether the system works on breakable disks.
-    pub(in crate::explore) fn disk_trial(&self) -> Option<Trial> {
-        let mut trial = self.without_faults(
-            "no-faults-breakable".to_owned(),
-            Purpose::Variant,
-            (self.profile.workloads[0], Mode::Plain),
-            self.profile.sizes[0],
-        );
-        trial.candidate.is_breakable = true;
-        (self.profile.has_disks != Some(false)).then_some(trial)
     }
 
     /// The runs that try each unclaimed fault kind alone. The search does not depend on them, and need not wait for
@@ -244,11 +259,11 @@ impl Explorer {
         kind: &'static FaultKind,
         twice: bool,
     ) -> f64 {
-        let on_all = profile(kind).calibrates_on_all && !self.profile.subject.spares_majority();
+        let on_all = profile(kind).hits_all && !self.profile.subject.spares_majority();
         let second = twice.then(|| match on_all {
             true => "servers".to_owned(),
             // Only the last move shows in the final state, and the first server is the likeliest primary.
-            false if *kind == NEW_ADDRESS && !schedule.has_leader => {
+            false if profile(kind).outlasts_heal && !schedule.has_leader => {
                 schedule.targets().swap_remove(0)
             }
             false => schedule.any_server(),

@@ -13,7 +13,6 @@ use super::schedule::Schedule;
 use super::strategies::{Background, Strategy};
 use super::traffic::{Traffic, Volume};
 use crate::explore::candidate::load::{USUAL_PADDED_BYTES, pad_values};
-use crate::explore::candidate::{Candidate, Room};
 use crate::explore::corpus::Corpus;
 use crate::explore::kinds::weighted;
 use crate::explore::modes::Mode;
@@ -30,8 +29,8 @@ use crate::system::Release;
 use crate::workload::Model;
 
 /// Bounds on the seconds of a run's faults, under an ordinary and under a saturating load.
-const LENGTH: (f64, f64) = (3.0, 90.0);
-const SATURATED_LENGTH: (f64, f64) = (10.0, 30.0);
+pub(super) const LENGTH: (f64, f64) = (3.0, 90.0);
+pub(super) const SATURATED_LENGTH: (f64, f64) = (10.0, 30.0);
 /// The faults last at least this many times as long as the cluster's start, which tests nothing.
 const OVERHEAD_FACTOR: f64 = 1.5;
 /// Paces of traffic after the last heal and a restart, in which damage becomes visible.
@@ -48,23 +47,6 @@ pub(in crate::explore) struct Limits {
 
     /// Fault kinds that probably cause a known violation.
     pub withheld: BTreeSet<&'static str>,
-}
-
-impl Limits {
-    /// Whether an earlier candidate may run again.
-    pub fn allow(&self, profile: &Profile, candidate: &Candidate) -> bool {
-        let is_usable = |kind: &FaultKind| {
-            kind.search.is_none()
-                || (profile.kinds.contains(kind.name) && !self.withheld.contains(kind.name))
-        };
-        !(self.no_saturation && candidate.is_saturating)
-            && (!self.no_upgrade || candidate.release.is_current())
-            && profile.workloads.contains(&candidate.workload)
-            && profile
-                .modes_of(candidate.workload)
-                .contains(&candidate.mode)
-            && candidate.faults.iter().all(|it| is_usable(it.action.kind))
-    }
 }
 
 /// The values that an obligation asks for. Its run has the default size, and no upgrade unless it asks for one.
@@ -135,7 +117,7 @@ impl Generator<'_> {
             }
         };
         schedule.end = seconds.clamp(LENGTH.0, LENGTH.1) / schedule.pace;
-        let room = self.add_faults(&mut schedule, &faults);
+        self.add_faults(&mut schedule, &faults);
         if self.is_plain() {
             schedule.end += self.profile.tail() / schedule.pace;
         }
@@ -164,7 +146,6 @@ impl Generator<'_> {
         let length = trial.length();
         let candidate = &mut trial.candidate;
         candidate.is_breakable = observes && profile.has_disks.unwrap_or(self.needs_file_event());
-        (candidate.room, candidate.is_saturating) = (room, is_saturating);
         if pads {
             pad_values(&mut candidate.loads, max_bytes, length);
         }
@@ -176,10 +157,6 @@ impl Generator<'_> {
         }
         if faults.strategy != Strategy::Destructive && !self.is_plain() {
             candidate.stalls = profile.stalls(&trial.name, candidate.pace);
-        }
-        if is_saturating {
-            // Replicas have far more to catch up on.
-            candidate.settle *= 2;
         }
         (trial.choices, trial.need) = (draw.choices, self.request.need.clone());
         Some(trial)
@@ -414,8 +391,7 @@ impl Generator<'_> {
         ]
     }
 
-    /// Returns the servers on which there is room for further faults.
-    fn add_faults(&self, schedule: &mut Schedule, faults: &Faults) -> Room {
+    fn add_faults(&self, schedule: &mut Schedule, faults: &Faults) {
         let subject = &self.profile.subject;
         let rolls_back = if self.is_plain() {
             self.request.need == Some(Need::Rollback)
@@ -429,7 +405,6 @@ impl Generator<'_> {
                 self.is_plain(),
             )
         });
-        let mut room = Room::None;
         match (steps, &faults.action) {
             _ if faults.strategy == Strategy::Destructive => {
                 self.profile.spare_intolerant(schedule);
@@ -445,14 +420,8 @@ impl Generator<'_> {
                 schedule.grow(action, if crashes { 0.7 } else { 0.0 });
             }
             (None, Some(action)) if faults.in_turn => schedule.sequential_actions(action),
-            (None, None) if faults.in_turn => {
-                if faults.epilogue == Epilogue::None && schedule.chance(0.6) {
-                    room = Room::On(schedule.single_out());
-                }
-                schedule.sequential(faults.focus);
-            }
+            (None, None) if faults.in_turn => schedule.sequential(faults.focus),
             (steps, action) => {
-                room = Room::Anywhere;
                 if let Some(steps) = steps {
                     schedule.upgrade(steps);
                 }
@@ -474,7 +443,6 @@ impl Generator<'_> {
             }
         }
         schedule.epilogue(faults.epilogue, faults.in_turn);
-        room
     }
 
     fn apply_strategy(&self, schedule: &mut Schedule, faults: &Faults) {

@@ -1,6 +1,7 @@
 //! The generators of candidates.
 
 pub(super) mod actions;
+mod aim;
 mod calibration;
 pub(super) mod dimensions;
 mod elections;
@@ -11,21 +12,22 @@ mod quorums;
 mod scenarios;
 pub(super) mod schedule;
 pub(super) mod strategies;
+pub(super) mod sweep;
 pub(super) mod traffic;
 mod upgrade;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::candidate::Candidate;
 use super::candidate::load::Operations;
-use super::candidate::{Candidate, Room};
 use super::modes::Mode;
 use super::profile::Profile;
 use super::trial::{Purpose, Trial};
 use crate::fault::FaultKind;
 use crate::workload::Model;
 use schedule::Schedule;
-use traffic::Traffic;
+use traffic::{Traffic, Volume};
 
 /// Bound on the paces that overlapping faults wait for a restart.
 const MAX_RESTART: f64 = 4.0;
@@ -101,6 +103,7 @@ impl Profile {
         let servers = schedule.servers.len() as u16;
         let mut rng = self.rng(&format!("{name} traffic"));
         let operations = self.operations(workload, mode);
+        let is_saturating = layout.traffic.volume == Volume::Saturating;
         let candidate = Candidate {
             workload,
             mode,
@@ -119,17 +122,15 @@ impl Profile {
             operations,
             has_own_faults: layout.own_faults,
             pace: schedule.pace,
-            room: if self.subject.spares_majority() {
-                Room::None
-            } else {
-                Room::Anywhere
-            },
+            volume: layout.traffic.volume,
+            is_saturating,
             faults: schedule.into_faults(if layout.own_faults {
                 self.subject.base.faults.len()
             } else {
                 0
             }),
-            settle: self.timing.settle(),
+            // After a saturating load, replicas have far more to catch up on.
+            settle: self.timing.settle() * if is_saturating { 2 } else { 1 },
             ..Candidate::default()
         };
         Trial::new(name, purpose, candidate)

@@ -9,7 +9,9 @@ use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand_chacha::ChaCha8Rng;
 
+use super::aim::TRIGGER;
 use crate::explore::candidate::fault::{Action, Cause, PlannedFault, Start, When};
+use crate::explore::corpus::ledger::Aim;
 use crate::explore::kinds::profile;
 use crate::fault::isolate::ISOLATE;
 use crate::fault::kill::KILL;
@@ -158,7 +160,7 @@ impl Schedule {
     /// A fault of this kind with random parameters. `target` names servers; a link fault affects their links.
     pub fn action(&mut self, kind: &'static FaultKind, target: &str) -> Action {
         // A selector could give the restart another server than the fault.
-        let is_named = target == "servers"
+        let is_named = ["servers", TRIGGER].contains(&target)
             || target
                 .split(',')
                 .all(|name| self.servers.iter().any(|it| it == name));
@@ -231,6 +233,7 @@ impl Schedule {
                 start,
                 lasts: RESTART_SHARE * lasts,
                 action,
+                aim: None,
             });
         }
         self.items.push(PlannedFault {
@@ -238,7 +241,35 @@ impl Schedule {
             start,
             lasts,
             action,
+            aim: None,
         });
+    }
+
+    /// Records the pair that the last fault tries.
+    pub fn mark_last(&mut self, aim: Aim) {
+        if let Some(last) = self.items.last_mut() {
+            last.aim = Some(aim);
+        }
+    }
+
+    /// Adds a fault that begins together with the last one.
+    pub fn accompany_last(&mut self, lasts: f64, action: Action) {
+        if let Some(last) = self.items.last()
+            && self.kinds.contains(action.kind.name)
+        {
+            self.push(last.start.clone(), lasts, action);
+        }
+    }
+
+    /// Disarms the triggers of the faults from this position on, at a time.
+    pub fn disarm_from(&mut self, position: usize, time: f64) {
+        for fault in &mut self.items[position..] {
+            if let Start::When(when, _) = &mut fault.start
+                && when.from.is_some()
+            {
+                when.until = Some(time);
+            }
+        }
     }
 
     /// Adds a fault that begins `gap` after the servers of the previous fault are ready again.

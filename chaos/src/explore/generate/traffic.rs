@@ -6,6 +6,7 @@
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
 
 use crate::explore::candidate::load::{Keys, Load, Operations};
 use crate::explore::modes::Mode;
@@ -21,11 +22,13 @@ pub(in crate::explore) const MAX_WRITES: f64 = 3000.0;
 const BLOCKED_SECONDS: f64 = 2.0;
 
 /// The number of writes in a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(in crate::explore) enum Volume {
     /// So few writes that logs are often equally long, which lets any server win an election.
     Sparse,
     Light,
+    #[default]
     Moderate,
     /// Enough writes for snapshots and log compaction.
     Heavy,

@@ -8,6 +8,7 @@ use super::decisions::has_open_check;
 use super::reached::orders;
 use crate::check_spec;
 use crate::explore::Explorer;
+use crate::explore::corpus::ledger::AimOutcome;
 use crate::explore::screening::SCREENING;
 use crate::explore::summary::activity::PASSING_DIR;
 use crate::explore::summary::obligations::Need;
@@ -15,7 +16,7 @@ use crate::explore::summary::reach::ActionCoverage;
 use crate::explore::trial::{Purpose, Trial};
 use crate::fault::{FaultEffect, HealPolicy};
 use crate::history::micros;
-use crate::plan::{Fault, Plan};
+use crate::plan::{Fault, Plan, Trigger};
 use crate::result::{AssertionKind, AssertionStatus, FaultRow, Outcome, RunResult};
 
 impl Explorer {
@@ -106,6 +107,8 @@ impl Explorer {
             report.reach.most_writes = report.reach.most_writes.max(result.traffic.acked);
         }
         report.runs.search += 1;
+        report.reach.idle_sweeps +=
+            u64::from(has_evidence && effective == 0 && trial.candidate.aims().next().is_some());
         report.runs.with_evidence += u64::from(has_evidence && effective > 0);
         *report.strategies.entry(strategy.to_owned()).or_default() += 1;
         *report
@@ -135,17 +138,45 @@ impl Explorer {
                 .into_iter()
                 .flat_map(|it| injections(it, result))
         };
-        self.corpus.note_end(trial, is_violated, |position| {
-            rows(position).next().is_some()
-        });
-        self.places.note_end(candidate, is_violated, |position| {
-            rows(position).next().is_some()
-        });
+        // A violation may have ended the run before the episode of an aim.
+        let last_us = result
+            .faults
+            .iter()
+            .filter(|row| !row.never_fired())
+            .map(|row| row.fired_at_us)
+            .max();
+        let was_reached = |position: usize| {
+            let fault = plan.faults.get(offset + position);
+            let armed = fault.map(|fault| {
+                fault
+                    .when
+                    .as_ref()
+                    .map_or(fault.at, Trigger::earliest_arming)
+            });
+            !is_violated || armed.map(micros) <= last_us.or(armed.map(micros))
+        };
+        let aims = candidate
+            .aims()
+            .filter(|(position, _)| was_reached(*position))
+            .map(|(position, aim)| {
+                let outcome = match rows(position).map(|row| row.bit).max() {
+                    None => AimOutcome::NeverFired,
+                    Some(false) => AimOutcome::NoEffect,
+                    Some(true) => AimOutcome::Effective,
+                };
+                self.report.reach.idle_faults +=
+                    rows(position).filter(|row| !row.bit).count() as u64;
+                (aim, outcome)
+            });
+        let aims = Vec::from_iter(aims);
+        if !aims.is_empty() {
+            self.corpus.ledger.add_sweep(&aims, is_violated);
+        }
         self.report.activity.failpoints += result
             .simulation
             .as_ref()
             .map_or(0, |it| it.failpoints.len() as u64);
-        if trial.is_search() {
+        if trial.is_search() && aims.is_empty() {
             self.combinations.note_end(trial, is_violated);
         }
         let is_decided = is_violated || (has_evidence && !has_open_check(result));
@@ -173,14 +204,12 @@ impl Explorer {
         for (name, event) in &mut activity.named {
             event.runs += u64::from(is_decided && result.events.get(name) > Some(&0));
         }
-        for (position, event) in candidate
-            .triggers()
-            .filter(|(position, _)| rows(*position).any(|row| row.bit))
-        {
-            if let Some(coverage) = activity.events.get_mut(&event.to_string()) {
-                coverage
-                    .faults
-                    .insert(candidate.faults[position].action.kind.name.to_owned());
+        for (position, fault) in candidate.faults.iter().enumerate() {
+            if let Some(event) = fault.event()
+                && rows(position).any(|row| row.bit)
+                && let Some(coverage) = activity.events.get_mut(&event.to_string())
+            {
+                coverage.faults.insert(fault.action.kind.name.to_owned());
             }
         }
     }

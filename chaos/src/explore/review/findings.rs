@@ -4,7 +4,7 @@ use paxosctl_text::sanitize;
 
 use super::Recorded;
 use crate::explore::Explorer;
-use crate::explore::corpus::failpoints::REQUEST_PATH;
+use crate::explore::generate::sweep::REQUEST_PATH;
 use crate::explore::summary::KindStatus;
 use crate::explore::summary::finding::{Finding, Origin};
 use crate::explore::trial::{Purpose, Trial};
@@ -14,6 +14,8 @@ use crate::result::{AssertionStatus, CheckResult, FailureSignature, RunResult, V
 /// Bounds on the saved runs.
 const MAX_SAVED_PER_FINDING: usize = 5;
 const MAX_SAVED_FINDINGS: usize = 20;
+/// A kind is left out of the search once it has failed alone this many times in a row.
+const MAX_FAILURES_ALONE: u32 = 3;
 
 impl Explorer {
     pub(in crate::explore) fn record_violation(
@@ -52,7 +54,25 @@ impl Explorer {
             recorded.new_finding = recorded.new_finding.or(added.new_finding);
             recorded.keeps_run |= added.keeps_run;
         }
+        if let (Origin::SingleKind, Some(kind)) = (origin, kind) {
+            recorded.retry = self.repeat_failed_kind(trial, kind);
+        }
         recorded
+    }
+
+    /// Tries a kind alone again after a violation, or leaves it out. One failure may be a rare bug, which hides no other.
+    fn repeat_failed_kind(&mut self, trial: &Trial, kind: &'static str) -> Option<Trial> {
+        let failures = self.attempts.failures_alone.entry(kind).or_default();
+        *failures += 1;
+        if *failures >= MAX_FAILURES_ALONE {
+            self.profile.kinds.remove(kind);
+            self.report.kind_mut(kind).status = KindStatus::LeftOut;
+            return None;
+        }
+        let name = format!("{}-again", trial.name);
+        let mut candidate = trial.candidate.clone();
+        candidate.seed += 1;
+        Some(Trial::new(name, Purpose::Alone(kind), candidate))
     }
 
     /// The index of the finding that already covers `new`.
@@ -111,14 +131,14 @@ impl Explorer {
                 .runs
                 .insert(explained.map_or(finding.runs.len(), |_| 0), run);
         }
-        if let Some(kind) = kind.filter(|_| finding.origin == origin) {
-            if !finding.kinds.iter().any(|known| known == kind) {
-                finding.kinds.push(kind.to_owned());
-            }
-            if origin == Origin::SingleKind {
-                self.profile.kinds.remove(kind);
-                self.report.kind_mut(kind).status = KindStatus::LeftOut;
-            }
+        if let Some(kind) = kind
+            && finding.origin == origin
+            && !finding.kinds.iter().any(|known| known == kind)
+        {
+            finding.kinds.push(kind.to_owned());
+        }
+        if known.is_none() && is_saved {
+            self.record_failing_plan(index, plan);
         }
         Recorded {
             new_finding: known.is_none().then_some(index),
@@ -128,26 +148,30 @@ impl Explorer {
     }
 }
 
-/// The findings of a run. The most specific violation names them: a server that exits, for example, also fails to settle.
+/// The findings of a run. The most specific violation names one: a server that exits, for example, also fails to settle. A crash is
+/// always a finding of its own.
 pub(super) fn findings(trial: &Trial, result: &RunResult, origin: Origin) -> Vec<Finding> {
     let damages = result.damages();
     let named = |name: &str| damages.iter().find(|(check, _)| check.property == name);
     let data = damages.iter().find(|(check, _)| check.spec().is_evidence());
-    let specific = [named("assertions"), data, named("nodes-alive")];
-    let other = damages
-        .first()
-        .filter(|_| specific.iter().all(Option::is_none));
+    let (specific, crash) = ([named("assertions"), data], named("nodes-alive"));
+    let other = if crash.is_none() && specific.iter().all(Option::is_none) {
+        damages.first()
+    } else {
+        None
+    };
     // In an upgrade, the previous release may explain one violation, but not another.
-    let checks =
-        specific
-            .into_iter()
-            .flatten()
-            .chain(other)
-            .take(if trial.candidate.release.is_current() {
-                1
-            } else {
-                specific.len()
-            });
+    let most = if trial.candidate.release.is_current() {
+        1
+    } else {
+        specific.len()
+    };
+    let checks = specific
+        .into_iter()
+        .flatten()
+        .take(most)
+        .chain(crash)
+        .chain(other);
     let mut findings = Vec::from_iter(
         checks.flat_map(|(check, damage)| findings_of(result, check, &damage.summary, origin)),
     );

@@ -58,6 +58,11 @@ impl Explorer {
         }
         let mut recorded = self.tally(trial, plan, result, took, is_overloaded);
         recorded.keeps_run |= self.note_undecided_run(trial, result, took);
+        if recorded.retry.is_none()
+            && matches!(result.verdict, Verdict::Pass | Verdict::Inconclusive)
+        {
+            recorded.retry = self.repeat_inherited(trial);
+        }
         recorded
     }
 
@@ -120,16 +125,22 @@ impl Explorer {
         self.note_kind(trial, plan, result);
         (self.report.evidence).clear_suspicion(Some(&trial.first_name));
         let restarts = result.faults.iter().filter_map(|fault| fault.ready_us);
+        if let Some(fastest_us) = restarts.min().filter(|us| *us > 0)
+            && (trial.measures_failover() || self.report.restart_us.is_none())
+        {
+            self.profile.timing.restart = self
+                .profile
+                .timing
+                .restart
+                .max(Duration::from_micros(fastest_us));
+            self.report.restart_us = Some(micros(self.profile.timing.restart));
+        }
         match trial.purpose {
             Purpose::Baseline => self.profile.timing.overhead = took.saturating_sub(trial.length()),
             Purpose::Failover(_) => {
                 let outages = plan.faults.iter().filter_map(|fault| fault.lasts);
                 self.profile.timing.longest_outage =
                     outages.fold(self.profile.timing.longest_outage, Duration::max);
-                let fastest = Duration::from_micros(restarts.min().unwrap_or(0));
-                self.profile.timing.restart = self.profile.timing.restart.max(fastest);
-                self.report.restart_us =
-                    Some(micros(self.profile.timing.restart)).filter(|us| *us > 0);
             }
             Purpose::Variant if trial.candidate.mode != Mode::Plain => {
                 self.record_mode(trial, !is_violated)
@@ -144,6 +155,9 @@ impl Explorer {
         }
         let is_first = trial.attempt == Attempt::First;
         if !is_violated {
+            if let Purpose::Alone(kind) = trial.purpose {
+                self.attempts.failures_alone.remove(kind);
+            }
             if self.tries_workload(trial) && is_first && result.traffic.acked < MIN_ACKNOWLEDGED {
                 return Recorded {
                     retry: Some(self.with_longer_traffic(trial)),
@@ -338,7 +352,6 @@ impl Explorer {
             true if self.profile.subject.base.system.description().is_none() => {
                 "the chat".to_owned()
             }
-            true if trial.candidate.is_breakable => "a run on breakable disks".to_owned(),
             true if trial.candidate.mode != Mode::Plain => trial.label(),
             true => format!("the {} workload", trial.candidate.workload.as_str()),
             false => format!(

@@ -73,7 +73,10 @@ fn verbs(spec: &FaultSpec, min_hold: Duration) -> Option<[&'static str; 2]> {
 }
 
 /// The servers among the resolved nodes, or on the smaller side of the resolved links.
-fn absent_servers<'a>(servers: &'a [String], resolved: &[String]) -> Vec<&'a String> {
+pub(in crate::explore) fn absent_servers<'a>(
+    servers: &'a [String],
+    resolved: &[String],
+) -> Vec<&'a String> {
     let links: Vec<_> = resolved.iter().filter_map(|it| parse_link(it)).collect();
     if links.is_empty() {
         let is_hit = |server: &&String| resolved.iter().any(|node| server_of(node) == *server);

@@ -8,7 +8,7 @@ pub(crate) mod confirmation;
 pub(crate) mod evidence;
 pub(crate) mod finding;
 pub(crate) mod obligations;
-
+pub(crate) mod pairs;
 pub(crate) mod reach;
 
 use std::collections::BTreeMap;
@@ -23,6 +23,7 @@ use activity::Activity;
 pub use confirmation::Confirmation;
 use evidence::Evidence;
 pub use finding::{Finding, Origin};
+use pairs::PairCounts;
 use reach::Reach;
 
 const MAX_NOTES: usize = 20;
@@ -81,6 +82,8 @@ pub struct Exploration {
     pub(crate) reach: Reach,
     #[serde(skip_serializing_if = "Activity::is_empty")]
     pub(crate) activity: Activity,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) pairs: Option<PairCounts>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) code_coverage: Option<CodeSummary>,
     /// Whether the search ran in real time, on a system for which `--sim` has failpoints.
@@ -281,6 +284,8 @@ impl Exploration {
         self.evidence.merge(other.evidence);
         self.reach.merge(other.reach);
         self.activity.merge(other.activity);
+        // Only the shards' ledgers tell which pairs they have in common.
+        self.pairs = None;
         (self.untried_workloads).retain(|workload| other.untried_workloads.contains(workload));
         self.failover_us = self.failover_us.or(other.failover_us);
         self.restart_us = self.restart_us.or(other.restart_us);

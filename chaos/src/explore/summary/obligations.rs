@@ -175,13 +175,16 @@ impl Exploration {
             State::Abandoned("no claimed fault kind can be injected".to_owned())
         } else if runs.search == 0 {
             State::Open(format!("no run of the search finished; {MORE_TIME}"))
-        } else if runs.with_evidence * MIN_USEFUL_ONE_IN < runs.search {
+        } else if runs.with_evidence * MIN_USEFUL_ONE_IN
+            < runs.search.saturating_sub(self.reach.idle_sweeps)
+        {
             State::Open(format!(
                 "too little traffic: only {} of {} had acknowledged writes, an effective fault and a decided check of the data",
                 runs.with_evidence,
                 count(runs.search, "run")
             ))
         } else {
+            let injected = injected.saturating_sub(self.reach.idle_faults);
             let injections = count(injected, "fault");
             State::open_if(
                 effective < MIN_EFFECTIVE_FAULTS || effective * MIN_USEFUL_ONE_IN < injected,

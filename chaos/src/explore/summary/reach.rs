@@ -10,13 +10,16 @@ const MAX_ORDERS: usize = 10_000;
 /// An action with a single attempt may fail because of a concurrent fault, but hardly this often in a row.
 const MIN_FAILURES: u64 = 3;
 
-/// Of these measures, only the actions affect the verdict. Reports of earlier releases have none.
+/// Of these measures, only the actions can prevent a pass. Reports of earlier releases have none.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Reach {
     /// The summed durations of the runs of the calibration, and of the search.
     pub calibration_us: u64,
     pub search_us: u64,
+    /// The faults at events that had no effect, and the sweeps in which none had one. Neither counts against a pass.
+    pub idle_faults: u64,
+    pub idle_sweeps: u64,
     pub saturated_runs: u64,
     /// The most acknowledged writes in one saturated run.
     pub most_writes: u64,
@@ -67,6 +70,8 @@ impl Reach {
     pub fn merge(&mut self, other: Reach) {
         self.calibration_us += other.calibration_us;
         self.search_us += other.search_us;
+        self.idle_faults += other.idle_faults;
+        self.idle_sweeps += other.idle_sweeps;
         self.saturated_runs += other.saturated_runs;
         self.most_writes = self.most_writes.max(other.most_writes);
         self.add_orders(other.orders);

@@ -477,8 +477,7 @@ fn runs_that_one_fault_kind_explains_are_one_finding() {
 fn a_violation_without_the_known_cause_needs_its_own_plan() {
     let mut explorer = with_workloads("set", "");
     let loses = |plan: &Plan| result(plan, Outcome::Violated);
-    let alone = named(&explorer, "only-kill");
-    record(&mut explorer, &alone, loses);
+    record_alone(&mut explorer, "kill", [Outcome::Violated; 3]);
     let screening = Trial {
         purpose: Purpose::Screening,
         ..named(&explorer, "only-pause")

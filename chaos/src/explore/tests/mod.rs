@@ -1,13 +1,14 @@
 //! Tests of plan generation and of its measurements.
 
-mod corpus;
+mod claims;
+mod continuation;
 mod decisions;
 mod evidence;
-mod failpoints;
 mod generation;
 mod merge;
 mod required_events;
 mod scheduler;
+mod sweeps;
 mod upgrades;
 mod verdict;
 
@@ -188,6 +189,31 @@ fn alone(explorer: &Explorer, kind: &'static str) -> Trial {
     found.expect("the kind is tried")
 }
 
+/// Tries a kind alone, and again for as long as the explorer asks. Returns the number of runs.
+fn record_alone(
+    explorer: &mut Explorer,
+    kind: &'static str,
+    outcomes: impl IntoIterator<Item = Outcome>,
+) -> usize {
+    let (mut next, mut runs) = (Some(alone(explorer, kind)), 0);
+    for outcome in outcomes {
+        let Some(trial) = next else { break };
+        let plan = plan_of(explorer, &trial);
+        next = explorer
+            .record(
+                &trial,
+                &plan,
+                &result(&plan, outcome),
+                trial.length(),
+                false,
+            )
+            .retry;
+        runs += 1;
+    }
+    explorer.report.ending = Ending::Complete;
+    runs
+}
+
 #[test]
 fn every_generated_plan_is_valid_and_expects_nothing() {
     let own = "version: 1\nsystem: {use: etcd, reads: serializable}\ncluster: {servers: 5, clients: [ann]}\n\
@@ -264,7 +290,11 @@ fn a_spared_majority_gets_one_fault_at_a_time() {
     let explorer = calibrated(described(3, "survives: {spare: majority}"), 1);
     let singles = explorer.single_trials();
     let singles = singles.iter().map(|trial| plan_of(&explorer, trial));
-    for plan in search_plans(&explorer, 10).into_iter().chain(singles) {
+    let combined = (1..=10).filter_map(|number| explorer.ordinary(number));
+    for plan in combined
+        .map(|trial| plan_of(&explorer, &trial))
+        .chain(singles)
+    {
         for pair in plan.faults.windows(2) {
             assert_eq!(
                 pair[1].when,

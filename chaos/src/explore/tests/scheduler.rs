@@ -99,6 +99,28 @@ fn calibration_keeps_its_share_and_slow_systems_still_pass() {
 }
 
 #[test]
+fn a_measurement_that_exceeds_its_share_or_has_no_time_names_the_option() {
+    for (start, expected) in [
+        (3, None),
+        (60, Some("took more than a fifth")),
+        (200, Some("no time was left")),
+    ] {
+        let (report, started) = explore(described(3, ""), [1, start], 1, holds);
+        let note = report.notes.iter().find(|note| note.contains("--failover"));
+        assert_eq!(note.is_some(), expected.is_some(), "{start}: {note:?}");
+        assert!(
+            note.zip(expected)
+                .is_none_or(|(note, text)| note.contains(text)),
+            "{note:?}"
+        );
+        let first = started
+            .iter()
+            .find(|(_, trial)| trial.purpose == Purpose::Screening || trial.is_search());
+        assert!(first.is_some_and(|(at, _)| *at <= LIMIT / 2), "{start}");
+    }
+}
+
+#[test]
 fn a_system_whose_runs_take_minutes_gets_a_verdict() {
     let subject = Subject::system(parse("version: 1\nsystem: kafka\n"), None);
     let (report, _) = explore(subject, [7, 70], 2, |plan| {
@@ -433,7 +455,11 @@ fn a_machine_without_breakable_disks_searches_the_other_kinds() {
     assert!(note.contains("`power_off`") && note.ends_with("no /dev/fuse"));
     let mut scheduler = after_baseline(&mut explorer, 20);
     while let Some(trial) = next(&mut scheduler, &mut explorer, 1) {
-        assert!(!trial.candidate.has_disks(), "{}", trial.body());
+        assert!(
+            !plan_of(&explorer, &trial).needs_disks(),
+            "{}",
+            trial.body()
+        );
         record(&mut explorer, &trial, holds);
         scheduler.note_end(&mut explorer, &trial, Duration::ZERO, None);
     }

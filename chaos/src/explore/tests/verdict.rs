@@ -7,10 +7,7 @@ use crate::history::micros;
 fn a_kind_that_violates_alone_is_reported_once_and_left_out() {
     let mut explorer = calibrated(described(3, ""), 1);
     for kind in ["power_off", "torn_write"] {
-        let trial = alone(&explorer, kind);
-        record(&mut explorer, &trial, |plan| {
-            result(plan, Outcome::Violated)
-        });
+        assert_eq!(record_alone(&mut explorer, kind, [Outcome::Violated; 4]), 3);
     }
     let [finding] = &explorer.report.findings[..] else {
         panic!("{:?}", explorer.report.findings);
@@ -38,6 +35,40 @@ fn a_kind_that_violates_alone_is_reported_once_and_left_out() {
     let found = &explorer.report.findings[1];
     assert_eq!((found.origin, found.occurrences), (Origin::Search, 7));
     assert_eq!(found.runs, [1, 2, 3, 4, 5].map(|n| format!("runs/run-{n}")));
+}
+
+#[test]
+fn a_kind_stays_in_the_search_unless_it_fails_three_times_in_a_row() {
+    let mut explorer = calibrated(described(3, ""), 1);
+    for _ in 0..2 {
+        let outcomes = [
+            Outcome::Violated,
+            Outcome::Violated,
+            Outcome::Holds,
+            Outcome::Violated,
+        ];
+        assert_eq!(record_alone(&mut explorer, "kill", outcomes), 3);
+    }
+    assert_eq!(explorer.report.kinds["kill"].status, KindStatus::Claimed);
+    assert!(explorer.profile.kinds.contains("kill"));
+    assert_eq!(explorer.report.verdict(), Verdict::Violated);
+}
+
+#[test]
+fn a_crash_is_a_finding_beside_a_violation_of_the_data() {
+    let mut explorer = calibrated(described(3, ""), 1);
+    record_search(&mut explorer, 1, |plan| {
+        let mut result = result(plan, Outcome::Violated);
+        result
+            .checks
+            .extend(checked(plan, "nodes-alive", Outcome::Violated, "s1 exited").checks);
+        result
+    });
+    let checks = explorer
+        .report
+        .violations()
+        .map(|finding| finding.check.as_str());
+    assert_eq!(Vec::from_iter(checks), ["lost", "nodes-alive"]);
 }
 
 #[test]

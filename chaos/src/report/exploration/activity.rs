@@ -1,5 +1,7 @@
 //! Describes what the servers did during a search.
 
+use std::time::Duration;
+
 use paxosctl_judge::OrderBy;
 
 use super::Exploration;
@@ -7,8 +9,17 @@ use crate::explore::summary::activity::EventCoverage;
 use crate::explore::{SCREENING, mentions_protocol};
 use crate::report::table::{ReportTable, Tone};
 use crate::report::text::{count, grouped};
+use crate::result::Verdict;
 
 use super::render::row;
+
+fn rough_time(time: Duration) -> String {
+    match time.as_secs().div_ceil(60) {
+        minutes @ ..=90 => count(minutes.max(1), "minute"),
+        minutes @ ..=2880 => count((minutes + 30) / 60, "hour"),
+        minutes => count((minutes + 720) / 1440, "day"),
+    }
+}
 
 impl Exploration {
     fn fault_events(&self) -> Vec<(&String, &EventCoverage)> {
@@ -19,15 +30,32 @@ impl Exploration {
             .collect()
     }
 
+    /// How far the search got, and what the rest would take.
+    pub(super) fn depth(&self) -> Option<String> {
+        if self.strategies.keys().eq([SCREENING]) {
+            return Some("only screenings ran: no faults overlapped, and none was aimed at an event; allow more time with --for".to_owned());
+        }
+        let pairs = self.pairs?;
+        let rest = match pairs.time_left(Duration::from_micros(self.duration_us)) {
+            _ if pairs.tried >= pairs.known => String::new(),
+            Some(left) => format!(
+                "; the rest would take about {}, with --for or --continue",
+                rough_time(left)
+            ),
+            None => "; this search reached no new pair".to_owned(),
+        };
+        Some(format!(
+            "tried {} of {} known pairs of event and fault{rest}",
+            grouped(pairs.tried),
+            grouped(pairs.known)
+        ))
+    }
+
     /// The measures with their names.
     pub(super) fn activity_lines(&self) -> Vec<(&'static str, String)> {
         let (activity, mut lines) = (&self.activity, Vec::new());
-        if self.strategies.keys().eq([SCREENING]) {
-            lines.push((
-                "depth",
-                "only screenings ran, so no faults overlapped; allow more time with --for"
-                    .to_owned(),
-            ));
+        if self.verdict() != Verdict::Pass {
+            lines.extend(self.depth().map(|depth| ("depth", depth)));
         }
         if activity.is_empty() {
             return lines;

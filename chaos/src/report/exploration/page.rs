@@ -67,7 +67,7 @@ impl Exploration {
             Verdict::Pass => "<p>No violation was found.</p>".to_owned(),
             // The finding follows at once.
             Verdict::Violated if self.violations().count() == 1 => String::new(),
-            _ => list(class, &self.reasons()),
+            _ => list(class, &self.verdict_lines()),
         };
         let cards = [
             (self.runs.calibration, "runs to calibrate"),

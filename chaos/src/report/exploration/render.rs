@@ -120,7 +120,7 @@ impl Exploration {
     pub fn calibration_summary(&self) -> String {
         let failover = self
             .failover_us
-            .map_or("no failover seen".to_owned(), |us| {
+            .map_or("no failover seen in calibration".to_owned(), |us| {
                 format!("failover takes {}", time(us))
             });
         let restart = self
@@ -326,6 +326,14 @@ impl Exploration {
         numbered.chain(unclaimed.map(|finding| ("Note".to_owned(), finding)))
     }
 
+    /// The lines below the verdict: its reasons, or the depth of a pass.
+    pub(super) fn verdict_lines(&self) -> Vec<String> {
+        match self.verdict() {
+            Verdict::Pass => Vec::from_iter(self.depth()),
+            _ => self.reasons(),
+        }
+    }
+
     /// The notes and the open suspicions, unless they are the reasons for the verdict.
     pub(super) fn remarks(&self) -> Vec<String> {
         let suspicions = self.evidence.suspicions.iter().map(Suspicion::describe);
@@ -386,7 +394,7 @@ impl Exploration {
             out.style(verdict.label(), colour),
             self.facts().join(" · ")
         ));
-        for reason in self.reasons() {
+        for reason in self.verdict_lines() {
             out.wrapped(&reason, 2, 2);
         }
         let suspects = self
@@ -429,7 +437,7 @@ impl Exploration {
             }
             out.extend((!lines.is_empty()).then_some('\n'));
         };
-        list(&mut out, &self.reasons());
+        list(&mut out, &self.verdict_lines());
         for (title, finding) in self.titled_findings() {
             let _ = writeln!(
                 out,
@@ -504,7 +512,11 @@ impl Exploration {
             reasons.join("\n"),
         );
         match self.verdict() {
-            Verdict::Pass | Verdict::Violated => suite.passed(&self.coverage_lines().join("\n")),
+            Verdict::Pass | Verdict::Violated => suite.passed(
+                &[self.verdict_lines(), self.coverage_lines()]
+                    .concat()
+                    .join("\n"),
+            ),
             Verdict::CouldNotRun => suite.error("could-not-run", first, &all),
             Verdict::Interrupted => suite.error("interrupted", first, &all),
             Verdict::Inconclusive => suite.error("inconclusive", first, &all),

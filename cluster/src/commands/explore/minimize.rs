@@ -5,15 +5,20 @@
 //! reproduces in half of its runs shares that plan.
 
 use std::cmp::Reverse;
+use std::fs;
 use std::time::{Duration, Instant};
 
 use paxosctl_engine::report::{Finding, Origin};
+use paxosctl_engine::result::Explanation;
 use paxosctl_engine::shrink::FailureRate;
 
-use super::super::shrink::{MinimizeOptions, minimize_run, sample_rate};
+use super::super::shrink::{MinimizeOptions, SHRUNK_FILE, minimize_run, sample_rate};
 use super::session::Session;
+use super::storage;
 use crate::program::exit::Failure;
+use crate::program::plans;
 use crate::program::state::RunDir;
+use crate::program::state::tree::copy;
 
 /// The share of the remaining time that a finding gets while others wait.
 const FIRST_SHARE: f64 = 0.8;
@@ -107,18 +112,19 @@ impl Session<'_> {
         soft_time: Option<Duration>,
     ) -> Result<(), Failure> {
         let finding = self.explorer.report().findings[index].clone();
-        for (position, run) in finding.runs.iter().enumerate() {
+        for position in 0..finding.runs.len() {
             let time = deadline.saturating_duration_since(Instant::now());
             if time.is_zero() || self.interrupt.is_set() {
                 break;
             }
+            let run = self.own_run(index, position)?;
             let start = format!("minimizing the `{}` violation of {run}", finding.check);
             (self.progress).event(&format!("{start}, for up to {} s", time.as_secs()));
             let options = MinimizeOptions {
                 soft_time,
                 ..self.minimize_options(&finding, deadline)
             };
-            let dir = RunDir::open(&self.dir.join(run))?;
+            let dir = RunDir::open(&self.dir.join(&run))?;
             let interrupt = self.interrupt;
             let mut step = |text: &str| self.progress.event(&format!("  {text}"));
             let minimized = minimize_run(&dir, &options, &|| interrupt.is_set(), &mut step)?;
@@ -137,10 +143,27 @@ impl Session<'_> {
                 finding.plan = Some(format!("{run}/{}", name.to_string_lossy()));
                 finding.runs.swap(0, position);
                 (self.explorer.report_mut()).share_plan(index, &minimized.violations);
+                if let Some(plan) = minimized.path.and_then(|path| plans::load(&path).ok()) {
+                    self.explorer.record_failing_plan(index, &plan);
+                }
                 break;
             }
         }
         Ok(())
+    }
+
+    /// One of a finding's saved runs. If it holds the minimized plan of another finding, a copy takes its place.
+    fn own_run(&mut self, index: usize, position: usize) -> Result<String, Failure> {
+        let run = &mut self.explorer.report_mut().findings[index].runs[position];
+        let shared = self.dir.join(&*run);
+        if shared.join(SHRUNK_FILE).exists() {
+            *run += &format!("-finding-{}", index + 1);
+            let own = self.dir.join(&*run);
+            let copied = copy(&shared, &own).and_then(|()| fs::remove_file(own.join(SHRUNK_FILE)));
+            copied.map_err(|error| Failure::file("write", &own, error))?;
+            storage::remove(&own.join(Explanation::RUN_DIR));
+        }
+        Ok(run.clone())
     }
 }
 

@@ -6,6 +6,7 @@ mod budget;
 mod capacity;
 mod confirm;
 mod job;
+mod ledger;
 mod minimize;
 mod preflight;
 mod progress;
@@ -57,6 +58,8 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     checked.map_err(Failure::invalid_plan)?;
 
     report::check_writable(&args.reports)?;
+    // It may be an earlier attempt of this shard, which is about to be set aside.
+    let earlier = args.continues.as_deref().map(ledger::read);
     let dir = output_dir(args, &explorer.report().system, seed)?;
     let report = explorer.report_mut();
     report.fingerprint = crc32c::crc32c(identity.as_bytes());
@@ -69,6 +72,11 @@ pub(super) fn explore(args: &ExploreArgs) -> Result<Exit, Failure> {
     };
     report.command = format!("paxosctl explore {system} --for {lasts} --seed {seed}{options}");
     report.command += &limits(args);
+    match earlier {
+        Some(Ok(ledger)) => explorer.inherit(ledger),
+        Some(Err(reason)) => report.add_note(format!("the search starts afresh, because {reason}")),
+        None => {}
+    }
 
     let interrupt = Interrupt::install()?;
     let mut session = Session::new(explorer, args, &dir, &interrupt);
@@ -162,9 +170,12 @@ fn options(args: &ExploreArgs) -> String {
     options.into_iter().flatten().collect()
 }
 
-/// The options that bound the effort, each with a leading space.
+/// The options that bound and order the effort, each with a leading space.
 fn limits(args: &ExploreArgs) -> String {
     let options = [
+        args.continues
+            .as_ref()
+            .map(|dir| format!(" --continue {}", shell_quote(&dir.display().to_string()))),
         args.runs.map(|runs| format!(" --runs {runs}")),
         args.jobs.map(|jobs| format!(" --jobs {jobs}")),
         args.fail_fast.then(|| " --fail-fast".to_owned()),

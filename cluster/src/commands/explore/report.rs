@@ -6,11 +6,13 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::unistd::{AccessFlags, access, unlink};
+use paxosctl_engine::explore::Ledger;
 use paxosctl_engine::report::{Ending, Exploration, TerminalStyle};
 use paxosctl_engine::result::{CodeCoverage, Verdict};
 
 use super::super::event_format::count;
 use super::super::reporting::write;
+use super::ledger;
 use crate::program::cli::{Report, ReportKind};
 use crate::program::exit::{Exit, Failure};
 use crate::program::output::{self, Stream, width};
@@ -26,14 +28,15 @@ const PAGE: &str = "report.html";
 /// # Errors
 /// They cannot be written.
 pub(super) fn save(exploration: &Exploration, dir: &Path) -> Result<(), Failure> {
-    let page = html(exploration, &dir.join(PAGE));
-    for (name, text) in [(FILE, exploration.json()), (PAGE, page)] {
-        // A kill must not leave half a report.
-        let (path, partial) = (dir.join(name), dir.join(".partial"));
-        let written = private_fs::write(&partial, text).and_then(|()| fs::rename(&partial, &path));
-        written.map_err(|error| Failure::file("write", &path, error))?;
-    }
-    Ok(())
+    replace(dir, FILE, exploration.json())?;
+    replace(dir, PAGE, html(exploration, &dir.join(PAGE)))
+}
+
+/// Writes a file atomically, so that a kill does not leave half of it.
+pub(super) fn replace(dir: &Path, name: &str, text: String) -> Result<(), Failure> {
+    let (path, partial) = (dir.join(name), dir.join(".partial"));
+    let written = private_fs::write(&partial, text).and_then(|()| fs::rename(&partial, &path));
+    written.map_err(|error| Failure::file("write", &path, error))
 }
 
 /// Renders the page that will be saved at `path`, with relative links to the reports of the saved runs.
@@ -138,8 +141,12 @@ pub(in crate::program::commands) fn read(dir: &Path) -> Result<Option<Exploratio
     Ok(Some(exploration))
 }
 
-/// The exploration in `dir`, or else those up to `levels` below it: CI systems collect all artifacts in one directory.
-fn read_below(dir: &Path, levels: u32) -> Result<Vec<Exploration>, Failure> {
+/// The file that `read` finds in `dir`, or else those up to `levels` below it: CI systems collect all artifacts in one directory.
+pub(super) fn read_below<T, E>(
+    dir: &Path,
+    levels: u32,
+    read: &dyn Fn(&Path) -> Result<Option<T>, E>,
+) -> Result<Vec<T>, E> {
     if let Some(own) = read(dir)? {
         return Ok(vec![own]);
     }
@@ -148,7 +155,7 @@ fn read_below(dir: &Path, levels: u32) -> Result<Vec<Exploration>, Failure> {
     below.sort();
     let mut found = Vec::new();
     for dir in below.iter().filter(|_| levels > 0) {
-        found.extend(read_below(dir, levels - 1)?);
+        found.extend(read_below(dir, levels - 1, read)?);
     }
     Ok(found)
 }
@@ -163,7 +170,7 @@ pub(in crate::program::commands) fn merge(
     requested: &[Report],
     has_baseline: bool,
 ) -> Result<Option<Exit>, Failure> {
-    let found = dirs.iter().map(|dir| read_below(dir, 2));
+    let found = dirs.iter().map(|dir| read_below(dir, 2, &read));
     let found = found.collect::<Result<Vec<_>, _>>()?;
     let Some(first) = found.iter().flatten().next().cloned() else {
         return Ok(None);
@@ -206,7 +213,14 @@ pub(in crate::program::commands) fn merge(
     for shard in shards.values() {
         coverage.merge(code::load(Path::new(&shard.dir), 0)?);
     }
+    let ledgers = shards
+        .values()
+        .filter_map(|shard| ledger::read(Path::new(&shard.dir)).ok());
+    let ledger = Ledger::union(ledgers.collect());
     let mut merged = combine(shards, shard_count(&first));
+    if let Some(ledger) = ledger {
+        ledger.summarize_in(&mut merged);
+    }
     coverage.summarize_in(&mut merged);
     show(&merged, requested)?;
     exit_status(&merged).map(Some)

@@ -20,7 +20,7 @@ use super::capacity::{self, Capacity};
 use super::job::{Finished, Job};
 use super::progress::Progress;
 use super::storage::{self, Storage};
-use super::{preflight, report};
+use super::{ledger, preflight, report};
 use crate::program::cli::ExploreArgs;
 use crate::program::exit::Failure;
 use crate::program::interrupt::Interrupt;
@@ -112,6 +112,7 @@ impl<'a> Session<'a> {
         self.run_all()?;
         code::save(self.explorer.code_coverage(), self.dir)?;
         self.explorer.record_code_coverage();
+        self.explorer.record_pairs();
         let report = self.explorer.report_mut();
         if report.ending != Ending::CouldNotRun {
             report.ending = Ending::Complete;
@@ -301,7 +302,7 @@ impl<'a> Session<'a> {
     }
 
     /// Records a run, and keeps or removes its directory. Returns a trial that must be repeated.
-    fn record(&mut self, job: &Job, run: Finished) -> Result<Option<Trial>, Failure> {
+    fn record(&mut self, job: &Job, mut run: Finished) -> Result<Option<Trial>, Failure> {
         let (trial, plan) = (&job.trial, &job.plan);
         let mut checked = match run.checked.inspect_err(|_| storage::remove(&job.dir)) {
             Err(Failure::Interrupted { .. }) => return Ok(None),
@@ -325,7 +326,12 @@ impl<'a> Session<'a> {
         if explorer.needs_history(trial) && result.verdict != Verdict::CouldNotRun {
             explorer.record_history(trial, &job.history());
         }
-        explorer.learn_code(trial, result, std::mem::take(&mut checked.code));
+        explorer.learn_code(
+            trial,
+            result,
+            std::mem::take(&mut checked.code),
+            run.vocabulary.as_mut(),
+        );
         let recorded = explorer.record(trial, plan, result, took, is_overloaded);
         if job.was_cut_off && result.verdict == Verdict::Interrupted && !is_violated {
             explorer.record_unrecovered(trial);
@@ -411,6 +417,7 @@ impl<'a> Session<'a> {
     }
 
     pub fn save(&self) -> Result<(), Failure> {
+        ledger::save(self.explorer.ledger(), self.dir)?;
         report::save(self.explorer.report(), self.dir)
     }
 

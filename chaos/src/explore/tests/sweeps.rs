@@ -1,0 +1,309 @@
+//! Tests of sweeps, and of the order in which they try the pairs of an event and a fault.
+
+use std::collections::BTreeSet;
+
+use super::claims::{as_planned, learn_from};
+use super::*;
+use crate::explore::corpus::event::Event;
+use crate::plan::{Arming, Failpoint};
+
+pub(super) const LEADER: &str = "leader: {run: probe}";
+
+/// An explorer whose survey has run. Its events are those of [`learn_from`].
+pub(super) fn surveyed(mut explorer: Explorer) -> Explorer {
+    explorer.profile.has_disks = Some(true);
+    for name in ["survey-1", "survey-2"] {
+        let trial = explorer.profile.survey(name.to_owned()).expect("a survey");
+        let plan = plan_of(&explorer, &trial);
+        learn_from(&mut explorer, &trial, &plan, &as_planned(&plan));
+    }
+    explorer
+}
+
+pub(super) fn explorer(keys: &str) -> Explorer {
+    surveyed(Explorer::new(described(3, keys), 1, Some(FAILOVER)))
+}
+
+/// Runs sweeps with the results that `make` gives them, without learning further events.
+pub(super) fn sweep(
+    explorer: &mut Explorer,
+    runs: u64,
+    at_failpoints: bool,
+    make: impl Fn(&Plan) -> RunResult,
+) -> Vec<(Trial, Plan)> {
+    let run = |number| {
+        let trial = explorer.sweep(format!("run-{number}"), at_failpoints, &Limits::default())?;
+        let plan = plan_of(explorer, &trial);
+        explorer.corpus.note_start(&trial);
+        explorer.record(&trial, &plan, &make(&plan), trial.length(), false);
+        explorer.corpus.note_end(&trial);
+        Some((trial, plan))
+    };
+    (1..=runs).filter_map(run).collect()
+}
+
+pub(super) fn pairs(trial: &Trial) -> BTreeSet<(String, &'static str)> {
+    trial
+        .candidate
+        .aims()
+        .map(|(_, aim)| (aim.event.to_string(), aim.kind))
+        .collect()
+}
+
+fn simulated(survives: &str) -> Explorer {
+    let mut subject = described(3, &format!("survives: {survives}"));
+    subject.is_simulated = true;
+    surveyed(Explorer::new(subject, 1, Some(FAILOVER)))
+}
+
+#[test]
+fn every_claimed_kind_meets_every_event_and_the_crashes_pauses_partitions_and_resets_come_first() {
+    let keys = format!(
+        "{LEADER}, survives: [process, network, power], do: {{defrag: {{run: a, safe: any}}}}"
+    );
+    let mut explorer = explorer(&keys);
+    let runs = sweep(&mut explorer, 90, false, as_planned);
+    let first = BTreeSet::from_iter(
+        runs[..6]
+            .iter()
+            .flat_map(|(trial, _)| pairs(trial))
+            .map(|(_, kind)| kind),
+    );
+    assert!(
+        first.len() >= 4
+            && first.is_subset(&["kill", "partition", "pause", "power_off", "reset"].into()),
+        "{first:?}"
+    );
+    let all = BTreeSet::from_iter(runs.iter().flat_map(|(trial, _)| pairs(trial)));
+    for event in [
+        "syncs `wal`",
+        "writes `after-kill`",
+        "writes `after-partition`",
+        "runs `defrag`",
+    ] {
+        for kind in &explorer.profile.kinds {
+            assert!(all.contains(&(event.to_owned(), kind)), "{kind} at {event}");
+        }
+    }
+    explorer.record_pairs();
+    let counts = explorer.report.pairs.expect("pairs");
+    assert_eq!(
+        (counts.tried, counts.known),
+        (all.len() as u64, all.len() as u64)
+    );
+}
+
+#[test]
+fn a_kind_joins_the_sweeps_by_its_declaration_alone() {
+    let kinds = [
+        "fail_read",
+        "fail_write",
+        "hang_disk",
+        "new_address",
+        "fail_lookup",
+        "stale_lookup",
+        "clock",
+        "wipe",
+    ];
+    let mut explorer = explorer(&format!("survives: [kill, {}]", kinds.join(", ")));
+    let runs = sweep(&mut explorer, 30, false, as_planned);
+    let triggered = runs
+        .iter()
+        .flat_map(|(_, plan)| &plan.faults)
+        .filter(|fault| fault.spec.on.uses_trigger());
+    let triggered = BTreeSet::from_iter(triggered.map(|fault| fault.spec.kind.name));
+    assert!(
+        kinds.iter().all(|kind| triggered.contains(kind)),
+        "{triggered:?}"
+    );
+}
+
+#[test]
+fn an_aim_is_armed_from_the_start_of_its_stimulus_until_the_end_of_its_episode() {
+    let mut explorer = explorer("survives: [kill, partition, reset]");
+    let mut checked = 0;
+    for (trial, plan) in sweep(&mut explorer, 12, false, as_planned) {
+        for (position, aim) in trial.candidate.aims() {
+            let Event::File(_, file) = &aim.event else {
+                panic!("{aim:?}")
+            };
+            let Some(cause) = file.strip_prefix("after-") else {
+                continue;
+            };
+            let trigger = plan.faults[position].when.as_ref().expect("a trigger");
+            let (Some(Arming::Time(from)), Some(until)) = (&trigger.from, trigger.until) else {
+                panic!("{trigger}")
+            };
+            let timed = plan
+                .faults
+                .iter()
+                .filter(|fault| fault.when.is_none() && (*from..until).contains(&fault.at));
+            let stimulus = Vec::from_iter(timed.map(|fault| {
+                (
+                    fault.spec.kind.name,
+                    fault.at,
+                    fault.at + fault.lasts.expect("healed") < until,
+                )
+            }));
+            assert_eq!(stimulus, [(cause, *from, true)], "{}", plan.source);
+            checked += 1;
+        }
+    }
+    assert!(checked >= 6, "{checked}");
+}
+
+#[test]
+fn a_pair_that_was_violated_or_in_vain_waits_for_all_others() {
+    let never_fired = |plan: &Plan| {
+        let mut result = as_planned(plan);
+        result
+            .faults
+            .iter_mut()
+            .for_each(|row| (row.bit, row.resolved) = (false, Vec::new()));
+        result
+    };
+    let without_effect = |plan: &Plan| {
+        let mut result = as_planned(plan);
+        result.faults.iter_mut().for_each(|row| row.bit = false);
+        result
+    };
+    let violated = |plan: &Plan| RunResult {
+        faults: as_planned(plan).faults,
+        ..result(plan, Outcome::Violated)
+    };
+    let outcomes: [&dyn Fn(&Plan) -> RunResult; 3] = [&never_fired, &without_effect, &violated];
+    for outcome in outcomes {
+        let mut explorer = explorer("survives: [kill, pause, partition, reset]");
+        let deferred = pairs(&sweep(&mut explorer, 1, false, outcome)[0].0);
+        let mut others = BTreeSet::new();
+        for (trial, _) in sweep(&mut explorer, 40, false, as_planned) {
+            if !pairs(&trial).is_disjoint(&deferred) {
+                break;
+            }
+            others.extend(pairs(&trial));
+        }
+        // Three events, and four kinds.
+        assert_eq!(
+            others.len() + deferred.len(),
+            12,
+            "{deferred:?} before some of the others: {others:?}"
+        );
+        assert!(explorer.profile.kinds.len() == 4);
+    }
+}
+
+#[test]
+fn aims_without_an_effect_do_not_prevent_a_pass() {
+    let mut explorer = explorer("survives: [kill, pause, partition, reset]");
+    sweep(&mut explorer, 4, false, as_planned);
+    explorer.report.ending = Ending::Complete;
+    assert_eq!(explorer.report.reasons(), [""; 0]);
+    sweep(&mut explorer, 80, false, |plan| {
+        let mut result = as_planned(plan);
+        let is_aimed = |row: &&mut FaultRow| {
+            plan.faults.iter().any(|fault| {
+                fault.id == row.fault && fault.when.as_ref().is_some_and(|when| when.from.is_some())
+            })
+        };
+        result
+            .faults
+            .iter_mut()
+            .filter(is_aimed)
+            .for_each(|row| row.bit = false);
+        result
+    });
+    assert!(explorer.report.reach.idle_faults > 80 && explorer.report.reach.idle_sweeps > 0);
+    assert_eq!(explorer.report.reasons(), [""; 0]);
+}
+
+#[test]
+fn a_pass_says_how_far_it_got() {
+    let mut explorer = explorer("survives: [kill, pause, partition, reset]");
+    let tried = BTreeSet::from_iter(
+        sweep(&mut explorer, 3, false, as_planned)
+            .iter()
+            .flat_map(|(trial, _)| pairs(trial)),
+    )
+    .len() as u64;
+    explorer.record_pairs();
+    (explorer.report.ending, explorer.report.duration_us) = (Ending::Complete, tried * 60_000_000);
+    let text = explorer.report.text(TerminalStyle {
+        width: Some(200),
+        colour: false,
+    });
+    let (_, verdict) = text.split_once("\nPASS").expect(&text);
+    let expected = format!(
+        "tried {tried} of 12 known pairs of event and fault; the rest would take about {} minutes",
+        12 - tried
+    );
+    assert!(
+        verdict.contains(&expected) && explorer.report.markdown().contains(&expected),
+        "{verdict}"
+    );
+}
+
+#[test]
+fn shards_divide_the_pairs() {
+    let shards = [1, 2].map(|number| {
+        let mut explorer = explorer("");
+        explorer.report.shard = Some([number, 2]);
+        BTreeSet::from_iter(
+            sweep(&mut explorer, 8, false, as_planned)
+                .iter()
+                .flat_map(|(trial, _)| pairs(trial)),
+        )
+    });
+    assert!(
+        shards.iter().all(|pairs| pairs.len() >= 5) && shards[0].is_disjoint(&shards[1]),
+        "{shards:?}"
+    );
+}
+
+#[test]
+fn a_failpoint_stalls_its_thread_only_if_pauses_are_claimed() {
+    let cases: [(&str, &[&str], bool); 3] = [
+        ("[pause, partition]", &["partition", "stall"], true),
+        ("[kill]", &["kill"], false),
+        ("[kill, pause]", &["kill", "stall"], true),
+    ];
+    for (survives, kinds, has_delays) in cases {
+        let runs = sweep(&mut simulated(survives), 60, true, as_planned);
+        let faults = Vec::from_iter(
+            runs.iter()
+                .flat_map(|(_, plan)| &plan.faults)
+                .filter(|fault| fault.failpoint().is_some()),
+        );
+        assert_eq!(
+            Vec::from_iter(BTreeSet::from_iter(
+                faults.iter().map(|fault| fault.spec.kind.name)
+            )),
+            kinds
+        );
+        assert_eq!(
+            faults.iter().any(|fault| !fault.at.is_zero()),
+            has_delays,
+            "{survives}"
+        );
+        assert!(
+            faults
+                .iter()
+                .any(|fault| fault.failpoint() == Some(&Failpoint::ClockRead))
+        );
+    }
+}
+
+#[test]
+fn a_function_of_the_recovery_gets_the_fault_that_led_to_it() {
+    let runs = sweep(&mut simulated("[process]"), 30, true, as_planned);
+    let (recovery, others): (Vec<_>, Vec<_>) = runs
+        .iter()
+        .map(|(_, plan)| plan)
+        .partition(|plan| plan.source.contains("calls: {any: \"kill\"}"));
+    assert!(
+        !recovery.is_empty()
+            && recovery.iter().all(
+                |plan| plan.faults[0].when.is_none() && plan.faults[0].spec.kind.name == "kill"
+            )
+    );
+    assert!(others.iter().any(|plan| plan.source.contains("\"apply\"")));
+}
