@@ -194,7 +194,7 @@ impl Explorer {
             .filter(fits)
             .or_else(|| {
                 match preferred {
-                    Source::Survey => profile.survey(name.clone()),
+                    Source::Survey => profile.survey(name.clone(), &sweep_limits),
                     Source::Events => self.sweep(name.clone(), false, &sweep_limits),
                     Source::Failpoints => self.sweep(name.clone(), true, &sweep_limits),
                     Source::Generator => None,

@@ -417,8 +417,16 @@ impl Costs {
     }
 }
 
-/// Removes the first trial of a rank that fits into the time, and all before it. The baseline always fits.
+/// Removes the first trial of a rank that fits into the time, and all before it. The baseline always fits. A required trial that does not
+/// fit stays, because later runs may lower the estimate of its duration.
 fn pop_fitting(explorer: &mut Explorer, rank: Rank, admits: Admits) -> Option<Trial> {
+    if rank == Rank::Required {
+        let position = explorer
+            .queue
+            .of(rank)
+            .position(|trial| admits(explorer.expected_duration(trial)))?;
+        return explorer.queue.take(rank, position);
+    }
     loop {
         let trial = explorer.queue.take(rank, 0)?;
         if trial.purpose == Purpose::Baseline || admits(explorer.expected_duration(&trial)) {

@@ -27,6 +27,7 @@ pub static PARTITION: FaultKind = FaultKind {
         is_essential: true,
         hits_all: false,
         at_events: EventWeights::new(10, 5, 2),
+        lasts_at_event: (0.5, 2.5),
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

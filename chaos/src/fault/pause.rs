@@ -19,6 +19,7 @@ pub static PAUSE: FaultKind = FaultKind {
         weight: 3,
         hits_all: false,
         at_events: EventWeights::new(7, 4, 45),
+        lasts_at_event: (0.2, 2.5),
         ..SearchProfile::DEFAULT
     }),
     ..FaultKind::new(

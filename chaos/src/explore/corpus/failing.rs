@@ -11,7 +11,7 @@ use crate::explore::candidate::{Candidate, Probe};
 use crate::explore::queue::Rank;
 use crate::explore::summary::Origin;
 use crate::explore::trial::{Purpose, Trial};
-use crate::plan::{self, Plan, emit};
+use crate::plan::{self, Plan, Traffic, emit};
 use crate::workload::Model;
 
 /// The strategy under which reports count these repetitions.
@@ -80,7 +80,12 @@ impl Explorer {
         is_allowed.then(|| Candidate {
             servers: plan.cluster.servers,
             seed: plan.seed.unwrap_or_default(),
-            length: crate::schedule::timeline(&plan).ends_at,
+            length: plan
+                .traffic
+                .iter()
+                .map(Traffic::ends)
+                .max()
+                .unwrap_or_default(),
             probe: plan.expect.recovered_within.map(|limit| Probe {
                 length: Default::default(),
                 limit,

@@ -175,18 +175,17 @@ impl Explorer {
             return;
         }
         if candidate.release.is_current() {
-            let lines = vocabulary
-                .printers
-                .keys()
-                .map(|text| Event::line(text).to_string());
             let events = vocabulary
                 .counts
                 .keys()
                 .filter(|event| !event.is_failpoint());
-            let events = events.map(Event::to_string).chain(lines);
-            self.report
-                .activity
-                .add_run(events.collect(), !candidate.faults.is_empty());
+            let events = events.map(|event| {
+                (
+                    event.to_string(),
+                    candidate.faults.is_empty() || vocabulary.precedes_faults(event),
+                )
+            });
+            self.report.activity.add_run(events.collect());
         }
         // No sweep upgrades or grows its cluster, or adds a fault to one that destroys data.
         if !candidate.release.is_current()

@@ -44,8 +44,8 @@ pub(in crate::explore) struct Stimulus {
     pub is_recurring: bool,
     /// The occurrences that these faults caused.
     pub count: u32,
-    /// Events with the same moment occurred together.
-    pub moment: u64,
+    /// The number of the run, and the event's time in it.
+    pub moment: (u64, f64),
     pub servers: u16,
     pub volume: Volume,
     /// The runs in which such faults caused the event, and the repetitions since then that did not.
@@ -161,6 +161,11 @@ impl Stimulus {
             (self.faults.iter()).any(|own| own.is_like(wanted) && own.lasts * 2.0 >= wanted.lasts)
         };
         self.faults.is_empty() == other.faults.is_empty() && other.faults.iter().all(has)
+    }
+
+    /// Whether one run had both events within this many seconds.
+    pub fn is_near(&self, (run, time): (u64, f64), seconds: f64) -> bool {
+        self.moment.0 == run && (self.moment.1 - time).abs() < seconds
     }
 
     /// Lower is better: reliable, simple, independent of which server leads, and common.

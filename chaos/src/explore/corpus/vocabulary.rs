@@ -7,7 +7,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::event::Event;
+use super::event::{Event, mentions_protocol};
 use super::stimulus::{Injection, Stimulus};
 use crate::explore::candidate::Candidate;
 use crate::explore::kinds::is_destructive;
@@ -26,7 +26,7 @@ const MAX_BYTES: u64 = 1 << 20;
 /// Bound on the times of one event.
 const MAX_TIMES: usize = 32;
 /// The resolution of the observed times, in seconds. A file operation has the time of the poll before it.
-const RESOLUTION: f64 = 0.02;
+pub(in crate::explore) const RESOLUTION: f64 = 0.02;
 /// An event of the load recurs if it was seen this many times, or over this many seconds, before the first fault.
 const RECURRENCE: (usize, f64) = (8, 0.5);
 /// A file name with fewer constant letters is qualified by its directory.
@@ -62,7 +62,9 @@ pub struct Vocabulary {
 impl Vocabulary {
     /// Counts the lines of one server's output.
     pub fn add_output(&mut self, output: &str) {
-        self.add_server(output.lines().map(|line| (Some(0), line)), &[]);
+        // Without times, no two lines are known to be printed together.
+        let times_us = (0..).step_by((RESOLUTION * 1e6) as usize).map(Some);
+        self.add_server(times_us.zip(output.lines()), &[]);
     }
 
     /// Counts file operations. `event` is their `when` key, and `pattern` matches their files.
@@ -74,6 +76,13 @@ impl Vocabulary {
         self.interests
             .insert(Event::Failpoint(failpoint.clone()), interest);
         self.add_at(Event::Failpoint(failpoint), &[at_us]);
+    }
+
+    pub(super) fn precedes_faults(&self, event: &Event) -> bool {
+        let first = self.times.get(event).and_then(|times| times.first());
+        first
+            .zip(self.injections.first())
+            .is_some_and(|(time, fault)| time + RESOLUTION < fault.at)
     }
 
     /// Whether the run had only faults that a sweep may combine with others.
@@ -115,7 +124,7 @@ impl Vocabulary {
             Stimulus {
                 is_recurring: faults.is_empty() && recurs,
                 count: times.len() as u32,
-                moment: (run << 32) + (first / RESOLUTION) as u64,
+                moment: (run, first),
                 servers: candidate.servers,
                 volume: candidate.volume,
                 ..Stimulus::of_event(faults, first, candidate.pace)
@@ -181,23 +190,34 @@ impl Vocabulary {
         output: impl Iterator<Item = (Option<u64>, &'a str)>,
         named: &[&'a str],
     ) {
-        let mut lines: BTreeMap<&str, Vec<Option<u64>>> = BTreeMap::new();
         // An indented line continues an earlier one, as in a stack trace.
-        for (at_us, line) in output.filter(|it| !it.1.starts_with('\t')) {
-            let own = named.iter().copied().find(|text| line.contains(text));
-            if let Some(text) = own
-                .or_else(|| literal_text(line))
-                .filter(|text| lines.len() < MAX_LINES || lines.contains_key(text))
-            {
-                lines.entry(text).or_default().push(at_us);
+        let lines = output
+            .filter(|(_, line)| !line.starts_with('\t'))
+            .filter_map(|(at_us, line)| {
+                let own = named.iter().copied().find(|text| line.contains(text));
+                Some((at_us, own.or_else(|| literal_text(line))?))
+            });
+        let lines = Vec::from_iter(lines);
+        let mut seen: BTreeMap<&str, (u64, Vec<u64>)> = BTreeMap::new();
+        // Lines that are printed together are one moment, so a few of them stand for all.
+        let burst_of = |at_us: Option<u64>| at_us.map(|us| us / (RESOLUTION * 1e6) as u64);
+        for burst in lines.chunk_by(|one, other| burst_of(one.0) == burst_of(other.0)) {
+            let step = burst.iter().position(|(_, text)| mentions_protocol(text));
+            for (position, &(at_us, text)) in burst.iter().enumerate() {
+                if seen.len() < MAX_LINES || seen.contains_key(text) {
+                    let is_event = [Some(0), step, Some(burst.len() - 1)].contains(&Some(position))
+                        || named.contains(&text);
+                    let (count, times_us) = seen.entry(text).or_default();
+                    *count += 1;
+                    times_us.extend(if is_event { at_us } else { None });
+                }
             }
         }
-        for (text, all) in lines {
+        for (text, (count, times_us)) in seen {
             self.printers
                 .entry(text.to_owned())
                 .or_default()
-                .push(all.len() as u64);
-            let times_us = Vec::from_iter(all.into_iter().flatten());
+                .push(count);
             self.add_at(Event::line(text), &times_us);
         }
     }
@@ -275,8 +295,10 @@ pub fn observe(
                 .copied()
                 .filter(|at_us| *at_us > 0),
         );
-        vocabulary.add(event.clone(), operations.count);
-        vocabulary.add_times(event, &times_us);
+        if !times_us.is_empty() {
+            vocabulary.add(event.clone(), operations.count);
+            vocabulary.add_times(event, &times_us);
+        }
     }
     let leaders = vocabulary.add_history(&nodes.with_file_name("history.jsonl"));
     if !plan

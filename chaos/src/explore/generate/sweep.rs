@@ -20,7 +20,8 @@ use crate::explore::corpus::event::Event;
 use crate::explore::corpus::ledger::Aim;
 use crate::explore::corpus::order::{Selection, Waiting};
 use crate::explore::corpus::stimulus::{Injection, Stimulus};
-use crate::explore::kinds::is_destructive;
+use crate::explore::corpus::vocabulary::RESOLUTION;
+use crate::explore::kinds::{is_destructive, profile};
 use crate::explore::modes::Mode;
 use crate::explore::profile::Profile;
 use crate::explore::subject::weight;
@@ -49,7 +50,7 @@ const OVERHEAD_FACTOR: f64 = 5.0;
 const LENGTH_ONE_IN: f64 = 10.0;
 const MAX_AIMS: usize = 64;
 /// Bounds on the aims of an episode: at a first try, and with variations, when they should disturb each other less.
-const MAX_EPISODE_AIMS: [usize; 2] = [24, 8];
+const MAX_EPISODE_AIMS: [usize; 2] = [16, 8];
 /// The paces that an episode's aims may take, or else twice as long as its stimulus.
 const MIN_AIM_PACES: f64 = 4.0;
 /// The share of its aims' durations that an episode allows for. Some overlap, and some never fire.
@@ -167,8 +168,8 @@ impl Profile {
     }
 
     /// The run that shows the first sweeps the events of an ordinary recovery, of an election, and of each action.
-    pub(in crate::explore) fn survey(&self, name: String) -> Option<Trial> {
-        let mut sweep = self.sweep(&name, self.sizes[0], &Limits::default(), false);
+    pub(in crate::explore) fn survey(&self, name: String, limits: &Limits) -> Option<Trial> {
+        let mut sweep = self.sweep(&name, self.sizes[0], limits, false);
         let (pace, ready) = (sweep.schedule.pace, self.timing.restart.as_secs_f64());
         let injection = |kind: &FaultKind, target: &str, paces: f64| Injection {
             kind: kind.name.to_owned(),
@@ -459,14 +460,20 @@ impl Sweep {
         let restart = self.schedule.restart;
         let ready = restart.max(1.0) * pace;
         let span = stimulus.span(ready) / pace;
-        let (mut moments, mut aims, mut busy, mut lag) = (Vec::new(), 0, 0.0, 0.0_f64);
+        let (mut moments, mut busy, mut lag) = (Vec::new(), 0.0, 0.0_f64);
         let mut longest = 0.0_f64;
-        // Recurring events fire at once, and so would all meet the first crash or stall.
-        let is_single = stimulus.is_recurring && (restarts(kind) || event.is_failpoint());
-        let most = if is_single {
+        let most = if stimulus.is_recurring {
+            // Recurring events fire at once, and so would all meet the same fault.
             1
         } else {
-            MAX_EPISODE_AIMS[usize::from(self.scope.is_varied || stimulus.is_recurring)]
+            MAX_EPISODE_AIMS[usize::from(self.scope.is_varied)]
+        };
+        // A crash or a pause defers the later events, but they pass during a fault on links, which leaves nothing to do for a second one.
+        let is_on_links = matches!(kind.default_effect(), FaultEffect::Links(_));
+        let spacing = if is_on_links {
+            profile(kind).lasts_at_event.0 * pace
+        } else {
+            RESOLUTION
         };
         let mut next = Some((event, stimulus.clone()));
         while let Some((event, own)) = next {
@@ -479,25 +486,14 @@ impl Sweep {
                 .schedule
                 .add_aim(aim, kind, (from, target.as_deref()), &self.scope);
             longest = longest.max(paces);
-            if !moments.contains(&own.moment) {
-                busy += match kind.default_effect() {
-                    FaultEffect::Links(_) if !event.is_failpoint() => paces * LINK_TIME_SHARE,
-                    _ if restarts(kind) => paces + restart,
-                    _ => paces,
-                };
-                moments.push(own.moment);
-            }
-            (aims, lag) = (aims + 1, lag.max((own.delay - own.span(ready)) / pace));
-            let has_time = busy < MIN_AIM_PACES.max(2.0 * span);
-            // A crash leaves nothing to do for a second one at the same moment, but other faults at one moment take no more time.
+            busy += paces * if is_on_links { LINK_TIME_SHARE } else { 1.0 };
+            busy += if restarts(kind) { restart } else { 0.0 };
+            moments.push(own.moment);
+            lag = lag.max((own.delay - own.span(ready)) / pace);
             let fits = |own: &Stimulus| {
                 stimulus.covers(own)
-                    && own.is_recurring == stimulus.is_recurring
-                    && if moments.contains(&own.moment) {
-                        !restarts(kind)
-                    } else {
-                        has_time
-                    }
+                    && !own.is_recurring
+                    && !moments.iter().any(|moment| own.is_near(*moment, spacing))
             };
             let found = queue.iter().enumerate().find_map(|(position, (pair, _))| {
                 let is_own_action = !matches!(pair.event, Event::Action(_)) || target.is_some();
@@ -508,7 +504,9 @@ impl Sweep {
                 ))
             });
             next = match found {
-                Some((position, own)) if aims < most => {
+                Some((position, own))
+                    if moments.len() < most && busy < MIN_AIM_PACES.max(2.0 * span) =>
+                {
                     Some((queue.remove(position).0.event, own.clone()))
                 }
                 _ => None,
@@ -520,7 +518,7 @@ impl Sweep {
             self.now += span + lag.min(MIN_AIM_PACES) + longest.max(AIM_TIME_SHARE * busy) + SLACK;
             self.schedule.disarm_from(first_fault, self.now);
         }
-        aims
+        moments.len()
     }
 
     /// Adds the faults of a stimulus. Returns the target of its operator action, if it begins with one.

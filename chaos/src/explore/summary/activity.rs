@@ -37,7 +37,7 @@ pub(crate) struct EventCoverage {
     pub runs: u64,
     /// The number of the first of them, among the observed runs.
     pub first_run: u64,
-    /// Whether a run without faults had it.
+    /// Whether it occurred before any fault.
     pub without_faults: bool,
     /// The kinds of the faults that it triggered, and that took effect.
     pub faults: BTreeSet<String>,
@@ -79,19 +79,20 @@ impl Activity {
         *self == Activity::default()
     }
 
-    pub fn add_run(&mut self, events: BTreeSet<String>, has_faults: bool) {
+    /// Each event comes with whether it preceded all faults.
+    pub fn add_run(&mut self, events: BTreeMap<String, bool>) {
         self.runs += 1;
         if self.events.len() >= MAX_EVENTS {
             self.events
-                .retain(|event, it| it.runs > 1 || events.contains(event));
+                .retain(|event, it| it.runs > 1 || events.contains_key(event));
         }
-        for event in events {
+        for (event, without_faults) in events {
             self.add(
                 event,
                 EventCoverage {
                     runs: 1,
                     first_run: self.runs,
-                    without_faults: !has_faults,
+                    without_faults,
                     faults: BTreeSet::new(),
                 },
             );

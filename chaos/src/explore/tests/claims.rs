@@ -106,7 +106,7 @@ pub(super) fn learn_from(explorer: &mut Explorer, trial: &Trial, plan: &Plan, re
 
 /// The one server that a fault can make faulty, as a name or a selector; `None` if it may hit several.
 fn victim(plan: &Plan, fault: &Fault) -> Option<String> {
-    let line = plan.source.lines().nth(fault.line as usize - 1)?;
+    let line = plan.source.lines().nth(fault.line - 1)?;
     let mut targets = BTreeSet::new();
     for word in line.split(|ch: char| !ch.is_ascii_alphanumeric() && ch != '_') {
         match word {
@@ -214,7 +214,7 @@ fn subject(faults: &[&str], spares: bool, has_roles: bool) -> Subject {
 }
 
 proptest! {
-    #![proptest_config(test_settings::seeded(16))]
+    #![proptest_config(test_settings::seeded(test_settings::sample_or_all(8, 100)))]
 
     #[test]
     fn no_plan_exceeds_the_claim(

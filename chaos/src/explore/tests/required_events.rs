@@ -86,7 +86,7 @@ fn a_named_event_has_no_row_beside_the_line_that_it_begins() {
     };
     let before = rows(&report);
     for event in [named, line] {
-        report.activity.add_run([event].into(), true);
+        report.activity.add_run([(event, false)].into());
         assert_eq!(rows(&report), before + 1);
     }
 }

@@ -148,6 +148,18 @@ fn a_calibration_that_overruns_leaves_its_other_trials_to_screenings() {
 }
 
 #[test]
+fn a_screening_that_seemed_too_long_runs_once_it_fits() {
+    let mut explorer = calibrated(described(3, "survives: [stop]"), 1);
+    let mut scheduler = after_baseline(&mut explorer, 9);
+    assert!(matches!(
+        scheduler.next(&mut explorer, Duration::ZERO, 1, &|_| false),
+        Poll::Ready(None)
+    ));
+    let trial = next(&mut scheduler, &mut explorer, 1).expect("a trial");
+    assert_eq!(trial.purpose, Purpose::Alone("stop"));
+}
+
+#[test]
 fn a_violated_screening_is_traced_to_its_kind() {
     let (report, _) = explore(built_in("etcd"), [1, 3], 1, |plan| {
         match kinds_of(plan).contains(&"refuse") {

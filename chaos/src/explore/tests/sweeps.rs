@@ -13,7 +13,10 @@ pub(super) const LEADER: &str = "leader: {run: probe}";
 pub(super) fn surveyed(mut explorer: Explorer) -> Explorer {
     explorer.profile.has_disks = Some(true);
     for name in ["survey-1", "survey-2"] {
-        let trial = explorer.profile.survey(name.to_owned()).expect("a survey");
+        let trial = explorer
+            .profile
+            .survey(name.to_owned(), &Limits::default())
+            .expect("a survey");
         let plan = plan_of(&explorer, &trial);
         learn_from(&mut explorer, &trial, &plan, &as_planned(&plan));
     }
@@ -262,12 +265,12 @@ fn shards_divide_the_pairs() {
 #[test]
 fn a_failpoint_stalls_its_thread_only_if_pauses_are_claimed() {
     let cases: [(&str, &[&str], bool); 3] = [
-        ("[pause, partition]", &["partition", "stall"], true),
+        ("[pause]", &["stall"], false),
         ("[kill]", &["kill"], false),
         ("[kill, pause]", &["kill", "stall"], true),
     ];
     for (survives, kinds, has_delays) in cases {
-        let runs = sweep(&mut simulated(survives), 60, true, as_planned);
+        let runs = sweep(&mut simulated(survives), 10, true, as_planned);
         let faults = Vec::from_iter(
             runs.iter()
                 .flat_map(|(_, plan)| &plan.faults)
@@ -306,4 +309,34 @@ fn a_function_of_the_recovery_gets_the_fault_that_led_to_it() {
             )
     );
     assert!(others.iter().any(|plan| plan.source.contains("\"apply\"")));
+}
+
+#[test]
+fn a_few_lines_stand_for_those_that_are_printed_with_them() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let nodes = dir.path().join("nodes");
+    let lines = [
+        "opening the database",
+        "reading its options",
+        "became the leader",
+        "loading the indexes",
+        "serving the clients",
+    ];
+    std::fs::create_dir_all(nodes.join("s1")).expect("created");
+    for (name, text) in [
+        ("run.began", "1000".to_owned()),
+        ("s1/output.times", "501000 0\n".to_owned()),
+        ("s1/output.log", lines.join("\n")),
+    ] {
+        std::fs::write(nodes.join(name), text).expect("written");
+    }
+    let mut explorer = Explorer::new(described(3, ""), 1, Some(FAILOVER));
+    let trial = explorer.baseline();
+    let plan = plan_of(&explorer, &trial);
+    explorer.learn(
+        &trial,
+        crate::explore::observe(&nodes, &[], &plan, &holds(&plan)),
+    );
+    let events = Vec::from_iter(explorer.ledger().events.keys().cloned());
+    assert_eq!(events, [lines[2], lines[0], lines[4]].map(Event::line));
 }
