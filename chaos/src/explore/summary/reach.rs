@@ -18,7 +18,9 @@ pub(crate) struct Reach {
     pub calibration_us: u64,
     pub search_us: u64,
     /// The faults at events that had no effect, and the sweeps in which none had one. Neither counts against a pass.
+    #[serde(skip_serializing_if = "is_zero")]
     pub idle_faults: u64,
+    #[serde(skip_serializing_if = "is_zero")]
     pub idle_sweeps: u64,
     pub saturated_runs: u64,
     /// The most acknowledged writes in one saturated run.
@@ -26,6 +28,10 @@ pub(crate) struct Reach {
     pub actions: BTreeMap<String, ActionCoverage>,
     /// The distinct orders in which servers left and returned, each after its cluster size.
     pub orders: BTreeSet<String>,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 /// The use of one operator action.

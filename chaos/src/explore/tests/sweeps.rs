@@ -265,12 +265,12 @@ fn shards_divide_the_pairs() {
 #[test]
 fn a_failpoint_stalls_its_thread_only_if_pauses_are_claimed() {
     let cases: [(&str, &[&str], bool); 3] = [
-        ("[pause]", &["stall"], false),
+        ("[pause, partition]", &["partition", "stall"], true),
         ("[kill]", &["kill"], false),
         ("[kill, pause]", &["kill", "stall"], true),
     ];
     for (survives, kinds, has_delays) in cases {
-        let runs = sweep(&mut simulated(survives), 10, true, as_planned);
+        let runs = sweep(&mut simulated(survives), 60, true, as_planned);
         let faults = Vec::from_iter(
             runs.iter()
                 .flat_map(|(_, plan)| &plan.faults)
