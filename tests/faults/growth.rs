@@ -144,8 +144,16 @@ fn the_silence_of_the_only_new_server_needs_a_digest() {
 
     let workdir = plan("mute", 1, "{at: 1s, do: {add: s3}}");
     let text = std::fs::read_to_string(workdir.path().join("plan.yaml")).expect("the plan");
-    let with_digest = text.replace("system: {", r#"system: {"digest":{"run":"echo 7"},"#);
-    workdir.write_file("plan.yaml", &with_digest);
+    let with_digest = |run: &str| {
+        let system = format!(r#"system: {{"digest":{{"run":"{run}"}},"#);
+        workdir.write_file("plan.yaml", &text.replace("system: {", &system));
+    };
+    with_digest("echo 7");
+    let result = run(&workdir, 4);
+    assert!(result.to_string().contains("join-unconfirmed"), "{result}");
+
+    // Only the first server's first digest differs from the others.
+    with_digest("sh -c 'test {name} != s1 -o -e {dir}/seen; echo $?; touch {dir}/seen'");
     let result = run(&workdir, 0);
     assert!(
         result["notes"].to_string().contains("s3 joined, but"),

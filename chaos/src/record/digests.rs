@@ -31,6 +31,9 @@ pub struct ShardDigests {
     /// Whether all their digests were empty.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub began_empty: bool,
+    /// Whether some server printed a digest that the shard already had when the run began.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unchanged: bool,
     /// Number of the shard's servers that are down or removed.
     #[serde(default)]
     pub away: usize,

@@ -43,7 +43,8 @@ impl<'a> Run<'a> {
         let holders = initial.filter_map(|(server, result)| {
             Some((server, result.ok().filter(|it| it != NO_REPLICA)?))
         });
-        let (replicas, mut shards) = self.shards(&Vec::from_iter(holders));
+        let initial = Vec::from_iter(holders);
+        let (replicas, mut shards) = self.shards(&initial);
         let own_limit = self
             .plan
             .expect
@@ -79,6 +80,10 @@ impl<'a> Run<'a> {
             }
             if is_over {
                 for shard in &mut shards {
+                    shard.is_unchanged = initial.iter().any(|(server, digest)| {
+                        shard.initial.contains(server)
+                            && shard.printed.iter().any(|(_, last)| last == digest)
+                    });
                     if let [(_, most), (_, others), ..] = &shard.classes()[..] {
                         shard.difference = self
                             .operator_backend()

@@ -23,26 +23,34 @@ fn added_servers<'a>(context: &'a Context) -> Vec<&'a str> {
     additions.map(|addition| &*addition.server).collect()
 }
 
-/// Whether the server has answered a client, has led, or has the state of an initial member.
+/// Whether the server has answered a client, has led while clients were served, or has the state of an initial member. A server
+/// outside the cluster may lead a cluster of its own.
 fn has_joined(context: &Context, server: &str) -> bool {
     let history = context.history;
     let mut attendances = (history.circumstances.roll_call.iter()).flat_map(|call| &call.servers);
     let mut operations = history.asked.operations.iter();
-    let mut terms = history.leadership_spans(server, &context.connectivity.layout);
+    let terms = Vec::from_iter(history.leadership_spans(server, &context.connectivity.layout));
+    let was_served_by_it = |operation: &Operation| match history.asked.server(operation) {
+        Some(responder) if responder == server => true,
+        _ => (terms.iter()).any(|&(from_us, to_us)| {
+            from_us <= operation.called_us && operation.returned_us <= to_us
+        }),
+    };
     attendances.any(|attendance| {
         attendance.server.as_deref() == Some(server)
             && (attendance.read.after || attendance.write.after)
-    }) || operations
-        .any(|operation| operation.is_ok() && history.asked.server(operation) == Some(server))
-        || terms.next().is_some()
+    }) || operations.any(|operation| operation.is_ok() && was_served_by_it(operation))
         || shares_digest(context, server)
 }
 
+/// A server outside the cluster stays in the initial state, to which the cluster may return, as a drained queue does.
 fn shares_digest(context: &Context, server: &str) -> bool {
     let newcomers = context.plan.newcomers();
     let is_initial = |other: &&str| newcomers.iter().all(|newcomer| newcomer != other);
     let shards = (context.circumstances.digests.iter()).flat_map(|digests| &digests.shards);
-    let mut classes = shards.flat_map(|shard| shard.classes());
+    let mut classes = shards
+        .filter(|shard| !shard.is_unchanged)
+        .flat_map(|shard| shard.classes());
     classes.any(|(digest, servers)| {
         !["", NO_REPLICA].contains(&digest)
             && servers.contains(&server)
@@ -81,7 +89,7 @@ pub(super) fn doubt(context: &Context) -> Option<Doubt> {
     let added = added_servers(context);
     may_not_have_grown(context, &added).then(|| {
         let text = format!(
-            "nothing shows that {} joined: no new server answered a client, led, or printed the first server's digest",
+            "nothing shows that {} joined: no new server answered a client, led, or printed a digest of the first server's writes",
             list(&added)
         );
         Doubt::blocking(ReasonCode::JoinUnconfirmed, "settled", text)

@@ -87,6 +87,7 @@ pub fn judge_context(context: &Context) -> RunResult {
                 .and_then(|(_, evidence)| outages::unprobed_note(context, evidence)),
         );
         notes.extend(convergence::untested_writes_note(context));
+        doubts.extend(joins::doubt(context));
         notes.extend(joins::notes(context));
         notes.extend(stranded_clients::notes(context, &stranded));
         notes.extend(lasting_errors::note(context));
@@ -94,7 +95,6 @@ pub fn judge_context(context: &Context) -> RunResult {
             let model = context.plan.workload;
             doubts.extend(claimed::doubt(&checks, model, context.claim));
             doubts.extend(traffic_shortfall(context));
-            doubts.extend(joins::doubt(context));
             let writes = context
                 .own_ops()
                 .filter(|it| outage_scopes::stores(context, it));
