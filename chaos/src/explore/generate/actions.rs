@@ -7,6 +7,8 @@ use rand::seq::IndexedRandom;
 use super::schedule::Schedule;
 use crate::explore::candidate::fault::{Action, Argument};
 use crate::explore::profile::Profile;
+use crate::fault::kill::KILL;
+use crate::fault::pause::PAUSE;
 use crate::fault::step::STEP;
 use crate::system::{Group, Membership, OperatorAction, SafeTarget};
 
@@ -14,6 +16,9 @@ use crate::system::{Group, Membership, OperatorAction, SafeTarget};
 const MIN_MEMBERS: usize = 3;
 /// Bounds on the seconds from the start of an action to a timed crash. Its command must first reach the server.
 const CRASH_DELAY: (f64, f64) = (0.015, 0.4);
+
+/// The paces from the last addition to the outage of the first server, and those of that outage.
+const FOUNDER_OUTAGE: (f64, f64) = (3.0, 8.0);
 
 /// An action that may run at any time on any of its targets.
 #[derive(Debug, Clone)]
@@ -146,12 +151,14 @@ impl Schedule {
     }
 
     /// Starts with two servers fewer, and adds them one by one. In this share of the cases, a member crashes during an addition.
-    pub(super) fn grow(&mut self, action: &SafeAction, crash_share: f64) {
+    /// With `None`, no member may fail at all, because nothing tells when a new one holds all the data.
+    pub(super) fn grow(&mut self, action: &SafeAction, crash_share: Option<f64>) {
         let members = self.servers.len().saturating_sub(2).max(1);
         self.members = Some(members as u16);
         self.kinds.insert(STEP.name);
         let newcomers = self.servers[members..].to_vec();
         let gap = self.end / (newcomers.len() + 1) as f64;
+        let mut last_addition = 0;
         for (number, server) in (1..).zip(&newcomers) {
             let at = gap * (f64::from(number) - self.between(0.1, 0.5));
             for name in [&action.name]
@@ -164,7 +171,8 @@ impl Schedule {
                     Action::new(&STEP, server, Argument::Name(name.clone())),
                 );
             }
-            if self.chance(crash_share) {
+            last_addition = self.len();
+            if self.chance(crash_share.unwrap_or(0.0)) {
                 let member = self.servers[..members]
                     .choose(&mut self.rng)
                     .expect("not empty")
@@ -174,6 +182,19 @@ impl Schedule {
                 self.add(at + delay, down, crash);
             }
         }
+        // One of two servers is no quorum.
+        if members == 1 && newcomers.len() > 1 && crash_share.is_some() {
+            self.depose_founder(last_addition);
+        }
+    }
+
+    /// Takes the only initial member down once the others have joined. Clients can then be served only if those really have.
+    fn depose_founder(&mut self, last_addition: usize) {
+        let founder = self.servers[0].clone();
+        let kind = self.pick_kind(&[(&KILL, 3), (&PAUSE, 1)]);
+        let outage = self.action(kind, &founder);
+        self.add_after(last_addition, FOUNDER_OUTAGE.0, FOUNDER_OUTAGE.1, outage);
+        self.end += FOUNDER_OUTAGE.0 + FOUNDER_OUTAGE.1;
     }
 
     pub(super) fn crash_delay(&mut self) -> f64 {

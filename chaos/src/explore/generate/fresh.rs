@@ -416,8 +416,8 @@ impl Generator<'_> {
                 self.request.attempt,
             ),
             (None, Some(action)) if action.grows.is_some() => {
-                let crashes = !faults.in_turn && !self.is_plain();
-                schedule.grow(action, if crashes { 0.7 } else { 0.0 });
+                let crash_share = if self.is_plain() { 0.0 } else { 0.7 };
+                schedule.grow(action, (!faults.in_turn).then_some(crash_share));
             }
             (None, Some(action)) if faults.in_turn => schedule.sequential_actions(action),
             (None, None) if faults.in_turn => schedule.sequential(faults.focus),

@@ -4,7 +4,7 @@
 //! decided in a run in which a fault took effect. It must also be decided under each essential fault kind in the default
 //! workload, and under any kind that left it inconclusive when injected alone: a system that is unreadable after every
 //! restart still decides its checks in the runs that only pause it. Likewise, `converged` must be decided after each
-//! operator action. A kind that only its name claims must have taken effect, and deletions must have met a restart.
+//! operator action, and `settled` after growth from one member, where it needs evidence of a join. A kind that only its name claims must have taken effect, and deletions must have met a restart.
 
 use std::collections::BTreeSet;
 
@@ -74,6 +74,10 @@ impl Explorer {
                 && ((is_default && profile.needs_claim) || (has_deletions && **kind == KILL))
         });
         let required = Vec::from_iter(required.map(|(kind, _)| kind.name));
+        let has_digest = (plan.system.description()).is_some_and(|it| it.operator.digest.is_some());
+        if trial.candidate.members > Some(1) && self.profile.sizes[0] > 3 && !has_digest {
+            self.report.add_note("a join is checked only if followers answer clients; otherwise that needs `digest` in the description".to_owned());
+        }
         let evidence = &mut self.report.evidence;
         for check in &result.checks {
             if check.outcome == Outcome::NotJudged || is_exempt(check) {
@@ -89,7 +93,9 @@ impl Explorer {
                 reason: is_open.then(|| check.evidence.clone()),
             };
             evidence.add_decision(decision(None));
-            for action in actions.iter().filter(|_| check.property == "converged") {
+            let judges_actions = check.property == "converged"
+                || (check.property == "settled" && trial.candidate.members == Some(1));
+            for action in actions.iter().filter(|_| judges_actions) {
                 evidence.add_decision(Decision {
                     workload: None,
                     ..decision(Some(action))

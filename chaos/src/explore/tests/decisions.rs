@@ -51,3 +51,35 @@ fn the_reason_for_an_undecided_check_says_whether_it_met_faults() {
         assert!(reasons.contains(expected), "{reasons}");
     }
 }
+
+#[test]
+fn growth_from_one_member_needs_a_run_with_evidence_of_a_join() {
+    let keys = "survives: [kill], do: {add: {run: join, membership: add, safe: any}}";
+    let mut explorer = calibrated(described(3, keys), 1);
+    let trials = Vec::from_iter((1..60).filter_map(|number| explorer.search(number)));
+    let (growths, others): (Vec<_>, Vec<_>) =
+        (trials.iter()).partition(|trial| trial.candidate.members == Some(1));
+    let settled = |outcome| {
+        move |plan: &Plan| {
+            let mut result = holds(plan);
+            (result.checks).extend(checked(plan, "settled", outcome, "").checks);
+            result
+        }
+    };
+    for trial in others {
+        record(&mut explorer, trial, settled(Outcome::Holds));
+    }
+    record(&mut explorer, growths[0], settled(Outcome::Inconclusive));
+    let reasons = explorer.report.reasons().concat();
+    assert!(reasons.contains("`add` decided `settled`"), "{reasons}");
+
+    let next = explorer.search(100).expect("a proposal");
+    assert_eq!(next.candidate.members, Some(1));
+    let last = next.candidate.faults.last().expect("faults");
+    assert_eq!(
+        (last.action.kind.name, &*last.action.target),
+        ("kill", "s1")
+    );
+    record(&mut explorer, &next, settled(Outcome::Holds));
+    assert_eq!(explorer.report.verdict(), Verdict::Pass);
+}
