@@ -18,6 +18,8 @@ use crate::fault::search::millis;
 const ELECTIONS_PER_PACE: f64 = 0.4;
 /// The minimum link latency in seconds, which must exceed the reaction time of a trigger.
 const MIN_LATENCY: f64 = 0.015;
+/// The paces before and after the crash of all servers in which none can reach another.
+const HALT: f64 = 0.25;
 
 impl Schedule {
     /// `line` is the text that a new leader prints, if one is known.
@@ -121,7 +123,11 @@ impl Schedule {
         let (first, second) = (first.join(","), second.join(","));
         let lasts = self.between(4.0, 5.5);
         let bridge = Action::on(&PARTITION, &format!("{first} | {second}"));
-        self.add(at, lasts, bridge);
+        // A voter refuses a side whose log is shorter than its own, so replication stops on all links at once.
+        let halt = Action::on(&PARTITION, &servers.join(" | "));
+        self.add(at - HALT, 2.0 * HALT, halt);
+        self.add(at + HALT, lasts - HALT, bridge);
+        let first_fault = self.len();
         let downtimes = [
             self.between(0.02, 0.1),
             self.between(0.3, 0.6),
@@ -143,6 +149,7 @@ impl Schedule {
                 None => self.add(guess, lasts, action),
             }
         }
+        self.disarm_from(first_fault, at + lasts);
         at + lasts
     }
 }
