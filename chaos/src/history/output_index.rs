@@ -52,6 +52,19 @@ pub(crate) fn literal_text(line: &str) -> Option<&str> {
         .iter()
         .find_map(|key| line.split_once(key)?.1.split('"').next());
     let line = message.unwrap_or(line);
+    // The name of a logger, such as `org.example.Node`, is common to many kinds, and often longer than their messages.
+    let is_logger = |word: &&str| {
+        let mut parts = word.trim_end_matches(':').split('.');
+        parts.clone().count() > 2
+            && parts.all(|part| part.starts_with(|ch: char| ch.is_ascii_alphabetic()))
+    };
+    let after_logger = (line.split(' ').find(is_logger)).and_then(|logger| line.split_once(logger));
+    after_logger
+        .and_then(|(_, rest)| longest_constant(rest.trim_start_matches([' ', '-', ':'])))
+        .or_else(|| longest_constant(line))
+}
+
+fn longest_constant(line: &str) -> Option<&str> {
     let is_plain = |ch: char| ch.is_ascii_alphabetic() || "-_:,.=()[]".contains(ch);
     let (mut best, mut start, mut offset) = ("", 0, 0);
     for word in line.split(' ') {
